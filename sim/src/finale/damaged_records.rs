@@ -50,7 +50,9 @@ impl Stage<'_> {
         self.write_all(last);
         self.world.run_for(CHECKPOINTED);
         self.world.expect_misreading(&node);
-        self.damage(&node);
+        let anywhere = self.random.one_in(4);
+        let one_in = self.random.pick(&[2, 4, 4, 8]);
+        self.damage(&node, anywhere, one_in);
         self.world.kill(&node);
         if alone {
             self.world.kill(&others[1]);
@@ -95,7 +97,7 @@ impl Stage<'_> {
         if is_behind {
             self.world.heal(&node, REGISTRY);
         }
-        let some: Vec<_> = keys.into_iter().filter(|_| self.random.one_in(3)).collect();
+        let some: Vec<_> = keys.iter().filter(|_| self.random.one_in(3)).cloned().collect();
         let meanwhile = self.world.spawn("c0", async move |client| {
             for key in some {
                 drop(client.get(&key).await);
@@ -103,6 +105,29 @@ impl Stage<'_> {
             }
         });
         self.world.wait(meanwhile);
+        self.all_is_back(&node)?;
+        self.damaged_without_room(&node, last)
+    }
+
+    /// Once more, and nothing can be mended until somebody has made room and starts the node again.
+    fn damaged_without_room(&mut self, node: &str, keys: &[String]) -> Result<(), Failure> {
+        self.random = self.random.fork("without room");
+        self.damage(node, true, 8);
+        self.world.kill(node);
+        let disk = self.world.disk(node);
+        let records = disk.contents().get(BASE_FILE).map_or(0, Vec::len);
+        // An empty store has room.
+        disk.set_capacity(Some(disk.used() + records * 3 / 4));
+        self.world.restart(node);
+        self.write_all(keys);
+        self.world.run_for(AWAY);
+        disk.set_capacity(None);
+        self.world.kill(node);
+        self.world.restart(node);
+        self.all_is_back(node)
+    }
+
+    fn all_is_back(&mut self, node: &str) -> Result<(), Failure> {
         if !self.world.becomes_whole(BACK_WITHIN) {
             let why = format!("what damage has taken from {node} is not back after {BACK_WITHIN:?}");
             return Err(Failure::new("liveness", why));
@@ -131,16 +156,14 @@ impl Stage<'_> {
     }
 
     /// One or two bits flip in some of the blocks that name such a key, or in any.
-    fn damage(&mut self, node: &str) {
+    fn damage(&mut self, node: &str, anywhere: bool, one_in: u64) {
         let disk = self.world.disk(node);
         let Some(bytes) = disk.contents().remove(BASE_FILE) else { return };
-        let anywhere = self.random.one_in(4);
         let is_used = |block: &[u8]| {
             let names = block.windows(NAMES.len()).filter(|text| *text == NAMES.as_bytes()).count();
             if anywhere { block.iter().any(|byte| *byte != 0) } else { names > 0 }
         };
         let blocks = bytes.chunks(BLOCK_BYTES).enumerate().filter(|(_, block)| is_used(block));
-        let one_in = self.random.pick(&[2, 4, 4, 8]);
         let hit: Vec<_> = blocks.map(|(number, _)| number).filter(|_| self.random.one_in(one_in)).collect();
         fire("damaged-records", u64::try_from(hit.len()).unwrap_or(u64::MAX));
         self.world.note(&format!("{} blocks of the records of {node} rot", hit.len()));
