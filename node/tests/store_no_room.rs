@@ -67,6 +67,20 @@ fn digests(store: &Store) -> Vec<Digest> {
     Partition::all().map(|partition| store.digest(partition)).collect()
 }
 
+/// Wherever these bytes stand in redb's file: also in pages that are not in use any more.
+fn rot_all(disk: &SimDisk, bytes: &[u8]) {
+    let file = disk.contents().remove("heads.redb").unwrap();
+    let places: Vec<_> = (0..file.len()).filter(|at| file[*at..].starts_with(bytes)).collect();
+    assert!(!places.is_empty());
+    for place in places {
+        disk.rot(FileKind::Base, Some(place)).unwrap();
+    }
+}
+
+fn rot_a_digest(disk: &SimDisk, digests: &[Digest]) {
+    rot_all(disk, &digests.iter().find(|digest| **digest != Digest::default()).unwrap().0.to_be_bytes());
+}
+
 #[tokio::test(start_paused = true)]
 async fn deletes_on_a_full_disk_are_checkpointed_in_pieces() {
     const KEYS: usize = 12_000;
@@ -139,14 +153,7 @@ async fn damaged_digests_that_there_is_no_room_to_mend_are_counted() {
     stored_all(&store, (0..KEYS).map(|number| accept(&key(number), ballot(1, 1)))).await;
     let before = digests(&store);
     store.close().await.unwrap();
-    // Also in pages that are not in use any more.
-    let digest = before.iter().find(|digest| **digest != Digest::default()).unwrap().0.to_be_bytes();
-    let file = disk.contents().remove("heads.redb").unwrap();
-    let places: Vec<_> = (0..file.len()).filter(|at| file[*at..].starts_with(&digest)).collect();
-    assert!(!places.is_empty());
-    for place in places {
-        disk.rot(FileKind::Base, Some(place)).unwrap();
-    }
+    rot_a_digest(&disk, &before);
 
     disk.set_capacity(Some(disk.used() + 300_000));
     for round in 2..4 {
@@ -166,6 +173,29 @@ async fn damaged_digests_that_there_is_no_room_to_mend_are_counted() {
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!((store.failed(), store.stats().pending_log_bytes), (None, 0), "it is mended");
     assert_eq!(store.read(&name(&key(0)), true).unwrap().unwrap().0, ballot(3, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn digests_that_can_neither_be_read_nor_counted_are_nobody_elses() {
+    let disk = new_disk(1);
+    let store = open(&disk, false).await;
+    stored_all(&store, (0..1000).map(|number| accept(&key(number), ballot(1, 1)))).await;
+    let before = digests(&store);
+    store.close().await.unwrap();
+    rot_a_digest(&disk, &before);
+    rot_all(&disk, key(999).as_bytes());
+
+    disk.set_capacity(Some(disk.used() + 300_000));
+    let store = open(&disk, true).await;
+    assert!(store.has_damage() && store.read(&name(&key(999)), true).is_err());
+    assert_holds(&store, &key(0), ballot(1, 1));
+    assert!(digests(&store).iter().all(|digest| !before.contains(digest)));
+    store.close().await.unwrap();
+
+    disk.set_capacity(None);
+    let store = open(&disk, true).await;
+    assert!(!store.has_damage(), "it is mended");
+    assert_holds(&store, &key(0), ballot(1, 1));
 }
 
 /// The other replicas tell what it must not go below.

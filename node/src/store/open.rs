@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::register::Purge;
+use holdfast_core::register::{Digest, Lost, Purge};
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
 
@@ -135,7 +135,10 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         None => {
             // Where they stood may be damaged. A checkpoint would go on from what is there, so there is none.
             on_damage = OnDamage::Kept;
-            base.count_digests(None)?
+            match base.count_digests(None) {
+                Err(OpenError::Damaged(_)) => unknown_digests(identity.node),
+                counted => counted?,
+            }
         }
     };
     for (key, held) in &facts.records {
@@ -155,6 +158,18 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     witnessed::opened(&shared, identity.node);
     let checkpointer = Checkpointer::new(base, Arc::clone(&env.disk), Arc::clone(&shared), on_damage);
     Ok(Opened { node: identity.node, shared, wal, checkpointer })
+}
+
+/// Digests that are no other replica's, so that keys are compared. Those of only the records that can be read might be
+/// the digests of a replica that has missed the rest.
+fn unknown_digests(node: NodeId) -> Box<[Digest]> {
+    let everything = Lost::everything();
+    let unknown = |partition| {
+        let mut digest = Digest::default();
+        everything.mark(node, partition, &mut digest);
+        digest
+    };
+    Partition::all().map(unknown).collect()
 }
 
 /// Makes a new node's folder. The identity is written last: without it nothing here was ever spoken of.

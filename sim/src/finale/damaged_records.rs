@@ -13,6 +13,9 @@ use crate::world::REGISTRY;
 
 const BASE_FILE: &str = "heads.redb";
 const BLOCK_BYTES: usize = 4096;
+/// redb's smallest file has 72 KiB, and the note that all is lost 8, twice while it is replaced. A node that can read
+/// nothing rightly does not start without room for these.
+const EMPTY_STORE_BYTES: usize = 96 << 10;
 /// So many that they take some blocks.
 const RECORDS: usize = 150;
 /// The last of them are written by themselves.
@@ -116,8 +119,7 @@ impl Stage<'_> {
         self.world.kill(node);
         let disk = self.world.disk(node);
         let records = disk.contents().get(BASE_FILE).map_or(0, Vec::len);
-        // An empty store has room.
-        disk.set_capacity(Some(disk.used() + records * 3 / 4));
+        disk.set_capacity(Some(disk.used() + EMPTY_STORE_BYTES.max(records * 3 / 4)));
         self.world.restart(node);
         self.write_all(keys);
         self.world.run_for(AWAY);
