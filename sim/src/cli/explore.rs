@@ -20,9 +20,9 @@ pub(super) struct Explore {
     /// Which seeds: `from..to`, or how many from 0.
     #[arg(long, value_parser = seeds, default_value = "0..1000")]
     seeds: Range<u64>,
-    /// Stop after so many minutes, whatever is left.
-    #[arg(long)]
-    minutes: Option<f64>,
+    /// Stop after so many minutes, and say which seeds are left.
+    #[arg(long, value_parser = minutes)]
+    minutes: Option<Duration>,
     /// `direct` is several times as fast; `wire` has HTTP/2 and TCP; `mixed` is a tenth of wire.
     #[arg(long, value_enum, default_value = "direct")]
     mode: Modes,
@@ -56,6 +56,12 @@ pub(super) fn seeds(text: &str) -> Result<Range<u64>, String> {
     if range.is_empty() { Err(format!("{text:?} holds no seed")) } else { Ok(range) }
 }
 
+fn minutes(text: &str) -> Result<Duration, String> {
+    let time = text.parse().ok().and_then(|minutes: f64| Duration::try_from_secs_f64(minutes * 60.0).ok());
+    time.filter(|time| !time.is_zero())
+        .ok_or_else(|| "give a number of minutes above 0, as 5 or 0.5".to_owned())
+}
+
 pub(super) fn mode(text: &str) -> Result<Mode, String> {
     match text {
         "direct" => Ok(Mode::Direct),
@@ -83,13 +89,13 @@ impl Explore {
     pub(super) fn run(self) -> Done {
         let farm = farm(self.workers)?;
         let began = Instant::now();
-        let limit = self.minutes.map(|minutes| Duration::from_secs_f64(minutes * 60.0));
         let times = if self.twice { 2 } else { 1 };
         let jobs = self
             .seeds
             .clone()
-            .flat_map(|seed| std::iter::repeat_n(self.mode.job(seed), times))
-            .take_while(move |_| limit.is_none_or(|limit| began.elapsed() < limit));
+            // Between seeds: the last one has both of its runs.
+            .take_while(|_| self.minutes.is_none_or(|limit| began.elapsed() < limit))
+            .flat_map(|seed| std::iter::repeat_n(self.mode.job(seed), times));
         let sum = Mutex::new(Sum::default());
         let ended = farm.run_all(jobs, |job, outcome| {
             let Job::Seed(seed, _) = job else { return true };
@@ -121,6 +127,15 @@ impl Explore {
             say!("{}", sum.reach.to_string().trim_end());
         }
         ended?;
+        // Seeds are begun in order, and each run that was begun has ended.
+        let next = self.seeds.start + sum.runs / times as u64;
+        if next < self.seeds.end {
+            say!(
+                "seeds {}..{next} have run; go on with --seeds {next}..{}",
+                self.seeds.start,
+                self.seeds.end
+            );
+        }
         Ok(sum.is_good())
     }
 

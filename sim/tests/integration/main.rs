@@ -11,6 +11,7 @@ mod cut_off_nodes_cost_no_operation;
 mod deleted_keys_stay_deleted;
 mod disk_faults;
 mod every_node_serves_every_key;
+mod explore;
 mod health_is_true;
 mod many_with_one_call;
 mod most_copies_lost;
