@@ -14,7 +14,7 @@ use crate::workspace;
 
 /// What it learns from: ordinary seeds, and the loads that `sim speed` measures.
 const LESSONS: [&[&str]; 3] = [
-    &["explore", "--all", "--seeds", "0..500"],
+    &["explore", "--all", "--seeds", "0..300"],
     &["explore", "--all", "--seeds", "0..60", "--mode", "wire"],
     &["speed", "--seconds", "5"],
 ];
@@ -74,13 +74,14 @@ fn learn(folder: &Path) -> Result<PathBuf, String> {
 fn build(folder: &Path, flags: &str) -> Result<PathBuf, String> {
     let host = workspace::host()?;
     // With a target named, build scripts and macros are built without the flags.
-    let mut command = workspace::cargo(["build", "--release", "--package", "sim", "--target", &host]);
+    let mut command = workspace::cargo(["build", "--profile", "dist", "--package", "sim", "--target", &host]);
     command
         .arg("--target-dir")
         .arg(folder)
-        .env("RUSTFLAGS", flags)
+        // It runs where it was built.
+        .env("RUSTFLAGS", format!("{flags} -Ctarget-cpu=native"))
         .env("RUST_MIN_STACK", COMPILER_STACK_BYTES)
-        .env("CARGO_PROFILE_RELEASE_DEBUG", "false");
+        .env("CARGO_PROFILE_DIST_DEBUG", "false");
     run(&mut command)?;
-    Ok(folder.join(host).join("release/sim"))
+    Ok(folder.join(host).join("dist/sim"))
 }
