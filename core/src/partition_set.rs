@@ -6,6 +6,7 @@ use crate::error::Invalid;
 use crate::ids::Partition;
 
 const BYTES: usize = Partition::COUNT as usize / 8;
+const _: () = assert!(BYTES.is_multiple_of(size_of::<u64>()));
 
 /// Some partitions: a bit for each.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,7 +36,15 @@ impl PartitionSet {
 
     /// All of them, in order.
     pub fn iter(&self) -> impl Iterator<Item = Partition> + '_ {
-        Partition::all().filter(|partition| self.contains(*partition))
+        // From one set bit to the next: whether a bit is set is nothing that a processor can predict.
+        self.0.as_chunks().0.iter().zip(0..).flat_map(|(word, number)| {
+            let mut left = u64::from_le_bytes(*word);
+            core::iter::from_fn(move || {
+                let bit = left.trailing_zeros();
+                left &= left.checked_sub(1)?;
+                Partition::new(number * u64::BITS + bit).ok()
+            })
+        })
     }
 
     fn combined(&self, other: &Self, of_bytes: impl Fn(u8, u8) -> u8) -> Self {
@@ -91,6 +100,15 @@ impl FromIterator<Partition> for PartitionSet {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_member_comes_once_and_in_order() {
+        for step in 1..=130 {
+            let some = || Partition::all().skip(step - 1).step_by(step);
+            assert!(some().collect::<PartitionSet>().iter().eq(some()), "one in {step}");
+        }
+        assert_eq!(PartitionSet::default().iter().count(), 0);
+    }
 
     #[test]
     fn it_holds_what_was_put_in_also_as_bytes() {

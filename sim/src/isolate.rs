@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::farm::same_addresses;
 use crate::hooks;
 use crate::reach;
 use crate::real_world;
@@ -170,14 +171,6 @@ fn run(test: &str, seed: u64) -> Result<String, String> {
             Err(format!("seed {seed} of {test}: {ending}\n{said}"))
         }
     }
-}
-
-/// Addresses that are the same in every run, so that what is hashed or ordered by address is too. Where the system
-/// forbids it, that is one leak that stays open; the comparison of traces still finds what comes of it.
-fn same_addresses() -> io::Result<()> {
-    // SAFETY: changes only this process's address space of after the next exec.
-    unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) };
-    Ok(())
 }
 
 /// Waits with a limit. Says whether it was kept.

@@ -190,7 +190,7 @@ impl Inner {
             place.next.is_some() && caught_up.get(partition) == Some(&place.config)
         };
         // What moves here has arrived when the bytes of its large objects are whole, too: others remove theirs then.
-        &Partition::all().filter(has).collect() - &self.bodies.damage.partitions()
+        &caught_up.keys().copied().filter(has).collect() - &self.bodies.damage.partitions()
     }
 
     /// Copies what is lacking of these partitions, as far as that is possible now. Answers whether the disk has refused

@@ -17,8 +17,9 @@ const KEYS_AT_ONCE: usize = 256;
 
 impl Inner {
     pub(super) fn left_behind(&self, view: &ClusterView) -> Vec<Partition> {
+        let digests = self.store.digests();
         let is_left = |partition: &Partition| {
-            !view.quorum(*partition).contains(self.me) && self.store.digest(*partition) != Digest::default()
+            digests[partition.index()] != Digest::default() && !view.quorum(*partition).contains(self.me)
         };
         Partition::all().filter(is_left).collect()
     }

@@ -70,7 +70,8 @@ impl Inner {
         };
         let (mut after, mut purged) = (Some(Bytes::new()), 0);
         while let Some(from) = after {
-            let partitions: PartitionSet = Partition::all().filter(is_possible).collect();
+            let held = self.view().map(|view| view.held_by(self.me)).unwrap_or_default();
+            let partitions: PartitionSet = held.iter().filter(is_possible).collect();
             if partitions.is_empty() {
                 break;
             }

@@ -43,7 +43,13 @@ struct Derived {
 impl ClusterView {
     /// A view of a layout.
     pub fn new(layout: Arc<Layout>, nodes: BTreeMap<NodeId, NodeEntry>) -> Self {
-        let quorums = layout.partitions.iter().map(|partition| Arc::new(Quorum::new(partition))).collect();
+        // In all but large clusters there are far fewer of them than partitions.
+        let mut distinct = BTreeMap::new();
+        let quorums = layout.partitions.iter().map(|place| {
+            let known = distinct.entry((place.config, &place.replicas, &place.next));
+            known.or_insert_with(|| Arc::new(Quorum::new(place))).clone()
+        });
+        let quorums = quorums.collect();
         let derived = Arc::new(Derived { quorums, held: layout.held(), placement_id: layout.placement_id() });
         Self::assemble(layout, nodes, derived)
     }

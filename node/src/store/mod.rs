@@ -10,6 +10,7 @@ mod backend;
 mod base;
 mod base_files;
 mod batch;
+mod block_sum;
 mod checkpoint;
 mod error;
 mod fact;
@@ -229,6 +230,9 @@ impl Store {
     /// The same of all partitions, at one moment.
     pub fn digests(&self) -> Box<[Digest]> {
         let published = self.shared.published.read();
+        if published.lost.is_none() {
+            return published.digests[..].into();
+        }
         let digests = published.digests.iter().zip(Partition::all());
         digests
             .map(|(digest, partition)| self.shared.marked(published.lost.as_deref(), partition, *digest))

@@ -25,6 +25,7 @@ use rustix::io::Errno;
 use crate::env::{Disk, DiskFile};
 
 use super::StoreOptions;
+use super::block_sum::{block_sum, flip_block_back};
 use super::error::OpenError;
 
 /// What is summed as one. redb's pages are whole multiples of it.
@@ -36,18 +37,6 @@ const SUMS_FORMAT: u32 = 1;
 const SUM_BYTES: usize = 8;
 /// Blocks read at once where a whole file is summed.
 const BUILD_BLOCKS: usize = 256;
-
-/// The sum of a block with its number: one that lands in another place is noticed. Never 0.
-pub(super) fn block_sum(number: u64, block: &[u8]) -> u64 {
-    const NUMBER_BYTES: usize = size_of::<u64>();
-    let mut bytes = [0; NUMBER_BYTES + BLOCK_BYTES];
-    let bytes = &mut bytes[..NUMBER_BYTES + block.len()];
-    bytes[..NUMBER_BYTES].copy_from_slice(&number.to_le_bytes());
-    bytes[NUMBER_BYTES..].copy_from_slice(block);
-    // In one piece: BLAKE3 takes four KiB at once then.
-    let sum = blake3::hash(bytes).as_bytes()[..SUM_BYTES].try_into().expect("8 of 32 bytes");
-    u64::from_le_bytes(sum).max(1)
-}
 
 /// The sums of one redb file.
 pub(super) struct Sums {
@@ -245,9 +234,7 @@ impl Sums {
             if is_sound {
                 continue;
             }
-            if !self.hopeless.lock().contains(&number)
-                && flip_back(block, |block| block_sum(number, block) == sum)
-            {
+            if !self.hopeless.lock().contains(&number) && flip_block_back(number, block, sum) {
                 sometimes!("a flipped bit in the records is put right");
                 tracing::warn!(block = number, file = self.path, "a flipped bit is put right");
                 corrected.push(number);

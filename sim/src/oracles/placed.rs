@@ -49,10 +49,14 @@ impl Oracles {
     /// all do.
     pub fn unequal(&self, layout: &Layout, hosts: &[String]) -> Option<String> {
         let state = self.0.lock();
-        let held = |node: &NodeId, partition: Partition| {
-            let holds = state.replicas.get(node).into_iter().flat_map(|replica| &replica.holds);
-            holds.filter(move |(name, _)| name.partition() == partition).collect::<BTreeMap<_, _>>()
-        };
+        let mut holds: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+        for (node, replica) in &state.replicas {
+            for (name, ballot) in &replica.holds {
+                holds.entry((*node, name.partition())).or_default().insert(name, ballot);
+            }
+        }
+        let nothing = BTreeMap::new();
+        let held = |node: &NodeId, partition: Partition| holds.get(&(*node, partition)).unwrap_or(&nothing);
         let partitions: BTreeSet<Partition> = state.keys.keys().map(ObjectName::partition).collect();
         let lives = |node: &&NodeId| hosts.iter().any(|host| state.hosts[host].node == Some(**node));
         let unequal = partitions.into_iter().find_map(|partition| {
@@ -63,7 +67,7 @@ impl Oracles {
                 let name =
                     first.keys().chain(other.keys()).find(|name| first.get(*name) != other.get(*name))?;
                 let [one, another] =
-                    [&first, &other].map(|held| held.get(name).map_or(Ballot::ZERO, |held| **held));
+                    [first, other].map(|held| held.get(name).map_or(Ballot::ZERO, |held| **held));
                 let (one, another) = (or_nothing(one), or_nothing(another));
                 Some(format!("{:?} holds {one} of {name}, and {node:?} {another}", replicas[0]))
             })

@@ -13,8 +13,8 @@ use super::{KEPT, LAYOUTS, NO_INVENTION, PROMISES, PURGED, Wrong, by_name, or_no
 /// What one node has acknowledged.
 #[derive(Default)]
 pub(super) struct Replica {
-    /// Each promise that was given.
-    pub(super) promised: BTreeMap<Partition, BTreeSet<Term>>,
+    /// Each promise that was given, the lowest first.
+    pub(super) promised: BTreeMap<Partition, Vec<Term>>,
     /// When it last answered a leader's question about a key, in which term; as a number of facts.
     pub(super) stood_by: BTreeMap<ObjectName, (Term, u64)>,
     /// The keys of which it has said that it holds nothing.
@@ -30,7 +30,7 @@ pub(super) struct Replica {
 
 impl Replica {
     pub(super) fn promised(&self, partition: Partition) -> Term {
-        self.promised.get(&partition).and_then(BTreeSet::last).copied().unwrap_or(Term::ZERO)
+        self.promised.get(&partition).and_then(|promised| promised.last()).copied().unwrap_or(Term::ZERO)
     }
 
     pub(super) fn has_promised(&self, partition: Partition, term: Term) -> bool {
@@ -38,7 +38,10 @@ impl Replica {
     }
 
     pub(super) fn promise(&mut self, partition: Partition, term: Term) {
-        self.promised.entry(partition).or_default().insert(term);
+        let promised = self.promised.entry(partition).or_default();
+        if let Err(at) = promised.binary_search(&term) {
+            promised.insert(at, term);
+        }
     }
 
     pub(super) fn check_comes_back_with(&self, layout: &Layout) -> Result<(), Wrong> {
