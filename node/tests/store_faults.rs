@@ -77,6 +77,26 @@ async fn a_last_frame_that_has_changed_is_named() {
     }
 }
 
+/// A power loss takes a sector with nothing but the table of the last frame, which is served from then on, and rots.
+#[tokio::test(start_paused = true)]
+async fn a_torn_table_is_no_excuse_for_later_damage() {
+    for keys in 1..512 {
+        let disk = written(keys).await;
+        let end = frames_end(&disk.contents()[WAL_1]);
+        if !(1..=8).contains(&(end % 512)) {
+            continue;
+        }
+        disk.edit(WAL_1, |bytes| bytes[end / 512 * 512..].fill(0));
+        let store = open(&disk, large()).await.unwrap();
+        assert_holds(&store, &format!("k{}", keys - 1), ballot(1, 1));
+        disk.power_loss();
+        disk.edit(WAL_1, |bytes| bytes[end - 100] ^= 3);
+        let error = open(&disk, large()).await.unwrap_err();
+        return assert!(error.to_string().contains("the last frame is not what was written"), "{error}");
+    }
+    panic!("no frame ends just behind the border of a sector");
+}
+
 /// Where the zeros begin that the log is filled with ahead of its frames.
 fn frames_end(segment: &[u8]) -> usize {
     segment.iter().rposition(|byte| *byte != 0).unwrap() + 1
@@ -113,12 +133,43 @@ async fn a_damaged_end_of_an_earlier_segment_is_named() {
     tokio::time::sleep(Duration::from_secs(10)).await;
     disk.process_kill();
     assert!(disk.contents().contains_key(WAL_1) && disk.contents().contains_key(WAL_2));
-    disk.edit(WAL_1, |bytes| {
-        let within = frames_end(bytes) - 100;
-        bytes[within] ^= 1;
-    });
+    // By itself that looks like a torn frame.
+    disk.edit(WAL_1, |bytes| bytes[512..].fill(0));
     let error = open(&disk, large()).await.unwrap_err();
     assert!(error.to_string().contains("frames are missing at the end of the segment"), "{error}");
+}
+
+/// A crash leaves such a segment, and so does a disk without room for it: then the log has gone on in the one before.
+#[tokio::test(start_paused = true)]
+async fn a_segment_that_was_only_begun_hides_no_damage_before_it() {
+    let mut begun = vec![vec![], vec![0; 64]];
+    for frames_before in 1..=4 {
+        let disk = written(frames_before).await;
+        checkpointed(&open(&disk, large()).await.unwrap()).await;
+        begun.push(disk.contents()[WAL_2].clone());
+    }
+    for (case, next) in begun.iter().enumerate() {
+        let with_next = async || {
+            let disk = written(5).await;
+            env(&disk, 1, Blocking::InPlace).disk.open(WAL_2, true).unwrap().write_at(0, next).unwrap();
+            disk
+        };
+        let torn = with_next().await;
+        let end = frames_end(&torn.contents()[WAL_1]);
+        torn.edit(WAL_1, |bytes| bytes[(end - 100) / 512 * 512..].fill(0));
+        for _ in 0..2 {
+            let store = open(&torn, large()).await.unwrap();
+            assert_holds(&store, "k3", ballot(1, 1));
+            torn.power_loss();
+        }
+        for back in [100, 2500] {
+            let disk = with_next().await;
+            let end = frames_end(&disk.contents()[WAL_1]);
+            disk.edit(WAL_1, |bytes| bytes[end - back] ^= 3);
+            let error = open(&disk, large()).await.unwrap_err().to_string();
+            assert!(error.contains(&format!("wal damaged at {WAL_1}")), "{case}, {back}: {error}");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

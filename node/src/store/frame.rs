@@ -103,18 +103,27 @@ pub(super) fn seal(frame: &mut Vec<u8>, segment: &SegmentHeader, offset: u64, se
     frame[16..24].copy_from_slice(&sum);
     // In a segment every offset is far below the address space, or the file could not have been read back.
     let start = usize::try_from(offset).expect("a segment is bounded") + FRAME_HEADER_BYTES;
-    let parts = sector_parts(start..start + payload_bytes);
-    let mut table: Vec<u8> = parts
-        .flat_map(|part| {
-            let at = part.start - start + FRAME_HEADER_BYTES;
-            crc32fast::hash(&frame[at..at + part.len()]).to_le_bytes()
-        })
-        .collect();
-    table.resize(table_bytes(payload_bytes), 0);
+    let table = table_of(&frame[FRAME_HEADER_BYTES..], start);
     frame[24..28].copy_from_slice(&crc32fast::hash(&table).to_le_bytes());
     let head = head_crc(segment, &frame[..28]);
     frame[28..FRAME_HEADER_BYTES].copy_from_slice(&head.to_le_bytes());
     frame.extend_from_slice(&table);
+}
+
+/// The table of a payload that lies at `start` in its segment.
+fn table_of(payload: &[u8], start: usize) -> Vec<u8> {
+    let crc =
+        |part: Range<usize>| crc32fast::hash(&payload[part.start - start..part.end - start]).to_le_bytes();
+    let mut table: Vec<u8> = sector_parts(start..start + payload.len()).flat_map(crc).collect();
+    table.resize(table_bytes(payload.len()), 0);
+    table
+}
+
+/// The table that belongs behind a whole frame's payload, where another is there. A frame counts without it, but with a
+/// table that a power loss has torn, [`tail`] would take any later damage of the frame for a part of that.
+pub(super) fn missing_table(segment: &SegmentHeader, bytes: &[u8], payload: Range<usize>) -> Option<Vec<u8>> {
+    let table = table_of(&bytes[payload.clone()], payload.start);
+    (segment.format != 1 && !bytes[payload.end..].starts_with(&table)).then_some(table)
 }
 
 /// A whole frame.

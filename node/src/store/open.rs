@@ -99,9 +99,14 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
             meta.node, identity.node
         )));
     }
-    let Replayed { facts, segment, end, sequence, abandoned, frames } = replay(disk, meta.wal_first)?;
+    let Replayed { facts, segment, end, sequence, abandoned, missing_table, frames } =
+        replay(disk, meta.wal_first)?;
     if let Some(abandoned) = abandoned {
         disk.remove(&segment_path(abandoned))?;
+    }
+    if let Some(table) = missing_table {
+        // Durable with the rest of the segment, below.
+        disk.open(&segment_path(segment.number), false)?.write_at(end - table.len() as u64, &table)?;
     }
     let newest = segment.format == WAL_FORMAT;
     let mut wal = Wal::resume(env, options.fsync, segment, end, sequence)?;

@@ -29,6 +29,8 @@ pub(super) struct Replayed {
     pub(super) sequence: u64,
     /// An attempt at a segment after it, which holds nothing: to be removed.
     pub(super) abandoned: Option<u64>,
+    /// What the bytes before `end` should be and are not: to be written ([`frame::missing_table`]).
+    pub(super) missing_table: Option<Vec<u8>>,
     /// Frames read.
     pub(super) frames: u64,
 }
@@ -40,13 +42,19 @@ pub(super) fn replay(disk: &dyn Disk, first: u64) -> Result<Replayed, OpenError>
         return Err(damaged(missing, 0, "the segment is missing"));
     }
     let mut replayed: Option<Replayed> = None;
+    let mut bytes_before = Bytes::new();
     for (at, &number) in numbers.iter().enumerate() {
         let last = at + 1 == numbers.len();
         let bytes = read_segment(disk, number)?;
+        let is_only_begun = last && bytes.len() <= SEGMENT_HEADER_BYTES;
+        // It does not prove where the one before ends: its header may be torn, or the node has gone on there.
+        if is_only_begun && let Some(before) = &replayed {
+            check_end(&before.segment, &bytes_before, before.end)?;
+        }
         let Some(header) = SegmentHeader::decode(&bytes).filter(|header| header.number == number) else {
             // Frames are appended only after the header was synced, so a header that is torn has none behind it.
             return match replayed {
-                Some(before) if last && bytes.len() <= SEGMENT_HEADER_BYTES => {
+                Some(before) if is_only_begun => {
                     sometimes!("a crash left a log segment whose header is torn");
                     Ok(Replayed { abandoned: Some(number), ..before })
                 }
@@ -55,9 +63,7 @@ pub(super) fn replay(disk: &dyn Disk, first: u64) -> Result<Replayed, OpenError>
         };
         match replayed {
             // The node went on in the segment before because there was no room for this one.
-            Some(before)
-                if last && bytes.len() <= SEGMENT_HEADER_BYTES && before.sequence > header.first_sequence =>
-            {
+            Some(before) if is_only_begun && before.sequence > header.first_sequence => {
                 return Ok(Replayed { abandoned: Some(number), ..before });
             }
             Some(before) if before.sequence != header.first_sequence => {
@@ -70,6 +76,7 @@ pub(super) fn replay(disk: &dyn Disk, first: u64) -> Result<Replayed, OpenError>
                 replayed = Some(replay_segment(header, &bytes, facts, frames, last)?);
             }
         }
+        bytes_before = bytes;
     }
     replayed.ok_or_else(|| damaged(first, 0, "the segment is missing"))
 }
@@ -83,10 +90,12 @@ fn replay_segment(
 ) -> Result<Replayed, OpenError> {
     let mut sequence = segment.first_sequence;
     let mut at = SEGMENT_HEADER_BYTES;
+    let mut last_payload = None;
     while let Some(Frame { sequence: found, payload, end }) = frame::open(&segment, bytes, at) {
         if found != sequence {
             return Err(damaged(segment.number, at as u64, "a frame has another's sequence number"));
         }
+        last_payload = Some(payload.clone());
         let payload = bytes.slice(payload);
         for fact in fact::read_all(&payload).map_err(|what| damaged(segment.number, at as u64, &what))? {
             match fact {
@@ -100,12 +109,9 @@ fn replay_segment(
         sequence += 1;
         frames += 1;
     }
-    // In a segment that is not the last, what is missing shows in the next one's first sequence.
-    if last && frame::find(&segment, bytes, at).is_some() {
-        return Err(damaged(segment.number, at as u64, "a frame is not whole, but one after it is"));
-    }
-    if last && frame::tail(&segment, bytes, at) == Tail::Damaged {
-        return Err(damaged(segment.number, at as u64, "the last frame is not what was written"));
+    // Before a segment with frames, what is missing shows in that one's first sequence.
+    if last {
+        check_end(&segment, bytes, at as u64)?;
     }
     sometimes!(
         last && bytes[at..].iter().any(|byte| *byte != 0),
@@ -113,7 +119,20 @@ fn replay_segment(
     );
     sometimes!(last && frames == 0, "a log without a frame is replayed");
     facts.log_bytes += (at - SEGMENT_HEADER_BYTES) as u64;
-    Ok(Replayed { facts, segment, end: at as u64, sequence, abandoned: None, frames })
+    let missing_table = last_payload.and_then(|payload| frame::missing_table(&segment, bytes, payload));
+    Ok(Replayed { facts, segment, end: at as u64, sequence, abandoned: None, missing_table, frames })
+}
+
+/// Errors where what follows the log's last whole frame, which ends at `end`, is nothing that a crash leaves.
+fn check_end(segment: &SegmentHeader, bytes: &[u8], end: u64) -> Result<(), OpenError> {
+    let at = usize::try_from(end).expect("the segment is in memory");
+    if frame::find(segment, bytes, at).is_some() {
+        return Err(damaged(segment.number, end, "a frame is not whole, but one after it is"));
+    }
+    if frame::tail(segment, bytes, at) == Tail::Damaged {
+        return Err(damaged(segment.number, end, "the last frame is not what was written"));
+    }
+    Ok(())
 }
 
 fn read_segment(disk: &dyn Disk, number: u64) -> io::Result<Bytes> {
