@@ -21,6 +21,8 @@ use super::body::{BodyError, Guarded, broken};
 const ROOM_BYTES: usize = 512 << 20;
 /// As many more for those that announce one piece at most: large and silent ones do not keep them out.
 const SMALL_ROOM_BYTES: usize = 64 << 20;
+/// About the most that a connection hands over at a time: by so much the reading goes beyond a piece.
+const FRAME_BYTES: usize = 64 << 10;
 /// A body that has not begun waits so long for room: its client can soon go elsewhere.
 const BEGIN_WITHIN: Duration = Duration::from_secs(10);
 /// One that has begun: as long as its pieces may take to be written, which is what the others wait for.
@@ -105,6 +107,8 @@ where
         let wanted = to_come.map_or(size, |bytes| size.min(rest.len() + bytes));
         let taken = room.take(wanted, is_small, within).await?;
         body.on_rest(left_at.elapsed());
+        // At once: a buffer that doubles ends twice as large as its room, and leaves as much again to the allocator.
+        rest.reserve(to_come.unwrap_or(0).min((size + FRAME_BYTES).saturating_sub(rest.len())));
         // A little more than a piece: whether it is the last one.
         while rest.len() <= size {
             let Some(frame) = body.frame().await else {
