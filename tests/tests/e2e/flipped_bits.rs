@@ -13,6 +13,7 @@ use holdfast_tests::cluster::{Cluster, RegistryKind};
 use holdfast_tests::http::request;
 use holdfast_tests::node::{Node, NodeOptions};
 
+use crate::large_objects::Noise;
 use crate::scale;
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -83,6 +84,73 @@ fn flipped_bits_are_never_served_and_all_are_mended() {
     }
 }
 
+/// Chance hardly ever hits a manifest, and of many flips in a file one that is found mends the others too. Here each
+/// file has one at a time, in each of its parts in turn, and is read through the node that has the damage.
+#[test]
+fn each_flipped_bit_of_a_large_object_is_found_by_itself() {
+    const OBJECTS: usize = 20;
+    const SIZE: usize = (1 << 20) + 77;
+    /// Two chunks and the root.
+    const TREE_END: usize = SIZE + 3 * 32;
+    const FOOTER_BYTES: usize = "flips/00".len() + 36;
+    let cluster = Cluster::start(3, RegistryKind::Embedded, &["--scrub-every-s", "1"]).unwrap();
+    let url = |node: &Node, number: usize| format!("{}/o/flips/{number:02}", node.url());
+    let put = |number: usize| {
+        let (node, mut body) = (&cluster.nodes[number % 3], vec![0; SIZE]);
+        Noise::new(number as u64, SIZE as u64).fill(&mut body);
+        assert_eq!(request("PUT", &url(node, number), &[], &body, PATIENCE).unwrap().status, 200);
+        // The answer needs only the two others.
+        let (path, whole) = wait_for("the upload is sealed", || {
+            let read = |path: PathBuf| fs::read(&path).ok().map(|bytes| (path, bytes));
+            let mut uploads = files(&node.options().data.join("uploads")).into_iter().filter_map(read);
+            uploads.find(|(_, bytes)| {
+                bytes.starts_with(&body) && bytes.len() == TREE_END + 4096 + 2 * FOOTER_BYTES
+            })
+        });
+        (node, path, whole)
+    };
+    let objects: Vec<_> = (0..OBJECTS).map(put).collect();
+    let (rounds, mut seed) = (scale::rounds(2, 50) as usize, 5);
+    for round in 0..rounds {
+        let mut places = Vec::new();
+        for (number, (node, path, whole)) in objects.iter().enumerate() {
+            let borders = [
+                0,
+                1 << 20,
+                SIZE,
+                TREE_END,
+                TREE_END + FOOTER_BYTES,
+                whole.len() - FOOTER_BYTES,
+                whole.len(),
+            ];
+            let part = (number / 3 + round) % (borders.len() - 1);
+            let at = borders[part] + next(&mut seed) % (borders[part + 1] - borders[part]);
+            flip_at(path, at as u64, 1 << (next(&mut seed) % 8));
+            places.push(at);
+            // The others are left to the scrub.
+            if number % 2 == 0 {
+                let answer = request("GET", &url(node, number), &[], &[], PATIENCE).unwrap();
+                assert!(answer.status == 200 && answer.body == whole[..SIZE], "byte {at}: {}", answer.status);
+            }
+        }
+        for ((_, path, whole), at) in objects.iter().zip(places) {
+            wait_for(&format!("byte {at} is mended"), || fs::read(path).ok().filter(|bytes| bytes == whole));
+        }
+    }
+    println!("{} flipped bits: none served, all mended", rounds * OBJECTS);
+}
+
+fn wait_for<T>(what: &str, look: impl Fn() -> Option<T>) -> T {
+    let limit = Instant::now() + MENDED_WITHIN;
+    loop {
+        if let Some(found) = look() {
+            return found;
+        }
+        assert!(Instant::now() < limit, "not within {MENDED_WITHIN:?}: {what}");
+        sleep(Duration::from_millis(100));
+    }
+}
+
 #[test]
 fn a_node_on_its_own_says_what_it_has_lost_until_that_is_accepted() {
     const OBJECTS: usize = 300;
@@ -150,9 +218,12 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 
 /// One bit, or two that are next to each other.
 fn flip(path: &Path, seed: &mut u64) {
+    let len = usize::try_from(fs::metadata(path).unwrap().len()).unwrap();
+    flip_at(path, (next(seed) % len) as u64, [1, 3][next(seed) % 2] << (next(seed) % 7));
+}
+
+fn flip_at(path: &Path, at: u64, bits: u8) {
     let file: File = OpenOptions::new().read(true).write(true).open(path).unwrap();
-    let len = usize::try_from(file.metadata().unwrap().len()).unwrap();
-    let (at, bits) = ((next(seed) % len) as u64, [1, 3][next(seed) % 2] << (next(seed) % 7));
     let mut byte = [0];
     file.read_exact_at(&mut byte, at).unwrap();
     file.write_all_at(&[byte[0] ^ bits], at).unwrap();

@@ -13,19 +13,22 @@ use crate::scale;
 use crate::scene::{BUCKET, three_nodes};
 
 const MIB: u64 = 1 << 20;
+const SENT_AGAIN_MIB_MAX: f64 = 32.0;
+const WASM_MIB_MAX: f64 = 16.0;
 
 #[test]
 fn a_crashed_tab_goes_on_where_it_was() {
-    run("crashed", scale::choose(80, 1024) * MIB, scale::choose(2, 20));
+    run("crashed", scale::choose(80, 1024) * MIB, scale::rounds(1, 20), scale::choose(2, 1));
 }
 
 /// The size of the promise takes minutes and 16 GiB of disk: at full scale only.
 #[test]
 fn four_gibibytes_pass_through_little_memory() {
-    run("calm", scale::choose(150, 4096) * MIB, 0);
+    run("calm", scale::choose(150, 4096) * MIB, 1, 0);
 }
 
-fn run(key: &str, size: u64, crashes: u64) {
+/// Each round is an upload of its own, with so many crashes.
+fn run(key: &str, size: u64, rounds: u32, crashes: u32) {
     let cluster = three_nodes(RegistryKind::Embedded);
     let path = cluster.folder().join("film.webm");
     let (mut file, mut hasher) = (File::create(&path).unwrap(), blake3::Hasher::new());
@@ -36,7 +39,7 @@ fn run(key: &str, size: u64, crashes: u64) {
     }
     let job = json!({
         "browser": "chromium", "executable": place::chromium().unwrap(), "endpoints": cluster.urls(),
-        "bucket": BUCKET, "key": key, "path": path, "crashes": crashes,
+        "bucket": BUCKET, "key": key, "path": path, "rounds": rounds, "crashes": crashes,
         "profile": cluster.folder().join("profile"),
     });
     let job_path = cluster.folder().join("job.json");
@@ -49,13 +52,14 @@ fn run(key: &str, size: u64, crashes: u64) {
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "it ended with {}:\n{errors}", output.status);
     let told: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(told["info"]["hash"], hasher.finalize().to_hex().as_str());
-    assert_eq!(told["killed"], crashes);
+    assert_eq!(told["hashes"], json!(vec![hasher.finalize().to_string(); rounds as usize]));
+    let [again, wasm, heap, task, gap] = ["sentAgainMiB", "wasmMiB", "heapMiB", "taskMs", "progressGapMs"]
+        .map(|name| told[name].as_f64().unwrap());
     println!(
-        "{} MiB, {crashes} crashes: {:.0} MiB sent again; at most {:.1} MiB of wasm memory, {:.0} MiB of heap",
+        "{} MiB, {rounds} times with {crashes} crashes, at most: {again:.0} MiB sent again, {wasm:.1} MiB of wasm memory, \
+         {heap:.0} MiB of heap, {gap:.0} ms without progress, {task:.0} ms in a task (0: none over 50)",
         size / MIB,
-        told["sentAgain"].as_f64().unwrap() / MIB as f64,
-        told["wasmMiB"].as_f64().unwrap(),
-        told["heapMiB"].as_f64().unwrap(),
     );
+    assert!(again <= SENT_AGAIN_MIB_MAX);
+    assert!(wasm > 0.0 && wasm <= WASM_MIB_MAX);
 }

@@ -3,9 +3,9 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::Path;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::process::{Command, Output};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{sleep, timeout};
 
 use crate::scale;
-use crate::scene::{BUCKET, client_of, play, three_nodes, until};
+use crate::scene::{BUCKET, client_of, counted, play, three_nodes, until};
 
 /// Bytes that look like no others, made as they are read. The same for the same seed.
 pub(crate) struct Noise {
@@ -70,53 +70,91 @@ fn a_node_killed_in_mid_transfer_costs_nothing() {
     let extra = ["--upload-expiry-s", "30"];
     let mut cluster =
         Cluster::start(3, RegistryKind::Embedded, &extra).unwrap_or_else(|error| panic!("{error}"));
-    let (rounds, size) = (scale::choose(2, 20), scale::choose(96, 1024) << 20);
+    let (rounds, size) = (u64::from(scale::rounds(2, 20)), scale::choose(96, 1024) << 20);
     play(async {
         let client = client_of(&cluster);
         for round in 0..rounds {
-            let (key, victim) = (format!("film-{round}"), round as usize % 3);
-            let expected = Noise::hash(round, size);
-            let calm = put(&client, &key, round, size).await;
-            let noise = Noise::new(round, size);
-            let given = noise.given.clone();
-            let began = Instant::now();
-            let putting = client.put_from(BUCKET, &key, noise, PutOptions::default());
-            let killing = async {
-                until("half of it is sent", Duration::from_secs(120), || async {
-                    given.load(Ordering::Relaxed) > size / 2
-                })
-                .await;
-                cluster.nodes[victim].kill().unwrap();
-            };
-            let (info, ()) = tokio::join!(putting, killing);
-            let disturbed = began.elapsed();
-            assert_eq!(info.unwrap().hash, *expected.as_bytes());
-            restart(&mut cluster, victim);
-
-            let mut reading = client.read(BUCKET, &key, GetOptions::default()).await.unwrap();
-            let (mut hasher, mut seen, mut longest) = (blake3::Hasher::new(), 0, Duration::ZERO);
-            let mut last = Instant::now();
-            while let Some(piece) = reading.next().await {
-                let piece = piece.unwrap();
-                longest = longest.max(last.elapsed());
-                last = Instant::now();
-                let half = size / 2;
-                if seen < half && seen + piece.len() as u64 >= half {
-                    cluster.nodes[(victim + 1) % 3].kill().unwrap();
-                }
-                seen += piece.len() as u64;
-                hasher.update(&piece);
-            }
-            assert_eq!(hasher.finalize(), expected);
-            restart(&mut cluster, (victim + 1) % 3);
+            let key = format!("film-{round}");
+            let calm = put(&client, &key, rounds + round, size).await;
+            let (disturbed, put_gap) = put_with_a_kill(&mut cluster, &client, &key, round, size).await;
+            let (hash, read_gap) = read_with_a_kill(&mut cluster, &client, &key).await;
+            assert_eq!(hash, Noise::hash(round, size));
             // Twenty of them would fill a disk.
             client.delete(BUCKET, &key, DeleteOptions::default()).await.unwrap();
             println!(
-                "{} MiB: put in {calm:.1?}, with a node killed in {disturbed:.1?}; read with another one killed, longest gap {longest:.2?}",
+                "{} MiB: put in {calm:.1?}, with a node killed in {disturbed:.1?}, longest gap {put_gap:.2?}; read with its node killed, longest gap {read_gap:.2?}",
                 size >> 20
             );
         }
     });
+}
+
+/// At half of it the node that takes the chunks is killed, or in odd rounds one that they are passed on to. How long
+/// the put took, and the longest time after the kill in which no byte was taken.
+async fn put_with_a_kill(
+    cluster: &mut Cluster,
+    client: &Client,
+    key: &str,
+    round: u64,
+    size: u64,
+) -> (Duration, Duration) {
+    let (noise, traffic) = (Noise::new(round, size), Traffic::from_now(cluster, "object_bytes_in"));
+    let given = noise.given.clone();
+    let given = || given.load(Ordering::Relaxed);
+    let beyond =
+        |bytes| until("more is sent", Duration::from_secs(120), move || async move { given() > bytes });
+    let began = Instant::now();
+    let putting = async { client.put_from(BUCKET, key, noise, PutOptions::default()).await.unwrap() };
+    let killing = async {
+        beyond(size / 2).await;
+        let victim = (traffic.busiest(cluster) + round as usize % 2) % cluster.nodes.len();
+        cluster.nodes[victim].kill().unwrap();
+        let mut longest = Duration::ZERO;
+        while given() < size {
+            longest = longest.max(beyond(given()).await);
+        }
+        (victim, longest)
+    };
+    let (_, (victim, longest)) = tokio::join!(putting, killing);
+    let took = began.elapsed();
+    restart(cluster, victim);
+    (took, longest)
+}
+
+/// At half of it the node that sends the chunks is killed. The hash of what came, and the longest wait for a piece.
+async fn read_with_a_kill(cluster: &mut Cluster, client: &Client, key: &str) -> (blake3::Hash, Duration) {
+    let traffic = Traffic::from_now(cluster, "object_bytes_out");
+    let mut reading = client.read(BUCKET, key, GetOptions::default()).await.unwrap();
+    let (mut hasher, mut victim) = (blake3::Hasher::new(), None);
+    let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
+    while let Some(piece) = reading.next().await {
+        longest = longest.max(last.elapsed());
+        last = Instant::now();
+        hasher.update(&piece.unwrap());
+        if victim.is_none() && hasher.count() >= reading.info.size / 2 {
+            let busiest = *victim.insert(traffic.busiest(cluster));
+            cluster.nodes[busiest].kill().unwrap();
+        }
+    }
+    restart(cluster, victim.unwrap());
+    (hasher.finalize(), longest)
+}
+
+/// Tells which node a transfer goes through: the death of another one may not be noticed at all.
+struct Traffic {
+    counter: &'static str,
+    before: Vec<u64>,
+}
+
+impl Traffic {
+    fn from_now(cluster: &Cluster, counter: &'static str) -> Self {
+        Self { counter, before: cluster.nodes.iter().map(|node| counted(node, counter)).collect() }
+    }
+
+    fn busiest(&self, cluster: &Cluster) -> usize {
+        let since = |&node: &usize| counted(&cluster.nodes[node], self.counter) - self.before[node];
+        (0..cluster.nodes.len()).max_by_key(since).unwrap()
+    }
 }
 
 /// A web server passes objects on to its visitors, by one client for all of them, and some of them stand still.
@@ -195,47 +233,50 @@ fn restart(cluster: &mut Cluster, node: usize) {
 fn kills_lose_nothing_and_leave_nothing() {
     const SIZE: u64 = 5 << 20;
     const KEYS: u64 = 4;
+    /// On disk beside an object's bytes: its manifest, and what the file system adds.
+    const OVERHEAD_MAX: u64 = 64 << 10;
     let extra = ["--upload-expiry-s", "3"];
     let mut cluster =
         Cluster::start(3, RegistryKind::Embedded, &extra).unwrap_or_else(|error| panic!("{error}"));
     play(async {
         let client = client_of(&cluster);
         let mut seeds = vec![None; KEYS as usize];
-        for round in 0..scale::choose(12, 200) {
-            let key = round % KEYS;
+        let (rounds, mut in_the_middle) = (scale::choose(12, 200), 0);
+        // How long the last put took, and the last delete: fixed moments would miss them on another machine.
+        let mut took = [50, 2].map(Duration::from_millis);
+        for round in 0..rounds {
+            let (key, victim, deletes) = (round % KEYS, round as usize % 3, round % 5 == 4);
             let name = format!("k{key}");
-            let victim = round as usize % 3;
-            let changing = async {
-                if round % 5 == 4 {
+            let mut changing = pin!(async {
+                if deletes {
                     client.delete(BUCKET, &name, DeleteOptions::default()).await.map(|_| None)
                 } else {
                     let put = client.put_from(BUCKET, &name, Noise::new(round, SIZE), PutOptions::default());
                     put.await.map(|_| Some(round))
                 }
+            });
+            let (began, took) = (Instant::now(), &mut took[usize::from(deletes)]);
+            let ended = timeout(took.mul_f64((round * 37 % 101) as f64 / 100.0), &mut changing).await;
+            let until_the_kill = began.elapsed();
+            // After the answer it is still removing what was replaced.
+            cluster.nodes[victim].kill().unwrap();
+            in_the_middle += u64::from(ended.is_err());
+            let changed;
+            (changed, *took) = match ended {
+                Ok(changed) => (changed, until_the_kill),
+                Err(_) => (changing.await, began.elapsed()),
             };
-            let killing = async {
-                // From the first chunk to the word that it is there.
-                sleep(Duration::from_millis(round * 37 % 120)).await;
-                cluster.nodes[victim].kill().unwrap();
-            };
-            let (changed, ()) = tokio::join!(changing, killing);
             seeds[key as usize] = changed.unwrap_or_else(|error| panic!("round {round}: {error}"));
+            // Each time, and without that node: a later put would hide what was lost.
+            assert_stored(&client, &seeds, SIZE).await;
             restart(&mut cluster, victim);
         }
-        let mut left = 0;
-        for (key, seed) in (0..).zip(&seeds) {
-            let got = client.get(BUCKET, &format!("k{key}"), GetOptions::default()).await;
-            match seed {
-                Some(seed) => {
-                    left += 1;
-                    assert_eq!(got.unwrap().info.hash, *Noise::hash(*seed, SIZE).as_bytes(), "k{key}");
-                }
-                None => assert!(got.unwrap_err().is_not_found()),
-            }
-        }
+        assert_stored(&client, &seeds, SIZE).await;
+        println!("{rounds} kills: {in_the_middle} before the answer, the others right after it");
+        let left = seeds.iter().flatten().count();
         for node in &cluster.nodes {
             let uploads = node.options().data.join("uploads");
-            let files = || fs::read_dir(&uploads).unwrap().count();
+            let files = || fs::read_dir(&uploads).unwrap();
             until(
                 "each node keeps what its objects need, and nothing else",
                 Duration::from_secs(60),
@@ -245,12 +286,26 @@ fn kills_lose_nothing_and_leave_nothing() {
                         let url = format!("{}/o/{BUCKET}/k{key}", node.url());
                         http::request("HEAD", &url, &[], &[], Duration::from_secs(5)).unwrap();
                     }
-                    files() == left
+                    let sizes = files().map(|file| Some(file.ok()?.metadata().ok()?.blocks() * 512));
+                    let fit = sizes
+                        .map(|size| size.is_some_and(|size| (SIZE..=SIZE + OVERHEAD_MAX).contains(&size)));
+                    fit.eq(vec![true; left])
                 },
             )
             .await;
         }
     });
+}
+
+/// Each key has the bytes of its seed, or is not there where it has none.
+async fn assert_stored(client: &Client, seeds: &[Option<u64>], size: u64) {
+    for (key, seed) in seeds.iter().enumerate() {
+        let got = client.get(BUCKET, &format!("k{key}"), GetOptions::default()).await;
+        match seed {
+            Some(seed) => assert_eq!(blake3::hash(&got.unwrap().body), Noise::hash(*seed, size), "k{key}"),
+            None => assert!(got.unwrap_err().is_not_found(), "k{key}"),
+        }
+    }
 }
 
 #[test]

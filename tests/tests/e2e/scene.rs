@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use holdfast::Client;
 use holdfast_tests::cluster::{Cluster, RegistryKind};
+use holdfast_tests::http;
+use holdfast_tests::node::Node;
 
 /// The bucket of all scenes.
 pub(crate) const BUCKET: &str = "scene";
@@ -27,6 +29,14 @@ pub(crate) fn three_nodes(registry: RegistryKind) -> Cluster {
 /// A client that knows all nodes of a cluster.
 pub(crate) fn client_of(cluster: &Cluster) -> Client {
     Client::connect(cluster.urls()).expect("the addresses are valid")
+}
+
+/// What a node has counted since its start, by the counter's name between `holdfast_` and `_total`.
+pub(crate) fn counted(node: &Node, counter: &str) -> u64 {
+    let url = format!("{}/metrics", node.url());
+    let metrics = http::request("GET", &url, &[], &[], Duration::from_secs(30)).unwrap().text();
+    let name = format!("holdfast_{counter}_total ");
+    metrics.lines().find_map(|line| line.strip_prefix(&name)).expect("nodes count that").parse().unwrap()
 }
 
 /// Asks again and again until it is so; how long that took. Panics with `what` when it is not so `within` that time.
