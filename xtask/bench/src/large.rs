@@ -2,12 +2,12 @@
 //! transport.
 
 use std::fs::{self, File};
-use std::io::{Cursor, Write as _};
+use std::io::{self, Cursor, Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -34,10 +34,13 @@ const GET_MIB_PER_S_MIN: f64 = 1024.0;
 const PEER_PUT: f64 = 54.0 * 2.5;
 const PEER_GET: f64 = 483.0 * 2.0;
 const MEMORY_MIB_MAX: f64 = 200.0;
-/// Clients on slow lines, half of them reading, and how long each waits after so many bytes.
+/// Slow clients, half of them reading, and how long each waits after so many bytes.
 const SLOW_CLIENTS: usize = 64;
 const SLOW_PIECE: usize = 64 << 10;
 const SLOW_PAUSE: Duration = Duration::from_millis(20);
+/// What each of them moves.
+const SLOW_BYTES: usize = 8 * MIB;
+const SLOW_PATIENCE: Duration = Duration::from_secs(60);
 
 /// What `holdfast-bench large` takes.
 #[derive(Args)]
@@ -114,11 +117,12 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
         "get 4 MiB, 4 in flight",
     ]
     .map(|name| Row { name: name.to_owned(), ..Row::default() });
+    let plain_files = cluster.folder().join("plain");
     for round in 0..*rounds {
         for (what, row) in rows.iter_mut().enumerate() {
             let (cpu, began) = (usage::cpu(&nodes), Instant::now());
             let moved = match what {
-                0 => write_and_sync(data, large).await?,
+                0 => write_and_sync(&plain_files, large).await?,
                 1 => put(&client, large).await?,
                 2 => get(&client, large).await?,
                 3 => stream(&echo_url, large).await?,
@@ -128,11 +132,23 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
                 / MIB as f64;
             row.mib_per_s.push(moved / began.elapsed().as_secs_f64());
             row.cpu_ms.push(usage::cpu(&nodes).saturating_sub(cpu).as_secs_f64() * 1e3 / moved);
+            if what == 0 {
+                // To give room back is work for the disk that belongs neither to this row nor to the next.
+                fs::remove_dir_all(&plain_files)?;
+                File::open(cluster.folder())?.sync_all()?;
+            }
         }
         println!("round {} of {rounds}", round + 1);
     }
+    let peak_mib = || {
+        let peaks = nodes.iter().filter_map(|&id| usage::resident(id)).map(|(_, peak)| peak);
+        peaks.max().unwrap_or(0) as f64 / MIB as f64
+    };
+    println!("most memory of a node so far: {:.0} MiB", peak_mib());
     slow_clients(&client, large).await?;
-    let peak = nodes.iter().filter_map(|&id| usage::resident(id)).map(|(_, peak)| peak).max().unwrap_or(0);
+    println!("after {SLOW_CLIENTS} slow programs: {:.0} MiB", peak_mib());
+    slow_lines(cluster.nodes[0].address(), large).await?;
+    println!("after {SLOW_CLIENTS} slow lines to one node: {:.0} MiB", peak_mib());
     for row in &rows {
         let least = row.mib_per_s.iter().copied().fold(f64::INFINITY, f64::min);
         let most = row.mib_per_s.iter().copied().fold(0.0, f64::max);
@@ -143,7 +159,7 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
             median(&row.cpu_ms)
         );
     }
-    for bar in judge(&rows.each_ref().map(Row::median), peak as f64 / MIB as f64) {
+    for bar in judge(&rows.each_ref().map(Row::median), peak_mib()) {
         bar.print();
     }
     Ok(())
@@ -183,7 +199,7 @@ async fn write_and_sync(data: &Path, load: Load) -> Result<usize, Failure> {
                 }
                 file.sync_all()?;
             }
-            fs::remove_dir_all(&folder)
+            io::Result::Ok(())
         });
     }
     while let Some(ended) = loops.join_next().await {
@@ -252,21 +268,20 @@ fn key(load: Load, number: usize) -> String {
     format!("{}/{number}", load.object_bytes)
 }
 
-/// All read and write at the same time over slow lines, for some seconds.
+/// Programs that take and give their bytes slowly, all at the same time. To the nodes each chunk is quick.
 async fn slow_clients(client: &Client, load: Load) -> Result<(), Failure> {
-    let (began, next) = (Instant::now(), Arc::new(AtomicUsize::new(0)));
     let mut clients = JoinSet::new();
     for number in 0..SLOW_CLIENTS {
-        let (client, next) = (client.clone(), next.clone());
+        let client = client.clone();
         clients.spawn(async move {
             if number % 2 == 0 {
-                let source = Slow { left: 8 * MIB, pause: Box::pin(sleep(Duration::ZERO)) };
+                let source = Slow { left: SLOW_BYTES, pause: Box::pin(sleep(Duration::ZERO)) };
                 client.put_from(BUCKET, &format!("slow/{number}"), source, PutOptions::default()).await?;
                 return Ok::<_, Failure>(());
             }
-            let key = key(load, next.fetch_add(1, Ordering::Relaxed) % load.count);
+            let key = key(load, number / 2 % load.count);
             let mut reading = client.read(BUCKET, &key, GetOptions::default()).await?;
-            for _ in 0..8 {
+            for _ in 0..SLOW_BYTES / MIB {
                 let piece = reading.next().await.ok_or("the object ends early")??;
                 sleep(SLOW_PAUSE * u32::try_from(piece.len() / SLOW_PIECE)?).await;
             }
@@ -276,8 +291,52 @@ async fn slow_clients(client: &Client, load: Load) -> Result<(), Failure> {
     while let Some(ended) = clients.join_next().await {
         ended??;
     }
-    println!("{SLOW_CLIENTS} slow clients: {:.1} s", began.elapsed().as_secs_f64());
     Ok(())
+}
+
+/// Plain HTTP over connections that are slow themselves: here it is the node that waits with the bytes.
+async fn slow_lines(node: SocketAddr, load: Load) -> Result<(), Failure> {
+    let mut lines = JoinSet::new();
+    for number in 0..SLOW_CLIENTS {
+        lines.spawn_blocking(move || {
+            let mut line = TcpStream::connect(node)?;
+            line.set_read_timeout(Some(SLOW_PATIENCE))?;
+            line.set_write_timeout(Some(SLOW_PATIENCE))?;
+            if number % 2 == 0 {
+                let length = format!("content-length: {SLOW_BYTES}");
+                write!(line, "PUT /o/{BUCKET}/line/{number} HTTP/1.1\r\nhost: {node}\r\n{length}\r\n\r\n")?;
+                trickle(|piece| line.write_all(piece))?;
+                expect_success(&mut line)
+            } else {
+                let key = key(load, number / 2 % load.count);
+                write!(line, "GET /o/{BUCKET}/{key} HTTP/1.1\r\nhost: {node}\r\n\r\n")?;
+                expect_success(&mut line)?;
+                trickle(|piece| line.read_exact(piece))
+            }
+        });
+    }
+    while let Some(ended) = lines.join_next().await {
+        ended??;
+    }
+    Ok(())
+}
+
+fn trickle(mut step: impl FnMut(&mut [u8]) -> io::Result<()>) -> Result<(), Failure> {
+    let mut piece = vec![0x5a; SLOW_PIECE];
+    for _ in 0..SLOW_BYTES / SLOW_PIECE {
+        step(&mut piece)?;
+        thread::sleep(SLOW_PAUSE);
+    }
+    Ok(())
+}
+
+fn expect_success(line: &mut TcpStream) -> Result<(), Failure> {
+    let mut status = [0; 12];
+    line.read_exact(&mut status)?;
+    match &status {
+        b"HTTP/1.1 200" => Ok(()),
+        _ => Err(format!("a slow line is answered with {}", status.escape_ascii()).into()),
+    }
 }
 
 /// A source that gives few bytes at a time.
@@ -291,7 +350,7 @@ impl AsyncRead for Slow {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
-    ) -> Poll<std::io::Result<()>> {
+    ) -> Poll<io::Result<()>> {
         std::task::ready!(self.pause.as_mut().poll(context));
         let length = self.left.min(SLOW_PIECE).min(buffer.remaining());
         buffer.initialize_unfilled_to(length).fill(0x5a);
