@@ -29,6 +29,8 @@ use super::witnessed;
 
 /// The log's first segment.
 const SEGMENT_FIRST: u64 = 1;
+/// In one start. A disk that damages so many new files is treated like one that has no room for them.
+const MENDS_MAX: usize = 3;
 
 /// An open data folder. Nothing runs on it yet.
 pub(super) struct Opened {
@@ -76,22 +78,27 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     };
     let mut mend_after = options.mend_after;
     let mut on_damage = OnDamage::Fail;
-    if mends || meta.is_damaged {
-        // Else it was counted when it was met.
-        count(&options.integrity_errors, u64::from(!mends));
-        if mend(&env.disk, options, &base, &meta, lost.clone())? {
-            drop(base);
-            unmended::forget(disk)?;
-            lost = lost::read(disk)?;
-            (base, meta) = open_base()?;
-        } else {
-            if meta.lost_promises {
-                sometimes!("a node that has lost its promises has no room to mend them");
-                lost = Some(lost.unwrap_or_default().and_promises());
-            }
-            // Whoever ended the store because of the damage would meet it again at the next start, and so on.
-            (mend_after, on_damage) = (None, OnDamage::Keep);
+    // Else it was counted when it was met.
+    count(&options.integrity_errors, u64::from(meta.is_damaged && !mends));
+    let mut is_damaged = mends || meta.is_damaged;
+    for _ in 0..MENDS_MAX {
+        if !is_damaged || !mend(&env.disk, options, &base, &meta, lost.clone())? {
+            break;
         }
+        drop(base);
+        unmended::forget(disk)?;
+        lost = lost::read(disk)?;
+        (base, meta) = open_base()?;
+        // The new file is on the same disk. Promises that cannot be read there must not count as none.
+        is_damaged = meta.is_damaged;
+    }
+    if is_damaged {
+        if meta.lost_promises {
+            sometimes!("a node that has lost its promises has no room to mend them");
+            lost = Some(lost.unwrap_or_default().and_promises());
+        }
+        // Whoever ended the store because of the damage would meet it again at the next start, and so on.
+        (mend_after, on_damage) = (None, OnDamage::Keep);
     }
     if meta.node != identity.node {
         return Err(OpenError::Damaged(format!(
