@@ -186,6 +186,7 @@ async fn bootstrap(inner: Weak<Inner>) {
 enum Tried {
     /// Nothing, until the view changes.
     Nothing,
+    /// A layout, now or soon.
     Write,
     /// A layout that ends a fork.
     Rejoin,
@@ -243,6 +244,12 @@ impl Inner {
                     return Tried::RejoinInVain;
                 }
                 (Why::Forked, self.registry.replace_layout(*revision, &next).await)
+            }
+            // What the registry has lost is still on its way to this node's disk: no view tells when it is in force.
+            (HeldLayout::Layout(held, _), _)
+                if seen.layout.as_ref().is_some_and(|(last, _)| last != held) =>
+            {
+                return Tried::Write;
             }
             _ => return Tried::Nothing,
         };
