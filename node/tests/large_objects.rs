@@ -184,6 +184,15 @@ async fn what_is_missing_everywhere_is_told_until_it_is_back() {
     let record = cluster.members[0].engine.get(film.name.clone(), soon()).await.unwrap();
     let body = LargeBody::of(&film.name, record.object().unwrap()).unwrap();
     assert!(cluster.members[0].engine.read_chunk(&body, 1, soon()).await.is_err());
+    // The news takes a moment to go round; from then on it must stay.
+    let deadline = soon();
+    for member in &cluster.members {
+        while member.engine.status(false).await.partitions.is_some_and(|counts| counts.whole == counts.total)
+        {
+            assert!(Instant::now() < deadline, "it still says that all is whole");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
     for _ in 0..20 {
         tokio::time::sleep(Duration::from_millis(100)).await;
         for member in &cluster.members {
