@@ -115,8 +115,9 @@ async fn put_with_a_kill(
         }
         (victim, longest)
     };
-    let (_, (victim, longest)) = tokio::join!(putting, killing);
+    let (info, (victim, longest)) = tokio::join!(putting, killing);
     let took = began.elapsed();
+    assert_eq!(info.hash, *Noise::hash(round, size).as_bytes());
     restart(cluster, victim);
     (took, longest)
 }
