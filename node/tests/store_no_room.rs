@@ -262,3 +262,20 @@ async fn damage_that_there_is_no_room_to_mend_does_not_end_the_store() {
         assert_eq!(store.read(&name(&key(number)), true).unwrap().unwrap().0, ballot(2, 1));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_file_that_is_begun_anew_needs_no_room_to_be_mended() {
+    let disk = new_disk(1);
+    open(&disk, false).await.close().await.unwrap();
+    disk.edit("heads.redb", |bytes| bytes.truncate(4096));
+    let mut opened = 0;
+    for room in (1..100).map(|step| step << 12) {
+        let disk = disk.crash_point("closed").kill();
+        disk.set_capacity(Some(disk.used() + room));
+        let options = StoreOptions { mend: true, ..options() };
+        let Ok(store) = Store::open(&env(&disk, 1, Blocking::InPlace), options).await else { continue };
+        opened += 1;
+        assert!(store.lost().is_some() && !store.has_damage(), "with room for {room} bytes");
+    }
+    assert!(opened > 0);
+}

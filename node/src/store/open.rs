@@ -60,7 +60,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         let meta = base.meta()?.ok_or_else(|| OpenError::Damaged(format!("{BASE_FILE} is empty")))?;
         Ok((base, meta))
     };
-    let mends = options.mend || unmended::is_noted(disk)?;
+    let mut mends = options.mend || unmended::is_noted(disk)?;
     let heals = mends || options.mend_after.is_some();
     let (mut base, mut meta) = match (open_base(), segments(disk)?.first()) {
         (Err(OpenError::Damaged(why)), Some(wal_first)) if heals => {
@@ -72,6 +72,8 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
             begin_anew(&env.disk, options, identity.node, *wal_first)?;
             unmended::forget(disk)?;
             lost = lost::read(disk)?;
+            // The damage has gone with the old file: to mend the new one would only take room that may not be there.
+            mends = false;
             open_base()?
         }
         (opened, _) => opened?,
