@@ -151,6 +151,7 @@ impl Engine {
             unanswered,
             waiting: Mutex::default(),
             leaderships,
+            in_force: Arc::default(),
             moving: Arc::default(),
             progress: Mutex::default(),
             caught_up: Mutex::default(),

@@ -2,11 +2,13 @@
 //! again what was not answered. Each duty sleeps until something happens that it is there for.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::placement::{Layout, Member, PlanError, first_layout};
 use holdfast_core::sometimes;
@@ -153,6 +155,7 @@ async fn follow(inner: Weak<Inner>) {
 /// older copy, the layout that this node knows.
 async fn bootstrap(inner: Weak<Inner>) {
     let Some(mut views) = inner.upgrade().map(|inner| inner.registry.view()) else { return };
+    let Some(in_force) = inner.upgrade().map(|inner| inner.in_force.clone()) else { return };
     let mut waits = REJOIN_EVERY.0;
     loop {
         let seen = views.borrow_and_update().clone();
@@ -162,8 +165,15 @@ async fn bootstrap(inner: Weak<Inner>) {
         };
         // Once it is there, the view says so.
         match tried {
-            Tried::Nothing if views.changed().await.is_err() => return,
-            Tried::Nothing => waits = REJOIN_EVERY.0,
+            Tried::Nothing => {
+                waits = REJOIN_EVERY.0;
+                // What the registry has lost may still be on its way to this node's disk, or only a peer knows it.
+                if let Either::Left((Err(_), _)) =
+                    select(pin!(views.changed()), pin!(in_force.notified())).await
+                {
+                    return;
+                }
+            }
             Tried::Write => sleep(BOOTSTRAP_EVERY).await,
             Tried::Rejoin => sleep(REJOIN_EVERY.0).await,
             Tried::RejoinInVain => {
@@ -184,9 +194,8 @@ async fn bootstrap(inner: Weak<Inner>) {
 
 /// What the registry was to be given.
 enum Tried {
-    /// Nothing, until the view changes.
+    /// Nothing, until it or this node has another layout, or other nodes are registered.
     Nothing,
-    /// A layout, now or soon.
     Write,
     /// A layout that ends a fork.
     Rejoin,
@@ -244,12 +253,6 @@ impl Inner {
                     return Tried::RejoinInVain;
                 }
                 (Why::Forked, self.registry.replace_layout(*revision, &next).await)
-            }
-            // What the registry has lost is still on its way to this node's disk: no view tells when it is in force.
-            (HeldLayout::Layout(held, _), _)
-                if seen.layout.as_ref().is_some_and(|(last, _)| last != held) =>
-            {
-                return Tried::Write;
             }
             _ => return Tried::Nothing,
         };

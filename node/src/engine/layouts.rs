@@ -55,6 +55,7 @@ impl Inner {
         }
         self.progress.lock().on_layout(&view.layout, Instant::now());
         self.leaderships.notify_one();
+        self.in_force.notify_one();
         self.moving.notify_one();
         self.note_readiness();
     }

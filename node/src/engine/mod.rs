@@ -139,6 +139,8 @@ pub(super) struct Inner {
     waiting: Mutex<Vec<Partition>>,
     /// Leaderships may be due: there is another layout, a leadership was lost, or a peer answers (again).
     leaderships: Arc<Notify>,
+    /// There is another layout: the registry may lack it.
+    in_force: Arc<Notify>,
     /// There is another layout: partitions may move here.
     moving: Arc<Notify>,
     /// How far they have come.

@@ -89,6 +89,31 @@ scenario!(nodes_that_start_next_to_an_older_backup_keep_the_newer_layout, short_
     works_at(world, serving, 2);
 });
 
+// Nothing changes in the registry at the time when those who reach it come to know better.
+scenario!(a_lost_layout_that_a_peer_tells_is_given_back, short_leases(), |world| {
+    world.wait_whole();
+    all_registered_within(world, 5 * S);
+    let others = ["n0", "n1"];
+    world.registry().lock().begin(RegistryFault::Restore);
+    for node in others {
+        world.kill(node);
+    }
+    assert!(world.relayout());
+    world.run_for(S);
+    let lost = layout_of(world).unwrap().version;
+    world.isolate("n2", &[]);
+    world.registry().lock().end(RegistryFault::Restore);
+    for node in others {
+        world.restart(node);
+    }
+    world.run_for(10 * S);
+    assert!(layout_of(world).unwrap().version < lost);
+    for node in others {
+        world.heal(node, "n2");
+    }
+    held_within(world, lost, 30 * S);
+});
+
 fn four_nodes() -> WorldOptions {
     WorldOptions { nodes: 4, ..short_leases() }
 }
