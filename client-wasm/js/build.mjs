@@ -20,7 +20,7 @@ if (process.argv.includes("--tests")) {
   mkdirSync(here("dist"));
   cpSync(here("src/generated/core_bg.wasm"), here("dist/core_bg.wasm"));
   const minify = { minify: true, legalComments: "none" };
-  await build({ ...common, ...minify, entryPoints: ["src/index.ts"], outdir: "dist" });
+  await build({ ...common, ...minify, entryPoints: ["src/index.ts", "src/hash-worker.ts"], outdir: "dist" });
   await build({ ...common, ...minify, entryPoints: ["src/inline.ts"], outdir: "dist", splitting: true });
   await build({ ...common, ...minify, entryPoints: ["src/workerd.ts"], outdir: "dist", external: ["./core_bg.wasm"] });
   execFileSync(process.execPath, [here("node_modules/typescript/bin/tsc"), "-p", here("tsconfig.types.json")], { stdio: "inherit" });
@@ -33,7 +33,7 @@ function writeSizes() {
     const bytes = readFileSync(here(`dist/${name}`));
     return { raw: bytes.length, gzip: gzipSync(bytes, { level: 9 }).length, brotli: brotliCompressSync(bytes).length };
   };
-  const report = { command: "cargo xtask wasm", entry: sizes("index.js"), wasm: sizes("core_bg.wasm") };
+  const report = { command: "cargo xtask wasm", entry: sizes("index.js"), worker: sizes("hash-worker.js"), wasm: sizes("core_bg.wasm") };
   mkdirSync(here("docs"), { recursive: true });
   writeFileSync(here("docs/bundle-size.json"), `${JSON.stringify(report, null, 2)}\n`);
   console.log(`entry ${report.entry.gzip} B gzip, wasm ${report.wasm.gzip} B gzip (${report.wasm.brotli} B brotli)`);

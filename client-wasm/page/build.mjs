@@ -22,5 +22,6 @@ await build({
 for (const name of ["index.html", "page.css", "icon.svg"]) {
   cpSync(here(name), here(`dist/${name}`));
 }
-// Beside the script, where the package looks for it.
+// Beside the script, where the package looks for them.
+cpSync(here("../js/dist/hash-worker.js"), here("dist/hash-worker.js"));
 cpSync(here("../js/dist/core_bg.wasm"), here("dist/core_bg.wasm"));

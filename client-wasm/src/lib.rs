@@ -307,6 +307,12 @@ impl Core {
         Ok(if item { request::item(&request, 0) } else { request })
     }
 
+    /// What an object of `size` bytes has of a get's `range`: `{"start":…,"end":…}`, without the byte at `end`.
+    #[wasm_bindgen(js_name = bytesWanted)]
+    pub fn bytes_wanted(&self, range: &str, size: f64) -> Result<String, String> {
+        response::bytes_wanted(range, size as u64).map_err(thrown)
+    }
+
     /// The request of a head.
     #[wasm_bindgen(js_name = headRequest)]
     pub fn head_request(&self, bucket: &str, key: &str) -> Result<Vec<u8>, String> {

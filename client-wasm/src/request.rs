@@ -3,6 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use holdfast_core::byte_range::ByteRange;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, KEY_BYTES_MAX, ObjectName, OpId};
 use holdfast_core::record::{
@@ -93,12 +94,11 @@ pub(crate) fn item(head: &[u8], rest: usize) -> Vec<u8> {
     bytes
 }
 
-/// A get. `range` is `""` for the whole body, else as in HTTP without the unit: `first-last`, `first-` or `-suffix`.
+/// A get. `range` is as of [`byte_range`], and only checked: nothing would prove a part of a body that lies in its
+/// record.
 pub(crate) fn get(bucket: &str, key: &str, range: &str, if_none_match: &str) -> Result<Vec<u8>, Fault> {
     let mut request = named(bucket, key)?;
-    if !range.is_empty() {
-        request.message(3, &byte_range(range)?);
-    }
+    byte_range(range)?;
     if !if_none_match.is_empty() {
         if_none_match.parse::<Version>()?;
     }
@@ -225,23 +225,8 @@ fn write_condition(request: &mut Writer, text: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-fn byte_range(text: &str) -> Result<Vec<u8>, Fault> {
-    let wrong = || invalid("a range is whole numbers: start, and end after it, or a suffix");
-    let number = |text: &str| text.parse::<u64>().map_err(|_| wrong());
-    let (first, last) = text.split_once('-').ok_or_else(wrong)?;
-    let mut range = Writer::default();
-    if first.is_empty() {
-        range.present(2, number(last)?);
-        return Ok(range.finish());
-    }
-    let first = number(first)?;
-    range.present(1, first);
-    if !last.is_empty() {
-        let last = number(last)?;
-        if last < first {
-            return Err(wrong());
-        }
-        range.present(3, last);
-    }
-    Ok(range.finish())
+/// `""` for the whole body, else as in HTTP without the unit: `first-last`, `first-` or `-suffix`.
+pub(crate) fn byte_range(text: &str) -> Result<Option<ByteRange>, Fault> {
+    let range = (!text.is_empty()).then(|| text.parse()).transpose();
+    range.map_err(|_| invalid("a range is whole numbers: start, and end after it, or a suffix"))
 }

@@ -67,21 +67,13 @@ fn every_condition_is_written_as_prost_writes_it() {
 }
 
 #[test]
-fn ranges_are_written_as_prost_writes_them() {
-    use v1::byte_range::Start;
-    let cases = [
-        ("", None),
-        ("0-", Some(v1::ByteRange { start: Some(Start::First(0)), last: None })),
-        ("0-0", Some(v1::ByteRange { start: Some(Start::First(0)), last: Some(0) })),
-        ("7-300", Some(v1::ByteRange { start: Some(Start::First(7)), last: Some(300) })),
-        ("-5", Some(v1::ByteRange { start: Some(Start::Suffix(5)), last: None })),
-    ];
-    for (text, range) in cases {
-        let expected =
-            v1::GetRequest { bucket: "b".into(), key: "k".into(), range, if_none_match: VERSION.into() };
+fn ranges_are_checked_and_not_sent() {
+    let expected =
+        v1::GetRequest { bucket: "b".into(), key: "k".into(), range: None, if_none_match: VERSION.into() };
+    for text in ["", "0-", "7-300", "-5"] {
         assert_eq!(request::get("b", "k", text, VERSION).unwrap(), expected.encode_to_vec(), "{text}");
     }
-    for wrong in ["5", "-", "5-2", "a-b", "1.5-2", "--1", "99999999999999999999-"] {
+    for wrong in ["5", "-", "5-2", "a-b", "1.5-2", "--1"] {
         assert!(request::get("b", "k", wrong, "").is_err(), "{wrong}");
     }
 }

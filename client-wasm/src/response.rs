@@ -5,6 +5,7 @@
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use holdfast_core::byte_range;
 use holdfast_core::client::{Topology, TopologyNode};
 use holdfast_core::error::{Code, Error};
 
@@ -23,7 +24,13 @@ pub(crate) fn put(message: &[u8]) -> Result<String, Fault> {
     Ok(JsonObject::new().json("info", &Info::read_within(message)?.json()).finish())
 }
 
-/// Reads GetResponse, and verifies a whole body. `bodyAt` is its offset in the message.
+/// What an object of `size` bytes has of a get's `range`.
+pub(crate) fn bytes_wanted(range: &str, size: u64) -> Result<String, Fault> {
+    let bytes = byte_range::bytes_wanted(crate::request::byte_range(range)?, size)?;
+    Ok(JsonObject::new().number("start", bytes.start).number("end", bytes.end).finish())
+}
+
+/// Reads GetResponse, and verifies its body. `bodyAt` is its offset in the message.
 pub(crate) fn get(message: &[u8]) -> Result<String, Fault> {
     Ok(got(message, 0)?.finish())
 }
@@ -309,12 +316,11 @@ fn walk_window<'a>(
 /// A GetResponse that lies at `base`.
 fn got(message: &[u8], base: usize) -> Result<JsonObject, Fault> {
     let info = Info::read_within(message)?;
-    let (mut not_modified, mut offset, mut upload) = (false, 0, &[][..]);
+    let (mut not_modified, mut upload) = (false, &[][..]);
     let mut body = (message.len(), &[][..]);
     walk(message, |field| {
         match field.number {
             2 => not_modified = field.number()? != 0,
-            3 => offset = field.number()?,
             UPLOAD_FIELD => upload = field.bytes()?,
             BODY_FIELD => body = (field.at, field.bytes()?),
             _ => {}
@@ -323,24 +329,19 @@ fn got(message: &[u8], base: usize) -> Result<JsonObject, Fault> {
     })?;
     let (at, body) = body;
     if !not_modified && upload.is_empty() {
-        verify(&info, offset, body)?;
+        verify(&info, body)?;
     }
     Ok(JsonObject::new()
         .json("info", &info.json())
         .flag("notModified", not_modified)
         .string("upload", &hex(upload))
-        .number("offset", offset)
         .number("bodyAt", (base + at) as u64)
         .number("bodyBytes", body.len() as u64))
 }
 
-/// A whole body must have the object's hash. A part of one cannot be checked here before chunk hashes exist: the node
-/// that answered has checked it.
-fn verify(info: &Info<'_>, offset: u64, body: &[u8]) -> Result<(), Fault> {
-    let length = body.len() as u64;
-    let inside = offset.checked_add(length).is_some_and(|end| end <= info.numbers.0);
-    let whole = offset == 0 && length == info.numbers.0;
-    if !inside || (whole && blake3::hash(body).as_bytes() != info.hash) {
+/// A body must have the object's size and hash.
+fn verify(info: &Info<'_>, body: &[u8]) -> Result<(), Fault> {
+    if body.len() as u64 != info.numbers.0 || blake3::hash(body).as_bytes() != info.hash {
         let message = "the body that arrived is not the object's: it was damaged on the way";
         return Err(Error::new(Code::Integrity, message).into());
     }

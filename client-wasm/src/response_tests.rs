@@ -36,7 +36,7 @@ fn a_body_is_verified_and_said_where_it_lies() {
     let message = got(b"hello").encode_to_vec();
     let at = message.len() - 5;
     let expected = format!(
-        r#"{{"info":{},"notModified":false,"upload":"","offset":0,"bodyAt":{at},"bodyBytes":5}}"#,
+        r#"{{"info":{},"notModified":false,"upload":"","bodyAt":{at},"bodyBytes":5}}"#,
         info_text("k", b"hello")
     );
     assert_eq!(response::get(&message).unwrap(), expected);
@@ -46,14 +46,9 @@ fn a_body_is_verified_and_said_where_it_lies() {
 }
 
 #[test]
-fn a_part_must_lie_within_the_object_and_an_empty_body_has_its_hash_too() {
-    let part = |offset, body: &'static [u8]| {
-        let part = v1::GetResponse { offset, body: Bytes::from_static(body), ..got(b"hello") };
-        response::get(&part.encode_to_vec())
-    };
-    assert!(part(1, b"ell").is_ok());
-    assert!(part(3, b"ell").is_err());
-    assert!(part(u64::MAX, b"e").is_err());
+fn a_part_is_not_believed_and_an_empty_body_has_its_hash_too() {
+    let part = v1::GetResponse { offset: 1, body: Bytes::from_static(b"ell"), ..got(b"hello") };
+    assert!(response::get(&part.encode_to_vec()).is_err());
     assert!(response::get(&got(b"").encode_to_vec()).unwrap().contains(r#""bodyBytes":0"#));
     let not_modified = v1::GetResponse { not_modified: true, body: Bytes::new(), ..got(b"hello") };
     assert!(response::get(&not_modified.encode_to_vec()).unwrap().contains(r#""notModified":true"#));

@@ -55,8 +55,8 @@ const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// As much as there can be: streams bound what comes. With less, a few downloads that nobody goes on with would fill
 /// it, and hold up every other call on the connection.
 const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
-/// What a node hands to a connection at a time; twice the default, for half the work.
-const FRAME_BYTES: u32 = 32 << 10;
+/// What a node hands to a connection at a time where the line is fast. Each frame is a system call at both ends.
+const FRAME_BYTES: u32 = 128 << 10;
 
 /// The channel to one node. Connects at its first request, and again whenever the connection is lost. `line` is told
 /// when a connection takes bytes.

@@ -1,10 +1,12 @@
 //! Reading an object, or only its head.
 
+use std::ops::Range;
 use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::TryStreamExt as _;
+use holdfast_core::byte_range::{ByteRange, bytes_wanted};
 use holdfast_core::client::Answer;
 use holdfast_core::error::{Code, Error as CoreError};
 use holdfast_core::ids::{NodeId, ObjectName};
@@ -14,7 +16,7 @@ use holdfast_proto::v1;
 use crate::client::Client;
 use crate::drive::{Attempt, Attempted, Call, drive};
 use crate::error::Error;
-use crate::large::{self, Large};
+use crate::large::Large;
 use crate::object::ObjectInfo;
 use crate::wire;
 
@@ -23,26 +25,46 @@ const GET_BYTES_MAX: u64 = 256 << 20;
 /// A large object that is replaced while it is read is read anew so often.
 const REPLACED_MAX: u32 = 3;
 
-/// Which bytes of a body are wanted.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Range {
-    /// From this offset to the end.
-    From(u64),
-    /// From the first offset to the last, both included.
-    FromTo(u64, u64),
-    /// So many from the end.
-    Last(u64),
-}
-
 /// How an object is read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct GetOptions {
-    /// `None`: the whole body.
-    pub range: Option<Range>,
+    /// `None`: the whole body. The chunks of 1 MiB that a range touches travel whole, so that they can be verified.
+    pub range: Option<ByteRange>,
+    /// The object must still have this version, else `ConditionFailed`: with a range, a read goes on where it broke off.
+    pub if_version: Option<Version>,
     /// The caller has this version already: if the object still is that, its body is left out.
     pub if_none_match: Option<Version>,
     /// How long it may take; `None`: the client's usual.
     pub timeout: Option<Duration>,
+}
+
+impl GetOptions {
+    /// Which bytes of this object are wanted. Errors: `ConditionFailed`, `Range`.
+    pub(crate) fn bytes_of(&self, info: &ObjectInfo) -> Result<Range<u64>, Error> {
+        self.check_version(info)?;
+        Ok(bytes_wanted(self.range, info.size)?)
+    }
+
+    /// What is wanted of a whole object. Errors as [`Self::bytes_of`].
+    pub(crate) fn part_of(&self, whole: Object) -> Result<Object, Error> {
+        if whole.not_modified {
+            return self.check_version(&whole.info).map(|()| whole);
+        }
+        let Range { start, end } = self.bytes_of(&whole.info)?;
+        let part = &whole.body[start as usize..end as usize];
+        // A few bytes must not keep all of the body in memory.
+        let is_small = 2 * part.len() < whole.body.len();
+        let body = if is_small { Bytes::copy_from_slice(part) } else { whole.body.slice_ref(part) };
+        Ok(Object { offset: start, body, ..whole })
+    }
+
+    fn check_version(&self, info: &ObjectInfo) -> Result<(), Error> {
+        if self.if_version.is_none_or(|version| version == info.version) {
+            return Ok(());
+        }
+        let message = "the object has another version by now: read it from its start";
+        Err(CoreError::new(Code::ConditionFailed(Some(info.version)), message).into())
+    }
 }
 
 /// An object, or the part of it that was asked for.
@@ -54,7 +76,7 @@ pub struct Object {
     pub not_modified: bool,
     /// Where `body` starts within the object.
     pub offset: u64,
-    /// The bytes. A whole body was compared with `info.hash`.
+    /// The bytes, proved by `info.hash`.
     pub body: Bytes,
 }
 
@@ -77,8 +99,8 @@ pub(crate) enum Got {
 impl Client {
     /// Reads an object: what the last acknowledged write left.
     ///
-    /// Errors: `NotFound`, `Range`, `Invalid`, `Integrity`, `TooLarge` over 256 MiB (for [`Client::read`]), and what
-    /// [`Code`] says of all calls.
+    /// Errors: `NotFound`, `Range`, `ConditionFailed`, `Invalid`, `Integrity`, `TooLarge` over 256 MiB (for
+    /// [`Client::read`]), and what [`Code`] says of all calls.
     pub async fn get(&self, bucket: &str, key: &str, options: GetOptions) -> Result<Object, Error> {
         let mut tries = REPLACED_MAX;
         loop {
@@ -99,7 +121,7 @@ impl Client {
     }
 
     async fn get_large(&self, name: ObjectName, large: Large, options: &GetOptions) -> Result<Object, Error> {
-        let range = large::bytes_of(options.range, large.info.size);
+        let range = options.bytes_of(&large.info)?;
         let bytes = range.end - range.start;
         if bytes > GET_BYTES_MAX {
             let message = format!("{bytes} bytes are asked for at once: read them piece by piece");
@@ -122,8 +144,12 @@ impl Client {
         options: &GetOptions,
     ) -> Result<Got, Error> {
         let call = self.read_call(bucket, key, options.timeout)?;
+        options.range.map(ByteRange::checked).transpose()?;
         let message = to_wire(bucket, key, options);
-        drive(self, call, |attempt| send_get(attempt, message.clone())).await.result
+        match drive(self, call, |attempt| send_get(attempt, message.clone())).await.result? {
+            Got::Whole(object) => options.part_of(object).map(Got::Whole),
+            large @ Got::Large(_) => Ok(large),
+        }
     }
 
     /// Reads an object's head.
@@ -141,28 +167,22 @@ impl Client {
     }
 }
 
+/// Without the range: nothing would prove a part of a body that lies in its record.
 pub(crate) fn to_wire(bucket: &str, key: &str, options: &GetOptions) -> v1::GetRequest {
-    use v1::byte_range::Start;
-    let range = options.range.map(|range| match range {
-        Range::From(first) => v1::ByteRange { start: Some(Start::First(first)), last: None },
-        Range::FromTo(first, last) => v1::ByteRange { start: Some(Start::First(first)), last: Some(last) },
-        Range::Last(bytes) => v1::ByteRange { start: Some(Start::Suffix(bytes)), last: None },
-    });
     v1::GetRequest {
         bucket: bucket.to_owned(),
         key: key.to_owned(),
-        range,
+        range: None,
         if_none_match: options.if_none_match.map(|version| version.to_text()).unwrap_or_default(),
     }
 }
 
 async fn send_get(mut attempt: Attempt, message: v1::GetRequest) -> Attempted<Got> {
-    let whole = message.range.is_none();
     match attempt.node.objects.get(attempt.request(message)).await {
         Ok(answer) => {
             let answer = answer.into_inner();
             if answer.upload.is_empty() {
-                let Attempted { answer, result } = from_wire(answer, whole);
+                let Attempted { answer, result } = from_wire(answer);
                 return Attempted { answer, result: result.map(Got::Whole) };
             }
             match ObjectInfo::from_wire(answer.info) {
@@ -174,17 +194,18 @@ async fn send_get(mut attempt: Attempt, message: v1::GetRequest) -> Attempted<Go
     }
 }
 
-/// Verifies the body: `whole` was asked for, so its hash must be the object's.
-pub(crate) fn from_wire(answer: v1::GetResponse, whole: bool) -> Attempted<Object> {
+/// A whole object, verified.
+pub(crate) fn from_wire(answer: v1::GetResponse) -> Attempted<Object> {
     let info = match ObjectInfo::from_wire(answer.info) {
         Ok(info) => info,
         Err(invalid) => return wire::senseless(Answer::Damaged, &invalid.to_string()),
     };
-    if whole && !answer.not_modified && *blake3::hash(&answer.body).as_bytes() != info.hash {
+    let is_whole = || answer.body.len() as u64 == info.size && blake3::hash(&answer.body) == info.hash;
+    if !answer.not_modified && !is_whole() {
         let error = CoreError::new(Code::Integrity, "the body does not have the object's BLAKE3");
         return Attempted { answer: Answer::Damaged, result: Err(error.into()) };
     }
-    let object = Object { info, not_modified: answer.not_modified, offset: answer.offset, body: answer.body };
+    let object = Object { info, not_modified: answer.not_modified, offset: 0, body: answer.body };
     wire::answered(Answer::Ok, object)
 }
 

@@ -23,7 +23,7 @@ use tokio::runtime::Handle;
 use crate::client::Client;
 use crate::drive::{Attempt, Attempted, Call, drive};
 use crate::error::Error;
-use crate::get::{GetOptions, Got, Range};
+use crate::get::{GetOptions, Got};
 use crate::object::ObjectInfo;
 use crate::pace::{PARALLEL_MAX, Pace};
 use crate::put::{self, PutOp, PutOptions};
@@ -118,7 +118,7 @@ impl Client {
             }
             Got::Large(large) => large,
         };
-        let range = bytes_of(options.range, got.info.size);
+        let range = options.bytes_of(&got.info)?;
         let pieces = self.clone().pieces(name, got.clone(), range.clone(), options.timeout).boxed();
         Ok(Reading { info: got.info, not_modified: false, range, pieces })
     }
@@ -407,16 +407,6 @@ fn proved(info: &ObjectInfo, index: u64, answer: v1::ReadChunkResponse) -> Attem
     }
     let error = CoreError::new(Code::Integrity, "a chunk that came is not the object's");
     Attempted { answer: Answer::Damaged, result: Err(error.into()) }
-}
-
-/// Which bytes of an object of `size` bytes are asked for. The node has found that there are some.
-pub(crate) fn bytes_of(range: Option<Range>, size: u64) -> ops::Range<u64> {
-    match range {
-        None => 0..size,
-        Some(Range::From(first)) => first.min(size)..size,
-        Some(Range::FromTo(first, last)) => first.min(size)..size.min(last.saturating_add(1)),
-        Some(Range::Last(bytes)) => size - bytes.min(size)..size,
-    }
 }
 
 /// All that comes up to the first end: what a file grows by after that is not a part of it.

@@ -81,7 +81,8 @@ pub use delete::{DeleteOptions, Deleted};
 pub use error::Error;
 #[cfg(feature = "etcd")]
 pub use etcd::{EtcdOptions, endpoints_from_etcd};
-pub use get::{GetOptions, Head, Object, Range};
+pub use get::{GetOptions, Head, Object};
+pub use holdfast_core::byte_range::ByteRange as Range;
 pub use holdfast_core::client::Policy;
 pub use holdfast_core::condition::Condition;
 pub use holdfast_core::error::Code;

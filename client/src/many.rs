@@ -168,8 +168,12 @@ impl Client {
         let timeout = longest(batch.iter().map(|(at, _)| self.left(begun, items[*at].options.timeout)));
         let call = Call::read(None, timeout);
         let driven = drive(self, call, |attempt| send_gets(attempt, message.clone())).await;
+        let part = |((at, _), step): (&(usize, Partition), Step<Object>)| match step {
+            Step::Done(whole) => (*at, Step::Done(whole.and_then(|whole| items[*at].options.part_of(whole)))),
+            alone @ Step::Alone(..) => (*at, alone),
+        };
         match driven.result {
-            Ok(steps) => batch.iter().map(|(at, _)| *at).zip(steps).collect(),
+            Ok(steps) => batch.iter().zip(steps).map(part).collect(),
             Err(error) => batch.iter().map(|(at, _)| (*at, Step::Done(Err(error.clone())))).collect(),
         }
     }
@@ -221,22 +225,22 @@ fn put_result(result: Option<v1::put_many_response::result::Result>) -> Result<O
 
 async fn send_gets(mut attempt: Attempt, message: v1::GetManyRequest) -> Attempted<Vec<Step<Object>>> {
     use v1::get_many_response::result::Result as Kind;
-    let whole: Vec<bool> = message.gets.iter().map(|get| get.range.is_none()).collect();
+    let asked = message.gets.len();
     let answer = match attempt.node.objects.get_many(attempt.request(message)).await {
         Ok(answer) => answer.into_inner(),
         Err(status) => return wire::failed(&status),
     };
-    if answer.results.len() != whole.len() {
+    if answer.results.len() != asked {
         return wire::senseless(Answer::Damaged, "it has another number of results than were asked for");
     }
-    let steps = answer.results.into_iter().zip(whole).map(|(result, whole)| match result.result {
+    let steps = answer.results.into_iter().map(|result| match result.result {
         Some(Kind::Object(object)) if !object.upload.is_empty() => Step::Alone(OpId::default(), false),
-        Some(Kind::Object(object)) => match get::from_wire(object, whole).result {
+        Some(Kind::Object(object)) => match get::from_wire(object).result {
             Ok(object) => Step::Done(Ok(object)),
             Err(_) => Step::Alone(OpId::default(), false),
         },
         Some(Kind::Error(detail)) => match CoreError::try_from(detail) {
-            Ok(error) if matches!(error.code, Code::NotFound | Code::Invalid | Code::Range(_)) => {
+            Ok(error) if matches!(error.code, Code::NotFound | Code::Invalid) => {
                 Step::Done(Err(error.into()))
             }
             // Too large for what was left of the answer, or something that passes.

@@ -207,6 +207,8 @@ async fn a_damaged_body_comes_from_another_node_or_not_at_all() {
         assert_eq!(client.get("b", "k", GetOptions::default()).await.unwrap().body, "hello");
     }
     cluster.set(2, Fault::DamagesBodies);
-    let error = client.get("b", "k", GetOptions::default()).await.unwrap_err();
-    assert_eq!(*error.code(), Code::Integrity);
+    for range in [None, Some(holdfast::Range::FromTo(0, 1))] {
+        let error = client.get("b", "k", GetOptions { range, ..GetOptions::default() }).await.unwrap_err();
+        assert_eq!(*error.code(), Code::Integrity);
+    }
 }

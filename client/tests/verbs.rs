@@ -46,6 +46,26 @@ async fn a_put_is_read_back_whole_and_in_parts() {
 }
 
 #[tokio::test]
+async fn a_read_goes_on_only_with_the_version_that_it_began_with() {
+    let (_cluster, client) = start();
+    let first = client.put("b", "k", "hello", PutOptions::default()).await.unwrap().version;
+    let rest = GetOptions { range: Some(Range::From(3)), if_version: Some(first), ..GetOptions::default() };
+    let both_ways = async |options: GetOptions| {
+        let item = GetItem { bucket: "b".into(), key: "k".into(), options };
+        let results = [client.get("b", "k", options).await, client.get_many(vec![item]).await.remove(0)];
+        let [alone, of_many] =
+            results.map(|got| got.map(|got| got.body).map_err(|error| error.code().clone()));
+        assert_eq!(alone, of_many);
+        alone
+    };
+    assert_eq!(both_ways(rest).await, Ok("lo".into()));
+    assert_eq!(both_ways(GetOptions { range: Some(Range::From(5)), ..rest }).await, Err(Code::Range(5)));
+    assert_eq!(both_ways(GetOptions { range: Some(Range::FromTo(2, 1)), ..rest }).await, Err(Code::Invalid));
+    let second = client.put("b", "k", "hi", PutOptions::default()).await.unwrap().version;
+    assert_eq!(both_ways(rest).await, Err(Code::ConditionFailed(Some(second))));
+}
+
+#[tokio::test]
 async fn for_ever_is_a_deadline_too() {
     let (_cluster, client) = start();
     let timeout = Some(std::time::Duration::MAX);

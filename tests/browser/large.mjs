@@ -2,7 +2,7 @@
 //
 // usage: node large.mjs job.json
 //
-// The job: { browser: "chromium" | "firefox", executable, profile, endpoints, bucket, key, path, rounds, crashes }. The file at `path` is
+// The job: { executable (Chromium's), profile, endpoints, bucket, key, path, rounds, crashes }. The file at `path` is
 // chosen as a person would, and stored once in each round. At half of an upload, and each time at half of what is left, the tab is
 // killed, and the same file is chosen again in a new one. Prints one JSON object: each round's hash, and the worst that was seen of
 // what `most` names.
@@ -16,31 +16,38 @@ const MIB = 1 << 20;
 const PATIENCE = 60_000;
 const { executable, profile, path, rounds, crashes, ...job } = JSON.parse(await readFile(process.argv[2], "utf8"));
 const { size } = await stat(path);
-const site = await serve();
-const isChromium = job.browser === "chromium";
+const site = await serve(undefined, `(${watchWasm})()`);
 // Without a profile of its own a browser keeps files in memory.
-const context = await playwright[job.browser].launchPersistentContext(profile, {
+const context = await playwright.chromium.launchPersistentContext(profile, {
   executablePath: executable,
-  args: isChromium ? ["--no-sandbox"] : [],
+  args: ["--no-sandbox"],
 });
 let sent = 0;
 await context.exposeFunction("onChunk", (bytes) => (sent += bytes));
-await context.addInitScript(watch);
-const most = { sentAgainMiB: 0, wasmMiB: 0, heapMiB: 0, taskMs: 0, progressGapMs: 0 };
+await context.addInitScript(watchWasm);
+await context.addInitScript(watchChunks);
+const most = { sentAgainMiB: 0, wasmMiB: 0, heapMiB: 0, workerHeapMiB: 0, taskMs: 0, progressGapMs: 0 };
 const note = (name, value) => (most[name] = Math.max(most[name], value));
 await context.exposeFunction("note", note);
+// It never shrinks: a look at the end is enough.
+await context.exposeBinding("noteWasm", async ({ page }) => {
+  const threads = await Promise.all([page, ...page.workers()].map((thread) => thread.evaluate(() => globalThis.wasmBytes())));
+  note("wasmMiB", threads.reduce((sum, bytes) => sum + bytes) / MIB);
+});
 try {
   const hashes = [];
   for (let round = 0; round < rounds; round += 1) {
     // Under the same key the file would be there already.
     const own = { ...job, key: `${job.key}-${round}` };
     sent = 0;
+    const before = await takenByNodes();
     for (let crash = 0; crash < crashes; crash += 1) {
       await inTab((page) => putAndCrash(page, own));
     }
     hashes.push((await inTab((page) => page.evaluate(put, own))).hash);
     if (crashes === 0 && sent < size) throw new Error(`only ${sent} bytes were seen to leave`);
-    note("sentAgainMiB", (sent - size) / MIB);
+    // A tab that crashes does not tell of its last chunks, and nodes do not count those that broke off.
+    note("sentAgainMiB", (Math.max(sent, (await takenByNodes()) - before) - size) / MIB);
     if (round === rounds - 1) {
       await inTab((page) => page.evaluate(save, own));
     }
@@ -53,6 +60,11 @@ try {
 } finally {
   await context.close();
   site.close();
+}
+
+async function takenByNodes() {
+  const of = async (url) => Number(/^holdfast_object_bytes_in_total (\d+)/m.exec(await (await fetch(`${url}/metrics`)).text())[1]);
+  return (await Promise.all(job.endpoints.map(of))).reduce((sum, bytes) => sum + bytes);
 }
 
 async function putAndCrash(page, own) {
@@ -83,13 +95,19 @@ async function inTab(work) {
   }
 }
 
-/** Only Chromium says how large a page's heap is. */
+/** The heaps of a page and of its worker, together. */
 async function watchHeap(page) {
-  if (!isChromium) return { stop: () => undefined };
   const session = await context.newCDPSession(page);
+  const bytesOf = ({ usedSize = 0, backingStorageSize = 0 } = {}) => usedSize + backingStorageSize;
+  let [worker, inWorker] = [undefined, 0];
+  session.on("Target.attachedToTarget", ({ sessionId }) => (worker = sessionId));
+  session.on("Target.detachedFromTarget", () => ([worker, inWorker] = [undefined, 0]));
+  session.on("Target.receivedMessageFromTarget", ({ message }) => note("workerHeapMiB", (inWorker = bytesOf(JSON.parse(message).result)) / MIB));
+  await session.send("Target.setAutoAttach", { autoAttach: true, waitForDebuggerOnStart: false, flatten: false });
   const look = async () => {
-    const { usedSize, backingStorageSize = 0 } = await session.send("Runtime.getHeapUsage");
-    return usedSize + backingStorageSize;
+    const method = "Runtime.getHeapUsage";
+    if (worker !== undefined) await session.send("Target.sendMessageToTarget", { sessionId: worker, message: JSON.stringify({ id: 1, method }) });
+    return bytesOf(await session.send(method)) + inWorker;
   };
   await session.send("HeapProfiler.collectGarbage");
   const before = await look();
@@ -99,17 +117,20 @@ async function watchHeap(page) {
   return { stop: () => clearInterval(timer) };
 }
 
-/** In the page, before anything else: tells of each chunk that is sent, and of the wasm core's memory. */
-function watch() {
+/** In the page and in its worker, before anything else. */
+function watchWasm() {
   const memories = [];
-  // It never shrinks: a look at the end is enough.
-  globalThis.noteWasm = () => globalThis.note("wasmMiB", memories.reduce((sum, memory) => sum + memory.buffer.byteLength, 0) / 2 ** 20);
+  globalThis.wasmBytes = () => memories.reduce((sum, memory) => sum + memory.buffer.byteLength, 0);
   WebAssembly.Instance = class extends WebAssembly.Instance {
     constructor(...given) {
       super(...given);
       memories.push(this.exports.memory);
     }
   };
+}
+
+/** In the page, before anything else: tells of each chunk that is sent. */
+function watchChunks() {
   const tell = (url, body) => {
     if (String(url).includes(".Chunks/Write")) globalThis.onChunk(body.size ?? body.byteLength);
   };

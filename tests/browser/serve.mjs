@@ -13,8 +13,11 @@ const PAGE = "<!doctype html><meta charset=utf-8><title>a page</title><link rel=
 /** The browsers' remote control, as the package's own tests have it. */
 export const playwright = createRequire(join(package_, "package.json"))("playwright-core");
 
-/** Serves until `close` is called. `more`: answers other requests; false: it does not know them either. */
-export async function serve(more = async () => false) {
+/**
+ * Serves until `close` is called. `more`: answers other requests; false: it does not know them either. `inWorker`: a script
+ * that runs before the package's in its worker.
+ */
+export async function serve(more = async () => false, inWorker = "") {
   const server = createServer(async (request, response) => {
     const path = new URL(request.url, "http://page").pathname;
     try {
@@ -23,7 +26,8 @@ export async function serve(more = async () => false) {
       } else if (path.startsWith("/dist/")) {
         const file = join(package_, normalize(path));
         response.setHeader("content-type", TYPES[extname(file)] ?? "application/octet-stream");
-        response.end(await readFile(file));
+        const bytes = await readFile(file);
+        response.end(path.endsWith("/hash-worker.js") ? `${inWorker};${bytes}` : bytes);
       } else if (!(await more(path, request, response))) {
         response.writeHead(404).end();
       }

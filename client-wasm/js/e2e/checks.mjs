@@ -88,6 +88,72 @@ export const checks = {
     if (saved.hash !== info.hash || before.length !== after.length || before.some((byte, at) => byte !== after[at])) throw new Error("it came back changed");
   },
 
+  "a worker hashes, and lets no damaged chunk through": async ({ endpoints, run }) => {
+    const [key, body, jobs] = [`${run}/worker`, Uint8Array.from({ length: 5 << 20 }, (_, at) => at % 251), []];
+    let toDamage = 2;
+    const store = new holdfast.Store({ bucket: "e2e", endpoints, fetch: async (url, init) => {
+      const response = await fetch(url, init);
+      if (!url.endsWith("Chunks/Read") || toDamage-- <= 0) return response;
+      const bytes = new Uint8Array(await response.arrayBuffer());
+      bytes[500_000] ^= 1;
+      return new Response(bytes, response);
+    } });
+    const { postMessage } = Worker.prototype;
+    Worker.prototype.postMessage = function (message, transfer) {
+      jobs.push(message.job?.kind);
+      this.onmessage = ({ data }) => data !== null && data.result === undefined && jobs.push("refused");
+      postMessage.call(this, message, transfer);
+    };
+    try {
+      // Nobody waits for a worker that is starting.
+      for (let round = 0; round < 20 && !jobs.includes("chunk"); round += 1) await store.put(key, body);
+      const got = new Uint8Array(await (await store.get(key)).arrayBuffer());
+      if (got.length !== body.length || got.some((byte, at) => byte !== body[at])) throw new Error("it came back changed");
+    } finally {
+      Worker.prototype.postMessage = postMessage;
+    }
+    const refused = jobs.filter((kind) => kind === "refused").length;
+    if (!["chunk", "root", "verify", "refused"].every((kind) => jobs.includes(kind)) || refused > 2) throw new Error(`the worker's jobs: ${jobs}`);
+  },
+
+  "a worker that is forbidden, or whose script is missing": async ({ endpoints, run }) => {
+    const Real = Worker;
+    const broken = {
+      forbidden: function () { throw new DOMException("from another origin", "SecurityError"); },
+      missing: function (_, options) { return new Real("/missing.js", options); },
+    };
+    try {
+      for (const [name, worker] of Object.entries(broken)) {
+        globalThis.Worker = worker;
+        const store = new (await loadAnew(name)).Store({ bucket: "e2e", endpoints });
+        await store.put(`${run}/${name}`, new Uint8Array(3 << 20).fill(3));
+        const got = new Uint8Array(await (await store.get(`${run}/${name}`)).arrayBuffer());
+        if (got.length !== 3 << 20 || got.some((byte) => byte !== 3)) throw new Error(`${name}: it came back changed`);
+      }
+    } finally {
+      globalThis.Worker = Real;
+    }
+  },
+
+  "a <video> seeks in a large object": async ({ endpoints, run }) => {
+    // Sound alone, which needs no encoder: a WAV file of 8 bits at 8 kHz, nearly an hour of it.
+    const [rate, seconds] = [8_000, 3_200];
+    const words = (...numbers) => new Uint32Array(numbers);
+    const wave = ["RIFF", words(36 + rate * seconds), "WAVEfmt ", words(16, 0x1_0001, rate, rate, 0x8_0001), "data", words(rate * seconds)];
+    const store = new holdfast.Store({ bucket: "e2e", endpoints });
+    await store.put(`${run}/hour.wav`, new Blob([...wave, new Uint8Array(rate * seconds).fill(128)], { type: "audio/wav" }));
+    const video = Object.assign(document.createElement("video"), { preload: "metadata" });
+    const once = (event) => new Promise((resolve, reject) => {
+      video.addEventListener(event, resolve);
+      video.onerror = () => reject(new Error(video.error.message));
+    });
+    video.src = await store.url(`${run}/hour.wav`);
+    await once("loadedmetadata");
+    video.currentTime = seconds - 10;
+    await once("seeked");
+    if (Math.round(video.currentTime) !== seconds - 10) throw new Error(`it is at ${video.currentTime} of ${video.duration} s`);
+  },
+
   "copies and new names, small and large": async ({ endpoints, run }) => {
     const store = new holdfast.Store({ bucket: "e2e", endpoints });
     for (const size of [5, (3 << 20) + 1]) {

@@ -12,6 +12,7 @@ import { chromium } from "playwright-core";
 import puppeteer from "puppeteer-core";
 
 import { checks } from "./checks.mjs";
+import { checkClosedTab } from "./closed-tab.mjs";
 import { checkPage } from "./demo-page.mjs";
 
 const { values } = parseArgs({
@@ -30,14 +31,16 @@ if (values.base === undefined) {
 
 const TYPES = { js: "text/javascript", wasm: "application/wasm", html: "text/html" };
 const PAGE = `<!doctype html><meta charset="utf-8">
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; connect-src *; img-src *">
-<script type="module" src="/expose.js"></script>`;
-const EXPOSE = 'import * as holdfast from "/dist/index.js"; globalThis.holdfast = holdfast;';
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; connect-src *; img-src *; media-src *">
+<input type="file"><script type="module" src="/expose.js"></script>`;
+/** `loadAnew`: the package once more, with nothing that it has kept. */
+const EXPOSE = `import * as holdfast from "/dist/index.js";
+Object.assign(globalThis, { holdfast, loadAnew: (name) => import("/dist/index.js?" + name) });`;
 
 /** Serves the package and a blank page. */
 function servePackage() {
   const server = createServer((request, response) => {
-    const path = request.url ?? "/";
+    const path = new URL(request.url, "http://page").pathname;
     const send = (type, body) => response.writeHead(200, { "content-type": TYPES[type] }).end(body);
     if (path === "/") {
       send("html", PAGE);
@@ -85,13 +88,18 @@ console.log(JSON.stringify(report, null, 2));
 process.exitCode = report.failed === 0 ? 0 : 1;
 
 async function checkPackage(name, browser) {
-  const tab = await browser.newPage();
-  await tab.goto(`http://127.0.0.1:${server.address().port}/`);
-  await tab.waitForFunction(() => globalThis.holdfast !== undefined);
+  const openTab = async () => {
+    const tab = await browser.newPage();
+    await tab.goto(`http://127.0.0.1:${server.address().port}/`);
+    await tab.waitForFunction(() => globalThis.holdfast !== undefined);
+    return tab;
+  };
+  const facts = () => ({ endpoints: values.base.split(","), run: `${name} ${Date.now()}` });
+  const tab = await openTab();
   for (const [what, check] of Object.entries(checks)) {
-    const facts = { endpoints: values.base.split(","), run: `${name} ${Date.now()}` };
-    report.checks.push(await attempt(`${name}: ${what}`, () => tab.evaluate(check, facts)));
+    report.checks.push(await attempt(`${name}: ${what}`, () => tab.evaluate(check, facts())));
   }
+  report.checks.push(await attempt(`${name}: a file goes on after its tab was closed`, () => checkClosedTab(openTab, facts())));
 }
 
 async function attempt(name, action) {

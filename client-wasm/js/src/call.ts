@@ -37,7 +37,7 @@ export interface Operation<T> {
   /** The request to the node at `url`, but for the body's bytes. `attempt` counts from 1. */
   encode(core: Core, op: Uint8Array, retry: boolean, url: string, attempt: number): Uint8Array;
   /** Reads the answer; may throw a StoreError. */
-  read(message: Uint8Array<ArrayBuffer>, url: string): T;
+  read(message: Uint8Array<ArrayBuffer>, url: string): T | Promise<T>;
   /** Whether the answer says that nothing was changed. */
   unchanged?(value: T): boolean;
   readonly onProgress?: ((progress: { loaded: number; total: number }) => void) | undefined;
@@ -208,16 +208,16 @@ class Call<T> {
     this.#event((core) => core.onAnswer(this.#number, attempt, notSent ? "not-sent" : "lost", now()));
   }
 
-  #onReply(attempt: number, url: string, reply: GrpcReply): void {
+  async #onReply(attempt: number, url: string, reply: GrpcReply): Promise<void> {
     if (this.#ended) {
       return;
     }
-    const answer = this.#readReply(attempt, url, reply);
+    const answer = await this.#readReply(attempt, url, reply);
     this.#event((core) => core.onAnswer(this.#number, attempt, answer, now()));
   }
 
   /** Keeps the attempt's result; what to tell the core. */
-  #readReply(attempt: number, url: string, reply: GrpcReply): string {
+  async #readReply(attempt: number, url: string, reply: GrpcReply): Promise<string> {
     const keep = (result: Attempt<T>["result"]): void => {
       const sent = this.#attempts[attempt];
       if (sent !== undefined) {
@@ -240,7 +240,7 @@ class Call<T> {
       return "lost";
     }
     try {
-      const value = this.#operation.read(reply.body, url);
+      const value = await this.#operation.read(reply.body, url);
       keep({ value });
       return this.#operation.unchanged?.(value) === true ? "unchanged" : "ok";
     } catch (error) {

@@ -3,6 +3,7 @@
 import { type CoreHandle, type CoreSource, loadCore, parse } from "./core-host.js";
 import { errorOf, type Fault, NetworkError, type StoreError, TimeoutError } from "./errors.js";
 import { CONTENT_TYPE, frame, type GrpcReply, parseReply } from "./grpc-web.js";
+import type { Hasher } from "./hasher.js";
 import type { Transport } from "./transport.js";
 
 /** A topology request that takes longer has failed, in ms. As the core's policy has it. */
@@ -39,6 +40,7 @@ export interface Request {
 /** See the file's beginning. */
 export class Client {
   readonly handle: CoreHandle;
+  readonly hasher: Hasher;
   readonly endpoints: readonly string[];
   readonly #source: CoreSource;
   readonly #transport: Transport;
@@ -49,10 +51,11 @@ export class Client {
   /** Why the last node that answered did not name the others. */
   #refusal: Fault | undefined;
 
-  constructor(source: CoreSource, handle: CoreHandle, endpoints: readonly string[], transport: Transport) {
+  constructor(source: CoreSource, handle: CoreHandle, hasher: Hasher, transport: Transport) {
     this.#source = source;
     this.handle = handle;
-    this.endpoints = endpoints;
+    this.hasher = hasher;
+    this.endpoints = handle.endpoints;
     this.#transport = transport;
   }
 

@@ -14,6 +14,7 @@ export { Core, Method };
 export type CoreSource = () => Promise<WebAssembly.Module>;
 
 let loading: Promise<void> | undefined;
+let compiled: WebAssembly.Module | undefined;
 let memory: WebAssembly.Memory | undefined;
 /** Rises with every trap: what was made under an older number is gone. */
 let generation = 0;
@@ -22,6 +23,7 @@ let generation = 0;
 export function loadCore(source: CoreSource): Promise<void> {
   loading ??= source().then((module) => {
     memory = initSync({ module }).memory;
+    compiled = module;
   }).catch((cause: unknown) => {
     loading = undefined;
     const hint = "Is core_bg.wasm served beside the package's script? Does the page's Content-Security-Policy allow "
@@ -32,14 +34,22 @@ export function loadCore(source: CoreSource): Promise<void> {
   return loading;
 }
 
+/** The module that was loaded, for another thread. */
+export function loadedModule(): WebAssembly.Module {
+  if (compiled === undefined) {
+    throw new Error("the core is used before it is loaded");
+  }
+  return compiled;
+}
+
 /** One client's core. */
 export class CoreHandle {
-  readonly #endpoints: readonly string[];
+  readonly endpoints: readonly string[];
   #core: Core | undefined;
   #generation = -1;
 
   constructor(endpoints: readonly string[]) {
-    this.#endpoints = endpoints;
+    this.endpoints = endpoints;
   }
 
   /** The generation of what `use` works with. */
@@ -52,7 +62,7 @@ export class CoreHandle {
     try {
       if (this.#core === undefined || this.#generation !== generation) {
         this.#generation = generation;
-        this.#core = new Core([...this.#endpoints]);
+        this.#core = new Core([...this.endpoints]);
       }
       return action(this.#core);
     } catch (error) {

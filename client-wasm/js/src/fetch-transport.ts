@@ -46,7 +46,7 @@ async function bytesInPieces(response: Response, onPiece: () => void): Promise<U
     onPiece();
   }
   const [first] = pieces;
-  if (pieces.length === 1 && first !== undefined) {
+  if (pieces.length === 1 && first !== undefined && ownsBuffer(first)) {
     return first;
   }
   const whole = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.byteLength, 0));
@@ -54,12 +54,16 @@ async function bytesInPieces(response: Response, onPiece: () => void): Promise<U
   for (const piece of pieces) {
     whole.set(piece, at);
     at += piece.byteLength;
-    // Not one that may share its buffer with others, as they do in Node.
-    if (piece.byteLength === piece.buffer.byteLength) {
+    if (ownsBuffer(piece)) {
       release(piece);
     }
   }
   return whole;
+}
+
+/** Pieces may share a buffer, as they do in Node: that one must be neither released nor handed to a worker. */
+function ownsBuffer(piece: Uint8Array): boolean {
+  return piece.byteLength === piece.buffer.byteLength;
 }
 
 /** Node says why a fetch failed. */

@@ -57,17 +57,17 @@ export function streamOf(body: LargeBody, start: number, end: number): ReadableS
 
 function readChunk(body: LargeBody, index: number, stop: AbortSignal): Promise<Uint8Array<ArrayBuffer>> {
   const { client, bucket, key, got: { info, upload } } = body;
-  const { handle } = client;
+  const { handle, hasher } = client;
   const [id, hash] = [bytesOf(upload), bytesOf(info.hash)];
   const operation: Operation<Uint8Array<ArrayBuffer>> = {
     path: "holdfast.v1.Chunks/Read",
     bucket,
     key,
     encode: (core) => core.readChunkRequest(bucket, key, id, info.size, hash, index),
-    read: (message) => {
-      type Chunk = { readonly bodyAt: number; readonly bodyBytes: number };
-      const chunk = parse<Chunk>(handle.use((core) => core.readChunk(info.size, hash, index, handle.fill(core, message))));
-      return message.subarray(chunk.bodyAt, chunk.bodyAt + chunk.bodyBytes);
+    read: async (message) => {
+      const { result, bytes } = await hasher.run(handle, { kind: "verify", size: info.size, hash, index }, message);
+      const { bodyAt, bodyBytes } = parse<{ bodyAt: number; bodyBytes: number }>(result);
+      return bytes.subarray(bodyAt, bodyAt + bodyBytes);
     },
   };
   const end = new AbortController();

@@ -22,6 +22,8 @@ const WIDTH_MAX = 6;
 /** A chunk that took less, in ms, lets more of them go at once; one that took longer, fewer. */
 const QUICK_MS = 500;
 const SLOW_MS = 4_000;
+/** Progress is told so often, in ms, also while no byte moves: a page can show a speed, and that the put is alive. */
+const PROGRESS_EVERY_MS = 125;
 /** It takes long to make much durable, in ms. */
 const COMPLETE_MS = 120_000;
 /** A slow disk makes so many bytes durable in a ms. */
@@ -79,6 +81,8 @@ async function send(
     const upload = new LargeUpload(large, pieces.size, name, stop);
     // Where it does not hold, what an earlier try has brought stays: the user may choose to replace the object.
     await upload.checkCondition();
+    upload.report();
+    const ticks = large.onProgress && setInterval(() => large.control.isPaused || upload.report(), PROGRESS_EVERY_MS);
     try {
       // A stream may say nothing for long: a chunk that has failed is told at once.
       const next = (): ReturnType<Pieces["next"]> => unless(stop.signal, pieces.next());
@@ -89,6 +93,8 @@ async function send(
     } catch (error) {
       upload.stop(error, kept);
       throw error;
+    } finally {
+      clearInterval(ticks);
     }
   });
 }
@@ -153,16 +159,16 @@ class LargeUpload {
   }
 
   /** Takes the next chunk, and returns when the one after it may come. */
-  async add(piece: Uint8Array<ArrayBuffer>): Promise<void> {
+  async add(given: Uint8Array<ArrayBuffer>): Promise<void> {
+    const { handle, hasher } = this.#large.client;
+    const index = this.#hashes.length;
+    const { result: hash, bytes: piece } = await unless(this.#stop.signal, hasher.run(handle, { kind: "chunk", index }, given));
     while (this.#underWay.size >= this.#width) {
       await Promise.race(Array.from(this.#underWay.values(), ({ sent }) => sent));
     }
     await unless(this.#stop.signal, this.#large.control.ready());
     // One that failed while nobody waited for it.
     this.#stop.signal.throwIfAborted();
-    const { handle } = this.#large.client;
-    const index = this.#hashes.length;
-    const hash = new Uint8Array(handle.use((core) => core.chunkHash(index, handle.fill(core, piece))));
     this.#hashes.push(hash);
     this.#size += piece.byteLength;
     if (this.#isNamed && (await (this.#there ??= this.#uploaded())).has(index)) {
@@ -183,7 +189,7 @@ class LargeUpload {
     const { handle } = client;
     const hashes = new Uint8Array(this.#hashes.length * 32);
     this.#hashes.forEach((hash, index) => hashes.set(hash, index * 32));
-    const root = handle.use((core) => core.rootHash(this.#size, hashes));
+    const { result: root } = await unless(this.#stop.signal, client.hasher.run(handle, { kind: "root", size: this.#size }, hashes));
     const workMs = this.#size / SEALED_BYTES_PER_MS;
     const operation: Operation<ObjectInfo> = {
       path: "holdfast.v1.Chunks/Complete",
@@ -196,6 +202,17 @@ class LargeUpload {
     };
     const limits = this.#limits();
     return run(client, operation, { ...limits, deadline: Math.max(limits.deadline, now() + COMPLETE_MS + 2 * workMs) });
+  }
+
+  /** Tells the page how far it is. */
+  report(): void {
+    const loaded = Array.from(this.#underWay.values()).reduce((sum, chunk) => sum + chunk.loaded, this.#done);
+    const progress = { loaded, total: this.#total ?? this.#size };
+    // Of a stream nothing may be known yet, and 0 of 0 reads as done.
+    if (progress.total > 0) {
+      // What it throws is the caller's, not the put's.
+      queueMicrotask(() => this.#large.onProgress?.(progress));
+    }
   }
 
   /** It has failed: what is under way ends, and what came is given up, unless another try can go on with it. */
@@ -268,7 +285,7 @@ class LargeUpload {
   #sent(piece: Uint8Array<ArrayBuffer>): void {
     this.#done += piece.byteLength;
     release(piece);
-    this.#report();
+    this.report();
   }
 
   #adapt(tookMs: number): void {
@@ -283,15 +300,8 @@ class LargeUpload {
     const chunk = this.#underWay.get(index);
     if (chunk !== undefined) {
       chunk.loaded = Math.max(chunk.loaded, loaded);
-      this.#report();
+      this.report();
     }
-  }
-
-  #report(): void {
-    const loaded = Array.from(this.#underWay.values()).reduce((sum, chunk) => sum + chunk.loaded, this.#done);
-    const progress = { loaded, total: this.#total ?? this.#size };
-    // What it throws is the caller's, not the put's.
-    queueMicrotask(() => this.#large.onProgress?.(progress));
   }
 
   /** Again and again where the line is down for a while, but not while the put is paused. */

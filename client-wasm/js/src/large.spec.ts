@@ -35,6 +35,43 @@ test("what is larger than a chunk goes and comes in chunks", async () => {
   assert.deepEqual(new Uint8Array(await many.value.arrayBuffer()), bytes);
 });
 
+test("a read goes on only with the version that it began with", async () => {
+  for (const body of [bytes, bytes.subarray(0, 1000)]) {
+    const { version } = await store.put("k", body);
+    const rest = { range: { start: body.length - 7 }, ifMatch: version };
+    assert.deepEqual(new Uint8Array(await (await store.get("k", rest)).arrayBuffer()), body.slice(-7));
+    await assert.rejects(store.get("k", { ...rest, range: { start: body.length } }), { code: "range" });
+    const { version: currentVersion } = await store.put("k", "short");
+    await assert.rejects(store.get("k", rest), { code: "condition-failed", currentVersion });
+  }
+});
+
+test("a range of a small object is verified like the whole", async () => {
+  await store.put("k", "hello");
+  assert.equal(await (await store.get("k", { range: { suffix: 2 } })).text(), "lo");
+  cluster.nodes.forEach((node) => (node.mode = "flips-a-bit"));
+  await assert.rejects(store.get("k", { range: { suffix: 2 }, timeout: 2_000 }), IntegrityError);
+});
+
+test("progress is told while nodes are waited for, and what has come is given back at an abort", async () => {
+  const held = new Store({ bucket: "b", endpoints: cluster.urls, fetch: (input, init) =>
+    String(input).endsWith("Chunks/Complete") ? new Promise(() => undefined) : fetch(input, init) });
+  const reason = new Error("enough");
+  let atTheEnd = 0;
+  const onProgress = ({ loaded }: Progress): void => {
+    atTheEnd += Number(loaded === SIZE);
+    if (atTheEnd === 5) {
+      assert.equal(cluster.uploads.size, 1);
+      put.abort(reason);
+    }
+  };
+  const put = held.put("k", new Blob([bytes]), { onProgress });
+  await assert.rejects(put, reason);
+  while (cluster.uploads.size > 0) {
+    await new Promise((resolve) => setTimeout(resolve, 10));
+  }
+});
+
 test("a large array is stored as it was when it was given", async () => {
   const given = bytes.slice();
   const putting = store.put("k", given);

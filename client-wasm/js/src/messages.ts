@@ -14,11 +14,9 @@ export interface WireInfo extends Omit<ObjectInfo, "modified"> {
 export interface WireGot {
   readonly info: WireInfo;
   readonly notModified: boolean;
-  readonly offset: number;
   /** In hex; not empty: the body comes in chunks, by this name. */
   readonly upload: string;
   readonly bodyAt: number;
-  readonly bodyBytes: number;
 }
 
 /** A ListResponse as the core writes it. */

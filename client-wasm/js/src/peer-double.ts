@@ -241,8 +241,7 @@ export class NodeDouble {
         return this.#put(fields);
       case "Get":
         if (found?.upload !== undefined) {
-          const start = Number(decode((fields.get(3)?.[0] as Uint8Array | undefined) ?? new Uint8Array()).get(1)?.[0] ?? 0);
-          return Buffer.concat([bytes(1, info(key, found)), number(3, start), bytes(4, found.upload)]);
+          return Buffer.concat([bytes(1, info(key, found)), bytes(4, found.upload)]);
         }
         return found ? Buffer.concat([bytes(1, info(key, found)), bytes(15, found.body)]) : NOT_FOUND;
       case "Head":

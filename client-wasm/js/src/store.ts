@@ -2,8 +2,9 @@
 
 import { bytesOf, freshOpId, type Operation, run } from "./call.js";
 import { Client, type Limits, now } from "./client.js";
-import { CoreHandle, type CoreSource, Method } from "./core-host.js";
+import { CoreHandle, type CoreSource, Method, parse } from "./core-host.js";
 import { ConditionFailedError, errorOf, NotFoundError } from "./errors.js";
+import { Hasher } from "./hasher.js";
 import { streamOf } from "./large-get.js";
 import { putLarge } from "./large-put.js";
 import { getMany, putMany } from "./many.js";
@@ -11,7 +12,6 @@ import { infoOf, readList, readWhole, type WireGot, type WireInfo, type WireList
 import { piecesOf, release, wholeOf } from "./pieces.js";
 import { PlatformTransport } from "./platform-transport.js";
 import { conditionOf, preparePut } from "./put.js";
-import type { Transport } from "./transport.js";
 import type {
   ByteRange, CallOptions, ClusterOptions, ClusterStatus, CopyOptions, DeleteOptions, GetOptions, Listing, ListOptions, ListPage,
   ManyResult, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody, PutItem, PutOptions, StoreOptions, Upload,
@@ -33,11 +33,11 @@ export class BaseStore {
   readonly #timeoutMs: number;
 
   /** @internal */
-  constructor(options: StoreOptions, source: CoreSource, transport?: Transport) {
+  constructor(options: StoreOptions, source: CoreSource, hasher = new Hasher()) {
     const endpoints = endpointsOf(options.endpoints);
     this.bucket = text(options.bucket, "the bucket");
     this.#timeoutMs = options.timeout ?? TIMEOUT_DEFAULT_MS;
-    this.#client = new Client(source, new CoreHandle(endpoints), endpoints, transport ?? new PlatformTransport(options.fetch));
+    this.#client = new Client(source, new CoreHandle(endpoints), hasher, new PlatformTransport(options.fetch));
   }
 
   /**
@@ -71,20 +71,25 @@ export class BaseStore {
   }
 
   /**
-   * Reads an object. Rejects with {@link NotFoundError} if there is none, and never hands over a whole body without its hash.
-   * A range cannot be compared by itself: the node has compared the object's.
+   * Reads an object. Rejects with {@link NotFoundError} if there is none, and never hands over a byte that its hash does not
+   * prove: the chunks of 1 MiB that a range touches travel whole.
    */
   async get(key: string, options: GetOptions = {}): Promise<ObjectResponse> {
     const { handle } = this.#client;
+    const wanted = text(options.ifMatch ?? "*", "ifMatch");
     const known = text(options.ifNoneMatch ?? "", "ifNoneMatch");
-    const range = options.range === undefined ? "" : rangeText(options.range);
-    return this.#run({
+    const { got, message, url } = await this.#run({
       path: "holdfast.v1.Objects/Get",
       key,
-      encode: (core) => core.getRequest(this.bucket, key, range, known, false),
-      read: (message, url) =>
-        this.#response(key, readWhole<WireGot>(handle, Method.Get, message), message, options, this.#url(url, key)),
+      encode: (core) => core.getRequest(this.bucket, key, rangeText(options.range), known, false),
+      read: (message, url) => ({ got: readWhole<WireGot>(handle, Method.Get, message), message, url }),
     }, options);
+    const currentVersion = got.info.version;
+    if (wanted !== "*" && wanted !== currentVersion) {
+      const why = "the object has another version by now: read it from its start";
+      throw errorOf({ code: "condition-failed", message: why, currentVersion }, { key, endpoint: url });
+    }
+    return this.#response(key, got, message, options, this.#url(url, key));
   }
 
   /** Writes an object into a file that the user chose (`showSaveFilePicker`), or into any stream. */
@@ -270,27 +275,24 @@ export class BaseStore {
 
   #response(key: string, got: WireGot, message: Uint8Array<ArrayBuffer>, options: GetOptions, url: string): ObjectResponse {
     const info = infoOf(got.info);
-    if (options.range === undefined && !got.notModified && got.upload === "" && got.bodyBytes !== info.size) {
-      // As part of a body it would be right.
-      throw errorOf({ code: "integrity", message: "a part of the object's body is missing: it was damaged on the way" }, { key });
-    }
     const headers = new Headers({
       "content-type": info.contentType,
       etag: `"${info.version}"`,
       "last-modified": info.modified.toUTCString(),
       "accept-ranges": "bytes",
     });
-    const end = got.upload === "" ? got.offset + got.bodyBytes : endOf(options.range, info.size);
     let body: BodyInit | null = null;
     if (!got.notModified) {
-      headers.set("content-length", String(end - got.offset));
+      const wanted = this.#client.handle.use((core) => core.bytesWanted(rangeText(options.range), info.size));
+      const { start, end } = parse<{ start: number; end: number }>(wanted);
+      headers.set("content-length", String(end - start));
       if (options.range !== undefined) {
-        headers.set("content-range", `bytes ${got.offset}-${end - 1}/${info.size}`);
+        headers.set("content-range", `bytes ${start}-${end - 1}/${info.size}`);
       }
       const stepMs = options.timeout ?? this.#timeoutMs;
       body = got.upload === ""
-        ? message.subarray(got.bodyAt, got.bodyAt + got.bodyBytes)
-        : streamOf({ client: this.#client, bucket: this.bucket, key, got, stepMs, signal: options.signal }, got.offset, end);
+        ? message.subarray(got.bodyAt + start, got.bodyAt + end)
+        : streamOf({ client: this.#client, bucket: this.bucket, key, got, stepMs, signal: options.signal }, start, end);
     }
     const status = got.notModified ? 304 : options.range === undefined ? 200 : 206;
     const response = new Response(body, { status, headers });
@@ -329,12 +331,11 @@ function toFile(file: FileSystemWritableFileStream): WritableStream<Uint8Array<A
   });
 }
 
-/** Where a range ends in an object of `size` bytes. */
-function endOf(range: ByteRange | undefined, size: number): number {
-  return range === undefined || "suffix" in range ? size : Math.min(range.end ?? size, size);
-}
-
-function rangeText(range: ByteRange): string {
+/** As in HTTP, without the unit; empty: all. */
+function rangeText(range: ByteRange | undefined): string {
+  if (range === undefined) {
+    return "";
+  }
   if ("suffix" in range) {
     return `-${range.suffix}`;
   }

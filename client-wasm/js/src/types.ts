@@ -10,7 +10,7 @@ export interface StoreOptions {
   readonly endpoints?: string | readonly string[];
   /** How long a call may take unless it says otherwise, in ms. Default 30,000. */
   readonly timeout?: number;
-  /** Instead of the platform's. Uploads then have no progress. */
+  /** Instead of the platform's. Uploads then progress by whole chunks. The buffers of its answers are taken over. */
   readonly fetch?: typeof fetch;
 }
 
@@ -81,7 +81,10 @@ export interface PutOptions extends CallOptions, ConditionOptions {
   readonly contentType?: string;
   /** Names of a-z, 0-9, `-`, `_` and `.`; at most 2,048 bytes in all. */
   readonly metadata?: Readonly<Record<string, string>>;
-  /** Called as bytes leave, and once at the end; an empty body has 0 bytes in all. Continuous in windows and workers; elsewhere only at the end. It goes back to 0 if what came before of a file was of no use. */
+  /**
+   * Called as bytes leave (byte by byte in windows and workers, elsewhere by chunks), and once at the end. Of more than 1 MiB
+   * also eight times a second while nodes are waited for. It goes back to 0 if what came before of a file was of no use.
+   */
   readonly onProgress?: (progress: Progress) => void;
 }
 
@@ -100,11 +103,13 @@ export type ByteRange = { readonly start: number; readonly end?: number } | { re
 /** Options of a get. */
 export interface GetOptions extends CallOptions {
   readonly range?: ByteRange;
+  /** The version that the object must still have: with a range, a read goes on where it broke off. */
+  readonly ifMatch?: string;
   /** A version: the answer has status 304 and no body if the object still has it. */
   readonly ifNoneMatch?: string;
 }
 
-/** A Response with status 200 (its body verified), 206 (part of the bytes) or 304 (`ifNoneMatch` held). */
+/** A Response with status 200, 206 (part of the bytes) or 304 (`ifNoneMatch` held). Its body is verified. */
 export interface ObjectResponse extends Response {
   readonly info: ObjectInfo;
 }

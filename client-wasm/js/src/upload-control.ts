@@ -10,6 +10,11 @@ export class UploadControl {
   readonly signal = this.#end.signal;
   #paused: { readonly over: Promise<void>; readonly end: () => void } | undefined;
 
+  /** Whether nothing may be sent now. */
+  get isPaused(): boolean {
+    return this.#paused !== undefined;
+  }
+
   /** Waits while it is paused. */
   async ready(): Promise<void> {
     while (this.#paused !== undefined && !this.signal.aborted) {

@@ -246,21 +246,8 @@ impl Truth {
         }
         let info = info(stored);
         let not_modified = info.version == get.if_none_match;
-        let body = &stored.put.body;
-        let (offset, body) = match get.range.and_then(|range| Some((range.start?, range.last))) {
-            None => (0, body.clone()),
-            Some((v1::byte_range::Start::First(first), last)) => {
-                let first = usize::try_from(first).unwrap();
-                let end = last.map_or(body.len(), |last| usize::try_from(last).unwrap() + 1).min(body.len());
-                (first as u64, body.slice(first..end))
-            }
-            Some((v1::byte_range::Start::Suffix(suffix), _)) => {
-                let first = body.len() - usize::try_from(suffix).unwrap();
-                (first as u64, body.slice(first..))
-            }
-        };
-        let body = if not_modified { Bytes::new() } else { body };
-        Ok(v1::GetResponse { info: Some(info), not_modified, offset, body, ..v1::GetResponse::default() })
+        let body = if not_modified { Bytes::new() } else { stored.put.body.clone() };
+        Ok(v1::GetResponse { info: Some(info), not_modified, body, ..v1::GetResponse::default() })
     }
 }
 

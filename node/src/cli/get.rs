@@ -39,7 +39,7 @@ pub struct Get {
     #[arg(long, conflicts_with = "range")]
     resume: bool,
     /// Only these bytes: FIRST-LAST, FIRST- or -COUNT (the last ones), as in HTTP
-    #[arg(long, value_name = "RANGE", value_parser = parse_range, allow_hyphen_values = true)]
+    #[arg(long, value_name = "RANGE", allow_hyphen_values = true)]
     range: Option<Range>,
 }
 
@@ -281,32 +281,9 @@ pub(super) fn is_part(name: &OsStr) -> bool {
     name.to_str().is_some_and(|name| name.starts_with(PART_BEGINS) && name.ends_with(PART_ENDS))
 }
 
-fn parse_range(text: &str) -> Result<Range, String> {
-    let bad = || format!("{text} is no range: give FIRST-LAST, FIRST- or -COUNT");
-    let number = |digits: &str| digits.parse::<u64>().map_err(|_| bad());
-    match text.split_once('-').ok_or_else(bad)? {
-        ("", count) => Ok(Range::Last(number(count)?)),
-        (first, "") => Ok(Range::From(number(first)?)),
-        (first, last) => match (number(first)?, number(last)?) {
-            (first, last) if first <= last => Ok(Range::FromTo(first, last)),
-            _ => Err(bad()),
-        },
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn ranges_are_read_as_http_writes_them() {
-        assert_eq!(parse_range("0-9"), Ok(Range::FromTo(0, 9)));
-        assert_eq!(parse_range("5-"), Ok(Range::From(5)));
-        assert_eq!(parse_range("-5"), Ok(Range::Last(5)));
-        for bad in ["", "-", "5", "9-0", "a-b", "1-2-3"] {
-            assert!(parse_range(bad).is_err(), "{bad}");
-        }
-    }
 
     #[test]
     fn objects_become_files_below_the_folder() {

@@ -49,6 +49,11 @@ impl Budget {
     pub(super) fn charge(&self) -> Arc<Charge> {
         Arc::new(Charge { all: self.0.clone(), own: AtomicUsize::new(0) })
     }
+
+    /// What all hold now.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 /// What one request holds; given back when dropped.

@@ -14,10 +14,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::body::Charge;
-
-/// What hyper is given at a time: what it has not taken yet stays here, and counts. Of each answer it keeps the last
-/// piece.
-const PIECE_BYTES: usize = 32 << 10;
+use super::line_speed::{LineSpeed, PIECE_BYTES};
 
 /// How many answers of a connection wait for their client, by the look at which they began to (see [`Self::look`]).
 #[derive(Clone, Default)]
@@ -28,6 +25,7 @@ struct Looks {
     count: AtomicUsize,
     /// By the number of the look before which they began.
     began: [AtomicUsize; 3],
+    speed: LineSpeed,
 }
 
 impl Waiting {
@@ -63,7 +61,16 @@ impl Drop for Wait {
 /// HTTP/2 keeps a piece until the client has room for all of it, also when the answer has ended.
 struct Piece {
     bytes: Bytes,
-    _wait: Arc<Wait>,
+    wait: Arc<Wait>,
+}
+
+impl Drop for Piece {
+    fn drop(&mut self) {
+        // Small answers are not worth a look at the clock.
+        if self.bytes.len() >= PIECE_BYTES {
+            self.wait.looks.speed.on_left(self.bytes.len());
+        }
+    }
 }
 
 impl AsRef<[u8]> for Piece {
@@ -72,7 +79,8 @@ impl AsRef<[u8]> for Piece {
     }
 }
 
-/// An answer's body.
+/// An answer's body. hyper is given a piece at a time: what it has not taken yet stays here, and counts. Of each answer
+/// it keeps the last piece.
 pub(super) struct Leaving {
     inner: Body,
     /// Of a piece that was too large to go at once.
@@ -113,9 +121,11 @@ impl http_body::Body for Leaving {
                 None => return Poll::Ready(None),
             }
         }
-        let bytes = this.rest.split_to(this.rest.len().min(PIECE_BYTES));
+        let most =
+            if this.rest.len() > PIECE_BYTES { this.waiting.0.speed.piece_bytes() } else { PIECE_BYTES };
+        let bytes = this.rest.split_to(this.rest.len().min(most));
         let wait = this.waits.insert(this.waiting.begin()).clone();
-        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(Piece { bytes, _wait: wait })))))
+        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(Piece { bytes, wait })))))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -8,6 +8,7 @@ mod body;
 mod conditional;
 mod grpc;
 mod leaving;
+mod line_speed;
 mod listing;
 mod object_path;
 mod pieces;

@@ -2,49 +2,30 @@
 
 use std::ops::Range;
 
+use holdfast_core::byte_range::ByteRange;
 use holdfast_core::error::Error;
 use http::HeaderValue;
-
-use crate::service::{ByteSpan, span_of};
 
 /// More spans than any player or reader asks for. The whole object is the answer to more, as HTTP allows.
 const SPANS_MAX: usize = 32;
 
 /// The spans that a `Range` header asks for. `None`: the whole object, as for a unit or a form that is not understood.
-pub(super) fn parse_ranges(value: &HeaderValue) -> Option<Vec<ByteSpan>> {
+pub(super) fn parse_ranges(value: &HeaderValue) -> Option<Vec<ByteRange>> {
     let (unit, spans) = value.to_str().ok()?.split_once('=')?;
     if !unit.trim().eq_ignore_ascii_case("bytes") || spans.split(',').count() > SPANS_MAX {
         return None;
     }
     // Empty ones do not count.
     let spans = spans.split(',').map(str::trim).filter(|span| !span.is_empty());
-    let spans: Vec<_> = spans.map(parse_span).collect::<Option<_>>()?;
+    let spans: Vec<_> = spans.map(|span| span.parse().ok()).collect::<Option<_>>()?;
     (!spans.is_empty()).then_some(spans)
-}
-
-fn parse_span(span: &str) -> Option<ByteSpan> {
-    let (first, last) = span.split_once('-')?;
-    match (first, last) {
-        ("", suffix) => Some(ByteSpan::Suffix(number(suffix)?)),
-        (first, "") => Some(ByteSpan::From(number(first)?, None)),
-        (first, last) => {
-            let (first, last) = (number(first)?, number(last)?);
-            (first <= last).then_some(ByteSpan::From(first, Some(last)))
-        }
-    }
-}
-
-/// Digits only; more than fit count as "very far".
-fn number(text: &str) -> Option<u64> {
-    let plain = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    plain.then(|| text.parse().unwrap_or(u64::MAX))
 }
 
 /// The bytes of an object of `size` bytes that are asked for. Spans without any are left out; errors with `Range` when
 /// none is left. `None`: all, also where they are more than that together.
-pub(super) fn wanted(spans: Option<&[ByteSpan]>, size: u64) -> Result<Option<Vec<Range<u64>>>, Error> {
+pub(super) fn wanted(spans: Option<&[ByteRange]>, size: u64) -> Result<Option<Vec<Range<u64>>>, Error> {
     let Some(spans) = spans else { return Ok(None) };
-    let found: Vec<_> = spans.iter().map(|span| span_of(Some(*span), size)).collect();
+    let found: Vec<_> = spans.iter().map(|span| span.within(size)).collect();
     let ranges: Vec<_> = found.iter().filter_map(|range| range.clone().ok()).collect();
     if ranges.is_empty() {
         found.into_iter().next().expect("a parsed header has a span")?;
@@ -98,11 +79,11 @@ mod tests {
     #[test]
     fn forms() {
         let parse = |text: &str| parse_ranges(&text.parse().unwrap());
-        assert_eq!(parse("bytes=0-0"), Some(vec![ByteSpan::From(0, Some(0))]));
-        assert_eq!(parse("bytes=5-"), Some(vec![ByteSpan::From(5, None)]));
-        assert_eq!(parse("Bytes= 5-9"), Some(vec![ByteSpan::From(5, Some(9))]));
-        assert_eq!(parse("bytes=-5, 1-2,"), Some(vec![ByteSpan::Suffix(5), ByteSpan::From(1, Some(2))]));
-        assert_eq!(parse("bytes=99999999999999999999999-"), Some(vec![ByteSpan::From(u64::MAX, None)]));
+        assert_eq!(parse("bytes=0-0"), Some(vec![ByteRange::FromTo(0, 0)]));
+        assert_eq!(parse("bytes=5-"), Some(vec![ByteRange::From(5)]));
+        assert_eq!(parse("Bytes= 5-9"), Some(vec![ByteRange::FromTo(5, 9)]));
+        assert_eq!(parse("bytes=-5, 1-2,"), Some(vec![ByteRange::Last(5), ByteRange::FromTo(1, 2)]));
+        assert_eq!(parse("bytes=99999999999999999999999-"), Some(vec![ByteRange::From(u64::MAX)]));
         let many = format!("bytes={}", "0-0,".repeat(SPANS_MAX));
         for whole in [
             "bytes=1-0",
@@ -121,11 +102,11 @@ mod tests {
 
     #[test]
     fn what_an_object_has_of_them() {
-        let of = |spans: &[ByteSpan]| wanted(Some(spans), 10).map_err(|error| error.code);
-        let (first, beyond) = (ByteSpan::From(0, Some(1)), ByteSpan::From(10, None));
-        assert_eq!(of(&[first, beyond, ByteSpan::Suffix(2)]), Ok(Some(vec![0..2, 8..10])));
+        let of = |spans: &[ByteRange]| wanted(Some(spans), 10).map_err(|error| error.code);
+        let (first, beyond) = (ByteRange::FromTo(0, 1), ByteRange::From(10));
+        assert_eq!(of(&[first, beyond, ByteRange::Last(2)]), Ok(Some(vec![0..2, 8..10])));
         assert_eq!(of(&[beyond, beyond]), Err(holdfast_core::error::Code::Range(10)));
-        assert_eq!(of(&[first, ByteSpan::From(0, None)]), Ok(None), "more than all");
+        assert_eq!(of(&[first, ByteRange::From(0)]), Ok(None), "more than all");
         assert_eq!(wanted(None, 10), Ok(None));
     }
 }

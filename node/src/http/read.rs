@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use futures_util::stream::{self, BoxStream};
-use futures_util::{StreamExt as _, TryStreamExt as _};
+use futures_util::stream::{self, BoxStream, FuturesOrdered};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
+use holdfast_core::byte_range::ByteRange;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::CHUNK_BYTES;
 use holdfast_core::ids::{ObjectKey, ObjectName};
@@ -27,11 +28,12 @@ use super::body::{Budget, Charge};
 use super::conditional::Tags;
 use super::range::{Multipart, content_range, parse_ranges, wanted};
 use super::reply::{self, ascii};
-use crate::service::{ByteSpan, DEADLINE_DEFAULT, Operations, object_of, slice_body};
+use crate::service::{DEADLINE_DEFAULT, Operations, object_of, slice_body};
 use crate::uploads::LargeBody;
 
-/// Chunks of a large object that are read while one is being sent.
-const CHUNKS_AHEAD: usize = 2;
+/// A chunk of a large object is read while the one before is sent, unless all such answers hold more than this. So
+/// many keep the disk busy as it is, and each that is taken slowly would hold twice the memory.
+const READ_AHEAD_BYTES_MAX: usize = 16 << 20;
 /// Prefix of the headers that carry metadata; values are UTF-8, percent-encoded where HTTP would not carry them.
 pub(super) const METADATA_PREFIX: &str = "x-holdfast-meta-";
 /// BLAKE3 of the whole body, in hex.
@@ -88,7 +90,8 @@ pub(super) async fn read<O: Operations>(
         leaving.add(usize::try_from(ahead).expect("a chunk is short"))?;
     }
     let (operations, charge) = (operations.clone(), Arc::clone(charge));
-    let source = Source { operations, name: name.clone(), object: object.clone(), charge };
+    let source =
+        Source { operations, name: name.clone(), object: object.clone(), charge, chunks: chunks.clone() };
     let mut response = match ranges.as_deref() {
         _ if head => sized(Body::empty(), object.size),
         None => sized(source.body(0..object.size)?, object.size),
@@ -108,7 +111,7 @@ pub(super) async fn read<O: Operations>(
 }
 
 /// The spans that `Range` asks for, unless `If-Range` names another version.
-fn wanted_spans(headers: &HeaderMap, version: &str) -> Option<Vec<ByteSpan>> {
+fn wanted_spans(headers: &HeaderMap, version: &str) -> Option<Vec<ByteRange>> {
     let spans = parse_ranges(headers.get(RANGE)?)?;
     match headers.get(IF_RANGE) {
         Some(tag) if tag.as_bytes() != format!("\"{version}\"").as_bytes() => None,
@@ -124,6 +127,8 @@ struct Source<O> {
     object: Object,
     /// Of a body that is in the record.
     charge: Arc<Charge>,
+    /// What all answers hold of large objects.
+    chunks: Budget,
 }
 
 type Pieces = BoxStream<'static, Result<Bytes, Error>>;
@@ -162,7 +167,7 @@ impl<O: Operations> Source<O> {
                 slice_body(Some(&chunk.bytes), start - place.start..end - place.start)
             }
         };
-        stream::iter(chunks).map(read).buffered(CHUNKS_AHEAD).boxed()
+        read_ahead(chunks.map(read), self.chunks.clone()).boxed()
     }
 
     fn multipart(mut self, ranges: &[Range<u64>]) -> Result<Response<Body>, Error> {
@@ -180,6 +185,16 @@ impl<O: Operations> Source<O> {
         response.headers_mut().insert(CONTENT_TYPE, content_type);
         Ok(response)
     }
+}
+
+/// The results of `reads`, in order. See [`READ_AHEAD_BYTES_MAX`].
+fn read_ahead<F: Future>(reads: impl Iterator<Item = F>, all: Budget) -> impl Stream<Item = F::Output> {
+    stream::unfold((reads, FuturesOrdered::new()), move |(mut reads, mut under_way)| {
+        let width = if all.held_bytes() <= READ_AHEAD_BYTES_MAX { 2 } else { 1 };
+        // The one that was read ahead is the only one left.
+        under_way.extend(reads.by_ref().take(width - under_way.len()));
+        async move { Some((under_way.next().await?, (reads, under_way))) }
+    })
 }
 
 fn streamed(pieces: Pieces) -> Body {
@@ -276,6 +291,20 @@ pub(super) fn hex(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_chunk_is_read_ahead_only_while_little_is_held() {
+        let (all, begun) = (Budget::default(), std::cell::Cell::new(0));
+        let reads = (0..9).inspect(|_| begun.set(begun.get() + 1)).map(std::future::ready);
+        let mut chunks = Box::pin(read_ahead(reads, all.clone()));
+        let mut next = async || (chunks.next().await.unwrap(), begun.get());
+        assert_eq!([next().await, next().await], [(0, 2), (1, 3)]);
+        let others = all.charge();
+        others.add(READ_AHEAD_BYTES_MAX + 1).unwrap();
+        assert_eq!([next().await, next().await], [(2, 3), (3, 4)]);
+        drop(others);
+        assert_eq!(next().await, (4, 6));
+    }
 
     #[test]
     fn metadata_survives_headers() {

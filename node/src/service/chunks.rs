@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::{Either, ready};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash, HashTree};
@@ -12,6 +13,7 @@ use holdfast_core::upload::OBJECT_BYTES_MAX;
 use holdfast_proto::convert::{condition_from_wire, hash_from_slice};
 use holdfast_proto::v1;
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
@@ -24,6 +26,8 @@ use crate::uploads::LargeBody;
 
 /// Chunks of one stream that are being written at a time.
 const WRITES: usize = 4;
+/// Chunks of all streams that are being written while their streams are read on. Beyond them a stream holds one chunk.
+pub(super) const WRITES_BEHIND: usize = 16;
 /// A chunk of a stream has so long to be taken: the stream cannot be had again, and a replica that has just started
 /// hashes what it has first. Browsers have as much patience.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(300);
@@ -62,13 +66,32 @@ impl<O: Operations> Drop for Unnamed<O> {
     }
 }
 
+/// The results of `writes`, in order. The next one is fetched beside one that is under way only while that has one of
+/// the `turns`. Nobody waits for a turn: it may be held for replicas that are away.
+#[allow(clippy::async_yields_async, reason = "a write that has a turn is handed on unfinished")]
+fn write_behind<F: Future<Output: Send> + Send>(
+    writes: impl Stream<Item = F> + Send,
+    turns: &Semaphore,
+) -> impl Stream<Item = F::Output> + Send {
+    let begin = move |write: F| async move {
+        match turns.try_acquire() {
+            Ok(turn) => Either::Left(async move {
+                let _turn = turn;
+                write.await
+            }),
+            Err(_) => Either::Right(ready(write.await)),
+        }
+    };
+    writes.then(begin).buffered(WRITES)
+}
+
 impl<O: Operations> Writer<O> {
     /// Takes in a body of more than one chunk. Each piece is 1 MiB, but for the last. What has come of one that breaks
     /// off, or has another hash than it should have, is given up.
     pub(crate) async fn upload(
         &self,
         name: &ObjectName,
-        pieces: impl Stream<Item = Result<Bytes, Error>>,
+        pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
         expected: Option<Hash>,
     ) -> Result<(Uploaded, Unnamed<O>), Error> {
         let mut random = [0; 16];
@@ -85,7 +108,7 @@ impl<O: Operations> Writer<O> {
             Ok((len, self.write_chunk(name, upload, chunk).await?))
         };
         let numbered = pieces.enumerate().map(|(index, bytes)| (index as u64, bytes));
-        let written = numbered.map(write).buffered(WRITES).try_collect().await;
+        let written = write_behind(numbered.map(write), &self.behind).try_collect().await;
         let chunks: Vec<(u64, Hash)> = written?;
         let size = chunks.iter().map(|(len, _)| len).sum();
         let mut tree = chunks.into_iter().map(|(_, hash)| hash).collect();
@@ -260,5 +283,40 @@ impl<O: Operations> v1::chunks_server::Chunks for ObjectsService<O> {
             }
             .await,
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    use futures_util::future::join_all;
+    use futures_util::stream;
+
+    use super::*;
+
+    /// The most chunks that so many streams hold at a time.
+    async fn held_by(streams: usize, turns: usize) -> usize {
+        let (turns, held, most) = (Semaphore::new(turns), &AtomicUsize::new(0), AtomicUsize::new(0));
+        let write = |index: u64| {
+            most.fetch_max(held.fetch_add(1, Relaxed) + 1, Relaxed);
+            async move {
+                sleep(Duration::from_millis(10 - index % 3)).await;
+                held.fetch_sub(1, Relaxed);
+                index
+            }
+        };
+        let put = |_| write_behind(stream::iter(0..20).map(write), &turns).collect::<Vec<_>>();
+        for written in join_all((0..streams).map(put)).await {
+            assert!(written.into_iter().eq(0..20));
+        }
+        most.into_inner()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn many_streams_hold_one_chunk_each_and_share_a_few_more() {
+        assert_eq!(held_by(1, WRITES_BEHIND).await, WRITES);
+        assert!(held_by(64, WRITES_BEHIND).await <= 64 + WRITES_BEHIND);
+        assert_eq!(held_by(3, 0).await, 3);
     }
 }

@@ -28,4 +28,4 @@ pub(crate) use answer_room::AnswerRoom;
 pub(crate) use chunks::{new_upload, object_too_large};
 pub(crate) use objects::Writer;
 pub(crate) use objects::slice_body;
-pub(crate) use request::{ByteSpan, check_head, new_object, object_of, op_id, span_of};
+pub(crate) use request::{check_head, new_object, object_of, op_id};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_core::byte_range::bytes_wanted;
 use holdfast_core::client::OpClock;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
@@ -18,7 +19,7 @@ use tonic::{Request, Response, Status};
 
 use super::arrivals::{Arrival, Arrivals, Attempt};
 use super::copy::CHUNKS_MAX;
-use super::request::{self, ByteSpan, Put, object_info, object_of, span_of};
+use super::request::{self, Put, object_info, object_of, range_from_wire};
 use super::{AnswerRoom, Operations, deadline_of, encode_page_token, many, to_status};
 use crate::engine::{Deleted, Mutation, OutcomeAnswer};
 use crate::env::Ambient;
@@ -34,6 +35,8 @@ pub(crate) struct Writer<O> {
     pub(crate) ambient: Arc<dyn Ambient>,
     /// Turns for chunks of large objects that are copied.
     pub(super) copied: Arc<Semaphore>,
+    /// Turns for chunks of streams that are written while the next ones come in.
+    pub(super) behind: Arc<Semaphore>,
 }
 
 impl<O: Operations> Writer<O> {
@@ -135,7 +138,8 @@ impl<O: Operations> ObjectsService<O> {
     pub fn new(operations: O, ambient: Arc<dyn Ambient>, metrics: Metrics) -> Self {
         let arrivals = Arc::new(Arrivals::new(operations.life()));
         let copied = Arc::new(Semaphore::new(CHUNKS_MAX));
-        Self { writer: Writer { operations, ambient, copied }, arrivals, metrics }
+        let behind = Arc::new(Semaphore::new(super::chunks::WRITES_BEHIND));
+        Self { writer: Writer { operations, ambient, copied, behind }, arrivals, metrics }
     }
 
     pub(super) fn operations(&self) -> &O {
@@ -196,7 +200,7 @@ impl<O: Operations> ObjectsService<O> {
         room: &AnswerRoom,
     ) -> Result<v1::GetResponse, Error> {
         let name = ObjectName::new(&request.bucket, &request.key)?;
-        let span = ByteSpan::from_wire(request.range)?;
+        let range = range_from_wire(request.range)?;
         let if_none_match: Option<Version> = match request.if_none_match.as_str() {
             "" => None,
             version => Some(version.parse()?),
@@ -208,7 +212,7 @@ impl<O: Operations> ObjectsService<O> {
         if if_none_match == Some(record.version) {
             return Ok(v1::GetResponse { info, not_modified: true, ..v1::GetResponse::default() });
         }
-        let span = span_of(span, object.size)?;
+        let span = bytes_wanted(range, object.size)?;
         let offset = span.start;
         if object.upload.is_some() {
             let upload = upload_to_wire(object.upload);

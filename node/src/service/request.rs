@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use holdfast_core::byte_range::ByteRange;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId};
@@ -110,51 +111,17 @@ pub(crate) fn op_id(bytes: &[u8]) -> Result<Option<OpId>, Error> {
     Ok(Some(op))
 }
 
-/// Which bytes of a body are asked for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum ByteSpan {
-    /// From the first offset to the last one, inclusive; `None`: to the end.
-    From(u64, Option<u64>),
-    /// So many from the end.
-    Suffix(u64),
-}
-
-impl ByteSpan {
-    /// From the wire; `None`: the whole body.
-    pub(crate) fn from_wire(range: Option<v1::ByteRange>) -> Result<Option<Self>, Error> {
-        use v1::byte_range::Start;
-        let Some(range) = range else {
-            return Ok(None);
-        };
-        match (range.start, range.last) {
-            (Some(Start::First(first)), last) if last.is_none_or(|last| first <= last) => {
-                Ok(Some(Self::From(first, last)))
-            }
-            (Some(Start::First(_)), _) => {
-                Err(Invalid::new("the range's last byte is before its first").into())
-            }
-            (Some(Start::Suffix(suffix)), None) => Ok(Some(Self::Suffix(suffix))),
-            (Some(Start::Suffix(_)), Some(_)) => {
-                Err(Invalid::new("a range has either a suffix or a last byte").into())
-            }
-            (None, _) => Err(Invalid::new("a range needs a first byte or a suffix").into()),
-        }
-    }
-}
-
-/// The half-open span of a body of `size` bytes. Errors with `Range` when no byte of it is asked for, as HTTP does.
-pub(crate) fn span_of(span: Option<ByteSpan>, size: u64) -> Result<std::ops::Range<u64>, Error> {
-    match span {
-        None => Ok(0..size),
-        Some(ByteSpan::From(first, last)) if first < size => {
-            Ok(first..last.map_or(size, |last| size.min(last.saturating_add(1))))
-        }
-        Some(ByteSpan::Suffix(suffix)) if suffix > 0 && size > 0 => Ok(size - suffix.min(size)..size),
-        Some(_) => Err(Error::owned(
-            Code::Range(size),
-            format!("the range lies outside the object, which has {size} bytes"),
-        )),
-    }
+/// Checks a range; `None`: the whole body.
+pub(super) fn range_from_wire(range: Option<v1::ByteRange>) -> Result<Option<ByteRange>, Invalid> {
+    use v1::byte_range::Start;
+    let checked = |range: v1::ByteRange| match (range.start, range.last) {
+        (Some(Start::First(first)), None) => Ok(ByteRange::From(first)),
+        (Some(Start::First(first)), Some(last)) => ByteRange::FromTo(first, last).checked(),
+        (Some(Start::Suffix(count)), None) => Ok(ByteRange::Last(count)),
+        (Some(Start::Suffix(_)), Some(_)) => Err(Invalid::new("a range has either a suffix or a last byte")),
+        (None, _) => Err(Invalid::new("a range needs a first byte or a suffix")),
+    };
+    range.map(checked).transpose()
 }
 
 /// Checks a listing's request. A page size of 0, or one over [`LIST_LIMIT_MAX`], is [`LIST_LIMIT_MAX`].
@@ -202,21 +169,6 @@ pub(crate) fn object_of(record: &Record) -> Result<&Object, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn spans_follow_http() {
-        let span = |span, size| span_of(Some(span), size).map_err(|error| error.code);
-        assert_eq!(span(ByteSpan::From(0, None), 10), Ok(0..10));
-        assert_eq!(span(ByteSpan::From(3, Some(u64::MAX)), 10), Ok(3..10));
-        assert_eq!(span(ByteSpan::From(9, Some(9)), 10), Ok(9..10));
-        assert_eq!(span(ByteSpan::From(10, None), 10), Err(Code::Range(10)));
-        assert_eq!(span(ByteSpan::Suffix(4), 10), Ok(6..10));
-        assert_eq!(span(ByteSpan::Suffix(40), 10), Ok(0..10));
-        assert_eq!(span(ByteSpan::Suffix(0), 10), Err(Code::Range(10)));
-        assert_eq!(span(ByteSpan::Suffix(4), 0), Err(Code::Range(0)));
-        assert_eq!(span(ByteSpan::From(0, None), 0), Err(Code::Range(0)));
-        assert_eq!(span_of(None, 0), Ok(0..0));
-    }
 
     #[test]
     fn puts_are_checked() {

@@ -15,6 +15,7 @@ use crate::scene::{BUCKET, three_nodes};
 const MIB: u64 = 1 << 20;
 const SENT_AGAIN_MIB_MAX: f64 = 32.0;
 const WASM_MIB_MAX: f64 = 16.0;
+const HEAP_MIB_MAX: f64 = 64.0;
 
 #[test]
 fn a_crashed_tab_goes_on_where_it_was() {
@@ -38,7 +39,7 @@ fn run(key: &str, size: u64, rounds: u32, crashes: u32) {
         file.write_all(&piece[..length]).unwrap();
     }
     let job = json!({
-        "browser": "chromium", "executable": place::chromium().unwrap(), "endpoints": cluster.urls(),
+        "executable": place::chromium().unwrap(), "endpoints": cluster.urls(),
         "bucket": BUCKET, "key": key, "path": path, "rounds": rounds, "crashes": crashes,
         "profile": cluster.folder().join("profile"),
     });
@@ -62,4 +63,6 @@ fn run(key: &str, size: u64, rounds: u32, crashes: u32) {
     );
     assert!(again <= SENT_AGAIN_MIB_MAX);
     assert!(wasm > 0.0 && wasm <= WASM_MIB_MAX);
+    assert!(told["workerHeapMiB"].as_f64().unwrap() > 0.0, "the worker's heap was not seen");
+    assert!(heap <= HEAP_MIB_MAX);
 }
