@@ -267,6 +267,8 @@ impl Running {
         let (stop_clients, stop_peers) = (CancellationToken::new(), CancellationToken::new());
         let metrics = Metrics::new();
         metrics.register_store(store.clone());
+        let help = "Chunks that came over the network without their hash";
+        metrics.register(|registry| registry.register("wrong_chunks", help, engine.wrong_chunks()));
         let (extra, health) = extra_services(engine);
         let checked = store.clone();
         let store_check: StoreCheck = Arc::new(move || match checked.failed() {

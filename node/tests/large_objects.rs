@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -165,6 +166,26 @@ async fn damaged_bytes_are_never_read_and_mended() {
     fs::write(&path, &damaged).unwrap();
     film.is_mended(&cluster, &path, &whole).await;
     fs::remove_file(&path).unwrap();
+    film.is_mended(&cluster, &path, &whole).await;
+}
+
+/// A node lacks a file, and what the others send is damaged on its way: it neither passes that on nor keeps it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_chunk_that_is_damaged_between_nodes_is_counted_and_fetched_again() {
+    let cluster = cluster(3).await;
+    let film = Film::on_all(&cluster).await;
+    ready(&cluster.members).await;
+    let [a, b, c] = &cluster.members[..] else { unreachable!() };
+    let record = a.engine.get(film.name.clone(), soon()).await.unwrap();
+    let body = LargeBody::of(&film.name, record.object().unwrap()).unwrap();
+    let path = a.folder().join("uploads").join(UploadId(1).to_string());
+    let whole = fs::read(&path).unwrap();
+    [b, c].iter().for_each(|member| member.garbles.store(true, Ordering::Relaxed));
+    fs::remove_file(&path).unwrap();
+    let read = a.engine.read_chunk(&body, 1, Instant::now() + Duration::from_secs(2)).await;
+    assert_eq!(read.map(drop).unwrap_err().code, Code::Unavailable);
+    assert!(a.engine.wrong_chunks().get() >= 2);
+    c.garbles.store(false, Ordering::Relaxed);
     film.is_mended(&cluster, &path, &whole).await;
 }
 

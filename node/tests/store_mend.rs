@@ -211,7 +211,7 @@ async fn what_lies_between_damaged_blocks_is_kept() {
 
 #[tokio::test(start_paused = true)]
 async fn a_single_flipped_bit_costs_nothing() {
-    let disk = written().await;
+    let (disk, mut put_right) = (written().await, 0);
     for file in ["heads.redb", "heads.sums"] {
         let len = disk.contents()[file].len();
         let mut at = 3;
@@ -221,13 +221,16 @@ async fn a_single_flipped_bit_costs_nothing() {
             disk.edit(file, |bytes| bytes[at] ^= 1 << (at % 8));
             let store = open(&disk, false).await.unwrap();
             assert!(lost(&store).is_empty(), "{file} at {at}");
-            assert_eq!((store.lost(), store.stats().integrity_errors), (None, 0), "{file} at {at}");
-            // Where it was read, it is right on the disk, too. What nobody reads stays as it is.
-            let now = disk.contents()[file][at];
+            assert_eq!(store.lost(), None, "{file} at {at}");
+            // Where it was read, it is counted and right on the disk, too. What nobody reads stays as it is.
+            let (now, counted) = (disk.contents()[file][at], store.stats().integrity_errors);
             assert!([before[at], before[at] ^ (1 << (at % 8))].contains(&now));
+            assert!(counted == 0 || counted == 1 && now == before[at], "{file} at {at}: {counted}");
+            put_right += counted;
             at += len / 29 + 7 * at % 4096;
         }
     }
+    assert!(put_right > 0);
 }
 
 /// Nothing else says what the records are worth.

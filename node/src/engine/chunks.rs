@@ -17,6 +17,7 @@ use holdfast_core::upload::held_by_majority;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
+use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -114,6 +115,11 @@ impl Engine {
     pub async fn read_chunk(&self, body: &LargeBody, index: u64, deadline: Instant) -> Result<Proved, Error> {
         let _admitted = self.admit()?;
         self.inner.read_chunk(body, index, deadline).await
+    }
+
+    /// Counts the chunks that came over the network without their hash, from clients and from other nodes.
+    pub fn wrong_chunks(&self) -> Counter {
+        self.inner.bodies.wrong_chunks.clone()
     }
 }
 
@@ -260,6 +266,7 @@ impl Inner {
             let is_good = |node, chunk: &Proved| node == self.me && !chunk.proof.is_empty() || is_good(chunk);
             match timeout_at(patience.min(until), asked.next()).await {
                 Ok(Some((node, Ok(chunk)))) if is_good(node, &chunk) => return Ok(chunk),
+                Ok(Some((node, Ok(_)))) => self.on_wrong_chunk(node, body, index),
                 Ok(Some((node, Err(Some(Code::NotFound))))) => drop(lacks.nodes.insert(node)),
                 Ok(Some((_, Err(None)))) => lacks.is_any_silent = true,
                 Ok(Some(_)) => {}
@@ -268,6 +275,11 @@ impl Inner {
                 Err(_) => sometimes!("a replica takes long to give a chunk, and another one is asked too"),
             }
         }
+    }
+
+    fn on_wrong_chunk(&self, from: NodeId, body: &LargeBody, index: u64) {
+        self.bodies.wrong_chunks.inc();
+        tracing::warn!(%from, name = %body.name, chunk = index, "a chunk that came is not the object's");
     }
 
     /// What a replica has of a chunk. Errors with the code that it gives, if it gives one.
@@ -293,7 +305,11 @@ impl Inner {
                 }
                 let is_sound = chunk.hash.is_empty()
                     || ChunkHasher::new(index).update(&chunk.body).finish(false)[..] == chunk.hash[..];
-                if is_sound { Ok(Proved { bytes: chunk.body, proof }) } else { Err(None) }
+                if !is_sound {
+                    self.on_wrong_chunk(node, body, index);
+                    return Err(None);
+                }
+                Ok(Proved { bytes: chunk.body, proof })
             }
             Ok(Reply::Error(detail)) => Err(Error::try_from(detail).ok().map(|error| error.code)),
             _ => Err(None),

@@ -62,7 +62,7 @@ pub(super) async fn refill(inner: Weak<Inner>) {
                 if was_lost {
                     inner.accept_loss.store(false, Relaxed);
                     // Where a lost record was replaced, nobody knew what bytes it had named.
-                    inner.find_unnamed().await;
+                    inner.find_unnamed(false).await;
                 }
                 return;
             };

@@ -24,6 +24,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{RwLock, Semaphore};
 use tokio::time::Instant;
 
@@ -42,6 +43,8 @@ const READERS_FOR: Duration = Duration::from_secs(30);
 const SEALED_FOR: Duration = Duration::from_secs(120);
 /// The file of an upload that nobody goes on with is closed after this time.
 const IDLE_FOR: Duration = Duration::from_secs(600);
+/// One that is found at a start stays for this part of the expiry at least: a quarter of an hour, of a day.
+const FOUND_FOR_PART: u32 = 96;
 /// How often it is looked whether some are to go.
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
 /// Chunks that this node's clients have sent and its own disk has not taken yet: as many as for another node.
@@ -72,6 +75,8 @@ pub(super) struct Bodies {
     pub(super) damage: Arc<Damage>,
     /// The memory for chunks that wait for the own disk.
     pub(super) own_writes: Arc<Semaphore>,
+    /// Chunks that came over the network, and were not what they were said to be.
+    pub(super) wrong_chunks: Counter,
 }
 
 #[derive(Clone, Copy)]
@@ -93,6 +98,7 @@ impl Bodies {
             claims: Mutex::default(),
             damage: Arc::default(),
             own_writes: Arc::new(Semaphore::new(OWN_WRITES_MAX)),
+            wrong_chunks: Counter::default(),
         }
     }
 
@@ -334,6 +340,9 @@ impl Inner {
         self.bodies.on_used(id);
         let hash = self.bodies.files.write(id, asked.index, asked.body, expected).await;
         self.bodies.on_used(id);
+        if matches!(hash, Err(UploadError::Corrupt(_))) {
+            self.bodies.wrong_chunks.inc();
+        }
         let hash = hash.map_err(|error| self.judged(error))?;
         Ok(Reply::WriteChunk(v1::WriteChunkResponse { hash: hash.to_vec().into() }))
     }
@@ -376,9 +385,13 @@ impl Inner {
         let _claim = self.bodies.claim_of(id).write_owned().await;
         match self.bodies.files.footer(id).await {
             Err(UploadError::Absent) => {}
-            Ok(None) => self.bodies.files.remove(id).await.map_err(|error| self.judged(error))?,
+            Ok(None) => {
+                sometimes!("a client gives up an upload that is not sealed");
+                self.bodies.files.remove(id).await.map_err(|error| self.judged(error))?;
+            }
             // Its record may be on its way. It takes the place of none that comes in until then.
             Ok(Some(_)) => {
+                sometimes!("a client gives up an upload that is sealed");
                 self.bodies.hurry(id, SEALED_FOR);
                 self.bodies.files.close(id);
             }
@@ -432,7 +445,7 @@ pub(super) fn proof_from_wire(bytes: &[u8]) -> Result<Vec<Hash>, Invalid> {
 pub(super) async fn sweep(inner: Weak<Inner>) {
     let Some(pulse) = inner.upgrade().map(|inner| inner.bodies.pulse.clone()) else { return };
     if let Some(inner) = inner.upgrade() {
-        inner.find_unnamed().await;
+        inner.find_unnamed(true).await;
     }
     loop {
         pulse.tick().await;
@@ -458,8 +471,9 @@ pub(super) async fn follow_unnamed(inner: Weak<Inner>) {
 
 impl Inner {
     /// What no record names and nobody has told of: uploads that were coming in in earlier lives of this node, and some
-    /// whose records were replaced.
-    pub(super) async fn find_unnamed(&self) {
+    /// whose records were replaced. Unless `is_start` their time begins now: records may have been given up a moment
+    /// ago, and an operator may still want those bytes.
+    pub(super) async fn find_unnamed(&self, is_start: bool) {
         let all = match self.bodies.files.all().await {
             Ok(all) => all,
             Err(error) => return drop(self.judged(error)),
@@ -467,13 +481,20 @@ impl Inner {
         for (id, footer) in all {
             if !self.is_named(id, footer.as_ref()).await {
                 sometimes!("a node finds an upload that its last life has left");
-                self.bodies.unnamed.lock().entry(id).or_insert_with(|| {
-                    let now = Instant::now();
-                    Unnamed { goes_at: now + self.bodies.expiry, used_at: now }
-                });
+                let left = if is_start { self.time_left(id).await } else { self.bodies.expiry };
+                let now = Instant::now();
+                self.bodies.unnamed.lock().entry(id).or_insert(Unnamed { goes_at: now + left, used_at: now });
                 self.bodies.pulse.start();
             }
         }
+    }
+
+    /// How long an upload stays that was found at a start. Its time runs on over starts: a node that is started every night would
+    /// keep it for ever. But whoever goes on with it may have waited for this node, and clocks may be wrong.
+    async fn time_left(&self, id: UploadId) -> Duration {
+        let (expiry, now) = (self.bodies.expiry, self.env.ambient.unix_ms());
+        let written = self.bodies.files.written_unix_ms(id).await.unwrap_or(now);
+        expiry.saturating_sub(Duration::from_millis(now.saturating_sub(written))).max(expiry / FOUND_FOR_PART)
     }
 
     /// Whether the record of its owner names an upload. Also when that cannot be read.

@@ -109,6 +109,10 @@ pub trait DiskFile: Send + Sync + 'static {
     }
     /// Bytes in the file.
     fn len(&self) -> io::Result<u64>;
+    /// When it was written to last, by the wall clock; `None`: who cannot tell.
+    fn written_unix_ms(&self) -> Option<u64> {
+        None
+    }
     /// Cuts or grows (with zeros) the file.
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// Has the system write what is there to the device, and keep it in memory no longer than that takes: a sync has less

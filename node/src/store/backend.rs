@@ -5,6 +5,7 @@ use std::fmt;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use parking_lot::{Mutex, RwLock};
 use redb::StorageBackend;
@@ -13,6 +14,7 @@ use crate::env::{Disk, DiskFile};
 
 use super::StoreOptions;
 use super::error::OpenError;
+use super::shared::count;
 use super::sums::{BLOCK_BYTES, Sums, is_unreadable};
 
 /// Blocks that are compared in one go: nobody writes meanwhile.
@@ -24,6 +26,8 @@ pub(super) struct Backend {
     file: Arc<dyn DiskFile>,
     fsync: bool,
     accept_unreadable: bool,
+    /// Counts the blocks that are put right too: their disk is no better for it.
+    integrity_errors: Arc<AtomicU64>,
     state: Arc<RwLock<State>>,
 }
 
@@ -55,6 +59,7 @@ impl Backend {
         let as_found = first.clone();
         let sums = Sums::open(disk, sums_path, options, &mut first)?;
         if first != as_found {
+            count(&options.integrity_errors, 1);
             file.write_at(0, &first[..there])?;
         }
         if fsync {
@@ -62,7 +67,8 @@ impl Backend {
             sync_first(&*file, &first[..there])?;
         }
         let state = Arc::new(RwLock::new(State { sums, seen: Mutex::default(), first, first_waits: false }));
-        Ok(Self { file, fsync, accept_unreadable, state })
+        let integrity_errors = Arc::clone(&options.integrity_errors);
+        Ok(Self { file, fsync, accept_unreadable, integrity_errors, state })
     }
 
     /// Compares what lies on the disk of the blocks that redb has seen, some from `from` on. Answers where to go on, and
@@ -100,6 +106,7 @@ impl Backend {
         };
         if !is_right {
             tracing::warn!("the first block of the records was damaged, and is put right");
+            count(&self.integrity_errors, 1);
             self.file.write_at(0, &state.first[..there])?;
         }
         Ok(())
@@ -130,6 +137,7 @@ impl Backend {
             corrected => corrected?,
         };
         state.seen.lock().note(first, blocks.len());
+        count(&self.integrity_errors, corrected.len() as u64);
         for number in corrected {
             let at = usize::try_from(number - first).expect("within the blocks") * BLOCK_BYTES;
             self.file.write_at(number * BLOCK_BYTES as u64, &blocks[at..at + BLOCK_BYTES])?;

@@ -383,6 +383,12 @@ impl Uploads {
             .await
     }
 
+    /// When its file was written to last; `None`: that cannot be told.
+    pub async fn written_unix_ms(&self, id: UploadId) -> Option<u64> {
+        let disk = self.disk.clone();
+        self.perform(move || Ok(disk.open(&path(id), false)?.written_unix_ms())).await.ok()?
+    }
+
     /// Gives its space back. Whoever reads it now reads on, where the system allows it. Nobody writes to it meanwhile.
     pub async fn remove(&self, id: UploadId) -> Result<(), UploadError> {
         let disk = self.disk.clone();

@@ -4,13 +4,16 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use holdfast_core::condition::Condition;
-use holdfast_core::ids::OpId;
+use holdfast_core::ids::{NodeId, OpId};
+use holdfast_proto::v1::peer_reply::Body as Reply;
+use holdfast_proto::v1::peer_request::Body as Ask;
 use node::engine::{Engine, EngineParts, Mutation, Patience};
 use node::env::{Env, real};
-use node::peer::serve_peers;
+use node::peer::{PeerHandler, serve_peers};
 use node::registry::embedded::EmbeddedStore;
 use node::registry::{NodeEntry, Registration, Registry, RegistryTiming};
 use node::store::{Store, StoreOptions};
@@ -21,6 +24,8 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct Member {
     pub(crate) engine: Engine,
     pub(crate) store: Store,
+    /// While set, the chunks that it sends to peers are damaged on their way.
+    pub(crate) garbles: Arc<AtomicBool>,
     registration: Registration,
     folder: TempDir,
     stop: CancellationToken,
@@ -40,7 +45,7 @@ impl Cluster {
 
     /// A node stops. Answers its folder.
     pub(crate) async fn stop(&mut self, member: usize) -> TempDir {
-        let Member { engine, store, registration, folder, stop } = self.members.remove(member);
+        let Member { engine, store, registration, folder, stop, .. } = self.members.remove(member);
         engine.leave();
         registration.deregister().await;
         stop.cancel();
@@ -111,11 +116,37 @@ async fn start(
         patience: Patience { join_delay: Duration::from_secs(1), out_after: Duration::from_secs(600) },
     };
     let engine = Engine::start(parts).unwrap();
-    let handler = Arc::new(engine.clone());
+    let garbles = Arc::<AtomicBool>::default();
+    let handler = Arc::new(Line { engine: engine.clone(), garbles: garbles.clone() });
     let stop = CancellationToken::new();
     tokio::spawn(serve_peers(listener, engine.identity(), handler, stop.clone()));
     let registration = registry.register(id, &entry).unwrap();
-    Member { engine, store, registration, folder, stop }
+    Member { engine, store, garbles, registration, folder, stop }
+}
+
+/// What lies between an engine and its peers.
+struct Line {
+    engine: Engine,
+    garbles: Arc<AtomicBool>,
+}
+
+impl PeerHandler for Line {
+    fn handle(&self, request: Ask, reply: Box<dyn FnOnce(Reply) + Send>) {
+        let garbles = self.garbles.load(Ordering::Relaxed);
+        let pass_on = move |mut answer: Reply| {
+            if let (true, Reply::ReadChunk(chunk)) = (garbles, &mut answer) {
+                let mut body = chunk.body.to_vec();
+                body[0] ^= 1;
+                chunk.body = body.into();
+            }
+            reply(answer);
+        };
+        self.engine.handle(request, Box::new(pass_on));
+    }
+
+    fn on_leaving(&self, peer: NodeId, life: u64) {
+        self.engine.on_leaving(peer, life);
+    }
 }
 
 /// What nodes do by themselves, and when.

@@ -5,6 +5,7 @@ use std::io;
 use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Component, Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use rustix::buffer::spare_capacity;
 use rustix::fs::{Advice, SeekFrom};
@@ -147,6 +148,11 @@ impl DiskFile for RealFile {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.0.metadata()?.len())
+    }
+
+    fn written_unix_ms(&self) -> Option<u64> {
+        let written = self.0.metadata().ok()?.modified().ok()?;
+        written.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok()
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
