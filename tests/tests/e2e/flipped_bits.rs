@@ -15,6 +15,7 @@ use holdfast_tests::node::{Node, NodeOptions};
 
 use crate::large_objects::Noise;
 use crate::scale;
+use crate::scene::counted_by_all;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const MENDED_WITHIN: Duration = Duration::from_secs(120);
@@ -85,7 +86,8 @@ fn flipped_bits_are_never_served_and_all_are_mended() {
 }
 
 /// Chance hardly ever hits a manifest, and of many flips in a file one that is found mends the others too. Here each
-/// file has one at a time, in each of its parts in turn, and is read through the node that has the damage.
+/// file has one at a time, in each of its parts in turn, and is read through the node that has the damage. So has one
+/// head on each node.
 #[test]
 fn each_flipped_bit_of_a_large_object_is_found_by_itself() {
     const OBJECTS: usize = 20;
@@ -93,7 +95,8 @@ fn each_flipped_bit_of_a_large_object_is_found_by_itself() {
     /// Two chunks and the root.
     const TREE_END: usize = SIZE + 3 * 32;
     const FOOTER_BYTES: usize = "flips/00".len() + 36;
-    let cluster = Cluster::start(3, RegistryKind::Embedded, &["--scrub-every-s", "1"]).unwrap();
+    let flags = ["--scrub-every-s", "1", "--checkpoint-quiet-s", "1"];
+    let cluster = Cluster::start(3, RegistryKind::Embedded, &flags).unwrap();
     let url = |node: &Node, number: usize| format!("{}/o/flips/{number:02}", node.url());
     let put = |number: usize| {
         let (node, mut body) = (&cluster.nodes[number % 3], vec![0; SIZE]);
@@ -111,8 +114,15 @@ fn each_flipped_bit_of_a_large_object_is_found_by_itself() {
     };
     let objects: Vec<_> = (0..OBJECTS).map(put).collect();
     let (rounds, mut seed) = (scale::rounds(2, 50) as usize, 5);
+    // Not while it is written: a checkpoint moves heads.
+    sleep(CHECKPOINTED);
     for round in 0..rounds {
-        let mut places = Vec::new();
+        let counted = counted_by_all(&cluster, "store_integrity_errors");
+        let (mut places, mut in_chunks) = (Vec::new(), 0);
+        let heads = [0, 1, 2].map(|at| {
+            let (node, _, whole) = &objects[(3 * round) % (OBJECTS - 2) + at];
+            flip_in_head(node, blake3::hash(&whole[..SIZE]), &mut seed)
+        });
         for (number, (node, path, whole)) in objects.iter().enumerate() {
             let borders = [
                 0,
@@ -127,6 +137,7 @@ fn each_flipped_bit_of_a_large_object_is_found_by_itself() {
             let at = borders[part] + next(&mut seed) % (borders[part + 1] - borders[part]);
             flip_at(path, at as u64, 1 << (next(&mut seed) % 8));
             places.push(at);
+            in_chunks += u64::from(at < SIZE);
             // The others are left to the scrub.
             if number % 2 == 0 {
                 let answer = request("GET", &url(node, number), &[], &[], PATIENCE).unwrap();
@@ -136,8 +147,29 @@ fn each_flipped_bit_of_a_large_object_is_found_by_itself() {
         for ((_, path, whole), at) in objects.iter().zip(places) {
             wait_for(&format!("byte {at} is mended"), || fs::read(path).ok().filter(|bytes| bytes == whole));
         }
+        for (path, at, byte) in heads {
+            wait_for("a head is put right", || (fs::read(&path).unwrap()[at] == byte).then_some(()));
+        }
+        assert!(counted_by_all(&cluster, "store_integrity_errors") >= counted + in_chunks + 3);
     }
-    println!("{} flipped bits: none served, all mended", rounds * OBJECTS);
+    println!(
+        "{} flipped bits in files and {} in heads: none served, all mended",
+        rounds * OBJECTS,
+        rounds * 3
+    );
+}
+
+/// Flips a bit of the hash in an object's head. In which file, where, and what was there.
+fn flip_in_head(node: &Node, hash: blake3::Hash, seed: &mut u64) -> (PathBuf, usize, u8) {
+    let path = node.options().data.join("heads.redb");
+    let (bytes, found) = wait_for("the head is checkpointed", || {
+        let bytes = fs::read(&path).unwrap();
+        let found = bytes.windows(blake3::OUT_LEN).position(|there| there == hash.as_bytes())?;
+        Some((bytes, found))
+    });
+    let at = found + next(seed) % blake3::OUT_LEN;
+    flip_at(&path, at as u64, 1 << (next(seed) % 8));
+    (path, at, bytes[at])
 }
 
 fn wait_for<T>(what: &str, look: impl Fn() -> Option<T>) -> T {

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use holdfast_tests::cluster::{Cluster, RegistryKind};
 use holdfast_tests::http::{Answer, request};
-use holdfast_tests::node::{Node, NodeOptions};
 
-const STOP_MAX: Duration = Duration::from_secs(20);
+use crate::scene::restart_with;
+
 /// No deadline passed: a node said so.
 const AT_ONCE: Duration = Duration::from_secs(8);
 
@@ -45,13 +45,4 @@ fn a_full_cluster_refuses_new_objects_and_takes_deletes() {
 
     restart_with(&mut cluster, &[]);
     is_ok(ask(&cluster, "PUT", "new", b"new"));
-}
-
-fn restart_with(cluster: &mut Cluster, flags: &[&str]) {
-    for node in &mut cluster.nodes {
-        node.stop(STOP_MAX).unwrap();
-        let extra = flags.iter().map(|&flag| flag.to_owned()).collect();
-        *node = Node::start(NodeOptions { extra, ..node.options().clone() }).unwrap();
-    }
-    cluster.wait_ready().unwrap();
 }

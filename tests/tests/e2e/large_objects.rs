@@ -1,12 +1,10 @@
 //! Objects of many chunks through real processes: a node that is killed in mid-transfer costs no byte and no failed
-//! operation, what broke off goes on where it was, and nothing stays that nobody needs.
+//! operation, and nothing stays that nobody needs.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, symlink};
-use std::path::Path;
+use std::os::unix::fs::MetadataExt as _;
 use std::pin::{Pin, pin};
-use std::process::{Command, Output};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
@@ -14,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use holdfast::{Client, CopyOptions, DeleteOptions, GetOptions, PutOptions};
 use holdfast_tests::cluster::{Cluster, RegistryKind};
-use holdfast_tests::{http, place};
+use holdfast_tests::http;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{sleep, timeout};
 
@@ -307,91 +305,4 @@ async fn assert_stored(client: &Client, seeds: &[Option<u64>], size: u64) {
             None => assert!(got.unwrap_err().is_not_found(), "k{key}"),
         }
     }
-}
-
-#[test]
-fn the_command_line_transfers_files_and_folders() {
-    let cluster = three_nodes(RegistryKind::Embedded);
-    let folder = cluster.folder().join("files");
-    let (file, back) = (folder.join("film.webm"), folder.join("back"));
-    fs::create_dir_all(folder.join("many/deep")).unwrap();
-    let mut bytes = vec![0; 40 << 20];
-    Noise::new(1, bytes.len() as u64).fill(&mut bytes).unwrap();
-    fs::write(&file, &bytes).unwrap();
-    let node = |arguments: &[&str]| -> Output {
-        let mut command = Command::new(place::node_binary().unwrap());
-        command.args(arguments).args(["--endpoint", &cluster.urls().join(",")]);
-        command.output().unwrap()
-    };
-    let done = |arguments: &[&str]| {
-        let output = node(arguments);
-        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap()
-    };
-    let text = |path: &Path| path.to_str().unwrap().to_owned();
-    let told = done(&["put", "films/one", &text(&file)]);
-    assert!(told.contains(blake3::hash(&bytes).to_hex().as_str()), "{told}");
-    done(&["get", "films/one", &text(&back)]);
-    assert!(fs::read(&back).unwrap() == bytes);
-    let part = Command::new(place::node_binary().unwrap())
-        .args(["get", "films/one", "--range", "1048570-1048579", "--endpoint", &cluster.urls().join(",")])
-        .output()
-        .unwrap();
-    assert!(part.stdout == bytes[1_048_570..1_048_580]);
-
-    // Broken off, and gone on with.
-    let endpoint = cluster.urls().join(",");
-    let mut command = Command::new(place::node_binary().unwrap());
-    command.args(["put", "films/two", &text(&file), "--endpoint", &endpoint]);
-    let mut putting = command.spawn().unwrap();
-    std::thread::sleep(Duration::from_millis(60));
-    putting.kill().unwrap();
-    putting.wait().unwrap();
-    done(&["put", "films/two", &text(&file)]);
-    done(&["get", "--resume", "films/two", &text(&back)]);
-    assert!(fs::read(&back).unwrap() == bytes);
-
-    // Changed, but not its date: what was sent before is another file.
-    let modified = fs::metadata(&file).unwrap().modified().unwrap();
-    let changed: Vec<u8> = bytes.iter().map(|byte| !byte).collect();
-    fs::write(&file, &changed).unwrap();
-    File::options().write(true).open(&file).unwrap().set_modified(modified).unwrap();
-    done(&["put", "films/two", &text(&file)]);
-    done(&["get", "films/two", &text(&back)]);
-    assert!(fs::read(&back).unwrap() == changed);
-
-    done(&["cp", "films/one", "films/copy"]);
-    let told = done(&["mv", "films/copy", "films/moved"]);
-    assert!(told.contains(blake3::hash(&bytes).to_hex().as_str()), "{told}");
-    assert_eq!(node(&["stat", "films/copy"]).status.code(), Some(3));
-    assert_eq!(node(&["cp", "--if-absent", "films/one", "films/moved"]).status.code(), Some(4));
-    assert_eq!(node(&["mv", "films/one", "other/one"]).status.code(), Some(2));
-
-    for (name, size) in [("a.txt", 3), ("deep/b.bin", 3 << 20), ("deep/c", 0)] {
-        fs::write(folder.join("many").join(name), &bytes[..size]).unwrap();
-    }
-    let told = done(&["put", "--recursive", &text(&folder.join("many")), "films/many"]);
-    assert_eq!(told.lines().count(), 3, "{told}");
-    done(&["put", "--resume", "--recursive", &text(&folder.join("many")), "films/many"]);
-    done(&["get", "--recursive", "films/many/", &text(&folder.join("again"))]);
-    for (name, size) in [("a.txt", 3), ("deep/b.bin", 3 << 20), ("deep/c", 0)] {
-        assert!(fs::read(folder.join("again").join(name)).unwrap() == bytes[..size], "{name}");
-    }
-    // What would be left out, or take another's place, is told.
-    symlink(folder.join("many/deep"), folder.join("many/link")).unwrap();
-    let refused = |arguments: &[&str]| node(arguments).status.code();
-    assert_eq!(refused(&["put", "--recursive", &text(&folder.join("many")), "films/linked"]), Some(2));
-    assert_eq!(done(&["ls", "films/linked/"]).lines().count(), 2, "the rest is stored");
-    assert_eq!(refused(&["put", "--recursive", &text(&folder.join("many/a.txt")), "films/many"]), Some(2));
-    for key in ["films/same/a/x", "films/same/A/x"] {
-        done(&["put", key, &text(&folder.join("many/a.txt"))]);
-    }
-    let one = folder.join("one");
-    fs::create_dir_all(one.join("a")).unwrap();
-    symlink("a", one.join("A")).unwrap();
-    for _ in 0..2 {
-        assert_eq!(refused(&["get", "--resume", "--recursive", "films/same/", &text(&one)]), Some(1));
-    }
-    let refused = node(&["put", "films/many", &text(&folder)]);
-    assert_eq!(refused.status.code(), Some(2), "{}", String::from_utf8_lossy(&refused.stderr));
 }

@@ -6,10 +6,12 @@ use std::time::{Duration, Instant};
 use holdfast::Client;
 use holdfast_tests::cluster::{Cluster, RegistryKind};
 use holdfast_tests::http;
-use holdfast_tests::node::Node;
+use holdfast_tests::node::{Node, NodeOptions};
 
 /// The bucket of all scenes.
 pub(crate) const BUCKET: &str = "scene";
+
+const STOP_MAX: Duration = Duration::from_secs(20);
 
 /// Runs a scene on two threads, as a client beside the nodes would.
 pub(crate) fn play<T>(scene: impl Future<Output = T>) -> T {
@@ -29,6 +31,21 @@ pub(crate) fn three_nodes(registry: RegistryKind) -> Cluster {
 /// A client that knows all nodes of a cluster.
 pub(crate) fn client_of(cluster: &Cluster) -> Client {
     Client::connect(cluster.urls()).expect("the addresses are valid")
+}
+
+/// Starts each node again, with these flags in place of those that it had.
+pub(crate) fn restart_with(cluster: &mut Cluster, flags: &[&str]) {
+    for node in &mut cluster.nodes {
+        node.stop(STOP_MAX).unwrap();
+        let extra = flags.iter().map(|&flag| flag.to_owned()).collect();
+        *node = Node::start(NodeOptions { extra, ..node.options().clone() }).unwrap();
+    }
+    cluster.wait_ready().unwrap();
+}
+
+/// What all nodes together have [`counted`].
+pub(crate) fn counted_by_all(cluster: &Cluster, counter: &str) -> u64 {
+    cluster.nodes.iter().map(|node| counted(node, counter)).sum()
 }
 
 /// What a node has counted since its start, by the counter's name between `holdfast_` and `_total`.
