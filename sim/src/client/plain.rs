@@ -147,10 +147,7 @@ impl SimClient {
             body,
             ..v1::WriteChunkRequest::default()
         };
-        let limit_ms = u64::try_from(GRACE.as_millis()).expect("short");
-        let post =
-            self.web.post(&address(node), "holdfast.v1.Chunks/Write", &message.encode_to_vec(), limit_ms);
-        matches!(post.await, Some(Reply::Message(_)))
+        self.is_taken("Write", &message.encode_to_vec(), node).await
     }
 
     /// Has a node make an upload an object of which this would be the body. Whether it did.
@@ -164,9 +161,20 @@ impl SimClient {
             size: body.len() as u64,
             ..v1::CompleteRequest::default()
         };
+        self.is_taken("Complete", &message.encode_to_vec(), node).await
+    }
+
+    /// Gives an upload up through a node. Whether it has answered.
+    pub async fn abort(&self, key: &str, upload: UploadId, node: &str) -> bool {
+        let upload = upload.to_bytes().to_vec().into();
+        let message = v1::AbortRequest { bucket: BUCKET.to_owned(), key: key.to_owned(), upload };
+        self.is_taken("Abort", &message.encode_to_vec(), node).await
+    }
+
+    /// Calls a method of `Chunks` once.
+    async fn is_taken(&self, method: &str, message: &[u8], node: &str) -> bool {
         let limit_ms = u64::try_from(GRACE.as_millis()).expect("short");
-        let post =
-            self.web.post(&address(node), "holdfast.v1.Chunks/Complete", &message.encode_to_vec(), limit_ms);
+        let post = self.web.post(&address(node), &format!("holdfast.v1.Chunks/{method}"), message, limit_ms);
         matches!(post.await, Some(Reply::Message(_)))
     }
 

@@ -1,6 +1,6 @@
 //! What befalls the bytes of large objects: many come at once, a replica loses power while they come in, an object is
-//! replaced and its bytes are gone when its put is tried again, a bit flips on a disk, a chunk comes late, and all
-//! copies are gone.
+//! replaced and its bytes are gone when its put is tried again, uploads are given up, a bit flips on a disk, a chunk
+//! comes late, and all copies are gone.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -44,6 +44,8 @@ impl Stage<'_> {
         self.replaced_before_the_retry(&key, leader)?;
         self.copied_from_what_is_gone(&key, leader)?;
         self.wrong_bytes(leader)?;
+        self.given_up(&key, &order)?;
+        self.given_up_while_it_is_completed(&key, last)?;
         self.flipped_bit(&key, last)
     }
 
@@ -166,6 +168,41 @@ impl Stage<'_> {
         Ok(())
     }
 
+    /// An upload is given up. A majority has its room back by the answer, long before it would have expired.
+    fn given_up(&mut self, key: &str, replicas: &[String]) -> Result<(), Failure> {
+        let upload = UploadId(self.random.bits().into());
+        let (name, through) = (key.to_owned(), replicas[self.random.index(replicas.len())].clone());
+        let is_answered = self.world.call("c0", move |client| async move {
+            client.write_chunk(&name, upload, Bytes::from_static(b"some bytes"), &through).await
+                && client.abort(&name, upload, &through).await
+        });
+        let path = path_of(key, upload);
+        let holders: Vec<_> = replicas.iter().filter(|node| self.uploads_on(node).contains(&path)).collect();
+        if is_answered && 2 * holders.len() >= replicas.len() {
+            let why = format!("{holders:?} keep the bytes of an upload that was given up");
+            return Err(Failure::new("needless bytes", why));
+        }
+        Ok(())
+    }
+
+    /// Somebody gives an upload up while its chunks come in, or when a replica has sealed it and its record is on its
+    /// way. If it becomes an object all the same, that has its bytes.
+    fn given_up_while_it_is_completed(&mut self, key: &str, node: &str) -> Result<(), Failure> {
+        let (upload, once_sealed) = (UploadId(self.random.bits().into()), self.random.one_in(2));
+        let (name, path, disk) = (key.to_owned(), path_of(key, upload), self.world.disk(node));
+        let put = self
+            .world
+            .spawn("c0", move |client| async move { client.put_upload(&name, BYTES, upload).await });
+        let is_far_enough = |durable: Vec<u8>| !once_sealed || durable.len() > BYTES;
+        self.comes(|_| put.is_done() || disk.durable(&path).is_some_and(is_far_enough))?;
+        let (name, through) = (key.to_owned(), node.to_owned());
+        self.world.call("c0", move |client| async move { client.abort(&name, upload, &through).await });
+        // Whatever it is told: the history is checked.
+        let _ = self.world.wait(put);
+        self.bytes_are_there()?;
+        self.read_alone_through(key, node)
+    }
+
     /// A bit flips on one disk. Who reads there gets the right bytes, and the disk has them again soon.
     fn flipped_bit(&mut self, key: &str, node: &str) -> Result<(), Failure> {
         let (name, upload) = (key.to_owned(), UploadId(self.random.bits().into()));
@@ -178,11 +215,10 @@ impl Stage<'_> {
         // Longer than what nobody names is kept.
         self.world.run_for(Duration::from_millis(self.plan.upload_expiry_ms) + SWEPT_WITHIN);
         self.bytes_are_there()?;
-        let stored = upload.of_object(&ObjectName::new(BUCKET, key).expect("a key of the plan"));
-        if !self.world.uploads_named_on(node).contains(&stored) {
+        if !self.world.uploads_named_on(node).contains(&stored_as(key, upload)) {
             return Ok(());
         }
-        let (disk, path) = (self.world.disk(node), format!("uploads/{stored}"));
+        let (disk, path) = (self.world.disk(node), path_of(key, upload));
         let whole = disk.contents().remove(&path);
         disk.edit(&path, |bytes| bytes[IN_THE_MIDDLE] ^= 1);
         self.read_alone_through(key, node)?;
@@ -324,4 +360,13 @@ impl Stage<'_> {
             Failure::new("liveness", format!("a large object cannot be read through {node}: {error}"))
         })
     }
+}
+
+/// What nodes call a client's upload.
+fn stored_as(key: &str, upload: UploadId) -> UploadId {
+    upload.of_object(&ObjectName::new(BUCKET, key).expect("a key of the plan"))
+}
+
+fn path_of(key: &str, upload: UploadId) -> String {
+    format!("uploads/{}", stored_as(key, upload))
 }
