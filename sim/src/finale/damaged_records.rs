@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use holdfast::Condition;
 
 use super::Stage;
+use crate::client::BUCKET;
 use crate::fired::fire;
 use crate::run::Failure;
 use crate::world::REGISTRY;
@@ -37,6 +38,17 @@ const BACK_WITHIN: Duration = Duration::from_secs(60);
 /// Nodes have compared what they hold by then.
 const COMPARED_WITHIN: Duration = Duration::from_secs(60);
 
+/// Which blocks may rot.
+#[derive(Clone, Copy)]
+enum Among {
+    /// Those that name the keys of this act.
+    Records,
+    /// Those that name a node, as terms do, and no key.
+    Promises,
+    /// All that are not empty.
+    All,
+}
+
 impl Stage<'_> {
     /// Records are written, a part of them rots on one node, and clients go on meanwhile.
     pub(super) fn damaged_records(mut self) -> Result<(), Failure> {
@@ -53,9 +65,9 @@ impl Stage<'_> {
         self.write_all(last);
         self.world.run_for(CHECKPOINTED);
         self.world.expect_misreading(&node);
-        let anywhere = self.random.one_in(4);
+        let among = if self.random.one_in(4) { Among::All } else { Among::Records };
         let one_in = self.random.pick(&[2, 4, 4, 8]);
-        self.damage(&node, anywhere, one_in);
+        self.damage(&node, among, one_in);
         self.world.kill(&node);
         if alone {
             self.world.kill(&others[1]);
@@ -115,7 +127,8 @@ impl Stage<'_> {
     /// Once more, and nothing can be mended until somebody has made room and starts the node again.
     fn damaged_without_room(&mut self, node: &str, keys: &[String]) -> Result<(), Failure> {
         self.random = self.random.fork("without room");
-        self.damage(node, true, 8);
+        let (among, one_in) = self.random.pick(&[(Among::All, 8), (Among::Promises, 2)]);
+        self.damage(node, among, one_in);
         self.world.kill(node);
         let disk = self.world.disk(node);
         let records = disk.contents().get(BASE_FILE).map_or(0, Vec::len);
@@ -157,13 +170,18 @@ impl Stage<'_> {
         });
     }
 
-    /// One or two bits flip in some of the blocks that name such a key, or in any.
-    fn damage(&mut self, node: &str, anywhere: bool, one_in: u64) {
+    /// One or two bits flip in some of the blocks.
+    fn damage(&mut self, node: &str, among: Among, one_in: u64) {
         let disk = self.world.disk(node);
         let Some(bytes) = disk.contents().remove(BASE_FILE) else { return };
-        let is_used = |block: &[u8]| {
-            let names = block.windows(NAMES.len()).filter(|text| *text == NAMES.as_bytes()).count();
-            if anywhere { block.iter().any(|byte| *byte != 0) } else { names > 0 }
+        let ids = self.world.layout().map_or_else(Vec::new, |layout| layout.nodes.keys().copied().collect());
+        let has = |block: &[u8], text: &[u8]| block.windows(text.len()).any(|there| there == text);
+        let is_used = |block: &[u8]| match among {
+            Among::Records => has(block, NAMES.as_bytes()),
+            Among::Promises => {
+                !has(block, BUCKET.as_bytes()) && ids.iter().any(|id| has(block, &id.0.to_be_bytes()))
+            }
+            Among::All => block.iter().any(|byte| *byte != 0),
         };
         let blocks = bytes.chunks(BLOCK_BYTES).enumerate().filter(|(_, block)| is_used(block));
         let hit: Vec<_> = blocks.map(|(number, _)| number).filter(|_| self.random.one_in(one_in)).collect();
