@@ -56,7 +56,7 @@ const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// it, and hold up every other call on the connection.
 const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
 /// What a node hands to a connection at a time where the line is fast. Each frame is a system call at both ends.
-const FRAME_BYTES: u32 = 128 << 10;
+const FRAME_BYTES: u32 = 1 << 20;
 
 /// The channel to one node. Connects at its first request, and again whenever the connection is lost. `line` is told
 /// when a connection takes bytes.

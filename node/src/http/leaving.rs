@@ -10,6 +10,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -62,13 +63,14 @@ impl Drop for Wait {
 struct Piece {
     bytes: Bytes,
     wait: Arc<Wait>,
+    /// `None`: a small one, which is not worth a look at the clock.
+    given_at: Option<Instant>,
 }
 
 impl Drop for Piece {
     fn drop(&mut self) {
-        // Small answers are not worth a look at the clock.
-        if self.bytes.len() >= PIECE_BYTES {
-            self.wait.looks.speed.on_left(self.bytes.len());
+        if let Some(given_at) = self.given_at {
+            self.wait.looks.speed.on_left(self.bytes.len(), given_at);
         }
     }
 }
@@ -125,7 +127,8 @@ impl http_body::Body for Leaving {
             if this.rest.len() > PIECE_BYTES { this.waiting.0.speed.piece_bytes() } else { PIECE_BYTES };
         let bytes = this.rest.split_to(this.rest.len().min(most));
         let wait = this.waits.insert(this.waiting.begin()).clone();
-        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(Piece { bytes, wait })))))
+        let given_at = (bytes.len() >= PIECE_BYTES).then(Instant::now);
+        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(Piece { bytes, wait, given_at })))))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
-use tower::{Layer as _, Service};
+use tower::{Layer as _, Service, ServiceExt};
 use tower_http::cors::{AllowHeaders, AllowMethods, Any, Cors, CorsLayer, ExposeHeaders};
 
 use super::body::{
@@ -31,7 +31,7 @@ use super::{grpc, listing, probes, read, reply, write};
 use crate::env::Ambient;
 use crate::metrics::{MethodMetrics, Metrics};
 use crate::page;
-use crate::service::{ClusterService, ObjectsService, Operations};
+use crate::service::{ClusterService, ObjectsService, Operations, with_chunk_body};
 
 /// Browsers ask again after this time whether they may call (Chromium's own bound).
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(7200);
@@ -221,7 +221,8 @@ impl<O: Operations> Parts<O> {
                 (response, &self.rpcs[rpc as usize])
             }
             Route::Objects(rpc) if rpc.is_of_chunks() => {
-                let response = grpc::call(self.chunks.clone(), request, MESSAGE_BYTES_MAX, &charge).await;
+                let chunks = ServiceExt::<Request<Body>>::map_response(self.chunks.clone(), with_chunk_body);
+                let response = grpc::call(chunks, request, MESSAGE_BYTES_MAX, &charge).await;
                 (response, &self.rpcs[rpc as usize])
             }
             Route::Objects(rpc) => {

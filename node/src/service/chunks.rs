@@ -17,9 +17,10 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
+use super::chunk_body::ChunkBody;
 use super::objects::{answer, open};
 use super::request::{Put, check_head, damaged_body, object_info, object_of, op_id};
-use super::{AnswerRoom, DEADLINE_DEFAULT, DEADLINE_MAX, ObjectsService, Operations, Writer};
+use super::{AnswerRoom, DEADLINE_DEFAULT, DEADLINE_MAX, ObjectsService, Operations, Writer, to_status};
 use crate::engine::{NewChunk, NewObject};
 use crate::env::tasks;
 use crate::uploads::LargeBody;
@@ -271,18 +272,19 @@ impl<O: Operations> v1::chunks_server::Chunks for ObjectsService<O> {
     ) -> Result<Response<v1::ReadChunkResponse>, Status> {
         let room = AnswerRoom::of(&request);
         let (request, deadline) = open(request)?;
-        answer(
-            async {
-                let name = (&*request.bucket, &*request.key);
-                let body = LargeBody::from_wire(name, &request.upload, request.size, &request.hash)?;
-                let chunk = self.operations().read_chunk(&body, request.index, deadline).await?;
-                let body = room.take_in(chunk.bytes)?;
-                self.metrics.count_bytes_out(body.len());
-                let proof = chunk.proof.concat().into();
-                Ok(v1::ReadChunkResponse { proof, hash: Bytes::new(), body })
-            }
-            .await,
-        )
+        let read = async {
+            let name = (&*request.bucket, &*request.key);
+            let body = LargeBody::from_wire(name, &request.upload, request.size, &request.hash)?;
+            let chunk = self.operations().read_chunk(&body, request.index, deadline).await?;
+            let (bytes, body) = (chunk.bytes.len(), ChunkBody::new(chunk.bytes, &room)?);
+            self.metrics.count_bytes_out(bytes);
+            let proof = chunk.proof.concat().into();
+            let mut response =
+                Response::new(v1::ReadChunkResponse { proof, ..v1::ReadChunkResponse::default() });
+            response.extensions_mut().insert(body);
+            Ok(response)
+        };
+        read.await.map_err(|error| to_status(&error))
     }
 }
 

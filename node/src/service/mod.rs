@@ -4,6 +4,7 @@
 
 mod answer_room;
 mod arrivals;
+mod chunk_body;
 mod chunks;
 mod cluster;
 mod copy;
@@ -25,6 +26,7 @@ pub use request::{Put, check_hash, list_query, object_info};
 pub use status::{grpc_code, http_status, to_status};
 
 pub(crate) use answer_room::AnswerRoom;
+pub(crate) use chunk_body::with_chunk_body;
 pub(crate) use chunks::{new_upload, object_too_large};
 pub(crate) use objects::Writer;
 pub(crate) use objects::slice_body;
