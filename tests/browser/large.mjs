@@ -26,7 +26,7 @@ let sent = 0;
 await context.exposeFunction("onChunk", (bytes) => (sent += bytes));
 await context.addInitScript(watchWasm);
 await context.addInitScript(watchChunks);
-const most = { sentAgainMiB: 0, wasmMiB: 0, heapMiB: 0, workerHeapMiB: 0, taskMs: 0, progressGapMs: 0 };
+const most = { killedAtPercent: 0, sentAgainMiB: 0, wasmMiB: 0, heapMiB: 0, workerHeapMiB: 0, taskMs: 0, progressGapMs: 0 };
 const note = (name, value) => (most[name] = Math.max(most[name], value));
 await context.exposeFunction("note", note);
 // It never shrinks: a look at the end is enough.
@@ -43,6 +43,8 @@ try {
     const before = await takenByNodes();
     for (let crash = 0; crash < crashes; crash += 1) {
       await inTab((page) => putAndCrash(page, own));
+      // A tab that is killed too late has nothing to go on with.
+      note("killedAtPercent", crash === 0 ? (100 * ((await takenByNodes()) - before)) / size : 0);
     }
     hashes.push((await inTab((page) => page.evaluate(put, own))).hash);
     if (crashes === 0 && sent < size) throw new Error(`only ${sent} bytes were seen to leave`);

@@ -61,6 +61,9 @@ fn run(key: &str, size: u64, rounds: u32, crashes: u32) {
          {heap:.0} MiB of heap, {gap:.0} ms without progress, {task:.0} ms in a task (0: none over 50)",
         size / MIB,
     );
+    if crashes > 0 {
+        println!("the tab was killed at {:.0} % at the latest", told["killedAtPercent"].as_f64().unwrap());
+    }
     assert!(again <= SENT_AGAIN_MIB_MAX);
     assert!(wasm > 0.0 && wasm <= WASM_MIB_MAX);
     assert!(told["workerHeapMiB"].as_f64().unwrap() > 0.0, "the worker's heap was not seen");
