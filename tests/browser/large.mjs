@@ -22,11 +22,15 @@ const context = await playwright.chromium.launchPersistentContext(profile, {
   executablePath: executable,
   args: ["--no-sandbox"],
 });
+const browser = await context.browser().newBrowserCDPSession();
 let sent = 0;
 await context.exposeFunction("onChunk", (bytes) => (sent += bytes));
 await context.addInitScript(watchWasm);
 await context.addInitScript(watchChunks);
-const most = { killedAtPercent: 0, sentAgainMiB: 0, wasmMiB: 0, heapMiB: 0, workerHeapMiB: 0, taskMs: 0, progressGapMs: 0 };
+const most = {
+  killedAtPercent: 0, sentAgainMiB: 0, wasmMiB: 0, heapMiB: 0, workerHeapMiB: 0, residentUpMiB: 0, residentDownMiB: 0, taskMs: 0,
+  progressGapMs: 0,
+};
 const note = (name, value) => (most[name] = Math.max(most[name], value));
 await context.exposeFunction("note", note);
 // It never shrinks: a look at the end is enough.
@@ -51,13 +55,14 @@ try {
     // A tab that crashes does not tell of its last chunks, and nodes do not count those that broke off.
     note("sentAgainMiB", (Math.max(sent, (await takenByNodes()) - before) - size) / MIB);
     if (round === rounds - 1) {
-      await inTab((page) => page.evaluate(save, own));
+      await inTab((page) => page.evaluate(save, own), "residentDownMiB");
     }
     await inTab((page) => page.evaluate(remove, own));
   }
   // Before the comparison, whose memory and tasks are not the package's.
   const report = JSON.stringify({ hashes, ...most });
   await inTab((page) => page.evaluate(compare));
+  await inTab(putWhileCollecting);
   console.log(report);
 } finally {
   await context.close();
@@ -81,18 +86,37 @@ async function putAndCrash(page, own) {
   await gone;
 }
 
+/** The collector must not take a stream that is waited for. */
+async function putWhileCollecting(page) {
+  const session = await context.newCDPSession(page);
+  let isDone = false;
+  const putting = page.evaluate(async ({ endpoints, bucket }) => {
+    const { Store } = await import("/dist/index.js");
+    const part = () => document.querySelector("input").files[0].slice(0, 16 << 20);
+    await new Store({ endpoints, bucket }).put("collected", part());
+    await new Store({ endpoints, bucket }).put("collected", part().stream());
+  }, job).finally(() => (isDone = true));
+  putting.catch(() => undefined);
+  for (const until = Date.now() + PATIENCE; !isDone; await session.send("HeapProfiler.collectGarbage")) {
+    if (Date.now() > until) throw new Error("a put hangs while garbage is collected");
+  }
+  await putting;
+}
+
 /** Does something in a new tab in which the file was chosen, and watches its memory meanwhile. */
-async function inTab(work) {
+async function inTab(work, residentAs = "residentUpMiB") {
   const page = await context.newPage();
   page.on("console", (message) => console.error(`page: ${message.text()}`));
   await page.goto(site.url);
   await page.setInputFiles("input", path);
   const heap = await watchHeap(page);
+  const resident = await watchResident(residentAs);
   await page.evaluate(watchTasks);
   try {
     return await work(page);
   } finally {
     heap.stop();
+    resident.stop();
     await page.close();
   }
 }
@@ -116,6 +140,16 @@ async function watchHeap(page) {
   const timer = setInterval(() => {
     look().then((now) => note("heapMiB", (now - before) / MIB), () => undefined);
   }, 100);
+  return { stop: () => clearInterval(timer) };
+}
+
+/** What the system has given to the processes of pages: their heaps do not tell of all that they hold. */
+async function watchResident(name) {
+  const { processInfo } = await browser.send("SystemInfo.getProcessInfo");
+  const bytesOf = async ({ id }) => 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(await readFile(`/proc/${id}/status`, "utf8").catch(() => ""))?.[1] ?? 0);
+  const look = () => Promise.all(processInfo.filter(({ type }) => type === "renderer").map(bytesOf));
+  const before = await look();
+  const timer = setInterval(async () => (await look()).forEach((now, at) => note(name, (now - before[at]) / MIB)), 100);
   return { stop: () => clearInterval(timer) };
 }
 

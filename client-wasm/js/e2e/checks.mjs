@@ -166,6 +166,21 @@ export const checks = {
     }
   },
 
+  "a rename loses nothing that it meets": async ({ endpoints, run }) => {
+    const store = new holdfast.Store({ bucket: "e2e", endpoints });
+    const [old, fresh, taken] = ["source", "fresh", "taken"].map((name) => `${run}/${name}`);
+    await Promise.all([store.put(old, "first"), store.put(taken, "kept")]);
+    const refusal = await store.rename(old, taken, { ifNoneMatch: "*" }).catch((caught) => caught);
+    if (refusal.code !== "condition-failed") throw new Error(`onto a key that is taken: ${refusal}`);
+    const overtaken = async (url, init) => {
+      if (url.endsWith("Objects/Delete")) await store.put(old, "second");
+      return fetch(url, init);
+    };
+    await new holdfast.Store({ bucket: "e2e", endpoints, fetch: overtaken }).rename(old, fresh);
+    const texts = await Promise.all([old, fresh, taken].map(async (key) => (await store.get(key)).text()));
+    if (texts.join() !== "second,first,kept") throw new Error(`${texts}`);
+  },
+
   "progress of an upload": async ({ endpoints, run }) => {
     const store = new holdfast.Store({ bucket: "e2e", endpoints });
     const events = [];

@@ -36,6 +36,8 @@ export interface Operation<T> {
   readonly body?: Uint8Array<ArrayBuffer>;
   /** The request to the node at `url`, but for the body's bytes. `attempt` counts from 1. */
   encode(core: Core, op: Uint8Array, retry: boolean, url: string, attempt: number): Uint8Array;
+  /** Gives memory for the answer of an attempt, where that is known to fit. */
+  readonly room?: (() => Uint8Array<ArrayBuffer>) | undefined;
   /** Reads the answer; may throw a StoreError. */
   read(message: Uint8Array<ArrayBuffer>, url: string): T | Promise<T>;
   /** Whether the answer says that nothing was changed. */
@@ -172,14 +174,14 @@ class Call<T> {
   }
 
   #send(attempt: number, url: string, retry: boolean, timeoutMs: number): void {
-    const { path, body, encode } = this.#operation;
+    const { path, body, encode, room } = this.#operation;
     const head = this.#client.handle.use((core) => encode(core, this.#op, retry, url, attempt + 1));
     const controller = new AbortController();
     this.#attempts[attempt] = { controller, result: undefined };
     const parts = body === undefined ? [new Uint8Array(head)] : [new Uint8Array(head), body];
     const onUpload = body && ((bytes: number): void => this.#onUpload(attempt, bytes));
     const onReply = (): void => this.#onMoved(attempt);
-    this.#client.send({ url, path, parts, timeoutMs, signal: controller.signal, onReply, ...(onUpload && { onUpload }) }).then(
+    this.#client.send({ url, path, parts, timeoutMs, signal: controller.signal, onReply, room, ...(onUpload && { onUpload }) }).then(
       (reply) => this.#onReply(attempt, url, reply),
       (error: unknown) => this.#onNoReply(attempt, error),
     );

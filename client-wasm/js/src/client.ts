@@ -4,7 +4,7 @@ import { type CoreHandle, type CoreSource, loadCore, parse } from "./core-host.j
 import { errorOf, type Fault, NetworkError, type StoreError, TimeoutError } from "./errors.js";
 import { CONTENT_TYPE, frame, type GrpcReply, parseReply } from "./grpc-web.js";
 import type { Hasher } from "./hasher.js";
-import type { Transport } from "./transport.js";
+import type { Transport, TransportRequest } from "./transport.js";
 
 /** A topology request that takes longer has failed, in ms. As the core's policy has it. */
 const REFRESH_TIMEOUT_MS = 3_000;
@@ -35,6 +35,7 @@ export interface Request {
   readonly signal: AbortSignal;
   readonly onUpload?: (bytes: number) => void;
   readonly onReply?: () => void;
+  readonly room?: TransportRequest["room"];
 }
 
 /** See the file's beginning. */
@@ -79,7 +80,7 @@ export class Client {
 
   /** Sends one message and takes the reply apart. Rejects with what the transport, or {@link parseReply}, throws. */
   async send(request: Request): Promise<GrpcReply> {
-    const { url, path, parts, timeoutMs, signal, onUpload, onReply } = request;
+    const { url, path, parts, timeoutMs, signal, onUpload, onReply, room } = request;
     const headers = {
       "content-type": CONTENT_TYPE,
       "x-grpc-web": "1",
@@ -87,7 +88,7 @@ export class Client {
       "grpc-timeout": `${Math.max(1, Math.min(Math.ceil(timeoutMs), 99_999_999))}m`,
     };
     const reply = await this.#transport.send({
-      url: `${url}/${path}`, headers, body: frame(parts), signal, ...(onUpload && { onUpload }), ...(onReply && { onReply }),
+      url: `${url}/${path}`, headers, body: frame(parts), signal, room, ...(onUpload && { onUpload }), ...(onReply && { onReply }),
     });
     return parseReply(reply);
   }

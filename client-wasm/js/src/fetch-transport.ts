@@ -1,6 +1,6 @@
 /** Requests by fetch: everywhere, but with no word on how much was sent. */
 
-import { release } from "./pieces.js";
+import { readInto } from "./buffers.js";
 import { isOffline, NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
 
 /** Carries requests by fetch. */
@@ -12,7 +12,7 @@ export class FetchTransport implements Transport {
   }
 
   async send(request: TransportRequest): Promise<TransportReply> {
-    const { url, headers, body, signal, onReply } = request;
+    const { url, headers, body, signal, onReply, room } = request;
     const wasOffline = isOffline(url);
     // A browser's own refuses to be called as a method of anything else.
     const send = this.#fetch;
@@ -22,7 +22,9 @@ export class FetchTransport implements Transport {
       const response = await send(url, {
         method: "POST", headers, body, signal, credentials: "omit", redirect: "manual",
       });
-      const bytes = await (onReply === undefined ? bytesOf(response) : bytesInPieces(response, onReply));
+      const bytes = room !== undefined && response.body !== null
+        ? await readInto(response.body, room(), onReply)
+        : await (onReply === undefined ? bytesOf(response) : bytesInPieces(response, onReply));
       return { status: response.status, header: (name) => response.headers.get(name), body: bytes };
     } catch (error) {
       signal.throwIfAborted();
@@ -54,14 +56,11 @@ async function bytesInPieces(response: Response, onPiece: () => void): Promise<U
   for (const piece of pieces) {
     whole.set(piece, at);
     at += piece.byteLength;
-    if (ownsBuffer(piece)) {
-      release(piece);
-    }
   }
   return whole;
 }
 
-/** Pieces may share a buffer, as they do in Node: that one must be neither released nor handed to a worker. */
+/** Pieces may share a buffer, as they do in Node: that one must not be handed to a worker. */
 function ownsBuffer(piece: Uint8Array): boolean {
   return piece.byteLength === piece.buffer.byteLength;
 }

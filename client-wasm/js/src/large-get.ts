@@ -1,5 +1,6 @@
 /** The bytes of objects of more than 1 MiB: a stream of chunks, each compared with the object's hash before it is handed over. */
 
+import type { Buffers } from "./buffers.js";
 import { bytesOf, type Operation, run } from "./call.js";
 import type { Client } from "./client.js";
 import { parse } from "./core-host.js";
@@ -20,6 +21,8 @@ export interface LargeBody {
   /** How long each chunk may take, in ms. */
   readonly stepMs: number;
   readonly signal: AbortSignal | undefined;
+  /** Where whoever reads gives each chunk back, if it does. */
+  readonly buffers: Buffers | undefined;
 }
 
 /** The bytes from `start` up to, but not with, `end`. Errors when the object is replaced meanwhile. */
@@ -56,7 +59,7 @@ export function streamOf(body: LargeBody, start: number, end: number): ReadableS
 }
 
 function readChunk(body: LargeBody, index: number, stop: AbortSignal): Promise<Uint8Array<ArrayBuffer>> {
-  const { client, bucket, key, got: { info, upload } } = body;
+  const { client, bucket, key, buffers, got: { info, upload } } = body;
   const { handle, hasher } = client;
   const [id, hash] = [bytesOf(upload), bytesOf(info.hash)];
   const operation: Operation<Uint8Array<ArrayBuffer>> = {
@@ -64,6 +67,7 @@ function readChunk(body: LargeBody, index: number, stop: AbortSignal): Promise<U
     bucket,
     key,
     encode: (core) => core.readChunkRequest(bucket, key, id, info.size, hash, index),
+    room: buffers && (() => buffers.take()),
     read: async (message) => {
       const { result, bytes } = await hasher.run(handle, { kind: "verify", size: info.size, hash, index }, message);
       const { bodyAt, bodyBytes } = parse<{ bodyAt: number; bodyBytes: number }>(result);

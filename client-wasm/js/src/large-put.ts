@@ -3,6 +3,7 @@
  * object. A file that is picked again after the page was closed goes on where it was: its upload has the same name.
  */
 
+import { Buffers } from "./buffers.js";
 import { freshOpId, type Operation, run } from "./call.js";
 import { type Client, type Limits, now } from "./client.js";
 import { Method } from "./core-host.js";
@@ -10,7 +11,7 @@ import { endedBy } from "./ended-by.js";
 import { type ErrorCode, errorOf, NotFoundError, StoreError } from "./errors.js";
 import { infoOf, readWhole, type WireInfo } from "./messages.js";
 import { patiently } from "./patience.js";
-import { type Pieces, piecesOf, release, unless } from "./pieces.js";
+import { type Pieces, piecesOf, unless } from "./pieces.js";
 import { conditionOf } from "./put.js";
 import type { ObjectInfo, PutItem, PutOptions } from "./types.js";
 import type { UploadControl } from "./upload-control.js";
@@ -85,7 +86,7 @@ async function send(
     const ticks = large.onProgress && setInterval(() => large.control.isPaused || upload.report(), PROGRESS_EVERY_MS);
     try {
       // A stream may say nothing for long: a chunk that has failed is told at once.
-      const next = (): ReturnType<Pieces["next"]> => unless(stop.signal, pieces.next());
+      const next = (): ReturnType<Pieces["next"]> => unless(stop.signal, pieces.next(upload.buffers));
       for (let piece = await next(); piece !== undefined; piece = await next()) {
         await upload.add(piece);
       }
@@ -100,6 +101,8 @@ async function send(
 }
 
 class LargeUpload {
+  /** Where chunks go back to once they are sent. */
+  readonly buffers = new Buffers();
   readonly #large: LargePut;
   readonly #total: number | undefined;
   /** Ends what is under way: a chunk has failed, or the put is ended. */
@@ -284,7 +287,7 @@ class LargeUpload {
 
   #sent(piece: Uint8Array<ArrayBuffer>): void {
     this.#done += piece.byteLength;
-    release(piece);
+    this.buffers.giveBack(piece);
     this.report();
   }
 

@@ -95,6 +95,38 @@ test("streams of any pieces are stored", async () => {
   await assert.rejects(store.put("k", (async function* () { yield 7 as unknown as Uint8Array; })()), { code: "invalid" });
 });
 
+test("chunks that share their memory one after another stay themselves", async () => {
+  const film = new Uint8Array(new Uint32Array((20 << 18) + 5).map((_, at) => at).buffer);
+  for (const body of [new Blob([film]), new Blob([film]).stream()]) {
+    await store.put("k", body);
+    assert.equal(Buffer.compare([...cluster.objects.values()][0]!.body, film), 0);
+  }
+});
+
+test("more chunks go at once while they are quick, and fewer when they are slow", async (context) => {
+  const began = performance.now();
+  let [aheadMs, underWay] = [0, 0];
+  // However busy the machine is.
+  context.mock.method(performance, "now", () => began + aheadMs);
+  const widths: number[] = [];
+  const watched: typeof fetch = async (input, init) => {
+    if (!String(input).endsWith("Chunks/Write")) {
+      return fetch(input, init);
+    }
+    widths.push((underWay += 1));
+    const reply = await fetch(input, init).finally(() => new Promise((resolve) => setTimeout(resolve, 100)));
+    aheadMs += widths.length > 16 ? 5_000 : 0;
+    underWay -= 1;
+    return reply;
+  };
+  // One node: with nobody else to ask, no chunk is under way twice.
+  await cluster.stop();
+  cluster = await PeerDouble.start(1);
+  await new Store({ bucket: "b", endpoints: cluster.urls, fetch: watched }).put("k", new Uint8Array(32 << 20));
+  assert.ok(Math.max(...widths.slice(0, 16)) > 2, `${widths}`);
+  assert.deepEqual(widths.slice(-3), [1, 1, 1], `${widths}`);
+});
+
 test("a file that is picked again sends only what is missing", async () => {
   // A slow machine may have one hedged.
   const sent = async (key: string, lastModified: number): Promise<unknown[]> => {
@@ -147,7 +179,7 @@ test("a file that cannot be read for a while goes on where it was", async () => 
   film.slice = (from = 0, to) => {
     const piece = slice(from, to);
     isGone ||= from > 0;
-    piece.arrayBuffer = isGone ? fails : piece.arrayBuffer;
+    piece.stream = isGone ? () => new ReadableStream({ pull: fails }) : piece.stream;
     return piece;
   };
   await assert.rejects(store.put("k", film), { code: "invalid" });

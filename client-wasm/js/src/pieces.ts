@@ -1,5 +1,6 @@
 /** Bodies of puts, read piece by piece: 1 MiB each, but for the last. A file or a stream never is in memory as a whole. */
 
+import { Buffers, readInto } from "./buffers.js";
 import { InvalidError } from "./errors.js";
 import type { PutBody } from "./types.js";
 
@@ -8,18 +9,12 @@ export const PIECE_BYTES = 1 << 20;
 /** Each piece of a large object has so long at least, in ms: lines may be slow, and several go at a time. */
 export const PIECE_MS_MIN = 120_000;
 
-/** Gives the memory of bytes back that nobody needs any more: a browser's collector lets a hundred MiB of them come together. */
-export function release(bytes: Uint8Array<ArrayBuffer>): void {
-  // Browsers have it since 2023 and 2024.
-  (bytes.buffer as { transfer?: (length: number) => ArrayBuffer }).transfer?.(0);
-}
-
 /** A body on its way. */
 export interface Pieces {
   /** Bytes in all, if that is known. */
   readonly size: number | undefined;
-  /** The next piece; undefined after the last. */
-  next(): Promise<Uint8Array<ArrayBuffer> | undefined>;
+  /** The next piece, in one of these buffers where it has to be read; undefined after the last. */
+  next(buffers: Buffers): Promise<Uint8Array<ArrayBuffer> | undefined>;
   /** No more are wanted: whoever fills a stream may stop. */
   end(): void;
 }
@@ -52,13 +47,13 @@ export async function wholeOf(pieces: Pieces): Promise<{ readonly whole: Uint8Ar
   if ((pieces.size ?? 0) > PIECE_BYTES) {
     return { pieces };
   }
-  const first = (await pieces.next()) ?? new Uint8Array();
-  const second = first.byteLength < PIECE_BYTES ? undefined : await pieces.next();
+  const first = (await pieces.next(new Buffers())) ?? new Uint8Array();
+  const second = first.byteLength < PIECE_BYTES ? undefined : await pieces.next(new Buffers());
   if (second === undefined) {
     return { whole: first };
   }
   const begun = [first, second];
-  return { pieces: { ...pieces, next: async () => begun.shift() ?? pieces.next() } };
+  return { pieces: { ...pieces, next: async (buffers) => begun.shift() ?? pieces.next(buffers) } };
 }
 
 /** Copied at once, in pieces: there may be no room for all of it in one place, and each goes when it is sent. */
@@ -76,16 +71,17 @@ function ofBlob(blob: Blob, key: string): Pieces {
   let at = 0;
   return {
     size,
-    async next() {
+    async next(buffers) {
       if (at >= size) {
         return undefined;
       }
-      // Firefox reads a file as it is now. All of it tells whether it has grown; a part would be cut to the old size.
-      const piece = size <= PIECE_BYTES ? blob : blob.slice(at, at + PIECE_BYTES);
-      const length = Math.min(size - at, PIECE_BYTES);
+      const [from, length] = [at, Math.min(size - at, PIECE_BYTES)];
       at += length;
       try {
-        const bytes = new Uint8Array(await piece.arrayBuffer());
+        // Firefox reads a file as it is now. All of it tells whether it has grown; a part would be cut to the old size.
+        const bytes = size <= PIECE_BYTES
+          ? new Uint8Array(await blob.arrayBuffer())
+          : await readInto(blob.slice(from, at).stream(), buffers.take().subarray(0, length));
         if (bytes.byteLength !== length) {
           throw new RangeError(`it has ${bytes.byteLength} bytes, not ${length}`);
         }
@@ -127,8 +123,8 @@ function ofStream(parts: AsyncIterator<Uint8Array>, key: string, signal: AbortSi
   let rest: Uint8Array = new Uint8Array();
   return {
     size: undefined,
-    async next() {
-      const piece = new Uint8Array(PIECE_BYTES);
+    async next(buffers) {
+      const piece = buffers.take();
       let length = 0;
       while (length < PIECE_BYTES) {
         if (rest.byteLength === 0) {

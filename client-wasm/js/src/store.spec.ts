@@ -222,7 +222,9 @@ test("a long listing is read in windows", async () => {
 
 test("many puts and gets, each on its own", async () => {
   const items = Array.from({ length: 300 }, (_, at) => ({ key: `k${at}`, body: new Uint8Array(5000).fill(at) }));
-  const puts = await store.putMany([...items, { key: "..", body: "bad" }, { key: "k0", body: "x", ifNoneMatch: "*" }]);
+  // Not one of the same call: its batches may overtake each other.
+  await store.put("taken", "x");
+  const puts = await store.putMany([...items, { key: "..", body: "bad" }, { key: "taken", body: "x", ifNoneMatch: "*" }]);
   assert.equal(puts.filter((put) => put.ok).length, 300);
   assert.ok(!puts[300]!.ok && puts[300]!.error instanceof InvalidError);
   assert.ok(!puts[301]!.ok && puts[301]!.error instanceof ConditionFailedError);

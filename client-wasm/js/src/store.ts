@@ -1,5 +1,6 @@
 /** The store: what applications use. */
 
+import { Buffers } from "./buffers.js";
 import { bytesOf, freshOpId, type Operation, run } from "./call.js";
 import { Client, type Limits, now } from "./client.js";
 import { CoreHandle, type CoreSource, Method, parse } from "./core-host.js";
@@ -9,7 +10,7 @@ import { streamOf } from "./large-get.js";
 import { putLarge } from "./large-put.js";
 import { getMany, putMany } from "./many.js";
 import { infoOf, readList, readWhole, type WireGot, type WireInfo, type WireList } from "./messages.js";
-import { piecesOf, release, wholeOf } from "./pieces.js";
+import { piecesOf, wholeOf } from "./pieces.js";
 import { PlatformTransport } from "./platform-transport.js";
 import { conditionOf, preparePut } from "./put.js";
 import type {
@@ -74,7 +75,11 @@ export class BaseStore {
    * Reads an object. Rejects with {@link NotFoundError} if there is none, and never hands over a byte that its hash does not
    * prove: the chunks of 1 MiB that a range touches travel whole.
    */
-  async get(key: string, options: GetOptions = {}): Promise<ObjectResponse> {
+  get(key: string, options: GetOptions = {}): Promise<ObjectResponse> {
+    return this.#get(key, options);
+  }
+
+  async #get(key: string, options: GetOptions, buffers?: Buffers): Promise<ObjectResponse> {
     const { handle } = this.#client;
     const wanted = text(options.ifMatch ?? "*", "ifMatch");
     const known = text(options.ifNoneMatch ?? "", "ifNoneMatch");
@@ -89,13 +94,15 @@ export class BaseStore {
       const why = "the object has another version by now: read it from its start";
       throw errorOf({ code: "condition-failed", message: why, currentVersion }, { key, endpoint: url });
     }
-    return this.#response(key, got, message, options, this.#url(url, key));
+    return this.#response(key, got, message, options, this.#url(url, key), buffers);
   }
 
   /** Writes an object into a file that the user chose (`showSaveFilePicker`), or into any stream. */
   async saveTo(key: string, target: FileSystemFileHandle | WritableStream<Uint8Array>, options: CallOptions = {}): Promise<ObjectInfo> {
-    const { body, info } = await this.get(key, options);
-    const stream = "createWritable" in target ? toFile(await target.createWritable()) : target;
+    // Another stream may keep what it is given.
+    const buffers = "createWritable" in target ? new Buffers() : undefined;
+    const { body, info } = await this.#get(key, options, buffers);
+    const stream = "createWritable" in target ? toFile(await target.createWritable(), buffers) : target;
     // A file appears once all of it has come.
     await (body ?? new Blob([]).stream()).pipeTo(stream, options.signal === undefined ? {} : { signal: options.signal });
     return info;
@@ -273,7 +280,9 @@ export class BaseStore {
     } while (token !== "");
   }
 
-  #response(key: string, got: WireGot, message: Uint8Array<ArrayBuffer>, options: GetOptions, url: string): ObjectResponse {
+  #response(
+    key: string, got: WireGot, message: Uint8Array<ArrayBuffer>, options: GetOptions, url: string, buffers?: Buffers,
+  ): ObjectResponse {
     const info = infoOf(got.info);
     const headers = new Headers({
       "content-type": info.contentType,
@@ -292,7 +301,7 @@ export class BaseStore {
       const stepMs = options.timeout ?? this.#timeoutMs;
       body = got.upload === ""
         ? message.subarray(got.bodyAt + start, got.bodyAt + end)
-        : streamOf({ client: this.#client, bucket: this.bucket, key, got, stepMs, signal: options.signal }, start, end);
+        : streamOf({ client: this.#client, bucket: this.bucket, key, got, stepMs, signal: options.signal, buffers }, start, end);
     }
     const status = got.notModified ? 304 : options.range === undefined ? 200 : 206;
     const response = new Response(body, { status, headers });
@@ -320,11 +329,11 @@ function endpointsOf(endpoints: string | readonly string[] | undefined): readonl
 }
 
 /** Writes into a file, and keeps nothing of what was written. */
-function toFile(file: FileSystemWritableFileStream): WritableStream<Uint8Array<ArrayBuffer>> {
+function toFile(file: FileSystemWritableFileStream, buffers: Buffers | undefined): WritableStream<Uint8Array<ArrayBuffer>> {
   return new WritableStream({
     async write(bytes) {
       await file.write(bytes);
-      release(bytes);
+      buffers?.giveBack(bytes);
     },
     close: () => file.close(),
     abort: (reason) => file.abort(reason),

@@ -14,6 +14,8 @@ export interface TransportRequest {
   readonly onUpload?: (bytes: number) => void;
   /** Called as pieces of the reply come. */
   readonly onReply?: () => void;
+  /** Gives memory that the reply may be read into. What does not fit is cut off then. */
+  readonly room?: (() => Uint8Array<ArrayBuffer>) | undefined;
 }
 
 /** What came back. */

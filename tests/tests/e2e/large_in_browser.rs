@@ -16,6 +16,8 @@ const MIB: u64 = 1 << 20;
 const SENT_AGAIN_MIB_MAX: f64 = 32.0;
 const WASM_MIB_MAX: f64 = 16.0;
 const HEAP_MIB_MAX: f64 = 64.0;
+/// Of the tab's process while it sends. While it fetches, Chromium lets 200 MiB of its own come together.
+const RESIDENT_MIB_MAX: f64 = 96.0;
 
 #[test]
 fn a_crashed_tab_goes_on_where_it_was() {
@@ -54,11 +56,13 @@ fn run(key: &str, size: u64, rounds: u32, crashes: u32) {
     assert!(output.status.success(), "it ended with {}:\n{errors}", output.status);
     let told: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(told["hashes"], json!(vec![hasher.finalize().to_string(); rounds as usize]));
-    let [again, wasm, heap, task, gap] = ["sentAgainMiB", "wasmMiB", "heapMiB", "taskMs", "progressGapMs"]
-        .map(|name| told[name].as_f64().unwrap());
+    let [again, wasm, heap, up, down, task, gap] =
+        ["sentAgainMiB", "wasmMiB", "heapMiB", "residentUpMiB", "residentDownMiB", "taskMs", "progressGapMs"]
+            .map(|name| told[name].as_f64().unwrap());
     println!(
         "{} MiB, {rounds} times with {crashes} crashes, at most: {again:.0} MiB sent again, {wasm:.1} MiB of wasm memory, \
-         {heap:.0} MiB of heap, {gap:.0} ms without progress, {task:.0} ms in a task (0: none over 50)",
+         {heap:.0} MiB of heap, {up:.0} MiB more in the process going up and {down:.0} coming down, {gap:.0} ms without \
+         progress, {task:.0} ms in a task (0: none over 50)",
         size / MIB,
     );
     if crashes > 0 {
@@ -68,4 +72,5 @@ fn run(key: &str, size: u64, rounds: u32, crashes: u32) {
     assert!(wasm > 0.0 && wasm <= WASM_MIB_MAX);
     assert!(told["workerHeapMiB"].as_f64().unwrap() > 0.0, "the worker's heap was not seen");
     assert!(heap <= HEAP_MIB_MAX);
+    assert!(up > 0.0 && up <= RESIDENT_MIB_MAX);
 }

@@ -1,0 +1,80 @@
+/**
+ * Memory for chunks, used again and again. Left to the collector, a hundred MiB of them come together. `transfer(0)` is no
+ * cure: Chromium keeps the memory of a buffer that came from a file, the network or a worker until it collects that buffer,
+ * which it then no longer counts.
+ */
+
+/** A chunk of 1 MiB, and what a reply has around it. */
+const BUFFER_BYTES = (1 << 20) + (16 << 10);
+
+/** Of one transfer: as many as it had under way at once. */
+export class Buffers {
+  readonly #spare: ArrayBuffer[] = [];
+
+  /** With whatever was in it before. */
+  take(): Uint8Array<ArrayBuffer> {
+    return new Uint8Array(this.#spare.pop() ?? new ArrayBuffer(BUFFER_BYTES));
+  }
+
+  /** Nobody looks at these bytes any more, nor at others of their buffer. Those that were not taken here are let be. */
+  giveBack({ buffer }: Uint8Array<ArrayBuffer>): void {
+    if (buffer.byteLength === BUFFER_BYTES) {
+      this.#spare.push(buffer);
+    }
+  }
+}
+
+/** Readers that are waited for. Else Chromium collects the stream of a file, and its read never ends. */
+const awaited = new Set<Reader>();
+
+/**
+ * What a stream gives, until it ends or `room` is full; the rest is cancelled. `room` begins with its buffer, which is taken
+ * away: the answer has the same memory. `onPiece` is called as bytes come.
+ */
+export async function readInto(
+  stream: ReadableStream<Uint8Array>,
+  room: Uint8Array<ArrayBuffer>,
+  onPiece?: () => void,
+): Promise<Uint8Array<ArrayBuffer>> {
+  const { byteLength: wanted } = room;
+  const reader = readerOf(stream);
+  let [{ buffer }, length] = [room, 0];
+  while (length < wanted) {
+    awaited.add(reader);
+    const { done, value } = await reader.read(new Uint8Array(buffer, length, wanted - length)).finally(() => awaited.delete(reader));
+    // Only a stream that was cancelled keeps it.
+    buffer = value?.buffer ?? buffer;
+    if (done) {
+      break;
+    }
+    length += value.byteLength;
+    onPiece?.();
+  }
+  reader.cancel().catch(() => undefined);
+  return new Uint8Array(buffer, 0, length);
+}
+
+interface Reader {
+  read(into: Uint8Array<ArrayBuffer>): Promise<ReadableStreamReadResult<Uint8Array<ArrayBuffer>>>;
+  cancel(): Promise<void>;
+}
+
+/** Not every browser's streams write into the reader's memory: there it is copied, and what does not fit is dropped. */
+function readerOf(stream: ReadableStream<Uint8Array>): Reader {
+  try {
+    return stream.getReader({ mode: "byob" });
+  } catch {
+    const reader = stream.getReader();
+    return {
+      async read(into) {
+        const { done, value } = await reader.read();
+        if (done) {
+          return { done, value: undefined };
+        }
+        into.set(value.subarray(0, into.byteLength));
+        return { done, value: into.subarray(0, value.byteLength) };
+      },
+      cancel: () => reader.cancel(),
+    };
+  }
+}
