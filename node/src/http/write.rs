@@ -71,7 +71,7 @@ pub(super) async fn put<O: Operations>(
             // It takes long to make much durable, and twice as long where a replica has to hash it first, after a
             // start.
             let time = DEADLINE_MAX.max(Duration::from_millis(2 * uploaded.size / SEALED_BYTES_PER_MS));
-            let outcome = writer.put(put(object), Instant::now() + time).await;
+            let outcome = writer.put_uploaded(put(object), Instant::now() + time).await;
             if outcome.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {
                 upload.keep();
             }

@@ -9,6 +9,7 @@ use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash, HashTree};
 use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::record::Record;
 use holdfast_core::upload::OBJECT_BYTES_MAX;
 use holdfast_proto::convert::{condition_from_wire, hash_from_slice};
 use holdfast_proto::v1;
@@ -134,6 +135,29 @@ impl<O: Operations> Writer<O> {
         }
     }
 
+    /// Makes an upload an object. An attempt before this one may have done so with an upload of its own: then this one
+    /// is given up, and nobody waits for that.
+    pub(crate) async fn put_uploaded(&self, put: Put, deadline: Instant) -> Result<Record, Error> {
+        let repeated = put.object.upload.filter(|_| put.retry).map(|(upload, _)| (put.name.clone(), upload));
+        let record = self.put(put, deadline).await?;
+        if let Some((name, upload)) = repeated {
+            let (writer, version) = (self.clone(), record.version);
+            tasks::spawn(async move {
+                if let Ok(written) = writer.written(&name, version, Instant::now() + DEADLINE_DEFAULT).await {
+                    writer.give_up_if_spare(&name, upload, &written).await;
+                }
+            });
+        }
+        Ok(record)
+    }
+
+    /// Gives an upload up if the record that its operation has written names another.
+    pub(super) async fn give_up_if_spare(&self, name: &ObjectName, upload: UploadId, written: &Record) {
+        if written.object().is_some_and(|object| object.upload != Some(upload)) {
+            self.give_up(name, upload).await;
+        }
+    }
+
     /// Best effort: what stays goes by itself, later.
     pub(crate) async fn give_up(&self, name: &ObjectName, upload: UploadId) {
         drop(self.operations.abort(name.clone(), upload, Instant::now() + DEADLINE_DEFAULT).await);
@@ -162,7 +186,7 @@ impl<O: Operations> ObjectsService<O> {
         let carried_out = async {
             let put = put_of_upload(request, retry)?;
             let key = put.name.key.clone();
-            let record = self.writer.put(put, deadline).await?;
+            let record = self.writer.put_uploaded(put, deadline).await?;
             Ok(v1::PutResponse { info: Some(object_info(&key, record.version, object_of(&record)?)) })
         };
         arrival.settle(carried_out.await, |_| false)

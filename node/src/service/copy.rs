@@ -110,10 +110,8 @@ impl<O: Operations> Writer<O> {
             Err(_) if !copy.retry => return Ok(written),
             record => record?,
         };
-        if let Some((upload, _)) =
-            upload.filter(|(upload, _)| object_of(&record).is_ok_and(|is| is.upload != Some(*upload)))
-        {
-            self.give_up(&copy.to, upload).await;
+        if let Some((upload, _)) = upload {
+            self.give_up_if_spare(&copy.to, upload, &record).await;
         }
         Ok(record)
     }
