@@ -13,12 +13,13 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error as CoreError};
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::{ObjectName, UploadId};
-use holdfast_core::record::BODY_BYTES_MAX;
+use holdfast_core::record::{BODY_BYTES_MAX, check_content_type, check_metadata};
 use holdfast_core::upload::OBJECT_BYTES_MAX;
 use holdfast_proto::convert::{condition_to_wire, hash_from_slice};
 use holdfast_proto::v1;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::drive::{Attempt, Attempted, Call, drive};
@@ -106,8 +107,8 @@ impl Client {
     /// Reads an object of any size, or a part of it, piece by piece. Where a node dies or sends a wrong byte, another
     /// one goes on.
     ///
-    /// [`GetOptions::timeout`] is for each piece, and a minute at least. Errors as [`Client::get`]. A piece that fails with
-    /// `NotFound` says that the object was replaced or deleted meanwhile.
+    /// [`GetOptions::timeout`] is for each piece from when it is asked for, and a minute at least. Errors as
+    /// [`Client::get`]. A piece that fails with `NotFound` says that the object was replaced or deleted meanwhile.
     pub async fn read(&self, bucket: &str, key: &str, options: GetOptions) -> Result<Reading, Error> {
         let name = ObjectName::new(bucket, key)?;
         let got = match self.get_or_large(bucket, key, &options).await? {
@@ -133,18 +134,37 @@ impl Client {
     ) -> impl Stream<Item = Result<Bytes, Error>> + Send + 'static {
         let shape = HashTree::new(large.info.size);
         let chunks = shape.chunks_with(range.clone());
-        let asked = Arc::new((name, large));
         let (pace, timeout) = (Arc::new(Pace::new()), self.timeout_or(timeout).max(TIMEOUT_MIN));
-        let read = move |index| {
-            let (client, asked, range, pace) = (self.clone(), asked.clone(), range.clone(), pace.clone());
+        let asked = Arc::new((self, name, large));
+        let read = move |index, timeout| {
+            let (asked, range) = (asked.clone(), range.clone());
             async move {
-                let chunk = pace.run(client.read_large(&asked.0, &asked.1, index, timeout)).await?;
+                let (client, name, large) = &*asked;
+                let chunk = client.read_large(name, large, index, timeout).await?;
                 let place = shape.bytes_of(index);
                 let (start, end) = (range.start.max(place.start), range.end.min(place.end));
-                Ok(chunk.slice((start - place.start) as usize..(end - place.start) as usize))
+                Ok::<_, Error>(chunk.slice((start - place.start) as usize..(end - place.start) as usize))
             }
         };
-        stream::iter(chunks).map(read).buffered(PARALLEL_MAX)
+        let again = read.clone();
+        let ahead = stream::iter(chunks).map(move |index| {
+            let (pace, piece) = (pace.clone(), read(index, timeout));
+            async move { (index, pace.run(piece).await) }
+        });
+        let ahead = Box::pin(ahead.buffered(PARALLEL_MAX));
+        stream::unfold((ahead, again), move |(mut ahead, again)| async move {
+            let until = Instant::now() + timeout;
+            let piece = match ahead.next().await? {
+                // Nobody goes on with what is read ahead while the caller does something else, and its time runs all
+                // the same. Not by the pace: those behind it hold its turns.
+                (index, Err(error)) if error.code().is_transient() && Instant::now() < until => {
+                    again(index, until - Instant::now()).await
+                }
+                (_, piece) => piece,
+            };
+            Some((piece, (ahead, again)))
+        })
+        .fuse()
     }
 
     async fn read_large(
@@ -183,6 +203,9 @@ impl Client {
         options: PutOptions,
         op: Option<PutOp>,
     ) -> Result<ObjectInfo, Error> {
+        // Nodes would say so only when all is sent.
+        check_content_type(&options.content_type)?;
+        check_metadata(&options.metadata)?;
         let given = options.op_id;
         let op = op.unwrap_or_else(|| PutOp {
             op_id: given.unwrap_or_else(|| self.fresh_op_id()),

@@ -8,8 +8,7 @@ use holdfast::{Client, Condition, PutOptions};
 use sim::client::{BUCKET, Course, SimClient};
 use sim::disk::{DiskFault, FileKind, Latency, Strike};
 use sim::{LinkOptions, World, WorldOptions, scenario};
-use tokio::io::AsyncWriteExt as _;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -106,25 +105,6 @@ scenario!(large_objects_over_narrow_lines, WorldOptions::default(), |world| {
     }
     let slowest = all_write(world, 1_000_000);
     assert!(slowest < 2500 * MS, "a write took {slowest:?}");
-});
-
-scenario!(a_put_that_is_dropped_leaves_no_bytes, WorldOptions::default(), |world| {
-    world.wait_whole();
-    let put = world.spawn("c0", |client| async move {
-        let (mut rest, source) = tokio::io::duplex(4 << 20);
-        rest.write_all(&vec![7; 3 << 20]).await.unwrap();
-        let put = client.raw().put_from(BUCKET, "key", source, PutOptions::default());
-        assert!(timeout(2000 * MS, put).await.is_err(), "the rest does not come");
-    });
-    let uploads = |world: &World| {
-        let files = world.nodes().into_iter().flat_map(|node| world.disk(&node).files());
-        files.filter(|file| file.starts_with("uploads/")).count()
-    };
-    world.run_for(1000 * MS);
-    assert_eq!(uploads(world), 3);
-    world.wait(put);
-    world.run_for(1000 * MS);
-    assert_eq!(uploads(world), 0);
 });
 
 // A leader hangs with more requests for one key than may wait, and carries them out when it goes on.

@@ -13,6 +13,7 @@ mod disk_faults;
 mod every_node_serves_every_key;
 mod explore;
 mod health_is_true;
+mod large_objects_come_whole_and_once;
 mod many_with_one_call;
 mod most_copies_lost;
 mod nodes_serve_without_the_registry;

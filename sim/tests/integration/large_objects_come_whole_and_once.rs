@@ -1,0 +1,77 @@
+//! A large object is read to its end however its reader dawdles, and no copy of it stays that nobody needs.
+
+use std::time::Duration;
+
+use holdfast::{GetOptions, PutOptions};
+use sim::client::BUCKET;
+use sim::{Mode, World, WorldOptions, scenario};
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::timeout;
+
+const MIB: usize = 1 << 20;
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Files on all disks.
+fn uploads(world: &World) -> usize {
+    let files = world.nodes().into_iter().flat_map(|node| world.disk(&node).files());
+    files.filter(|file| file.starts_with("uploads/")).count()
+}
+
+scenario!(a_put_that_is_dropped_leaves_no_bytes, WorldOptions::default(), |world| {
+    world.wait_whole();
+    let put = world.spawn("c0", |client| async move {
+        let (mut rest, source) = tokio::io::duplex(4 * MIB);
+        rest.write_all(&vec![7; 3 * MIB]).await.unwrap();
+        let put = client.raw().put_from(BUCKET, "key", source, PutOptions::default());
+        assert!(timeout(2 * SECOND, put).await.is_err(), "the rest does not come");
+    });
+    world.run_for(SECOND);
+    assert_eq!(uploads(world), 3);
+    world.wait(put);
+    world.run_for(SECOND);
+    assert_eq!(uploads(world), 0);
+});
+
+scenario!(a_put_that_is_repeated_leaves_no_second_copy, WorldOptions::default(), |world| {
+    world.wait_whole();
+    world.call("c0", |client| async move {
+        let options = PutOptions { op_id: Some(client.raw().fresh_op_id()), ..PutOptions::default() };
+        let put = || client.raw().put(BUCKET, "key", vec![7; 2 * MIB], options.clone());
+        assert_eq!(put().await.unwrap().version, put().await.unwrap().version);
+    });
+    assert_eq!(uploads(world), 6);
+    // What was sealed waits two minutes for a record.
+    world.run_for(130 * SECOND);
+    assert_eq!(uploads(world), 3);
+    let got = world
+        .call("c0", |client| async move { client.raw().get(BUCKET, "key", GetOptions::default()).await });
+    assert!(got.unwrap().body == vec![7; 2 * MIB]);
+});
+
+scenario!(
+    a_reader_that_pauses_outlives_its_connections,
+    WorldOptions { mode: Mode::Wire, ..WorldOptions::default() },
+    |world| {
+        const SIZE: usize = 6 * MIB;
+        world.wait_whole();
+        let mut reading = world.call("c0", |client| async move {
+            client.raw().put(BUCKET, "key", vec![7; SIZE], PutOptions::default()).await.unwrap();
+            let mut reading = client.raw().read(BUCKET, "key", GetOptions::default()).await.unwrap();
+            reading.next().await.unwrap().unwrap();
+            reading
+        });
+        // For longer than a piece may take, while the next ones are under way.
+        world.isolate("c0", &[]);
+        world.run_for(70 * SECOND);
+        world.rejoin("c0");
+        world.run_for(5 * SECOND);
+        world.call("c0", |_| async move {
+            let mut bytes = MIB;
+            while let Some(piece) = reading.next().await {
+                bytes += piece.unwrap().len();
+            }
+            assert_eq!(bytes, SIZE);
+            assert!(reading.next().await.is_none(), "the end stays the end");
+        });
+    }
+);
