@@ -1,4 +1,6 @@
-//! `If-Match` and `If-None-Match`.
+//! `If-Match` and `If-None-Match`, and the dates that stand in for them (RFC 9110, section 13).
+
+use std::time::UNIX_EPOCH;
 
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
@@ -68,6 +70,19 @@ fn parse_list(mut line: &str, list: &mut Vec<(String, bool)>) -> Option<()> {
             return None;
         }
     }
+}
+
+/// Whether an object was written after the date of the header `name`, by whole seconds. `None`: there is no such header,
+/// or it is not one date, and counts for nothing.
+pub(super) fn is_modified_since(
+    headers: &HeaderMap,
+    name: &HeaderName,
+    modified_unix_ms: u64,
+) -> Option<bool> {
+    let mut lines = headers.get_all(name).iter();
+    let line = lines.next().filter(|_| lines.next().is_none())?;
+    let since = httpdate::parse_http_date(line.to_str().ok()?).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    Some(modified_unix_ms / 1000 > since.as_secs())
 }
 
 /// A mutation's condition from its headers.

@@ -14,8 +14,8 @@ use holdfast_core::ids::{ObjectKey, ObjectName};
 use holdfast_core::record::{Object, Record};
 use http::header::{
     ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE,
-    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderName, IF_MATCH, IF_NONE_MATCH, IF_RANGE,
-    LAST_MODIFIED, RANGE, X_CONTENT_TYPE_OPTIONS,
+    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderName, IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH,
+    IF_RANGE, IF_UNMODIFIED_SINCE, LAST_MODIFIED, RANGE, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderValue, Response, StatusCode, request};
 use http_body::Frame;
@@ -25,7 +25,7 @@ use tokio::time::Instant;
 use tonic::body::Body;
 
 use super::body::{Budget, Charge};
-use super::conditional::Tags;
+use super::conditional::{Tags, is_modified_since};
 use super::range::{Multipart, content_range, parse_ranges, wanted};
 use super::reply::{self, ascii};
 use crate::service::{DEADLINE_DEFAULT, Operations, object_of, slice_body};
@@ -68,11 +68,15 @@ pub(super) async fn read<O: Operations>(
     };
     let object = object_of(&record)?;
     let version = record.version.to_text();
-    if if_match.is_some_and(|tags| !tags.matches(&version, false)) {
-        let message = "the object has another version than If-Match asks for";
+    // A date counts only where there is no tag.
+    let is_newer = |than| is_modified_since(&parts.headers, &than, object.modified_unix_ms);
+    let is_other = if_match.map(|tags| !tags.matches(&version, false));
+    if is_other.or_else(|| is_newer(IF_UNMODIFIED_SINCE)) == Some(true) {
+        let message = "the object has another version than If-Match or If-Unmodified-Since asks for";
         return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
     }
-    if if_none_match.is_some_and(|tags| tags.matches(&version, true)) {
+    let is_known = if_none_match.map(|tags| tags.matches(&version, true));
+    if is_known.unwrap_or_else(|| is_newer(IF_MODIFIED_SINCE) == Some(false)) {
         let mut response = reply::empty(StatusCode::NOT_MODIFIED);
         cache_headers(response.headers_mut(), &record, object);
         return Ok(response);

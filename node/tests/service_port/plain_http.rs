@@ -92,6 +92,26 @@ async fn conditions() {
 }
 
 #[tokio::test]
+async fn dates_count_where_there_is_no_tag() {
+    let bed = Bed::start().await;
+    bed.send("PUT", "/o/b/k", &[], b"0123").await;
+    let got = bed.get("/o/b/k", &[]).await;
+    let (etag, written) = (text(got.headers(), "etag"), text(got.headers(), "last-modified"));
+    let before = "Thu, 01 Jan 1970 00:00:00 GMT";
+    for (headers, status) in [
+        (vec![("if-modified-since", written)], 304),
+        (vec![("if-modified-since", before)], 200),
+        (vec![("if-modified-since", "yesterday")], 200),
+        (vec![("if-modified-since", written), ("if-none-match", "\"x\"")], 200),
+        (vec![("if-unmodified-since", written), ("range", "bytes=1-")], 206),
+        (vec![("if-unmodified-since", before), ("range", "bytes=1-")], 412),
+        (vec![("if-unmodified-since", before), ("if-match", etag)], 200),
+    ] {
+        assert_eq!(bed.get("/o/b/k", &headers).await.status(), status, "{headers:?}");
+    }
+}
+
+#[tokio::test]
 async fn ranges() {
     let bed = Bed::start().await;
     bed.send("PUT", "/o/b/k", &[], b"0123456789").await;
