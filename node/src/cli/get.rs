@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use holdfast::{Client, Entry, GetOptions, ListOptions, ObjectInfo, Range, Reading};
+use holdfast::{Client, Entry, GetOptions, ListOptions, ObjectInfo, Range, Reading, Version};
 use parking_lot::Mutex;
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::Connection;
 use super::failure::Failure;
@@ -20,6 +21,8 @@ use super::target::{Scope, Target};
 /// The names of files that are not whole yet.
 const PART_BEGINS: &str = ".holdfast-";
 const PART_ENDS: &str = ".part";
+/// Of many files, only for so large ones the folder is searched for parts of older versions.
+const SWEPT_BYTES_MIN: u64 = 64 << 20;
 
 /// What `get` takes.
 #[derive(Args, Clone, Debug)]
@@ -47,7 +50,7 @@ impl Get {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let client = self.connection.client()?;
         if self.recursive {
-            return self.get_all(&client).await;
+            return self.tidily(self.get_all(&client)).await;
         }
         let target: Target = self.target.parse()?;
         if self.file == "-" {
@@ -63,7 +66,31 @@ impl Get {
         }
         // Through a link, to the file that it names.
         let path = fs::canonicalize(&path).unwrap_or(path);
-        self.get_file(&client, &target, &path, None).await.map(drop)
+        self.tidily(self.get_file(&client, &target, &path, None)).await.map(drop)
+    }
+
+    /// Drops `work` at Ctrl-C or SIGTERM, so that it removes what nobody can go on with.
+    async fn tidily<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        if self.resume {
+            return work.await;
+        }
+        let listen = |kind| {
+            signal(kind).map_err(|error| Failure::failed(format!("signals cannot be listened to: {error}")))
+        };
+        let (mut interrupt, mut terminate) =
+            (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+        let kind = tokio::select! {
+            done = work => return done,
+            _ = interrupt.recv() => SignalKind::interrupt(),
+            _ = terminate.recv() => SignalKind::terminate(),
+        };
+        let failure = Failure::failed(
+            "interrupted; with --resume, what has come of a file is kept for the next try".to_owned(),
+        );
+        eprintln!("{failure}");
+        // By the signal itself: only then a shell ends the loop that this command is in.
+        drop(signal_hook::low_level::emulate_default_handler(kind.as_raw_value()));
+        Err(failure)
     }
 
     async fn read(&self, client: &Client, target: &Target, range: Option<Range>) -> Result<Reading, Failure> {
@@ -81,8 +108,15 @@ impl Get {
         name: &str,
     ) -> Result<(), Failure> {
         let mut reading = self.read(client, target, self.range).await?;
+        let size = reading.range.end - reading.range.start;
+        let is_seen = self.file == "-" && io::stdout().is_terminal();
+        // No bar between the bytes themselves.
+        let progress = (!is_seen).then(|| Progress::new(Some(size)));
         while let Some(piece) = reading.next().await {
             let piece = piece.map_err(|error| Failure::of(target, &error))?;
+            if let Some(progress) = &progress {
+                progress.add(piece.len());
+            }
             match to.write_all(&piece).and_then(|()| to.flush()) {
                 Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
                 written => written.map_err(|error| Failure::file("write to", name, &error))?,
@@ -111,40 +145,37 @@ impl Get {
             } else {
                 (beside(path, &client.fresh_op_id().to_string()), 0)
             };
-            let range = if there > 0 { Some(Range::From(there.saturating_sub(1))) } else { self.range };
+            // The last byte once more: a range is never empty.
+            let from = there.saturating_sub(1);
+            let range = if there > 0 { Some(Range::From(from)) } else { self.range };
             let mut reading = self.read(client, target, range).await?;
-            let size = reading.range.end - reading.range.start;
-            let own = all.is_none().then(|| Progress::new(Some(size)));
-            let progress = all.map(|all| &all.progress).or(own.as_ref()).expect("one of them is there");
             if self.resume && part != beside(path, &reading.info.version.to_text()) {
                 // It was replaced just now.
                 continue;
             }
-            let written = async {
-                let mut file = OpenOptions::new()
-                    .create(true)
-                    .truncate(false)
-                    .write(true)
-                    .open(&part)
-                    .map_err(failed)?;
-                io::Seek::seek(&mut file, io::SeekFrom::Start(there.saturating_sub(1))).map_err(failed)?;
-                while let Some(piece) = reading.next().await {
-                    let piece = piece.map_err(|error| Failure::of(target, &error))?;
-                    file.write_all(&piece).map_err(failed)?;
-                    progress.add(piece.len());
-                }
-                file.sync_all().map_err(failed)
-            };
-            if let Err(failure) = written.await {
-                if !self.resume {
-                    // What was not finished is of no use; that it cannot be removed is the lesser problem.
-                    drop(fs::remove_file(&part));
-                }
-                return Err(failure);
+            let size = from + reading.range.end - reading.range.start;
+            if self.resume && there == 0 && (all.is_none() || size >= SWEPT_BYTES_MIN) {
+                remove_older_parts(path);
             }
+            let own = all.is_none().then(|| Progress::new(Some(size)));
+            let progress = all.map(|all| &all.progress).or(own.as_ref()).expect("one of them is there");
+            if there > 0 {
+                progress.skip(from);
+            }
+            let _unfinished = (!self.resume).then(|| RemovedAtEnd(&part));
+            let file = OpenOptions::new().create(true).truncate(false).write(true).open(&part);
+            let mut file = file.map_err(failed)?;
+            io::Seek::seek(&mut file, io::SeekFrom::Start(from)).map_err(failed)?;
+            while let Some(piece) = reading.next().await {
+                let piece = piece.map_err(|error| Failure::of(target, &error))?;
+                file.write_all(&piece).map_err(failed)?;
+                progress.add(piece.len());
+            }
+            file.sync_all().map_err(failed)?;
             if there > 0 && progress::hash_of(&part).await.map_err(failed)? != reading.info.hash {
                 // What was there is not what an earlier try has written.
                 fs::remove_file(&part).map_err(failed)?;
+                progress.take_back(size);
                 continue;
             }
             match all {
@@ -152,10 +183,7 @@ impl Get {
                 None => fs::rename(&part, path).map_err(failed)?,
             }
             // The name has to outlast a loss of power too.
-            let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-            fs::File::open(folder.unwrap_or(Path::new(".")))
-                .and_then(|folder| folder.sync_all())
-                .map_err(failed)?;
+            fs::File::open(folder_of(path)).and_then(|folder| folder.sync_all()).map_err(failed)?;
             return Ok(reading.info);
         }
     }
@@ -199,6 +227,16 @@ impl Get {
         let failures =
             fetched.buffer_unordered(progress::FILES_PARALLEL).filter_map(|done| async { done.err() });
         progress::sum_up(objects.len(), failures.collect().await)
+    }
+}
+
+/// A file that is of no use unless it has got another name by then.
+struct RemovedAtEnd<'a>(&'a Path);
+
+impl Drop for RemovedAtEnd<'_> {
+    fn drop(&mut self) {
+        // That it cannot be removed is the lesser problem.
+        drop(fs::remove_file(self.0));
     }
 }
 
@@ -270,10 +308,30 @@ fn path_in(path: &Path, target: &Target) -> Result<PathBuf, Failure> {
     Ok(path.join(name))
 }
 
-fn beside(path: &Path, id: &str) -> PathBuf {
+fn folder_of(path: &Path) -> &Path {
+    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// What the names of a file's parts begin with.
+fn part_prefix(path: &Path) -> String {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let name = blake3::hash(name.as_bytes()).to_hex();
-    path.with_file_name(format!("{PART_BEGINS}{}-{id}{PART_ENDS}", &name[..8]))
+    format!("{PART_BEGINS}{}-", &blake3::hash(name.as_bytes()).to_hex()[..8])
+}
+
+fn beside(path: &Path, id: &str) -> PathBuf {
+    path.with_file_name(format!("{}{id}{PART_ENDS}", part_prefix(path)))
+}
+
+/// Removes what earlier tries have brought of versions that are no more. Best effort.
+fn remove_older_parts(path: &Path) {
+    let prefix = part_prefix(path);
+    let version =
+        |name: &OsStr| name.to_str()?.strip_prefix(&prefix)?.strip_suffix(PART_ENDS)?.parse::<Version>().ok();
+    for entry in fs::read_dir(folder_of(path)).into_iter().flatten().flatten() {
+        if version(&entry.file_name()).is_some() {
+            drop(fs::remove_file(entry.path()));
+        }
+    }
 }
 
 /// Whether a file is what a download that broke off has left.

@@ -10,7 +10,7 @@ use holdfast::{Client, Code, Condition, ObjectInfo, OpId, PutOptions, UploadId, 
 use holdfast_core::record::CONTENT_TYPE_DEFAULT;
 use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncSeekExt as _};
-use walkdir::WalkDir;
+use walkdir::{DirEntry, WalkDir};
 
 use super::failure::Failure;
 use super::get::is_part;
@@ -185,7 +185,8 @@ fn files_below(
     scope: &Scope,
     left_out: &mut Vec<Failure>,
 ) -> Result<Vec<(PathBuf, Target, u64)>, Failure> {
-    if std::fs::metadata(folder).is_ok_and(|there| !there.is_dir()) {
+    let there = std::fs::metadata(folder);
+    if !there.map_err(|error| Failure::file("read", &folder.display().to_string(), &error))?.is_dir() {
         return Err(Failure::usage(format!(
             "{} is no folder: give it without --recursive",
             folder.display()
@@ -193,28 +194,33 @@ fn files_below(
     }
     let mut files = Vec::new();
     for entry in WalkDir::new(folder).sort_by_file_name() {
-        let entry = entry.map_err(|error| Failure::failed(format!("cannot read the folder: {error}")))?;
-        let meta = std::fs::metadata(entry.path());
-        let meta =
-            meta.map_err(|error| Failure::file("read", &entry.path().display().to_string(), &error))?;
-        if entry.path_is_symlink() && meta.is_dir() && entry.depth() > 0 {
-            left_out.push(Failure::usage(format!(
-                "{} is a link to another folder, which is not followed: put that folder by itself",
-                entry.path().display()
-            )));
-            continue;
+        let entry = entry.map_err(|error| Failure::failed(format!("cannot read the folder: {error}")));
+        match entry.and_then(|entry| file_at(entry, folder, scope)) {
+            Ok(file) => files.extend(file),
+            Err(failure) => left_out.push(failure),
         }
-        if !meta.is_file() || is_part(entry.file_name()) {
-            continue;
-        }
-        let below = entry.path().strip_prefix(folder).unwrap_or(entry.path());
-        let name = below.to_str().ok_or_else(|| {
-            Failure::usage(format!("{}: its name is not UTF-8, as keys must be", below.display()))
-        })?;
-        let target = scope.within(&name.replace(std::path::MAIN_SEPARATOR, "/"))?;
-        files.push((entry.into_path(), target, meta.len()));
     }
     Ok(files)
+}
+
+/// One of them. `None`: it is no file, and nobody misses it.
+fn file_at(entry: DirEntry, folder: &Path, scope: &Scope) -> Result<Option<(PathBuf, Target, u64)>, Failure> {
+    let shown = entry.path().display().to_string();
+    let meta = std::fs::metadata(entry.path()).map_err(|error| Failure::file("read", &shown, &error))?;
+    if entry.path_is_symlink() && meta.is_dir() && entry.depth() > 0 {
+        return Err(Failure::usage(format!(
+            "{shown} is a link to another folder, which is not followed: put that folder by itself"
+        )));
+    }
+    if !meta.is_file() || is_part(entry.file_name()) {
+        return Ok(None);
+    }
+    let name = entry.path().strip_prefix(folder).unwrap_or(entry.path()).to_str();
+    let name =
+        name.ok_or_else(|| Failure::usage(format!("{shown}: its name is not UTF-8, as keys must be")))?;
+    let target = scope.within(&name.replace(std::path::MAIN_SEPARATOR, "/"));
+    let target = target.map_err(|invalid| Failure::usage(format!("{shown}: {invalid}")))?;
+    Ok(Some((entry.into_path(), target, meta.len())))
 }
 
 /// Whether the object is there already, byte for byte.

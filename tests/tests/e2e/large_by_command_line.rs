@@ -1,7 +1,10 @@
 //! Files and folders through the command line: what broke off goes on where it was.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::symlink;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::thread::sleep;
@@ -42,8 +45,8 @@ fn a_transfer_that_was_killed_goes_on_where_it_was() {
     fs::create_dir(&folder).unwrap();
     let put = ["put", "films/one", file.to_str().unwrap()];
     let get = ["get", "--resume", "films/one", folder.to_str().unwrap()];
-    // Kills it, does `between`, and runs it again. The bytes that both have moved.
-    let twice = |arguments: &[&str], counter: &str, between: &dyn Fn()| {
+    // Ends it so, does `between`, and runs it again. The bytes that both have moved.
+    let ended_by = |end: Signal, arguments: &[&str], counter: &str, between: &dyn Fn()| {
         let (before, began) = (counted_by_all(&cluster, counter), Instant::now());
         let moved = || counted_by_all(&cluster, counter) - before;
         let mut first = command(&cluster, arguments).spawn().unwrap();
@@ -55,12 +58,17 @@ fn a_transfer_that_was_killed_goes_on_where_it_was() {
             sleep(Duration::from_millis(5));
             signal(Signal::STOP);
         }
-        first.kill().unwrap();
-        assert!(!first.wait().unwrap().success(), "it has ended before it was killed");
+        signal(end);
+        signal(Signal::CONT);
+        assert_eq!(first.wait().unwrap().signal(), Some(end.as_raw()), "it has ended otherwise");
         between();
         done(&cluster, arguments);
         moved()
     };
+    let twice = |arguments: &[&str], counter: &str, between: &dyn Fn()| {
+        ended_by(Signal::KILL, arguments, counter, between)
+    };
+    let files = || fs::read_dir(&folder).unwrap().count();
     assert!(twice(&put, "object_bytes_in", &|| ()) <= SIZE + AGAIN_MAX);
     assert!(twice(&get, "object_bytes_out", &|| ()) <= SIZE + AGAIN_MAX);
     assert!(fs::read(folder.join("one")).unwrap() == bytes);
@@ -72,7 +80,13 @@ fn a_transfer_that_was_killed_goes_on_where_it_was() {
     };
     twice(&get, "object_bytes_out", &damage);
     assert!(fs::read(folder.join("one")).unwrap() == bytes);
-    assert_eq!(fs::read_dir(&folder).unwrap().count(), 1);
+    assert_eq!(files(), 1);
+
+    // Nothing stays that nobody can go on with.
+    twice(&get, "object_bytes_out", &|| drop(done(&cluster, &put)));
+    assert_eq!(files(), 1, "a part of the version before is left");
+    let once = ["get", "films/one", folder.to_str().unwrap()];
+    ended_by(Signal::INT, &once, "object_bytes_out", &|| assert_eq!(files(), 1, "Ctrl-C leaves a part"));
 }
 
 #[test]
@@ -103,11 +117,17 @@ fn the_command_line_transfers_files_and_folders() {
     done(&["get", "films/one", &text(&back)]);
     assert!(fs::read(&back).unwrap() == changed);
 
+    let before = counted_by_all(&cluster, "object_bytes_in");
+    assert_eq!(node(&["put", "--meta", "Colour=red", "films/bad", &text(&file)]).status.code(), Some(2));
+    assert_eq!(counted_by_all(&cluster, "object_bytes_in"), before, "it is refused before it is sent");
+
     done(&["cp", "films/one", "films/copy"]);
     let told = done(&["mv", "films/copy", "films/moved"]);
     assert!(told.contains(blake3::hash(&changed).to_hex().as_str()), "{told}");
     assert_eq!(node(&["stat", "films/copy"]).status.code(), Some(3));
     assert_eq!(node(&["cp", "--if-absent", "films/one", "films/moved"]).status.code(), Some(4));
+    assert_eq!(node(&["mv", "--if-absent", "films/one", "films/moved"]).status.code(), Some(4));
+    done(&["stat", "films/one"]);
     assert_eq!(node(&["mv", "films/one", "other/one"]).status.code(), Some(2));
 
     for (name, size) in [("a.txt", 3), ("deep/b.bin", 3 << 20), ("deep/c", 0)] {
@@ -123,6 +143,8 @@ fn the_command_line_transfers_files_and_folders() {
     }
     // What would be left out, or take another's place, is told.
     symlink(folder.join("many/deep"), folder.join("many/link")).unwrap();
+    symlink("nowhere", folder.join("many/loose")).unwrap();
+    fs::write(folder.join("many").join(OsStr::from_bytes(b"m\xFCde")), "its name is Latin-1").unwrap();
     let refused = |arguments: &[&str]| node(arguments).status.code();
     assert_eq!(refused(&["put", "--recursive", &text(&folder.join("many")), "films/linked"]), Some(2));
     assert_eq!(done(&["ls", "films/linked/"]).lines().count(), 2, "the rest is stored");
