@@ -327,6 +327,8 @@ async fn the_bytes_of_a_record_that_comes_too_late_go_soon() {
     let cluster = cluster_with(3, Periods { upload_expiry: Duration::from_secs(3600), ..LONG }).await;
     let film = Film::on_all(&cluster).await;
     let [a, .., c] = &cluster.members[..] else { unreachable!() };
+    // A majority has it: this one perhaps not yet.
+    engines::until("it has the first", || c.store.read(&film.name, false).unwrap().is_some()).await;
     let (ballot, record) = c.store.read(&film.name, false).unwrap().unwrap();
     film.send(&a.engine, UploadId(2), 0..3).await;
     let put =

@@ -319,3 +319,16 @@ async fn a_full_or_broken_disk_is_named() {
     disk.set_fault(DiskFault::SyncError, Some(Strike::always(FileKind::Any)));
     assert!(matches!(object.seal(&uploads).await, Err(UploadError::Failed(_))));
 }
+
+#[tokio::test]
+async fn only_so_many_uploads_come_in_at_a_time() {
+    let uploads = start(&new_disk(1), Blocking::InPlace);
+    let begin = |id| uploads.write(UploadId(id), 0, Bytes::from_static(b"."), None);
+    for id in 0..1024 {
+        begin(id).await.unwrap();
+    }
+    assert_eq!(begin(1024).await, Err(UploadError::Overloaded));
+    begin(0).await.expect("those that have begun go on");
+    uploads.close(UploadId(0));
+    begin(1024).await.unwrap();
+}

@@ -17,7 +17,7 @@ pub(crate) struct TestArguments {
     /// Only these steps (each still needs what the steps before it have built)
     #[arg(value_enum)]
     steps: Vec<Name>,
-    /// The end-to-end tests with the full durations and rounds of their promises (about half an hour)
+    /// The end-to-end tests with the full durations and rounds of their promises: those of large objects alone take 25 minutes
     #[arg(long)]
     full: bool,
 }
