@@ -44,8 +44,16 @@ impl Film {
         film.send(engine, UploadId(1), 0..3).await;
         let put = mutation(1000, Condition::Always);
         engine.put(film.name.clone(), put, film.object(UploadId(1)), soon()).await.unwrap();
-        film.is_everywhere(cluster).await;
-        film
+        let deadline = soon();
+        loop {
+            film.is_everywhere(cluster).await;
+            // A put ends when a majority has it. Who has the record has the bytes.
+            if cluster.members.iter().all(|member| member.store.read(&film.name, false).unwrap().is_some()) {
+                return film;
+            }
+            assert!(Instant::now() < deadline, "not all have it");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
     }
 
     fn shape(&self) -> HashTree {
@@ -204,7 +212,8 @@ async fn what_is_missing_everywhere_is_told_until_it_is_back() {
     paths.iter().for_each(|path| fs::remove_file(path).unwrap());
     let record = cluster.members[0].engine.get(film.name.clone(), soon()).await.unwrap();
     let body = LargeBody::of(&film.name, record.object().unwrap()).unwrap();
-    assert!(cluster.members[0].engine.read_chunk(&body, 1, soon()).await.is_err());
+    let read = cluster.members[0].engine.read_chunk(&body, 1, Instant::now() + Duration::from_secs(1)).await;
+    assert_eq!(read.map(drop).unwrap_err().code, Code::Unavailable, "it was neither replaced nor deleted");
     // The news takes a moment to go round; from then on it must stay.
     let deadline = soon();
     for member in &cluster.members {
@@ -327,8 +336,6 @@ async fn the_bytes_of_a_record_that_comes_too_late_go_soon() {
     let cluster = cluster_with(3, Periods { upload_expiry: Duration::from_secs(3600), ..LONG }).await;
     let film = Film::on_all(&cluster).await;
     let [a, .., c] = &cluster.members[..] else { unreachable!() };
-    // A majority has it: this one perhaps not yet.
-    engines::until("it has the first", || c.store.read(&film.name, false).unwrap().is_some()).await;
     let (ballot, record) = c.store.read(&film.name, false).unwrap().unwrap();
     film.send(&a.engine, UploadId(2), 0..3).await;
     let put =

@@ -408,7 +408,8 @@ impl Inner {
             Ok(chunk) => return Ok(Reply::ReadChunk(chunk_to_wire(chunk))),
             Err(error @ (UploadError::Absent | UploadError::Damaged(_))) if self.names(&body).await => {
                 self.on_damaged(body, asked.index, &error);
-                Err(error)
+                // Also where the file is missing: "not found" would say that the object is no more.
+                Err(UploadError::Damaged(asked.index))
             }
             // It is no object yet: the hash tree is not there.
             Err(UploadError::Damaged(_))
