@@ -52,10 +52,9 @@ impl Progress {
         self.0.reset_eta();
     }
 
-    /// So many bytes were there already: they do not count as fast.
+    /// So many bytes were there already. The bar is of the rest: as done, they would count as very fast.
     pub(super) fn skip(&self, bytes: u64) {
-        self.0.inc(bytes);
-        self.0.reset_eta();
+        self.0.dec_length(bytes);
     }
 
     /// A line on standard output, above the bar. Whoever reads may stop early.
