@@ -9,6 +9,9 @@ use crate::fired::fire;
 use crate::hooks;
 use crate::random::Random;
 
+/// The kind of fault.
+const DRIFT: &str = "clock-drift";
+
 /// A machine's wall clock. Clones are the same clock.
 #[derive(Clone, Debug, Default)]
 pub struct WallClock(Arc<Mutex<Setting>>);
@@ -39,11 +42,11 @@ impl WallClock {
         setting.unread = Some(if ms < 0 { "clock-back" } else { "clock-forward" });
     }
 
-    /// From here on it gains so many milliseconds in a second, or loses them.
+    /// From here on it gains so many milliseconds after each whole second, or loses them.
     pub fn drift(&self, ms_per_s: i64) {
         let mut setting = self.0.lock();
         *setting = Setting {
-            unread: (ms_per_s != 0).then_some("clock-drift"),
+            unread: (ms_per_s != 0).then_some(DRIFT),
             ahead_ms: setting.now_ahead_ms(),
             since: hooks::now(),
             drift_ms_per_s: ms_per_s,
@@ -54,10 +57,12 @@ impl WallClock {
         let now = Duration::from_secs(hooks::EPOCH_UNIX_S) + hooks::now();
         let now = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
         let mut setting = self.0.lock();
-        if let Some(kind) = setting.unread.take() {
+        let ahead_ms = setting.now_ahead_ms();
+        let has_drifted = ahead_ms != setting.ahead_ms;
+        if let Some(kind) = setting.unread.take_if(|kind| *kind != DRIFT || has_drifted) {
             fire(kind, 1);
         }
-        u64::try_from(now.saturating_add(setting.now_ahead_ms())).unwrap_or(0)
+        u64::try_from(now.saturating_add(ahead_ms)).unwrap_or(0)
     }
 }
 
@@ -103,5 +108,26 @@ impl holdfast::Ambient for SimAmbient {
 
     fn random(&self, buffer: &mut [u8]) {
         self.random.lock().fill(buffer);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fired::fired;
+
+    #[test]
+    fn a_drift_counts_when_somebody_has_read_what_it_gained() {
+        let simulation = std::thread::spawn(|| {
+            hooks::enter(1);
+            let clock = WallClock::default();
+            let began = clock.unix_ms();
+            clock.drift(100);
+            [999, 1_000].map(|ms| {
+                hooks::set_now(Duration::from_millis(ms));
+                (clock.unix_ms() - began, fired().contains_key(DRIFT))
+            })
+        });
+        assert_eq!(simulation.join().unwrap(), [(999, false), (1_100, true)]);
     }
 }

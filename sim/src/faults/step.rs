@@ -137,11 +137,11 @@ impl Step {
             Self::Jump(node, ms) => world.clock(node).jump(*ms),
             Self::Drift(node, ms_per_s) => world.clock(node).drift(*ms_per_s),
             Self::StopRegistry => {
-                fire("registry-down", 1);
+                fire("registry-down", u64::from(world.registry_runs()));
                 world.stop_registry();
             }
             Self::DarkenRegistry => {
-                fire("registry-dark", 1);
+                fire("registry-dark", u64::from(world.registry_runs()));
                 world.darken_registry();
             }
             Self::StartRegistry => world.start_registry(),

@@ -179,6 +179,10 @@ impl World {
         stop.cancel();
     }
 
+    pub(crate) fn registry_runs(&self) -> bool {
+        self.registry_up
+    }
+
     /// Ends the registry's process. What it holds is on its disk.
     pub fn stop_registry(&mut self) {
         if self.registry_up {
