@@ -7,6 +7,8 @@ mod a_healthy_majority_serves_through_every_node;
 mod a_lost_leader_is_replaced;
 mod a_pause_keeps_nobody_waiting;
 mod acknowledged_writes_survive;
+/// The example of the library's front page.
+mod an_application;
 mod cut_off_nodes_cost_no_operation;
 mod deleted_keys_stay_deleted;
 mod disk_faults;

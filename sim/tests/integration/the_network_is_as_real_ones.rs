@@ -8,14 +8,14 @@ use std::time::Duration;
 use holdfast::Condition;
 use node::env::{BoxIo, Net, real::RealNet};
 use sim::client::SimClient;
-use sim::{LinkOptions, Mode, World, WorldOptions, scenario};
+use sim::{Job, LinkOptions, Mode, World, WorldOptions, scenario};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep, timeout};
 
 const S: Duration = Duration::from_secs(1);
 
 fn options(mode: Mode) -> WorldOptions {
-    WorldOptions { mode, ..WorldOptions::default() }
+    WorldOptions { mode, clients: 2, ..WorldOptions::default() }
 }
 
 /// Each case in both modes.
@@ -35,6 +35,8 @@ in_both_modes! {
     connecting_to_nobody_is_refused
     a_cut_loses_no_call_when_it_is_short
     packet_loss_loses_no_call
+    a_connection_outlives_a_cut_in_its_middle
+    a_connection_outlives_packet_loss
     a_killed_peer_is_seen_at_once
     a_peer_without_power_says_nothing
     a_restarted_machine_resets_what_it_does_not_know
@@ -95,6 +97,46 @@ fn packet_loss_loses_no_call(world: &mut World) {
     world.lose_everywhere(50);
     world.call("c0", |client| puts(client, 40));
     assert!(world.fired().contains_key("loss"));
+    world.lose_everywhere(0);
+}
+
+/// Questions and answers on one connection, for five seconds at least. The client would hide a lost one by its retries.
+fn echoes(world: &mut World) -> Job<()> {
+    const ROUNDS: u8 = 50;
+    const BYTES: usize = 5_000;
+    world.spawn("c1", |client| async move {
+        let (mut io, _) = client.net().listen("c1:9000".to_owned()).await.unwrap().accept().await.unwrap();
+        let mut question = [0; BYTES];
+        while io.read_exact(&mut question).await.is_ok() {
+            io.write_all(&question).await.unwrap();
+        }
+    });
+    world.spawn("c0", |client| async move {
+        let mut io = client.net().connect("c1:9000".to_owned()).await.unwrap();
+        let mut answer = [0; BYTES];
+        for round in 0..ROUNDS {
+            io.write_all(&[round; BYTES]).await.unwrap();
+            io.read_exact(&mut answer).await.unwrap();
+            assert_eq!(answer, [round; BYTES]);
+            sleep(S / 10).await;
+        }
+    })
+}
+
+fn a_connection_outlives_a_cut_in_its_middle(world: &mut World) {
+    let job = echoes(world);
+    world.run_for(S);
+    world.cut("c0", "c1");
+    world.run_for(10 * S);
+    assert!(!job.is_done());
+    world.heal("c0", "c1");
+    world.wait(job);
+}
+
+fn a_connection_outlives_packet_loss(world: &mut World) {
+    world.lose_everywhere(50);
+    let job = echoes(world);
+    world.wait(job);
     world.lose_everywhere(0);
 }
 
@@ -245,6 +287,20 @@ mod on_real_sockets {
         let address = listener.local_address().unwrap();
         drop(listener);
         refused(Arc::new(RealNet), address).await;
+    }
+
+    /// The kernel drops what would begin a connection where too many wait to be accepted: a cut, for whoever connects.
+    #[tokio::test]
+    async fn connecting_into_a_cut_hangs() {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let listener = socket.listen(1).unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let mut waiting = Vec::new();
+        while let Ok(connected) = timeout(S, RealNet.connect(address.clone())).await {
+            waiting.push(connected.unwrap());
+            assert!(waiting.len() < 16, "the kernel takes any number of connections");
+        }
     }
 
     #[tokio::test]
