@@ -260,7 +260,7 @@ impl Outcome {
             events: 0,
             sim_ms: u64::try_from(hooks::now().as_millis()).unwrap_or(u64::MAX),
             cpu_us: cpu_us(),
-            ops: 0,
+            ops: crate::history::asked(),
             settled: 0,
             fired: crate::fired::fired().into_iter().map(|(kind, times)| (kind.to_owned(), times)).collect(),
             recovery_ms: 0,

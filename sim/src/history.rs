@@ -1,5 +1,6 @@
 //! What clients saw: every operation with its times and its answer.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
@@ -10,6 +11,15 @@ use parking_lot::Mutex;
 
 use crate::hooks;
 use crate::trace::Trace;
+
+thread_local! {
+    static ASKED: Cell<usize> = const { Cell::new(0) };
+}
+
+/// How many operations began on this thread: a panic cannot get at its run's history.
+pub(crate) fn asked() -> usize {
+    ASKED.get()
+}
 
 /// What a client asked for.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -99,6 +109,12 @@ struct SoFar {
 }
 
 impl SoFar {
+    fn add(&mut self, op: Op) -> OpNumber {
+        ASKED.set(asked() + 1);
+        self.ops.push(op);
+        OpNumber(self.ops.len() - 1)
+    }
+
     /// Now, but later than all before. Simulated time moves in whole milliseconds: a client that reads as soon as its
     /// write has ended would seem to read beside it, and might see what was there before.
     fn moment(&mut self) -> Duration {
@@ -128,8 +144,7 @@ impl History {
         let (client, key) = (client.to_owned(), key.to_owned());
         let op = Op { client, key, action, began: seen.moment(), ended: None, seen: Seen::Pending };
         self.note("asks", &op);
-        seen.ops.push(op);
-        OpNumber(seen.ops.len() - 1)
+        seen.add(op)
     }
 
     /// Notes what an operation was told, now.
@@ -149,7 +164,7 @@ impl History {
         let ended = Some(seen.moment());
         let op = Op { client, key, action: Action::Read, began, ended, seen: told };
         self.note("has read", &op);
-        seen.ops.push(op);
+        seen.add(op);
     }
 
     fn note(&self, what: &str, op: &Op) {

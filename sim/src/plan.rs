@@ -1,6 +1,7 @@
 //! A plan: everything that a run is made of, written out. A seed is the short name of one; a failure that was shrunk is
 //! another. A plan file replays its run exactly.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -15,7 +16,7 @@ pub use crate::finale::LastAct;
 use crate::net::LinkOptions;
 use crate::random::Random;
 use crate::registry::RegistryFault;
-use crate::workload::{PlannedOp, keys, random_ops};
+use crate::workload::{PlannedOp, STORM_OPS, keys, random_ops};
 use crate::world::{Mode, REGISTRY, WorldOptions};
 
 mod drawn;
@@ -64,6 +65,14 @@ fn timeout_ms() -> u64 {
 
 fn checkpoint_log() -> u64 {
     64 << 10
+}
+
+fn whole_storm() -> Vec<usize> {
+    (0..STORM_OPS).collect()
+}
+
+fn is_whole_storm(numbers: &[usize]) -> bool {
+    numbers == whole_storm()
 }
 
 /// A run, written out.
@@ -124,6 +133,12 @@ pub struct Plan {
     /// The last act, where it is not left to the seed.
     #[serde(default)]
     pub last_act: Option<LastAct>,
+    /// Phases that the run leaves out. The plan of a seed has them all.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub without: BTreeSet<Phase>,
+    /// Which operations of each storm (a burst, a crowd) are asked for, by number. In the plan of a seed, all.
+    #[serde(default = "whole_storm", skip_serializing_if = "is_whole_storm")]
+    pub storm_ops: Vec<usize>,
     /// The keys that operations name by number.
     pub keys: usize,
     /// When the faults are over.
@@ -132,6 +147,35 @@ pub struct Plan {
     pub faults: Vec<PlannedFault>,
     /// What clients ask for.
     pub ops: Vec<PlannedOp>,
+}
+
+/// What follows a plan's own faults and operations, with further ones that are not written out.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    /// Just enough nodes are healed, the others are broken for good; every client writes and reads.
+    Liveness,
+    /// Every client writes and reads when all is healed. The phases after it count on that.
+    Probes,
+    /// One more thing happens to the healed cluster: see [`LastAct`].
+    LastAct,
+    /// Every key is read and listed.
+    Reads,
+}
+
+impl Phase {
+    /// In the order of a run.
+    pub const ALL: [Self; 4] = [Self::Liveness, Self::Probes, Self::LastAct, Self::Reads];
+
+    /// Its name, as in a plan.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Liveness => "liveness",
+            Self::Probes => "probes",
+            Self::LastAct => "last-act",
+            Self::Reads => "reads",
+        }
+    }
 }
 
 /// A fault and its time.
@@ -202,6 +246,7 @@ impl Plan {
             ("keys", self.keys, 1, 10_000),
             ("faults", self.faults.len(), 0, FAULTS_MAX),
             ("ops", self.ops.len(), 0, OPS_MAX),
+            ("storm_ops", self.storm_ops.len(), 1, STORM_OPS),
         ];
         for (what, is, least, most) in limits {
             if !(least..=most).contains(&is) {
@@ -221,12 +266,36 @@ impl Plan {
         if let Some(stranger) = named.into_iter().find(|name| !hosts.contains(name)) {
             return Err(PlanError(format!("a fault names {stranger}, which is no host of this plan")));
         }
+        self.check_roles()?;
         self.check_destroyed()?;
+        if !self.has(Phase::Probes) && (self.has(Phase::LastAct) || self.has(Phase::Reads)) {
+            return Err(PlanError("it is without probes: leave out last-act and reads too".to_owned()));
+        }
         if let Some(op) = self.ops.iter().find(|op| op.client >= self.clients || op.key >= self.keys) {
             return Err(PlanError(format!(
                 "an operation of client {} on key {}: there is none",
                 op.client, op.key
             )));
+        }
+        Ok(())
+    }
+
+    /// Faults name their hosts by what they must be.
+    fn check_roles(&self) -> Result<(), PlanError> {
+        let (nodes, clients) = (self.node_names(), self.client_names());
+        let roles = [("node", "node", &nodes), ("unseen_by", "node", &nodes), ("client", "client", &clients)];
+        for PlannedFault { fault, .. } in &self.faults {
+            let fields = serde_json::to_value(fault).expect("a fault is plain data");
+            for (field, role, names) in roles {
+                if let Some(name) = fields[field].as_str()
+                    && !names.iter().any(|other| other == name)
+                {
+                    let kind = fault.kind();
+                    return Err(PlanError(format!(
+                        "the fault {kind} names {name}, which is no {role} of this plan"
+                    )));
+                }
+            }
         }
         Ok(())
     }
@@ -251,6 +320,11 @@ impl Plan {
             hit.join(" and "),
             self.nodes
         )))
+    }
+
+    /// Whether its run has this phase.
+    pub fn has(&self, phase: Phase) -> bool {
+        !self.without.contains(&phase)
     }
 
     /// Whether a node that is away for moments is given up, so that partitions move.

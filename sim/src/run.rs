@@ -22,7 +22,7 @@ use crate::history::Op;
 use crate::hooks;
 use crate::panics;
 use crate::picture::picture;
-use crate::plan::Plan;
+use crate::plan::{Phase, Plan};
 use crate::random::Random;
 use crate::report::RunRecord;
 use crate::trace::Trace;
@@ -188,12 +188,16 @@ impl<'p> Run<'p> {
         self.is_lawful()?;
         self.heal()?;
         self.is_lawful()?;
-        finale::play(&mut self.world, self.plan, self.random.fork("finale"))?;
-        self.is_lawful()?;
-        self.succeed("after the last act")?;
-        self.is_lawful()?;
-        self.read_everywhere()?;
-        self.is_lawful()?;
+        if self.plan.has(Phase::LastAct) {
+            finale::play(&mut self.world, self.plan, self.random.fork("finale"))?;
+            self.is_lawful()?;
+            self.succeed("after the last act")?;
+            self.is_lawful()?;
+        }
+        if self.plan.has(Phase::Reads) {
+            self.read_everywhere()?;
+            self.is_lawful()?;
+        }
         self.at_rest()?;
         self.replicas_are_equal()?;
         self.gives_space_back()?;
@@ -259,8 +263,8 @@ impl<'p> Run<'p> {
                     self.spawn_program(&client, self.programs[number].clone());
                 }
                 Step::Storm(storm, client) => {
-                    let program = self.programs[0].clone();
-                    let job = self.world.spawn(&client, move |client| program.storm(client, storm));
+                    let (program, numbers) = (self.programs[0].clone(), self.plan.storm_ops.clone());
+                    let job = self.world.spawn(&client, move |client| program.storm(client, storm, numbers));
                     self.jobs.push((client, job));
                 }
                 _ => {}
@@ -277,6 +281,9 @@ impl<'p> Run<'p> {
     /// Just enough is healed, the rest is broken for good.
     fn liveness(&mut self) -> Result<(), Failure> {
         self.times.liveness = self.world.now();
+        if !self.plan.has(Phase::Liveness) {
+            return Ok(());
+        }
         let core = self.core();
         if core.is_empty() {
             return Ok(());
@@ -380,7 +387,9 @@ impl<'p> Run<'p> {
         // What clients could not ask for in time is no test of anything now.
         self.programs.iter().for_each(Program::stop);
         self.world.heal_all();
-        self.succeed("although everything is healed")?;
+        if self.plan.has(Phase::Probes) {
+            self.succeed("although everything is healed")?;
+        }
         let (jobs, limit) = (&self.jobs, self.world.now() + PROGRAM_WITHIN);
         self.world.drive_until(limit, || jobs.iter().all(|(_, job)| job.is_done()));
         if let Some((client, _)) = self.jobs.iter().find(|(_, job)| !job.is_done()) {

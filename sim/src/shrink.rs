@@ -1,24 +1,27 @@
-//! Makes a failing plan small: takes away faults, operations, clients, keys, nodes and time, as long as it fails alike.
+//! Makes a failing plan small: takes away phases, faults, operations, clients, keys, nodes and time, as long as it fails
+//! alike.
 //!
 //! It works because the choices of a run depend on what they are about, not on how many were made before: without a
 //! fault, the rest of the plan goes on as it did. Where a failure hangs on a coincidence, what is left must coincide
 //! again: so smaller plans are also tried with other seeds and moments.
 
+use std::fmt;
 use std::io;
 use std::time::{Duration, Instant};
 
 use crate::farm::{Farm, Job};
-use crate::plan::Plan;
+use crate::plan::{Phase, Plan};
 use crate::random::Random;
 use crate::run::Failure;
+use crate::workload::STORM_OPS;
 
-/// Most faults, and operations, of a plan that a person takes in at once.
+/// Most faults, and operations, of a run that a person takes in at once.
 pub const SMALL: (usize, usize) = (3, 6);
-/// Smaller plans with another seed that pass, one after another, before it is given up to find one that fails; of a
-/// plan that is not [`SMALL`] as many as there is time for.
-const MISSES: usize = 150;
-/// Before single faults and operations are taken away, some more of such plans are tried: each that fails saves many.
-const MISSES_EARLY: usize = 40;
+/// Smaller plans with another seed that pass, one after another, before it is given up to find one that fails. They are
+/// tried before single faults and operations are taken away: each that fails saves many.
+const MISSES: usize = 40;
+/// Plans that are tried for one that fails without a last act, whose operations cannot be taken away one by one.
+const TRIES_WITHOUT_LAST_ACT: usize = 256;
 /// How much longer than the plan's own run a smaller one's may take: in a loop that never ends there is nothing to see.
 const RUN_FACTOR: u32 = 4;
 /// An operation, tried at another moment, is moved so far at most.
@@ -35,6 +38,26 @@ pub struct Shrunk {
     pub failure: Failure,
     /// Runs that it took to find it.
     pub runs: usize,
+    /// Real time until it was found.
+    pub took: Duration,
+    /// Operations on one key in its run: the plan's own, and those of its storms and phases.
+    pub ops: usize,
+}
+
+impl Shrunk {
+    /// Faults in its run. A phase that breaks something counts as one, like any other fault of several steps.
+    pub fn faults(&self) -> usize {
+        let breaking = [Phase::Liveness, Phase::LastAct].into_iter().filter(|phase| self.plan.has(*phase));
+        self.plan.faults.len() + breaking.count()
+    }
+}
+
+impl fmt::Display for Shrunk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} faults and {} operations", self.faults(), self.ops)?;
+        let phases: Vec<_> = phases(&self.plan).map(Phase::name).collect();
+        if phases.is_empty() { Ok(()) } else { write!(f, " (with {})", phases.join(", ")) }
+    }
 }
 
 /// Shrinks for at most `limit` of real time. `None`: the plan does not fail.
@@ -49,25 +72,37 @@ pub fn shrink(farm: &Farm, plan: Plan, limit: Duration) -> io::Result<Option<Shr
         farm.run_seconds_max = farm.run_seconds_max.min(seconds);
     }
     let random = Random::new(plan.seed, "shrink");
-    let mut search = Search { farm: &farm, best: plan, failure, runs: 1, end: began + limit, random };
+    let (ops, found, end) = (outcome.ops, Instant::now(), began + limit);
+    let mut search = Search { farm: &farm, best: plan, failure, ops, found, runs: 1, end, random };
     search.all()?;
-    Ok(Some(Shrunk { plan: search.best, failure: search.failure, runs: search.runs }))
+    let Search { best: plan, failure, ops, found, runs, .. } = search;
+    // A run that had to be ended from outside has told of none.
+    let ops = ops.max(plan.ops.len());
+    Ok(Some(Shrunk { plan, failure, runs, took: found - began, ops }))
+}
+
+fn phases(plan: &Plan) -> impl Iterator<Item = Phase> {
+    Phase::ALL.into_iter().filter(|phase| plan.has(*phase))
 }
 
 /// Less is smaller. What a person has to take in counts first.
-fn size(plan: &Plan) -> (usize, usize, usize, usize, usize, u64) {
-    let parts = plan.faults.len() + plan.ops.len();
-    (parts, plan.faults.len(), plan.keys, plan.clients, plan.nodes, plan.time_ms)
+fn size(plan: &Plan) -> impl Ord + use<> {
+    let parts = plan.faults.len() + plan.ops.len() + storm_ops(plan);
+    (phases(plan).count(), parts, plan.faults.len(), plan.keys, plan.clients, plan.nodes, plan.time_ms)
 }
 
-fn is_small(plan: &Plan) -> bool {
-    plan.faults.len() <= SMALL.0 && plan.ops.len() <= SMALL.1
+/// Operations of all its storms, at most.
+fn storm_ops(plan: &Plan) -> usize {
+    plan.faults.iter().filter(|planned| planned.fault.is_storm()).count() * plan.storm_ops.len()
 }
 
 struct Search<'f> {
     farm: &'f Farm,
     best: Plan,
     failure: Failure,
+    /// Operations in the run of the best.
+    ops: usize,
+    found: Instant,
     runs: usize,
     end: Instant,
     random: Random,
@@ -75,23 +110,34 @@ struct Search<'f> {
 
 impl Search<'_> {
     fn all(&mut self) -> io::Result<()> {
+        // First of all: where a phase's operations can stand in for the plan's own, it would never go after these.
+        self.drop_phases()?;
+        if self.best.has(Phase::LastAct) {
+            self.without_last_act()?;
+        }
         while !self.is_over() {
             let before = size(&self.best);
+            self.drop_phases()?;
             self.drop_faults(8)?;
             self.drop_ops(8)?;
             self.simplify()?;
-            while self.with_another_seed(MISSES_EARLY)? {}
+            while self.with_another_seed(MISSES)? {}
             self.drop_faults(usize::MAX)?;
             self.drop_ops(usize::MAX)?;
+            self.drop_storm_ops()?;
             if size(&self.best) < before {
                 continue;
             }
-            let misses = if is_small(&self.best) { MISSES } else { usize::MAX };
-            if !self.with_another_seed(misses)? {
+            // As many as there is time for, while there is too much that can go.
+            if !self.has_too_much() || !self.with_another_seed(usize::MAX)? {
                 break;
             }
         }
         self.plain()
+    }
+
+    fn has_too_much(&self) -> bool {
+        self.best.faults.len() > SMALL.0 || self.best.ops.len() + storm_ops(&self.best) > SMALL.1
     }
 
     fn is_over(&self) -> bool {
@@ -100,7 +146,7 @@ impl Search<'_> {
 
     /// Takes the first of the candidates that fails as the plan does. They run side by side.
     fn take_first(&mut self, candidates: impl Iterator<Item = Plan> + Send) -> io::Result<bool> {
-        let mut found: Option<(Plan, Failure)> = None;
+        let mut found: Option<(Plan, Failure, usize)> = None;
         let (kind, end) = (self.failure.kind.clone(), self.end);
         let mut runs = 0;
         let jobs = candidates.filter(|plan| plan.check().is_ok()).map(|plan| Job::Plan(Box::new(plan)));
@@ -109,16 +155,41 @@ impl Search<'_> {
             if let (Some(failure), Job::Plan(plan), None) = (outcome.failure, job, &found)
                 && failure.kind == kind
             {
-                found = Some(((**plan).clone(), failure));
+                found = Some(((**plan).clone(), failure, outcome.ops));
             }
             found.is_none() && Instant::now() < end
         })?;
         self.runs += runs;
         let is_found = found.is_some();
-        if let Some((plan, failure)) = found {
-            (self.best, self.failure) = (plan, failure);
+        if let Some((plan, failure, ops)) = found {
+            (self.best, self.failure, self.ops, self.found) = (plan, failure, ops, Instant::now());
         }
         Ok(is_found)
+    }
+
+    /// All at once, or else each, the last one first.
+    fn drop_phases(&mut self) -> io::Result<()> {
+        self.one_by_one(|best| vec![without(best, &Phase::ALL)])?;
+        for phase in Phase::ALL.into_iter().rev() {
+            self.one_by_one(|best| vec![without(best, &[phase])])?;
+        }
+        Ok(())
+    }
+
+    /// Looks for the same failure where faults and operations are written out: in this plan with other seeds, and in
+    /// the plans of those seeds. In half of the time that is left, at most.
+    fn without_last_act(&mut self) -> io::Result<()> {
+        let (best, mut random) = (self.best.clone(), self.random.fork("without a last act"));
+        let end = Instant::now() + self.end.saturating_duration_since(Instant::now()) / 2;
+        let tries = (0..TRIES_WITHOUT_LAST_ACT).take_while(|_| Instant::now() < end).map(|number| {
+            let seed = random.below(SEEDS);
+            let plan = match number % 4 {
+                0 => Plan { seed, ..best.clone() },
+                _ => Plan { fsync: best.fsync, ..Plan::random(seed, best.mode) },
+            };
+            without(&plan, &[Phase::LastAct])
+        });
+        self.take_first(tries).map(drop)
     }
 
     fn drop_faults(&mut self, parts_max: usize) -> io::Result<()> {
@@ -131,6 +202,14 @@ impl Search<'_> {
 
     fn drop_ops(&mut self, parts_max: usize) -> io::Result<()> {
         self.drop_parts(parts_max, |plan| plan.ops.len(), |plan, from, to| drop(plan.ops.drain(from..to)))
+    }
+
+    fn drop_storm_ops(&mut self) -> io::Result<()> {
+        if storm_ops(&self.best) == 0 {
+            return Ok(());
+        }
+        let drop_part = |plan: &mut Plan, from, to| drop(plan.storm_ops.drain(from..to));
+        self.drop_parts(usize::MAX, |plan| plan.storm_ops.len(), drop_part)
     }
 
     /// Larger parts first, then smaller ones; until there are more than `parts_max`, or they are single ones.
@@ -204,6 +283,12 @@ impl Search<'_> {
     }
 }
 
+fn without(plan: &Plan, phases: &[Phase]) -> Plan {
+    let mut plan = plan.clone();
+    plan.without.extend(phases);
+    plan
+}
+
 fn with_keys(plan: &Plan, keys: usize) -> Plan {
     let mut plan = plan.clone();
     plan.keys = keys.min(plan.keys);
@@ -224,11 +309,20 @@ fn with_clients(plan: &Plan, clients: usize) -> Plan {
 fn smaller(plan: &Plan, mut random: Random) -> Plan {
     let mut plan = plan.clone();
     let (faults, ops) = (plan.faults.len(), plan.ops.len());
-    if ops == 0 || faults > 0 && random.one_in(2) {
-        thin(&mut plan.faults, &mut random);
-    }
-    if ops > 0 && (plan.faults.len() == faults || random.one_in(2)) {
-        thin(&mut plan.ops, &mut random);
+    if storm_ops(&plan) > 0 && plan.storm_ops.len() > 1 && random.one_in(2) {
+        // Fewer, and perhaps others: with another seed each of them does something else anyway.
+        let left = plan.storm_ops.len().div_ceil(2) + random.index(plan.storm_ops.len() / 2);
+        plan.storm_ops = (0..STORM_OPS).collect();
+        while plan.storm_ops.len() > left {
+            plan.storm_ops.remove(random.index(plan.storm_ops.len()));
+        }
+    } else {
+        if ops == 0 || faults > 0 && random.one_in(2) {
+            thin(&mut plan.faults, &mut random);
+        }
+        if ops > 0 && (plan.faults.len() == faults || random.one_in(2)) {
+            thin(&mut plan.ops, &mut random);
+        }
     }
     plan.seed = random.below(SEEDS);
     if random.one_in(4) {
@@ -268,7 +362,7 @@ mod tests {
         for seed in 0..200 {
             let plan = Plan::random(seed, Mode::Direct);
             let next = smaller(&plan, Random::new(seed, "test"));
-            assert!(next.faults.len() + next.ops.len() < plan.faults.len() + plan.ops.len(), "seed {seed}");
+            assert!(size(&next) < size(&plan), "seed {seed}");
             assert!(next.ops.is_sorted_by_key(|op| op.at_ms), "seed {seed}");
             next.check().unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             for keys in 1..4 {

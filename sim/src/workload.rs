@@ -16,7 +16,7 @@ use crate::random::Random;
 /// How long an unknown outcome is asked for.
 const OUTCOME_PATIENCE: Duration = Duration::from_secs(5);
 /// Operations of one storm.
-const STORM_OPS: usize = 24;
+pub(crate) const STORM_OPS: usize = 24;
 /// Keys of one call for several.
 const MANY_KEYS: usize = 4;
 /// A large body, of a storm.
@@ -392,8 +392,8 @@ impl Program {
         self.keys.iter().cycle().skip(first).take(self.keys.len().min(MANY_KEYS))
     }
 
-    /// A storm, beside the operations of the plan.
-    pub async fn storm(self, client: SimClient, storm: Storm) {
+    /// A storm, beside the operations of the plan: those of its operations that have these numbers.
+    pub async fn storm(self, client: SimClient, storm: Storm, numbers: Vec<usize>) {
         let began = Instant::now();
         let one = |number: usize| {
             let (client, keys) = (client.clone(), self.keys.clone());
@@ -432,6 +432,6 @@ impl Program {
             }
         };
         let count = if storm == Storm::LargeBodies { STORM_OPS / 12 } else { STORM_OPS };
-        futures_util::future::join_all((0..count).map(one)).await;
+        futures_util::future::join_all(numbers.into_iter().filter(|number| *number < count).map(one)).await;
     }
 }

@@ -9,8 +9,11 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
 
-use super::{Done, farm};
-use crate::farm::Job;
+use super::{Done, farm, replay};
+use crate::farm::{Farm, Job};
+use crate::plan::Plan;
+use crate::report;
+use crate::shrink::shrink;
 use crate::sum::Sum;
 use crate::world::Mode;
 
@@ -35,6 +38,12 @@ pub(super) struct Explore {
     /// Go on after the first failure.
     #[arg(long)]
     all: bool,
+    /// Real seconds for making the first failure small, at the end; its plan and its page are kept. 0: none.
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(..=86_400))]
+    shrink_seconds: u64,
+    /// Nodes do not sync, so that seeds fail: to see what a failure looks like.
+    #[arg(long)]
+    no_fsync: bool,
     /// Where the plans of failing seeds are written.
     #[arg(long, default_value = "target/sim-failures")]
     keep: PathBuf,
@@ -95,22 +104,22 @@ impl Explore {
             .clone()
             // Between seeds: the last one has both of its runs.
             .take_while(|_| self.minutes.is_none_or(|limit| began.elapsed() < limit))
-            .flat_map(|seed| std::iter::repeat_n(self.mode.job(seed), times));
+            .flat_map(|seed| std::iter::repeat_n(self.job(seed), times));
         let sum = Mutex::new(Sum::default());
         let ended = farm.run_all(jobs, |job, outcome| {
-            let Job::Seed(seed, _) = job else { return true };
+            let seed = job.seed();
             let mut sum = sum.lock().expect("nothing panics while it holds this");
-            if outcome.failure.is_some() && !sum.failures.contains_key(seed) {
+            if outcome.failure.is_some() && !sum.failures.contains_key(&seed) {
                 // At once: who ends a long exploration has what it found.
-                match self.keep_plan(job) {
-                    Ok(path) => say!("seed {seed} failed: cargo run -p sim -- replay {path}"),
+                match self.keep_plan(&job.plan()) {
+                    Ok(path) => say!("seed {seed} failed: cargo run -p sim -- replay {}", path.display()),
                     Err(error) => eprintln!(
                         "seed {seed} failed, and its plan could not be written to {}: {error}",
                         self.keep.display()
                     ),
                 }
             }
-            sum.add(*seed, outcome, self.twice);
+            sum.add(seed, outcome, self.twice);
             if sum.runs % 1000 == 0 {
                 eprintln!(
                     "{} runs, {} failures, {:.0} s",
@@ -136,15 +145,46 @@ impl Explore {
                 self.seeds.end
             );
         }
+        if let Some(seed) = sum.failures.keys().next().filter(|_| self.shrink_seconds > 0) {
+            self.make_small(&farm, self.job(*seed).plan())?;
+        }
         Ok(sum.is_good())
     }
 
-    fn keep_plan(&self, job: &Job) -> io::Result<String> {
-        let plan = job.plan();
+    fn job(&self, seed: u64) -> Job {
+        let job = self.mode.job(seed);
+        if self.no_fsync { Job::Plan(Box::new(Plan { fsync: false, ..job.plan() })) } else { job }
+    }
+
+    /// Where what is known of a seed's plan is kept.
+    fn path_of(&self, plan: &Plan, ending: &str) -> PathBuf {
         let mode = if plan.mode == Mode::Wire { "wire" } else { "direct" };
-        let path = self.keep.join(format!("seed-{}-{mode}.json", plan.seed));
+        self.keep.join(format!("seed-{}-{mode}{ending}", plan.seed))
+    }
+
+    fn keep_plan(&self, plan: &Plan) -> io::Result<PathBuf> {
+        let path = self.path_of(plan, ".json");
         fs::create_dir_all(&self.keep)?;
         fs::write(&path, plan.text())?;
-        Ok(path.display().to_string())
+        Ok(path)
+    }
+
+    /// Shrinks a failing plan, and keeps what is left with its page.
+    fn make_small(&self, farm: &Farm, plan: Plan) -> io::Result<()> {
+        say!("shrinking seed {}, for {} s at most", plan.seed, self.shrink_seconds);
+        let (small, page) = (self.path_of(&plan, "-small.json"), self.path_of(&plan, "-small.html"));
+        let Some(shrunk) = shrink(farm, plan, Duration::from_secs(self.shrink_seconds))? else {
+            say!("it does not fail again: something is not simulated");
+            return Ok(());
+        };
+        replay::tell(&shrunk);
+        fs::write(&small, shrunk.plan.text())?;
+        say!("the plan is {}", small.display());
+        // Of a run that had to be ended from outside there is none.
+        if let Some(record) = farm.run_one(Job::Plan(Box::new(shrunk.plan)), true)?.record {
+            fs::write(&page, report::render(&record))?;
+            say!("the page is {}", page.display());
+        }
+        Ok(())
     }
 }

@@ -30,7 +30,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run many seeds, each in a process of its own, and keep the plans of those that fail.
+    /// Run many seeds, each in a process of its own, keep the plans of those that fail, and shrink the first.
     Explore(explore::Explore),
     /// Run a plan file again, and make a page of what happened.
     Replay(replay::Replay),

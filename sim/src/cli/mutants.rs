@@ -113,8 +113,12 @@ fn line(verdict: &Verdict) -> String {
     }
     if let Some(small) = shrunk {
         line += &format!(
-            "  [{} faults, {} operations, {} runs, {} replays]",
-            small.faults, small.ops, small.runs, small.replays
+            "  [{} faults, {} operations{}, {} runs, {} replays]",
+            small.faults,
+            small.ops,
+            if small.last_act { ", a last act" } else { "" },
+            small.runs,
+            small.replays
         );
     }
     if *undecided > 0 {

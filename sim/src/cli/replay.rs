@@ -9,7 +9,7 @@ use super::{Done, explore, farm};
 use crate::farm::Job;
 use crate::plan::Plan;
 use crate::report;
-use crate::shrink::shrink;
+use crate::shrink::{Shrunk, shrink};
 use crate::world::Mode;
 
 /// `replay`.
@@ -91,13 +91,13 @@ impl ShrinkPlan {
             return Ok(false);
         };
         fs::write(&self.output, shrunk.plan.text())?;
-        say!(
-            "{} faults and {} operations are left, after {} runs: {}",
-            shrunk.plan.faults.len(),
-            shrunk.plan.ops.len(),
-            shrunk.runs,
-            shrunk.failure.sentence.lines().next().unwrap_or_default()
-        );
+        tell(&shrunk);
         Ok(true)
     }
+}
+
+/// Says what is left.
+pub(super) fn tell(shrunk: &Shrunk) {
+    let sentence = shrunk.failure.sentence.lines().next().unwrap_or_default();
+    say!("{shrunk} are left, after {} runs: {sentence}", shrunk.runs);
 }

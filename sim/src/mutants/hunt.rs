@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::catalog::Mutant;
 use super::tree::CHOICE;
 use crate::farm::{Farm, Job};
-use crate::plan::Plan;
+use crate::plan::{Phase, Plan};
 use crate::run::{Failure, Outcome, UNDECIDED};
 use crate::shrink::{SMALL, shrink};
 use crate::world::Mode;
@@ -65,10 +65,14 @@ pub struct Kill {
 /// What is left of a failing plan.
 #[derive(Clone, Debug, Serialize)]
 pub struct Small {
-    /// Faults left.
+    /// Faults left in its run.
     pub faults: usize,
-    /// Operations left.
+    /// Operations left in its run.
     pub ops: usize,
+    /// Whether it needs a last act.
+    pub last_act: bool,
+    /// Real seconds until it was found.
+    pub seconds: f64,
     /// Runs that it took.
     pub runs: usize,
     /// Of [`REPLAYS`] runs of it, those that failed alike; 0 when it fails without the mistake too.
@@ -172,8 +176,10 @@ impl Hunter {
         // It may have another seed, which says nothing of the mistake if it fails without it too.
         let innocent = self.clean.run_one(Job::Plan(Box::new(shrunk.plan.clone())), false)?;
         Ok(Some(Small {
-            faults: shrunk.plan.faults.len(),
-            ops: shrunk.plan.ops.len(),
+            faults: shrunk.faults(),
+            ops: shrunk.ops,
+            last_act: shrunk.plan.has(Phase::LastAct),
+            seconds: shrunk.took.as_secs_f64(),
             runs: shrunk.runs,
             replays: if innocent.failure.is_none() { replays } else { 0 },
             plan: shrunk.plan,
@@ -201,7 +207,7 @@ pub struct Summary {
     pub seeds_median: u64,
     /// Plans that were shrunk.
     pub shrunk: usize,
-    /// Of them, those with at most 3 faults and 6 operations that failed in every replay.
+    /// Of them, those found in time, with at most 3 faults and 6 operations in their run, that failed in every replay.
     pub small: usize,
 }
 
@@ -214,8 +220,10 @@ impl Summary {
         let mut seeds: Vec<u64> = verdicts.iter().filter_map(|v| Some(v.kill.as_ref()?.seeds)).collect();
         seeds.sort_unstable();
         let shrunk: Vec<&Small> = verdicts.iter().filter_map(|verdict| verdict.shrunk.as_ref()).collect();
-        let is_small =
-            |small: &&&Small| small.faults <= SMALL.0 && small.ops <= SMALL.1 && small.replays == REPLAYS;
+        let is_small = |small: &&&Small| {
+            let is_in_time = small.seconds <= SHRINK_WITHIN.as_secs_f64();
+            small.faults <= SMALL.0 && small.ops <= SMALL.1 && small.replays == REPLAYS && is_in_time
+        };
         Self {
             mutants: verdicts.len(),
             killed: seeds.len(),

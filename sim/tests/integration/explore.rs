@@ -1,5 +1,7 @@
-//! `sim explore`, as its users call it: a long run can be made in parts, and bad input is refused with the reason.
+//! `sim explore`, as its users call it: a long run can be made in parts, a failure comes with its page, and
+//! bad input is refused with the reason.
 
+use std::fs;
 use std::process::{Command, Output};
 
 fn explore(arguments: &[&str]) -> Output {
@@ -13,6 +15,20 @@ fn a_run_that_is_out_of_time_says_where_to_go_on() {
     let runs: u64 = said.split(' ').next().unwrap().parse().unwrap();
     assert!(output.status.success() && runs.is_multiple_of(2), "{said}");
     assert!(said.ends_with(&format!("go on with --seeds {}..100000\n", 7 + runs / 2)), "{said}");
+}
+
+#[test]
+fn a_failure_is_kept_with_its_page() {
+    let folder = tempfile::tempdir().unwrap();
+    let keep = folder.path().to_str().unwrap();
+    let output = explore(&["--seeds", "64", "--no-fsync", "--shrink-seconds", "1", "--keep", keep]);
+    let said = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{said}");
+    let named = |what: &str| said.lines().find_map(|line| line.strip_prefix(what)).expect(&said);
+    assert!(fs::read_to_string(named("the page is ")).unwrap().contains("</html>"), "{said}");
+    let path = named("the plan is ");
+    let again = Command::new(env!("CARGO_BIN_EXE_sim")).args(["replay", path]).output().unwrap();
+    assert_eq!(again.status.code(), Some(1));
 }
 
 #[test]

@@ -3,12 +3,14 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use sim::Mode;
 use sim::disk::{DiskFault, FileKind};
 use sim::farm::{Farm, Job};
 use sim::faults::Fault;
-use sim::plan::{Plan, PlannedFault};
+use sim::plan::{Phase, Plan, PlannedFault};
+use sim::shrink::shrink;
 use sim::sum::Sum;
 
 /// Seeds of one `cargo test`, in each mode.
@@ -16,6 +18,8 @@ const SEEDS_DIRECT: u64 = 488;
 const SEEDS_WIRE: u64 = 12;
 /// The first ones of each run in two processes, and their traces are compared.
 const COMPARED: u64 = 8;
+/// Seeds that run without their phases too.
+const SEEDS_BARE: u64 = 16;
 /// The canary must be found within so many seeds.
 const CANARY_SEEDS: u64 = 16;
 
@@ -86,7 +90,8 @@ fn nodes_that_do_not_sync_are_found_out() {
     };
     let mut killed_by = None;
     let until_found = |job: &Job, outcome: sim::run::Outcome| {
-        if let Some(failure) = outcome.failure {
+        // A run that fails for any other reason says nothing of whether a lost write is seen.
+        if let Some(failure) = outcome.failure.filter(|failure| failure.kind == "oracle: kept") {
             killed_by.get_or_insert((job.seed(), failure.kind));
         }
         killed_by.is_none()
@@ -97,6 +102,52 @@ fn nodes_that_do_not_sync_are_found_out() {
         killed_by.is_some(),
         "nodes that do not sync passed {CANARY_SEEDS} seeds: the simulator is blind"
     );
+}
+
+/// A small plan may be a large run: phases and storms have faults and operations that it does not write out.
+#[test]
+fn what_is_left_of_a_failure_is_counted_in_its_run() {
+    let faults = [(0, Fault::Burst { client: "c0".to_owned() }), (1_000, Fault::PowerLossAll)];
+    let faults = faults.map(|(at_ms, fault)| PlannedFault { at_ms, lasts_ms: 100, fault }).into();
+    let plan = Plan { fsync: false, faults, ops: Vec::new(), ..Plan::random(0, Mode::Direct) };
+    let whole = shrink(&farm(), plan.clone(), Duration::ZERO).unwrap().unwrap();
+    assert!(whole.plan == plan && whole.faults() == 4 && whole.ops >= plan.storm_ops.len(), "{whole}");
+}
+
+#[test]
+fn a_plan_without_phases_asks_for_what_it_says_and_no_more() {
+    let fault = Fault::Burst { client: "c0".to_owned() };
+    let plan = Plan {
+        without: Phase::ALL.into(),
+        storm_ops: vec![3, 5],
+        faults: vec![PlannedFault { at_ms: 0, lasts_ms: 1, fault }],
+        ops: Vec::new(),
+        ..Plan::random(0, Mode::Direct)
+    };
+    assert_eq!(Plan::parse(&plan.text()).unwrap(), plan);
+    let outcome = farm().run_one(Job::Plan(Box::new(plan)), false).unwrap();
+    assert_eq!((outcome.failure, outcome.ops), (None, 2));
+}
+
+/// Otherwise shrinking, which leaves phases out, would make failures of its own.
+#[test]
+fn plans_pass_without_their_phases() {
+    let plan = |seed| Plan { without: Phase::ALL.into(), ..Plan::random(seed, Mode::Direct) };
+    let mut sum = Sum::default();
+    let adding = |job: &Job, outcome| {
+        sum.add(job.seed(), outcome, false);
+        true
+    };
+    farm().run_all((0..SEEDS_BARE).map(|seed| Job::Plan(Box::new(plan(seed)))), adding).unwrap();
+    assert!(sum.is_good(), "{sum}");
+}
+
+#[test]
+fn a_run_that_does_not_end_in_time_has_a_verdict() {
+    let day = Plan { nodes: 16, time_ms: 24 * 3_600_000, ..Plan::random(0, Mode::Wire) };
+    let outcome = Farm { run_seconds_max: 1, ..farm() }.run_one(Job::Plan(Box::new(day)), false).unwrap();
+    let failure = outcome.failure.unwrap();
+    assert!(failure.is_out_of_time(), "{failure:?}");
 }
 
 #[test]
@@ -117,6 +168,18 @@ fn bad_plans_are_refused_with_the_reason() {
     plan.nodes = 3;
     plan.faults = vec![PlannedFault { at_ms: 0, lasts_ms: 1, fault: Fault::Kill { node: "n9".to_owned() } }];
     refused(&plan.text(), "n9");
+    for (fault, why) in [
+        (Fault::Kill { node: "c0".to_owned() }, "c0, which is no node"),
+        (Fault::Burst { client: "n0".to_owned() }, "n0, which is no client"),
+        (Fault::Relayout { unseen_by: Some("n3".to_owned()) }, "n3, which is no node"),
+    ] {
+        plan.faults[0].fault = fault;
+        refused(&plan.text(), why);
+    }
+    refused(
+        &Plan { without: [Phase::Probes].into(), faults: Vec::new(), ..plan.clone() }.text(),
+        "without probes",
+    );
     let rots = |node: &str| {
         let (fault, files) = (DiskFault::Rot, FileKind::Log);
         let fault = Fault::Disk { node: node.to_owned(), fault, files, one_in: 1 };
