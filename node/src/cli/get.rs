@@ -175,7 +175,7 @@ impl Get {
             if there > 0 && progress::hash_of(&part).await.map_err(failed)? != reading.info.hash {
                 // What was there is not what an earlier try has written.
                 fs::remove_file(&part).map_err(failed)?;
-                progress.take_back(size);
+                progress.repeat(size);
                 continue;
             }
             match all {

@@ -46,10 +46,9 @@ impl Progress {
         self.0.inc(bytes as u64);
     }
 
-    /// So many bytes that counted are sent again.
-    pub(super) fn take_back(&self, bytes: u64) {
-        self.0.dec(bytes);
-        self.0.reset_eta();
+    /// So many bytes that were done, or skipped, have to go again.
+    pub(super) fn repeat(&self, bytes: u64) {
+        self.0.inc_length(bytes);
     }
 
     /// So many bytes were there already. The bar is of the rest: as done, they would count as very fast.

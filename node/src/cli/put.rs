@@ -103,7 +103,7 @@ impl Put {
         {
             // What came before under the file's name is not this file: it was changed and kept its date, another run
             // gave its upload up, or a disk has damaged it.
-            progress.take_back(file.stream_position().await.map_err(failed)?);
+            progress.repeat(file.stream_position().await.map_err(failed)?);
             file.rewind().await.map_err(failed)?;
             return self.put_one(client, target, progress.reading(file), fresh).await;
         }
