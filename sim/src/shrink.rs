@@ -45,7 +45,7 @@ pub struct Shrunk {
 }
 
 impl Shrunk {
-    /// Faults in its run. A phase that breaks something counts as one, like any other fault of several steps.
+    /// Faults in its run, at most. A phase that breaks something counts as one, like any other fault of several steps.
     pub fn faults(&self) -> usize {
         let breaking = [Phase::Liveness, Phase::LastAct].into_iter().filter(|phase| self.plan.has(*phase));
         self.plan.faults.len() + breaking.count()
@@ -77,7 +77,7 @@ pub fn shrink(farm: &Farm, plan: Plan, limit: Duration) -> io::Result<Option<Shr
     search.all()?;
     let Search { best: plan, failure, ops, found, runs, .. } = search;
     // A run that had to be ended from outside has told of none.
-    let ops = ops.max(plan.ops.len());
+    let ops = if ops == 0 { plan.ops.len() + storm_ops(&plan) } else { ops.max(plan.ops.len()) };
     Ok(Some(Shrunk { plan, failure, runs, took: found - began, ops }))
 }
 

@@ -132,7 +132,10 @@ fn a_plan_without_phases_asks_for_what_it_says_and_no_more() {
 /// Otherwise shrinking, which leaves phases out, would make failures of its own.
 #[test]
 fn plans_pass_without_their_phases() {
-    let plan = |seed| Plan { without: Phase::ALL.into(), ..Plan::random(seed, Mode::Direct) };
+    let plan = |seed| {
+        let without = if seed % 2 == 0 { Phase::ALL.into() } else { [Phase::Liveness].into() };
+        Plan { without, ..Plan::random(seed, Mode::Direct) }
+    };
     let mut sum = Sum::default();
     let adding = |job: &Job, outcome| {
         sum.add(job.seed(), outcome, false);
