@@ -6,7 +6,7 @@
 //! others, so that when it is lost, many help to replace it.
 //!
 //! Where there is a layout already, who holds a partition keeps it, unless it must give some away and the lot falls on
-//! this one; those who lack something take it. So hardly anybody else gains or loses a partition.
+//! this one; those who lack something take it. So mostly nobody else gains or loses a partition: `fewest` checks.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -20,18 +20,21 @@ use crate::ids::Partition;
 pub(super) fn assign(targets: &Targets, now: &[Vec<usize>]) -> Vec<Vec<usize>> {
     let mut zones = Shares::new(targets.zones.iter().map(|zone| zone.extras));
     let mut nodes = Shares::new(targets.nodes.iter().map(|node| node.slots));
-    let mut zone_of = vec![0; targets.nodes.len()];
-    for (at, zone) in targets.zones.iter().enumerate() {
-        zone.nodes.iter().for_each(|&node| zone_of[node] = at);
-    }
+    let zone_of: Vec<usize> = targets.nodes.iter().map(|node| node.zone).collect();
     // Zones that have one more of a partition than each must.
     let rich = |held: &[usize]| -> Vec<usize> {
-        let count = |zone: usize| held.iter().filter(|&&node| zone_of[node] == zone).count();
-        (0..targets.zones.len()).filter(|&zone| count(zone) > targets.zones[zone].base).collect()
+        let before =
+            |at: usize, zone: usize| held[..at].iter().filter(|&&node| zone_of[node] == zone).count();
+        let zones = held.iter().map(|&node| zone_of[node]).enumerate();
+        zones
+            .filter(|&(at, zone)| before(at, zone) == targets.zones[zone].base)
+            .map(|(_, zone)| zone)
+            .collect()
     };
-    for held in now {
+    let rich: Vec<Vec<usize>> = now.iter().map(|held| rich(held)).collect();
+    for (held, rich) in now.iter().zip(&rich) {
         nodes.hold(held);
-        zones.hold(&rich(held));
+        zones.hold(rich);
     }
     let all_zones: Vec<usize> = (0..targets.zones.len()).collect();
     let zone_rank = |zone: usize| &targets.zones[zone].rank;
@@ -41,17 +44,17 @@ pub(super) fn assign(targets: &Targets, now: &[Vec<usize>]) -> Vec<Vec<usize>> {
             let held = now.get(partition.index()).map_or(&[][..], Vec::as_slice);
             let given: Vec<usize> = nodes.given(partition, held, node_rank);
             // A zone gives away what one of its nodes does: another node would have to be given something for it.
-            let rich = rich(held);
+            let rich = rich.get(partition.index()).map_or(&[][..], Vec::as_slice);
             let by_node = |zone: &usize| given.iter().any(|&node| zone_of[node] == *zone);
             let zones_given: Vec<usize> =
                 rich.iter().copied().filter(|zone| zones.must_give(*zone) && by_node(zone)).collect();
-            let extra = zones.draw(partition, targets.extra, &all_zones, (&rich, &zones_given), zone_rank);
-            let mut holders = Vec::new();
+            let extra = zones.draw(partition, targets.extra, &all_zones, (rich, &zones_given), zone_rank);
+            let mut holders = Vec::with_capacity(targets.replication);
             for (at, zone) in targets.zones.iter().enumerate() {
                 let wanted = zone.base + usize::from(extra.contains(&at));
                 holders.extend(nodes.draw(partition, wanted, &zone.nodes, (held, &given), node_rank));
             }
-            zones.pass(&rich);
+            zones.pass(rich);
             nodes.pass(held);
             holders
         })
@@ -64,12 +67,14 @@ pub(super) fn assign(targets: &Targets, now: &[Vec<usize>]) -> Vec<Vec<usize>> {
 struct Shares {
     quotas: Vec<u32>,
     held: Vec<u32>,
+    /// Who was drawn last. Kept for its memory: there are several draws for each partition.
+    drawn: Vec<usize>,
 }
 
 impl Shares {
     fn new(quotas: impl Iterator<Item = u32>) -> Self {
         let quotas: Vec<u32> = quotas.collect();
-        Self { held: vec![0; quotas.len()], quotas }
+        Self { held: vec![0; quotas.len()], quotas, drawn: Vec::new() }
     }
 
     fn hold(&mut self, holders: &[usize]) {
@@ -111,13 +116,14 @@ impl Shares {
         candidates: &[usize],
         now: (&[usize], &[usize]),
         rank: impl Fn(usize) -> &'a Rank,
-    ) -> Vec<usize> {
+    ) -> &[usize] {
         if wanted == 0 {
-            return Vec::new();
+            return &[];
         }
         let left = u32::from(Partition::COUNT - partition.number());
-        let Self { quotas, held } = self;
-        let mut open: Vec<usize> = candidates.iter().copied().filter(|&at| quotas[at] > 0).collect();
+        let Self { quotas, held, drawn: open } = self;
+        open.clear();
+        open.extend(candidates.iter().copied().filter(|&at| quotas[at] > 0));
         debug_assert!(open.len() >= wanted && open.iter().all(|&at| quotas[at] <= left));
         // Who is drawn first, and its weight among its like.
         let standing = |at: usize| match (now.0.contains(&at), now.1.contains(&at)) {
@@ -137,7 +143,7 @@ impl Shares {
             });
             open.truncate(wanted);
         }
-        for &at in &open {
+        for &at in &*open {
             quotas[at] -= 1;
         }
         open

@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use super::assign::assign;
+use super::fewest::{is_met, is_near, reassign};
 use super::layout::{Layout, Leaving, Member, PartitionLayout};
 use super::leaders::Leaders;
 use super::plan::{PlanError, check, replicas_of};
@@ -11,9 +11,10 @@ use super::targets::Targets;
 use crate::ids::{NodeId, Partition};
 use crate::sometimes;
 
-/// Has partitions begin to move until `nodes` hold everything, each its share as in [`super::first_layout`], and no
-/// more than the least possible is copied. Those that are leaving are given nothing; a node of the layout that is not
-/// among `nodes` counts as away, and stays for as long as it holds something.
+/// Has partitions begin to move until `nodes` hold everything, each its share as in [`super::first_layout`] (though
+/// not always rounded the same way), and at most 1.1 times the least is copied by which that is possible. Those that
+/// are leaving are given nothing; a node of the layout that is not among `nodes` counts as away, and stays for as long
+/// as it holds something.
 ///
 /// What is on its way already goes on, if it goes the right way, unless clearly less is copied from where everything is
 /// now: as when a node that was to leave stays. No partition moves from or to nodes of which no
@@ -44,7 +45,8 @@ pub fn next_layout_sparing(
     for node in layout.partitions.iter().flat_map(PartitionLayout::goal) {
         full.entry(*node).and_modify(|held| *held += 1);
     }
-    let targets = Targets::sparing(&staying, replication, &full);
+    let is_met = |targets: &Targets| is_met(targets, &indexes(layout, targets, PartitionLayout::goal));
+    let targets = Targets::sparing(&staying, replication, &full, is_met);
     let goals = goals(layout, &targets);
     let partitions =
         layout.partitions.iter().zip(goals).map(|(place, goal)| place.bound_for(goal, &is_there));
@@ -78,10 +80,8 @@ fn goals(layout: &Layout, targets: &Targets) -> Vec<Vec<NodeId>> {
         let pairs = layout.partitions.iter().zip(goals);
         pairs.map(|(place, goal)| goal.iter().filter(|node| !place.replicas.contains(node)).count()).sum()
     };
-    let (copies_anew, copies_going_on) = (copies(&anew), copies(&going_on));
     // What is on its way is partly copied, so a little less is no gain.
-    let is_clearly_less = copies_anew < copies_going_on && copies_anew * 10 <= copies_going_on * 9;
-    if is_clearly_less { anew } else { going_on }
+    if is_near(copies(&going_on), copies(&anew)) { going_on } else { anew }
 }
 
 /// The same, with the fewest changes of what nodes have by `holders`.
@@ -90,19 +90,27 @@ fn goals_from(
     targets: &Targets,
     holders: impl Fn(&PartitionLayout) -> &[NodeId],
 ) -> Vec<Vec<NodeId>> {
-    let index: BTreeMap<NodeId, usize> =
-        targets.nodes.iter().enumerate().map(|(at, node)| (node.id, at)).collect();
-    let of = |node: &NodeId| index.get(node).copied();
-    let now: Vec<Vec<usize>> =
-        layout.partitions.iter().map(|place| holders(place).iter().filter_map(of).collect()).collect();
-    let leads: Vec<Option<usize>> =
-        layout.partitions.iter().map(|place| holders(place).first().and_then(of)).collect();
-    let holders = assign(targets, &now);
+    let leads: Vec<Option<usize>> = layout
+        .partitions
+        .iter()
+        .map(|place| holders(place).first().and_then(|id| targets.index_of(*id)))
+        .collect();
+    let holders = reassign(targets, indexes(layout, targets, holders));
     let leaders = Leaders::spread(&holders, &leads, targets.nodes.len());
     let goal = |(partition, holders): (Partition, &Vec<usize>)| {
         replicas_of(targets, partition, leaders.of(partition), holders)
     };
     Partition::all().zip(&holders).map(goal).collect()
+}
+
+/// For each partition those of its `holders` that stay, as indexes into [`Targets::nodes`].
+fn indexes(
+    layout: &Layout,
+    targets: &Targets,
+    holders: impl Fn(&PartitionLayout) -> &[NodeId],
+) -> Vec<Vec<usize>> {
+    let of = |place| holders(place).iter().filter_map(|id| targets.index_of(*id)).collect();
+    layout.partitions.iter().map(of).collect()
 }
 
 /// Whether two lists, in which no node is twice, have the same nodes.

@@ -2,18 +2,20 @@
 //!
 //! Planning goes in steps, each in its file: how many replicas every node should hold (`targets`), which ones
 //! (`assign`), and who leads each partition (`leaders`). Only `targets` looks at capacity and zones. The first layout
-//! (`plan`) is made from nothing; a change of one (`change`) moves no more than the difference between its targets and
-//! what the nodes hold. Where the registry has forgotten a layout and holds another one instead, `fork` makes one that
-//! follows both. Where most copies of something are gone for good, `loss` goes on with those that are left.
+//! (`plan`) is made from nothing; a change of one (`change`) copies at most 1.1 times the least that its targets
+//! allow (`fewest`, `reroute`). Where the registry has forgotten a layout and holds another one instead, `fork` makes
+//! one that follows both. Where most copies of something are gone for good, `loss` goes on with those that are left.
 
 mod assign;
 mod change;
+mod fewest;
 mod fork;
 mod layout;
 mod leaders;
 mod loss;
 mod plan;
 mod rendezvous;
+mod reroute;
 mod targets;
 
 pub use change::{has_majority, next_layout, next_layout_sparing};

@@ -12,6 +12,9 @@ use crate::ids::{NodeId, Partition};
 /// Partitions: the most replicas one node can hold.
 const PARTITIONS: u32 = Partition::COUNT as u32;
 
+/// A share so near a whole number is that number: far more than floats lose in a sum, far less than a replica.
+const FLOAT_ERROR: f64 = 1e-6;
+
 /// What every node and zone should hold.
 pub(super) struct Targets {
     /// All nodes, in the order of their ids.
@@ -20,13 +23,20 @@ pub(super) struct Targets {
     pub(super) zones: Vec<ZoneTarget>,
     /// Replicas of each partition that go to distinct zones on top of every zone's [`ZoneTarget::base`].
     pub(super) extra: usize,
+    /// Replicas of each partition.
+    pub(super) replication: usize,
 }
 
 /// What one node should hold.
 pub(super) struct NodeTarget {
     pub(super) id: NodeId,
+    /// An index into [`Targets::zones`].
+    pub(super) zone: usize,
     /// Replicas, `<=` partitions.
     pub(super) slots: u32,
+    /// `least <= slots <= most`: its share rounded down and up. A change may end with either, if that saves a copy.
+    pub(super) least: u32,
+    pub(super) most: u32,
     pub(super) rank: Rank,
 }
 
@@ -52,24 +62,38 @@ impl Targets {
     ///
     /// Who holds its share or more is not limited: then it makes no difference whether it is full, and nothing moves
     /// when that comes and goes. Nor does it once this is carried out: the same nodes come out as limited again.
+    /// And nobody is limited where the layout `is_met` without, however its shares are rounded.
     pub(super) fn sparing(
         members: &BTreeMap<NodeId, Member>,
         replication: u8,
         full: &BTreeMap<NodeId, u32>,
+        is_met: impl Fn(&Self) -> bool,
     ) -> Self {
         let mut limits = BTreeMap::new();
         loop {
-            let targets = Self::limited(members, replication, &limits);
+            let mut targets = Self::limited(members, replication, &limits);
+            if full.is_empty() || (limits.is_empty() && is_met(&targets)) {
+                return targets;
+            }
             let exceeding = targets.nodes.iter().filter_map(|node| {
                 let held = *full.get(&node.id)?;
                 (node.slots > held && !limits.contains_key(&node.id)).then_some((node.id, held))
             });
             let exceeding: Vec<_> = exceeding.collect();
             if exceeding.is_empty() {
+                // Rounded otherwise, a full node would be given one more, or count as limited in the next plan.
+                for node in targets.nodes.iter_mut().filter(|node| full.contains_key(&node.id)) {
+                    (node.least, node.most) = (node.slots, node.slots);
+                }
                 return targets;
             }
             limits.extend(exceeding);
         }
+    }
+
+    /// Where a node is in [`Self::nodes`].
+    pub(super) fn index_of(&self, id: NodeId) -> Option<usize> {
+        self.nodes.binary_search_by_key(&id, |node| node.id).ok()
     }
 
     /// `limits`: the most that some nodes are to hold. Not kept where the others could not take the rest.
@@ -87,7 +111,14 @@ impl Targets {
         let mut offers: Vec<Offer> = members.iter().map(offer).collect();
         let mut nodes: Vec<NodeTarget> = members
             .keys()
-            .map(|&id| NodeTarget { id, slots: 0, rank: Rank::new(b"node", &id.to_bytes()) })
+            .map(|&id| NodeTarget {
+                id,
+                zone: 0,
+                slots: 0,
+                least: 0,
+                most: 0,
+                rank: Rank::new(b"node", &id.to_bytes()),
+            })
             .collect();
 
         let bounds = ZoneBounds::new(by_zone.values().map(Vec::len).collect(), replication);
@@ -95,13 +126,16 @@ impl Targets {
         bounds.lift(&by_zone, &mut offers, replication);
         let zone_slots = bounds.share(&by_zone, &offers, &ranks, replication);
         let mut zones = Vec::new();
-        for (at, ((members, rank), slots)) in by_zone.into_values().zip(ranks).zip(zone_slots).enumerate() {
-            share_in_zone(&members, &offers, slots, &mut nodes);
+        for (at, ((members, rank), (share, slots))) in
+            by_zone.into_values().zip(ranks).zip(zone_slots).enumerate()
+        {
+            members.iter().for_each(|&node| nodes[node].zone = at);
+            share_in_zone(&members, &offers, (share, slots), &mut nodes);
             let (base, _) = bounds.replicas(at);
             let extras = slots - base as u32 * PARTITIONS;
             zones.push(ZoneTarget { nodes: members, base, extras, rank });
         }
-        Self { nodes, zones, extra: bounds.extra }
+        Self { nodes, zones, extra: bounds.extra, replication }
     }
 }
 
@@ -166,39 +200,44 @@ impl ZoneBounds {
         most_of(members, offers).min(self.replicas(zone).1 as u32 * PARTITIONS)
     }
 
-    /// Replicas of all partitions for each zone, by capacity within the bounds.
+    /// Replicas of all partitions for each zone, by capacity within the bounds: exactly, and rounded.
     fn share(
         &self,
         by_zone: &BTreeMap<&str, Vec<usize>>,
         offers: &[Offer],
         ranks: &[Rank],
         replication: usize,
-    ) -> Vec<u32> {
+    ) -> Vec<(f64, u32)> {
         let total = replication as u32 * PARTITIONS;
         let of_zone = |zone: usize, members: &[usize], per_byte: f64| -> f64 {
             let least = self.replicas(zone).0 as u32 * PARTITIONS;
             let wanted: f64 = members.iter().map(|&node| offers[node].at(per_byte)).sum();
             wanted.clamp(least.into(), self.most(zone, members, offers).into())
         };
-        let shares = |per_byte: f64| -> Vec<f64> {
-            by_zone.values().enumerate().map(|(zone, members)| of_zone(zone, members, per_byte)).collect()
+        let shares = |per_byte: f64| {
+            by_zone.values().enumerate().map(move |(zone, members)| of_zone(zone, members, per_byte))
         };
-        let shares = shares(largest_rate(total, |rate| shares(rate).iter().sum()));
+        let shares: Vec<f64> = shares(largest_rate(total.into(), |rate| shares(rate).sum())).collect();
         let limits: Vec<u32> =
             by_zone.values().enumerate().map(|(zone, members)| self.most(zone, members, offers)).collect();
-        round(&shares, total, |zone| limits[zone], |zone| tie(&ranks[zone]))
+        let rounded = round(&shares, total, |zone| limits[zone], |zone| tie(&ranks[zone]));
+        shares.into_iter().zip(rounded).collect()
     }
 }
 
-/// Divides a zone's replicas among its nodes.
-fn share_in_zone(members: &[usize], offers: &[Offer], slots: u32, nodes: &mut [NodeTarget]) {
-    let shares =
-        |per_byte: f64| -> Vec<f64> { members.iter().map(|&node| offers[node].at(per_byte)).collect() };
-    let shares = shares(largest_rate(slots, |rate| shares(rate).iter().sum()));
+/// Divides a zone's replicas among its nodes: its exact `share`, and the `slots` that this is rounded to.
+fn share_in_zone(members: &[usize], offers: &[Offer], (share, slots): (f64, u32), nodes: &mut [NodeTarget]) {
+    let at_rate = |per_byte: f64| members.iter().map(move |&node| offers[node].at(per_byte));
+    let shares_of = |total: f64| at_rate(largest_rate(total, |rate| at_rate(rate).sum()));
+    let shares: Vec<f64> = shares_of(slots.into()).collect();
     let most = |at: usize| offers[members[at]].most;
     let rounded = round(&shares, slots, most, |at| tie(&nodes[members[at]].rank));
-    for (&node, slots) in members.iter().zip(rounded) {
-        nodes[node].slots = slots;
+    for ((&node, slots), share) in members.iter().zip(rounded).zip(shares_of(share)) {
+        let down = (share + FLOAT_ERROR) as u32;
+        let up = down + u32::from(share - FLOAT_ERROR > down.into());
+        // Rounded twice, `slots` can be beyond these. It stays allowed, or a first layout would be changed at once.
+        let node = &mut nodes[node];
+        (node.least, node.slots, node.most) = (down.min(slots), slots, up.max(slots));
     }
 }
 
@@ -210,16 +249,16 @@ fn most_of(members: &[usize], offers: &[Offer]) -> u32 {
 /// The largest rate (replicas per byte of capacity) at which the shares, which rise with it, do not exceed `total`.
 ///
 /// Only IEEE additions, multiplications and comparisons, in a fixed order: the same on every machine.
-fn largest_rate(total: u32, shares: impl Fn(f64) -> f64) -> f64 {
+fn largest_rate(total: f64, shares: impl Fn(f64) -> f64) -> f64 {
     // At the highest rate a node of one byte holds every partition.
     let (mut low, mut high) = (0.0, f64::from(PARTITIONS));
-    if shares(high) <= total.into() {
+    if shares(high) <= total {
         return high;
     }
     // Rates go down to 2^-64 (capacities are u64) and have 53 digits; from 2^10 that is 127 halvings.
     for _ in 0..128 {
         let middle = (low + high) / 2.0;
-        if shares(middle) <= total.into() {
+        if shares(middle) <= total {
             low = middle;
         } else {
             high = middle;
