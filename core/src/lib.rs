@@ -8,6 +8,7 @@
 
 extern crate alloc;
 
+pub mod background;
 pub mod byte_range;
 pub mod client;
 pub mod condition;
