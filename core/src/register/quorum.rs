@@ -1,6 +1,7 @@
 //! Who counts as a majority: of the replicas, and of the next replicas too while a partition moves.
 
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use crate::ids::NodeId;
 use crate::placement::PartitionLayout;
@@ -70,6 +71,22 @@ impl Quorum {
         sometimes!(self.is_moving() && both, "a majority of the replicas and of the next ones is counted");
         sometimes!(old && !both, "a majority of the replicas is none of the next ones");
         both
+    }
+
+    /// Puts first the fewest of `others` that are a majority together with `me`; among equals the order stays. While a
+    /// partition moves, one that is in both lists counts twice.
+    pub fn fewest_first(&self, me: NodeId, others: &mut [NodeId]) {
+        let Some(next) = &self.next else { return };
+        for at in 0..others.len() {
+            let is_short = |list: &[NodeId]| {
+                list.iter().filter(|node| **node == me || others[..at].contains(node)).count() * 2
+                    <= list.len()
+            };
+            let short = [&self.replicas, next].map(|list| if is_short(list) { &list[..] } else { &[] });
+            let helps = |node: &NodeId| short.iter().filter(|list| list.contains(node)).count();
+            let best = (at..others.len()).min_by_key(|other| Reverse(helps(&others[*other]))).unwrap_or(at);
+            others[at..=best].rotate_right(1);
+        }
     }
 
     /// Whether no majority of the replicas is without one of those for whom `told` holds: what was chosen, these know.

@@ -47,6 +47,12 @@ impl<'a> QuorumRead<'a> {
         self.asked.insert(node, None);
     }
 
+    /// Whom to ask at the same time: one more, as long as those who were asked cannot make a majority.
+    pub fn besides(&self, order: &[NodeId]) -> Option<NodeId> {
+        let may_count = |node| self.asked.get(&node).is_some_and(|answer| *answer != Some(None));
+        if self.quorum.is_majority(may_count) { None } else { self.unasked(order) }
+    }
+
     /// `node` holds `ballot` ([`Ballot::ZERO`]: nothing). `order`: whom to ask next, best first.
     pub fn on_reply(&mut self, node: NodeId, ballot: Ballot, order: &[NodeId]) -> ReadStep {
         self.asked.insert(node, Some(Some(self.quorum.counted(node, ballot))));

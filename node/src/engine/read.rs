@@ -137,6 +137,7 @@ impl Inner {
             let turn = self.turn.fetch_add(1, Ordering::Relaxed);
             let at = turn % healthy.len();
             healthy.rotate_left(at);
+            quorum.fewest_first(self.me, &mut healthy);
         }
         healthy.extend(suspected);
         healthy
@@ -193,8 +194,12 @@ impl Inner {
                         // The own copy will most likely do: others send their bodies only when it is missing or
                         // differs.
                         let with_body = !head_only && (copies.len() != 1 || copies[0].1.is_none());
-                        read.asking(node);
-                        self.ask_copy(node, quorum, name, with_body, sender.clone());
+                        let mut next = Some(node);
+                        while let Some(node) = next {
+                            read.asking(node);
+                            self.ask_copy(node, quorum, name, with_body, sender.clone());
+                            next = read.besides(&order);
+                        }
                     }
                     ReadStep::Wait | ReadStep::Unavailable => {}
                 }
@@ -246,6 +251,8 @@ impl Inner {
             .iter()
             .filter(|(_, copy)| copy.as_ref().is_none_or(|(held, _)| *held < ballot))
             .map(|(node, _)| *node)
+            // What is from before a move the next replicas copy themselves, at a rate that clients bear.
+            .filter(|node| quorum.counted(*node, ballot) == ballot)
             .collect();
         let usable = |copy: &Copy| {
             copy.as_ref().is_some_and(|(held, record)| *held == ballot && (head_only || record.is_whole()))

@@ -1,5 +1,6 @@
 //! Quorum reads: whom they ask, and for whom they wait.
 
+use holdfast_core::ids::NodeId;
 use holdfast_core::register::{QuorumRead, ReadStep};
 
 use super::*;
@@ -37,4 +38,29 @@ fn replicas_that_failed_are_asked_again_in_turn_while_another_one_hangs() {
     assert_eq!(read.on_slow(&order), ReadStep::Ask(node(3)));
     read.asking(node(3));
     assert_eq!(read.on_reply(node(3), ballot(1, 0, 2), &order), ReadStep::Chosen(ballot(1, 0, 2), node(0)));
+}
+
+/// Whom node 0 asks before any of them has answered.
+fn asked_at_once(replicas: &[usize], next: Option<&[usize]>) -> Vec<NodeId> {
+    let quorum = quorum(2, replicas, next);
+    let mut order: Vec<_> = quorum.voters().iter().copied().filter(|voter| *voter != node(0)).collect();
+    quorum.fewest_first(node(0), &mut order);
+    let mut read = QuorumRead::new(&quorum);
+    let ReadStep::Ask(first) = read.on_reply(node(0), ballot(1, 0, 2), &order) else {
+        panic!("nobody is asked")
+    };
+    read.asking(first);
+    let besides = std::iter::from_fn(|| read.besides(&order).inspect(|another| read.asking(*another)));
+    [first].into_iter().chain(besides).collect()
+}
+
+/// A read of a moving partition asked up to five replicas, one after the other. Found by `cargo xtask bench --grow`.
+#[test]
+fn the_fewest_replicas_that_make_a_majority_are_asked_at_once() {
+    assert_eq!(asked_at_once(&[0, 1, 2], None), [1].map(node));
+    assert_eq!(asked_at_once(&[0, 1, 2, 3, 4], None), [1, 2].map(node));
+    assert_eq!(asked_at_once(&[0, 1, 2], Some(&[0, 2, 3])), [2].map(node));
+    assert_eq!(asked_at_once(&[0, 1, 2], Some(&[1, 2, 3])), [1, 2].map(node));
+    assert_eq!(asked_at_once(&[0, 1, 2], Some(&[0, 3, 4])), [1, 3].map(node));
+    assert_eq!(asked_at_once(&[0, 1, 2], Some(&[3, 4, 5])), [1, 3, 4].map(node));
 }
