@@ -1,5 +1,7 @@
 //! Changing which nodes hold what.
 
+use std::time::Duration;
+
 use holdfast_core::client::Answer;
 use holdfast_core::ids::NodeId;
 use holdfast_proto::v1;
@@ -24,6 +26,8 @@ pub struct LayoutChange {
     pub paused: Option<bool>,
     /// The layout that this was planned for, refused when there is another one by now.
     pub layout_version: Option<u64>,
+    /// Also where it leaves fewer zones than copies, so that some copies share a zone. Else that is refused.
+    pub share_zones: bool,
     /// Only tell what would move.
     pub dry_run: bool,
 }
@@ -37,6 +41,16 @@ pub struct LayoutPlan {
     pub moving: u32,
     /// Copies of partitions to be made for it.
     pub copies: u32,
+    /// Records in these copies that are not there yet, tombstones included.
+    pub records: u64,
+    /// The bytes of their keys, heads and bodies.
+    pub bytes: u64,
+    /// Copies that are not in these two numbers, since no replica of their partition has answered.
+    pub copies_unmeasured: u32,
+    /// About how long it takes where no client wants anything.
+    pub time_idle: Duration,
+    /// And where it gives way to clients all the time.
+    pub time_busy: Duration,
     /// Each node's share.
     pub nodes: Vec<NodeShare>,
     /// Partitions of which lost nodes had most copies: the last writes may be missing.
@@ -68,6 +82,7 @@ impl Client {
             layout_version: change.layout_version.unwrap_or_default(),
             dry_run: change.dry_run,
             paused: change.paused,
+            share_zones: change.share_zones,
             lost: ids(&change.lost),
         };
         let send = |attempt| send(attempt, request.clone());
@@ -93,6 +108,11 @@ fn from_wire(plan: v1::ChangeLayoutResponse) -> Result<LayoutPlan, Error> {
         layout_version: plan.layout_version,
         moving: plan.moving,
         copies: plan.copies,
+        records: plan.records,
+        bytes: plan.bytes,
+        copies_unmeasured: plan.copies_unmeasured,
+        time_idle: Duration::from_millis(plan.idle_ms),
+        time_busy: Duration::from_millis(plan.busy_ms),
         nodes: nodes.collect::<Result<_, Error>>()?,
         outdated: plan.outdated,
         gone: plan.gone,

@@ -95,7 +95,7 @@ pub use many::{GetItem, PutItem};
 pub use object::ObjectInfo;
 pub use outcome::Outcome;
 pub use put::PutOptions;
-pub use status::{ClusterStatus, NodeStatus, PartitionCounts};
+pub use status::{ClusterStatus, NodeReport, NodeStatus, PartitionCounts};
 #[cfg(feature = "tcp")]
 pub use tcp::Tcp;
 pub use wire::detail as node_error;

@@ -71,6 +71,29 @@ pub struct NodeStatus {
     pub capacity: u64,
     /// Its disk is nearly full: it takes no new objects.
     pub full: bool,
+    /// What it tells of itself; `None`: it has not answered within the last seconds.
+    pub report: Option<NodeReport>,
+}
+
+/// What a node tells of itself.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct NodeReport {
+    /// Records that it holds, tombstones included.
+    pub records: u64,
+    /// The bytes of their keys, heads and bodies. On the disk small ones take up to three times as much.
+    pub bytes: u64,
+    /// Of the disk that its data folder is on.
+    pub free_bytes: u64,
+    /// Since it last compared what it holds with the other replicas; `None`: not since its start.
+    pub census_ms_ago: Option<u64>,
+    /// Since a scrub last read everything; `None`: none has.
+    pub scrubbed_ms_ago: Option<u64>,
+    /// How far the scrub under way is; `None`: none is.
+    pub scrub_percent: Option<u32>,
+    /// That one should have ended by now.
+    pub scrub_late: bool,
+    /// Bytes of bodies that it has copied from other replicas since its start, for moves and for what it lacked.
+    pub copied_bytes: u64,
 }
 
 /// How many partitions are how well.
@@ -121,6 +144,16 @@ fn from_wire(status: v1::StatusResponse) -> Result<ClusterStatus, Error> {
             full: node.full,
             started_unix_ms: node.started_unix_ms,
             capacity: node.capacity,
+            report: node.report.map(|report| NodeReport {
+                records: report.records,
+                bytes: report.bytes,
+                free_bytes: report.free_bytes,
+                census_ms_ago: report.census_ms_ago,
+                scrubbed_ms_ago: report.scrubbed_ms_ago,
+                scrub_percent: report.scrub_percent,
+                scrub_late: report.scrub_late,
+                copied_bytes: report.copied_bytes,
+            }),
         })
     });
     let counts = status.partitions.unwrap_or_default();

@@ -43,3 +43,23 @@ groups:
         annotations:
           summary: A node has no room for new objects
           do: Add a node, delete objects, or give it a larger disk and a higher `capacity`.
+      - alert: HoldfastDiskFillsUp
+        expr: holdfast_disk_free_bytes < 0.15 * holdfast_held_bytes
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: A node has little room left beside what it holds
+          do: Add a node now. Moves take their time, and `node cluster plan` tells how much.
+      - alert: HoldfastScrubLate
+        expr: holdfast_scrub_late == 1
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: A node has not read all that it holds within scrub-every-s, so damage may go unseen for longer
+          do: Look for damage in its log. Else its disk is too slow for so much, even with half of its time. Add a node, or raise `scrub-every-s`.
+      - alert: HoldfastCensusOld
+        expr: holdfast_census_age_seconds > 3600
+        labels: { severity: ticket }
+        annotations:
+          summary: A node has not compared its copies with the others for an hour
+          do: Nothing while `holdfast_copied_bytes_total` rises there, since it is getting what it lacks. Else look at its log and its disk.

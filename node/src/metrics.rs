@@ -48,6 +48,7 @@ struct ClusterGauges {
     registry_connected: Gauge,
     moves_paused: Gauge,
     repairs: Gauge,
+    moves_left_seconds: Gauge,
 }
 
 impl ClusterGauges {
@@ -64,6 +65,8 @@ impl ClusterGauges {
             "Records on their way to replicas that lag behind",
             self.repairs.clone(),
         );
+        let left = self.moves_left_seconds.clone();
+        registry.register("moves_left_seconds", "How long what moves will take; 0: not known", left);
     }
 
     fn set(&self, status: &v1::StatusResponse) {
@@ -86,6 +89,34 @@ impl ClusterGauges {
         self.registry_connected.set(status.registry_connected.into());
         self.moves_paused.set(status.paused.into());
         self.repairs.set(status.repairs.into());
+        self.moves_left_seconds.set(i64::try_from(status.moves_left_ms.div_ceil(1000)).unwrap_or(i64::MAX));
+    }
+}
+
+/// What the node told of itself when it was asked last. What it does not know is left out.
+#[derive(Clone, Debug, Default)]
+struct ReportCollector(Arc<Mutex<Option<v1::NodeReport>>>);
+
+impl Collector for ReportCollector {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> std::fmt::Result {
+        let Some(report) = *self.0.lock() else { return Ok(()) };
+        let seconds = |ms: Option<u64>| ms.map(|ms| ms / 1000);
+        let gauges = [
+            ("held_records", "Records on this node, tombstones included", Some(report.records)),
+            ("held_bytes", "Bytes of their keys, heads and bodies", Some(report.bytes)),
+            ("disk_free_bytes", "Of the disk that the data folder is on", Some(report.free_bytes)),
+            ("census_age_seconds", "Since it compared its copies with others", seconds(report.census_ms_ago)),
+            ("scrub_age_seconds", "Since a scrub has read everything", seconds(report.scrubbed_ms_ago)),
+            ("scrub_late", "1 while a scrub takes longer than scrub-every-s", Some(report.scrub_late.into())),
+        ];
+        for (name, help, value) in gauges {
+            let Some(value) = value else { continue };
+            let gauge = ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));
+            gauge.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)?;
+        }
+        let help = "Bytes of bodies copied here from other replicas";
+        let copied = encoder.encode_descriptor("copied_bytes", help, None, MetricType::Counter)?;
+        ConstCounter::new(report.copied_bytes).encode(copied)
     }
 }
 
@@ -104,6 +135,7 @@ struct Inner {
     bytes_in: Counter,
     bytes_out: Counter,
     cluster: ClusterGauges,
+    report: ReportCollector,
 }
 
 /// One method's metrics, looked up once.
@@ -181,9 +213,20 @@ impl Metrics {
         registry.register("object_bytes_out", "Bytes of object bodies sent to clients", bytes_out.clone());
         let cluster = ClusterGauges::default();
         cluster.register(&mut registry);
+        let report = ReportCollector::default();
+        registry.register_collector(Box::new(report.clone()));
         let registry = Mutex::new(registry);
-        let inner =
-            Inner { registry, requests, latency, in_flight, connections, bytes_in, bytes_out, cluster };
+        let inner = Inner {
+            registry,
+            requests,
+            latency,
+            in_flight,
+            connections,
+            bytes_in,
+            bytes_out,
+            cluster,
+            report,
+        };
         Self { inner: Arc::new(inner) }
     }
 
@@ -195,6 +238,8 @@ impl Metrics {
     /// The text that Prometheus reads (OpenMetrics 1.0), with the cluster as it is now.
     pub fn encode(&self, status: &v1::StatusResponse) -> String {
         self.inner.cluster.set(status);
+        let own = status.nodes.iter().find(|node| node.node_id == status.node_id);
+        *self.inner.report.0.lock() = own.and_then(|node| node.report);
         let mut text = String::new();
         encode(&mut text, &self.inner.registry.lock()).expect("writing to a String cannot fail");
         text

@@ -20,6 +20,11 @@ impl Pace {
         Self { bytes_per_s: bytes_per_s.map(|rate| rate.max(1)), paid_at: Mutex::new(Instant::now()) }
     }
 
+    /// The limit.
+    pub fn bytes_per_s(&self) -> Option<u64> {
+        self.bytes_per_s
+    }
+
     /// Waits until so many bytes more are within the rate. What was not used before does not count.
     pub async fn take(&self, bytes: u64) {
         let Some(rate) = self.bytes_per_s else { return };

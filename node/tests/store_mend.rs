@@ -271,8 +271,8 @@ async fn damage_that_is_met_ends_the_store_so_that_it_is_mended() {
         let options = StoreOptions { mend_after: Some(Duration::ZERO), ..options() };
         let Ok(store) = Store::open(&env(&disk, 1, Blocking::InPlace), options).await else { continue };
         let mut after = bytes::Bytes::new();
-        while let Ok(Some((reached, _))) = store.check_some(&after) {
-            after = reached;
+        while let Ok(Some(checked)) = store.check_some(&after) {
+            after = checked.reached;
         }
         let is_met = store.check_some(&after).is_err();
         assert_eq!(store.is_damaged(), is_met);

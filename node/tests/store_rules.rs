@@ -17,7 +17,7 @@ use holdfast_core::term::{Ballot, ConfigVersion, Term, Version};
 use node::env::{Blocking, real};
 use node::store::{ReplicaAnswer, ReplicaOp, ScanStart, Store, StoreError, StoreOptions};
 use store_fixture::{
-    accept, assert_holds, ballot, digest, install, name, object, options, record, stored, term,
+    accept, assert_holds, ballot, digest, install, name, object, options, record, stored, term, tombstone,
 };
 
 async fn in_memory(blocking: Blocking) -> (SimDisk, Store) {
@@ -357,4 +357,22 @@ async fn what_is_forgotten_is_gone_and_may_come_again() {
     store.close().await.unwrap();
     let store = Store::open(&env(&disk, 2, Blocking::InPlace), options()).await.unwrap();
     check(&store);
+}
+
+/// Equal pages were sent whole, since none was ever said to end where the asker's did.
+#[tokio::test(start_paused = true)]
+async fn a_full_page_of_ballots_that_ends_where_it_was_asked_to_is_complete() {
+    let (_disk, store) = in_memory(Blocking::InPlace).await;
+    let deleted = |key| {
+        let record = Arc::new(tombstone(ballot(1, 1)));
+        ReplicaOp::Accept { name: name(&format!("k{key:04}")), ballot: ballot(1, 1), record }
+    };
+    assert!(store.apply_all((0..5000).map(deleted).collect()).await.iter().all(Result::is_ok));
+    let all = Partition::all().collect();
+    let own = store.ballots(&all, &[], None, false).unwrap();
+    let until = own.reached.expect("there are more than a page has");
+    let theirs = store.ballots(&all, &[], Some(&until), false).unwrap();
+    assert!(theirs.entries == own.entries && theirs.reached.is_none());
+    let further = store.ballots(&all, &[], Some(b"bucket\0k4999"), false).unwrap();
+    assert_eq!(further.reached, Some(until));
 }

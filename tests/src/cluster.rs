@@ -78,6 +78,16 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Starts one more node like the first, in a zone of its own. It may not be ready yet.
+    pub fn add(&mut self) -> io::Result<()> {
+        let first = self.nodes[0].options();
+        let name = format!("n{}", self.nodes.len() + 1);
+        let own = NodeOptions::new(&first.binary, self.folder.path(), &name, first.registry.clone());
+        let NodeOptions { replication, bootstrap_nodes, extra, .. } = first.clone();
+        self.nodes.push(Node::start(NodeOptions { replication, bootstrap_nodes, extra, ..own })?);
+        Ok(())
+    }
+
     /// Returns when every node is ready.
     pub fn wait_ready(&mut self) -> io::Result<()> {
         self.nodes.iter_mut().try_for_each(|node| node.wait_ready(READY_MAX))

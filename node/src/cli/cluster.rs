@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use clap::Args;
 use comfy_table::{Cell, CellAlignment, Table, presets};
-use holdfast::{Client, ClientOptions, ClusterStatus, NodeStatus};
+use holdfast::{Client, ClientOptions, ClusterStatus, NodeReport, NodeStatus};
+use indicatif::BinaryBytes;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Connection;
 use super::failure::Failure;
-use super::output::{print, print_json};
+use super::output::{duration_text, print, print_json};
 
 /// Between looks while waiting: soon enough for a script, cheap enough for a node.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -124,9 +125,23 @@ fn is_up(status: &ClusterStatus, node: &NodeStatus) -> bool {
 fn status_text(status: &ClusterStatus) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
-    table.set_header(["NODE", "ADDRESS", "ZONE", "STATE", "REPLICA OF", "LEADS", "VERSION"]);
+    table.set_header([
+        "NODE",
+        "ADDRESS",
+        "ZONE",
+        "STATE",
+        "REPLICA OF",
+        "LEADS",
+        "HOLDS",
+        "FREE",
+        "SCRUBBED",
+        "VERSION",
+    ]);
     for node in &status.nodes {
         let number = |count: u32| Cell::new(count).set_alignment(CellAlignment::Right);
+        let told = |text: fn(NodeReport) -> String| {
+            Cell::new(node.report.map_or_else(|| "?".to_owned(), text)).set_alignment(CellAlignment::Right)
+        };
         table.add_row([
             Cell::new(node.node_id),
             Cell::new(&node.client_url),
@@ -134,6 +149,9 @@ fn status_text(status: &ClusterStatus) -> String {
             Cell::new(state_text(status, node)),
             number(node.replica_of),
             number(node.leads),
+            told(|report| BinaryBytes(report.bytes).to_string()),
+            told(|report| BinaryBytes(report.free_bytes).to_string()),
+            told(scrub_text),
             Cell::new(&node.software_version),
         ]);
     }
@@ -141,6 +159,7 @@ fn status_text(status: &ClusterStatus) -> String {
     let mut text = format!(
         "cluster {}, layout {}, copies of each object: {}, registry {}\n\
          {} partitions: {} whole, {} degraded, {} unavailable; {} {}{}\n\
+         {}\n\
          under way on the node that answers: {} requests, {} repairs\n",
         status.cluster,
         status.layout_version,
@@ -153,6 +172,7 @@ fn status_text(status: &ClusterStatus) -> String {
         counts.moving,
         if status.paused { "wait for `node cluster resume` to move" } else { "are moving" },
         progress_text(status),
+        census_text(status),
         status.operations,
         status.repairs,
     );
@@ -167,8 +187,29 @@ fn progress_text(status: &ClusterStatus) -> String {
     if status.moves_left_ms == 0 {
         return String::new();
     }
-    let left = humantime::format_duration(Duration::from_secs(status.moves_left_ms.div_ceil(1000)));
+    let left = duration_text(Duration::from_millis(status.moves_left_ms));
     format!(", {} have arrived: about {left} left", status.moved)
+}
+
+/// How old the oldest look is that "whole" rests on.
+fn census_text(status: &ClusterStatus) -> String {
+    let holders = status.nodes.iter().filter(|node| node.replica_of > 0).filter_map(|node| node.report);
+    let ages: Option<Vec<u64>> = holders.map(|report| report.census_ms_ago).collect();
+    match ages.and_then(|ages| ages.into_iter().max()) {
+        Some(ms) => format!(
+            "last census: each node that answers has compared its copies within {}",
+            duration_text(Duration::from_millis(ms.max(1)))
+        ),
+        None => "last census: not every node has compared its copies yet".to_owned(),
+    }
+}
+
+fn scrub_text(report: NodeReport) -> String {
+    match (report.scrub_percent, report.scrubbed_ms_ago) {
+        (Some(percent), _) => format!("{percent} %{}", if report.scrub_late { ", late" } else { "" }),
+        (None, Some(ms)) => format!("{} ago", duration_text(Duration::from_millis(ms))),
+        (None, None) => "not yet".to_owned(),
+    }
 }
 
 fn state_text(status: &ClusterStatus, node: &NodeStatus) -> &'static str {
@@ -201,6 +242,16 @@ fn status_json(status: &ClusterStatus) -> Value {
             "leads": node.leads,
             "started_unix_ms": node.started_unix_ms,
             "capacity": node.capacity,
+            "report": node.report.map(|report| json!({
+                "records": report.records,
+                "bytes": report.bytes,
+                "free_bytes": report.free_bytes,
+                "census_ms_ago": report.census_ms_ago,
+                "scrubbed_ms_ago": report.scrubbed_ms_ago,
+                "scrub_percent": report.scrub_percent,
+                "scrub_late": report.scrub_late,
+                "copied_bytes": report.copied_bytes,
+            })),
         })
     });
     let counts = status.partitions;

@@ -6,12 +6,13 @@ use std::time::Duration;
 use clap::Args;
 use comfy_table::{Cell, CellAlignment, Table, presets};
 use holdfast::{Client, LayoutChange, LayoutPlan, NodeId};
+use indicatif::BinaryBytes;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::Connection;
 use super::failure::Failure;
-use super::output::{print, print_json};
+use super::output::{duration_text, print, print_json};
 
 /// The registry tells of a new layout within this time, or is not waited for.
 const IN_FORCE_WITHIN: Duration = Duration::from_secs(2);
@@ -23,11 +24,14 @@ pub struct Apply {
     #[command(flatten)]
     connection: Connection,
     /// Copies of every object from now on
-    #[arg(long, value_name = "COPIES")]
+    #[arg(long, value_name = "COPIES", value_parser = clap::value_parser!(u8).range(1..))]
     replication: Option<u8>,
     /// The layout that was planned for: nothing happens when there is another one by now
     #[arg(long, value_name = "VERSION")]
     layout: Option<u64>,
+    /// Also where that leaves fewer zones than copies
+    #[arg(long)]
+    share_zones: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -44,6 +48,9 @@ pub struct Drain {
     /// Only show what would move
     #[arg(long)]
     dry_run: bool,
+    /// Also where that leaves fewer zones than copies
+    #[arg(long)]
+    share_zones: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -93,8 +100,9 @@ impl Pause {
 
 impl Apply {
     pub(super) async fn run(&self, dry_run: bool) -> Result<(), Failure> {
-        let (replication, layout_version) = (self.replication, self.layout);
-        let change = LayoutChange { replication, layout_version, dry_run, ..LayoutChange::default() };
+        let Self { replication, layout: layout_version, share_zones, .. } = *self;
+        let change =
+            LayoutChange { replication, layout_version, share_zones, dry_run, ..LayoutChange::default() };
         show(&self.connection.client()?, &change, self.json).await
     }
 }
@@ -104,7 +112,8 @@ impl Drain {
         let client = self.connection.client()?;
         let nodes = named(&client, &self.nodes).await?;
         let (drain, undrain) = if drain { (nodes, Vec::new()) } else { (Vec::new(), nodes) };
-        let change = LayoutChange { drain, undrain, dry_run: self.dry_run, ..LayoutChange::default() };
+        let Self { dry_run, share_zones, .. } = *self;
+        let change = LayoutChange { drain, undrain, share_zones, dry_run, ..LayoutChange::default() };
         show(&client, &change, self.json).await
     }
 }
@@ -203,15 +212,34 @@ fn plan_text(plan: &LayoutPlan, change: &LayoutChange) -> String {
             plan.copies
         ),
     };
+    text += &cost_text(plan);
     for line in table.lines() {
         writeln!(text, "{}", line.trim_end()).expect("writing to a String cannot fail");
     }
     if change.dry_run && plan.moving > 0 && change.drain.is_empty() && change.undrain.is_empty() {
         let copies = change.replication.map(|copies| format!(" --replication {copies}")).unwrap_or_default();
-        writeln!(text, "to have it so: node cluster apply{copies} --layout {version}")
+        let zones = if change.share_zones { " --share-zones" } else { "" };
+        writeln!(text, "to have it so: node cluster apply{copies}{zones} --layout {version}")
             .expect("writing to a String cannot fail");
     }
     text
+}
+
+/// How much is to be copied, and how long that takes.
+fn cost_text(plan: &LayoutPlan) -> String {
+    if plan.copies == 0 {
+        return String::new();
+    }
+    let (idle, busy) = (duration_text(plan.time_idle), duration_text(plan.time_busy));
+    let mut text =
+        format!("{} in {} records to be copied: about {idle}", BinaryBytes(plan.bytes), plan.records);
+    if busy != idle {
+        text += &format!(", up to {busy} where it gives way to clients");
+    }
+    if plan.copies_unmeasured > 0 {
+        text += &format!("; and {} copies of which no replica tells the size", plan.copies_unmeasured);
+    }
+    text + "\n"
 }
 
 fn plan_json(plan: &LayoutPlan) -> serde_json::Value {
@@ -222,6 +250,11 @@ fn plan_json(plan: &LayoutPlan) -> serde_json::Value {
         "layout_version": plan.layout_version,
         "moving": plan.moving,
         "copies": plan.copies,
+        "records": plan.records,
+        "bytes": plan.bytes,
+        "copies_unmeasured": plan.copies_unmeasured,
+        "idle_s": plan.time_idle.as_secs_f64().ceil(),
+        "busy_s": plan.time_busy.as_secs_f64().ceil(),
         "nodes": nodes.collect::<Vec<_>>(),
         "outdated": plan.outdated,
         "gone": plan.gone,

@@ -61,6 +61,13 @@ pub(super) fn time_text(unix_ms: u64) -> String {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms)).to_string()
 }
 
+/// In its two largest units, rounded up to a second: `3s`, `2m 5s`, `4days 1h`.
+pub(super) fn duration_text(duration: Duration) -> String {
+    let seconds = duration.as_secs().saturating_add((duration.subsec_nanos() > 0).into());
+    let text = humantime::format_duration(Duration::from_secs(seconds)).to_string();
+    text.split(' ').take(2).collect::<Vec<_>>().join(" ")
+}
+
 /// For a shell.
 pub(super) fn quoted(text: &str) -> String {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_./:,=@".contains(&b);
@@ -79,6 +86,12 @@ mod tests {
         assert_eq!(quoted("b/k.txt"), "b/k.txt");
         assert_eq!(quoted("b/a b's"), r"'b/a b'\''s'");
         assert_eq!(quoted("b/文"), "'b/文'");
+    }
+
+    #[test]
+    fn durations_are_short() {
+        let texts = [0, 2_001, 125_000, 349_261_000].map(|ms| duration_text(Duration::from_millis(ms)));
+        assert_eq!(texts, ["0s", "3s", "2m 5s", "4days 1h"]);
     }
 
     #[test]

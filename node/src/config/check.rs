@@ -7,6 +7,7 @@ use holdfast_core::client::check_url;
 use holdfast_core::ids::check_cluster_name;
 
 use crate::engine::Patience;
+use crate::registry::check_zone;
 use crate::store::{CHECKPOINT_LOG_BYTES, CHECKPOINT_QUIET_S};
 
 use super::amount::{ByteCount, Secret};
@@ -160,6 +161,11 @@ impl Settings {
             input.worker_threads.filter(|threads| !(1..=WORKER_THREADS_MAX).contains(threads))
         {
             return Err(wrong(format!("worker-threads is {threads}: it must be 1 to {WORKER_THREADS_MAX}")));
+        }
+        if let Some(Err(invalid)) = input.zone.as_deref().map(check_zone) {
+            return Err(wrong(format!(
+                "{invalid}: give a name such as rack-1, or none for a zone of its own"
+            )));
         }
         if input.capacity == Some(ByteCount(0)) {
             return Err(wrong("capacity is 0: a node must offer something"));
@@ -357,6 +363,9 @@ mod tests {
         assert!(message("client-advertise = 'http://müller:1'").contains("client-advertise"));
         assert!(message("lease-ttl-s = 1").contains("2 to 600"));
         assert!(message("capacity = 0").contains("capacity"));
+        for zone in ["", "a ", "a\\tb", &"z".repeat(129)] {
+            assert!(message(&format!("zone = \"{zone}\"")).contains("such as rack-1"), "{zone}");
+        }
         assert!(message("checkpoint-log = '1Ki'").contains("4Ki to 1Gi"));
         assert!(message("checkpoint-quiet-s = 0").contains("1 to 3600"));
         assert!(message("worker-threads = 0").contains("worker-threads"));

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition, UploadId};
@@ -18,16 +20,20 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, SetOnce, watch};
 use tokio::time::Instant;
 
+use super::copying::Copying;
 use super::kept_view::KeptView;
 use super::lead::PartitionCell;
+use super::scrub::Scrub;
 use super::uploads::Bodies;
 use super::write::{Done, Operation, no_layout};
 use super::{Engine, EngineParts, Inner, OPERATIONS_MAX, REPAIRS_MAX};
-use crate::pace::Pace;
 use crate::peer::link::PROBE_EVERY;
 use crate::peer::{Identity, LinkSignals, Links, Opened};
 use crate::pulse::Pulse;
 use crate::uploads::{LargeBody, Uploads};
+
+/// However often the status is asked for, peers are asked for their reports once in this time.
+const REPORTS_FRESH_FOR: Duration = Duration::from_millis(500);
 
 /// An object to be put, as it came from the client.
 #[derive(Clone, Debug)]
@@ -161,7 +167,10 @@ impl Engine {
             tokens: AtomicU64::new(1),
             operations: Semaphore::new(OPERATIONS_MAX),
             repairs: Arc::new(Semaphore::new(REPAIRS_MAX)),
-            copying: Pace::new(copy_rate),
+            copying: Copying::new(copy_rate),
+            latencies: Mutex::default(),
+            reports: Mutex::default(),
+            scrub: Scrub::new(scrub_every),
             turn: AtomicUsize::new(0),
             leaving: AtomicBool::new(false),
             is_astray: SetOnce::new(),
@@ -176,7 +185,7 @@ impl Engine {
             );
             inner.set_view(view);
         }
-        inner.start_duties(scrub_every, tombstone_expiry, patience);
+        inner.start_duties(tombstone_expiry, patience);
         Ok(Self { inner })
     }
 
@@ -214,6 +223,7 @@ impl Engine {
             }
         }
         let operation = Operation::Put { op, condition, retry, object };
+        let _timed = Timed::begin(&self.inner);
         match self.inner.route(&name, &operation, 0, deadline).await? {
             Done::Record(record) => Ok(record),
             _ => Err(unexpected()),
@@ -229,7 +239,9 @@ impl Engine {
     ) -> Result<Deleted, Error> {
         let _admitted = self.admit()?;
         let Mutation { op, condition, retry } = mutation;
-        match self.inner.route(&name, &Operation::Delete { op, condition, retry }, 0, deadline).await? {
+        let operation = Operation::Delete { op, condition, retry };
+        let _timed = Timed::begin(&self.inner);
+        match self.inner.route(&name, &operation, 0, deadline).await? {
             Done::Deleted(deleted) => Ok(deleted),
             _ => Err(unexpected()),
         }
@@ -238,12 +250,14 @@ impl Engine {
     /// The whole object, linearizable. `NotFound` when there is none.
     pub async fn get(&self, name: ObjectName, deadline: Instant) -> Result<Record, Error> {
         let _admitted = self.admit()?;
+        let _timed = Timed::begin(&self.inner);
         self.inner.read(&name, false, 0, deadline).await
     }
 
     /// As `get`, without the body.
     pub async fn head(&self, name: ObjectName, deadline: Instant) -> Result<Record, Error> {
         let _admitted = self.admit()?;
+        let _timed = Timed::begin(&self.inner);
         self.inner.read(&name, true, 0, deadline).await
     }
 
@@ -284,7 +298,8 @@ impl Engine {
     /// What `Cluster.Status` answers. Peers that were not heard of late are asked first, which takes some 200 ms when
     /// one of them hangs.
     pub async fn status(&self, with_places: bool) -> v1::StatusResponse {
-        self.inner.ask_silent().await;
+        join(self.inner.ask_silent(), self.inner.refresh_reports(REPORTS_FRESH_FOR, v1::Report::default()))
+            .await;
         self.inner.status_now(with_places)
     }
 
@@ -351,4 +366,22 @@ impl Inner {
 
 fn unexpected() -> Error {
     Error::new(Code::Internal, "the leader answered something else than was asked")
+}
+
+/// A client's operation on one key, from here until it is dropped: copying gives way where these become slow.
+struct Timed<'a> {
+    inner: &'a Inner,
+    began: Instant,
+}
+
+impl<'a> Timed<'a> {
+    fn begin(inner: &'a Inner) -> Self {
+        Self { inner, began: Instant::now() }
+    }
+}
+
+impl Drop for Timed<'_> {
+    fn drop(&mut self) {
+        self.inner.latencies.lock().on_operation(self.began);
+    }
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
+use holdfast_core::background::Amount;
 use holdfast_core::error::Invalid;
 use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
 use holdfast_core::partition_set::PartitionSet;
@@ -44,10 +45,6 @@ const RETRY_MAX: Duration = Duration::from_secs(60);
 const PARTITIONS_MAX: usize = 128;
 /// Records on their way here at a time.
 const FETCHES_MAX: usize = 16;
-/// After a record came there is a rest, so many times as long as it took: the more the nodes have to do for clients,
-/// the longer that is.
-const RESTS: u32 = 3;
-const REST_MAX: Duration = Duration::from_millis(200);
 /// How often a record that cannot be judged is looked at in a row.
 const TRIES: usize = 5;
 
@@ -359,14 +356,12 @@ impl Inner {
             let lacks = lacks.into_iter().filter(|lack| sources.contains_key(&Partition::of_name(&lack.key)));
             let own_keys = &own.entries;
             let bring = |lack: Lack| async move {
-                let (partition, began) = (Partition::of_name(&lack.key), Instant::now());
+                let partition = Partition::of_name(&lack.key);
                 let is_held = || own_keys.binary_search_by(|(key, _)| key.cmp(&lack.key)).is_ok();
                 if no_room.is_for_records() && !is_held() {
                     return (partition, false);
                 }
-                let is_here = self.bring(&lack, purged[&partition], no_room).await;
-                sleep((RESTS * began.elapsed()).min(REST_MAX)).await;
-                (partition, is_here)
+                (partition, self.bring(&lack, purged[&partition], no_room).await)
             };
             let mut brought = futures_util::stream::iter(lacks.map(bring)).buffer_unordered(FETCHES_MAX);
             while let Some((partition, is_here)) = brought.next().await {
@@ -531,7 +526,7 @@ impl Inner {
         known: Term,
         no_room: &NoRoom,
     ) -> bool {
-        self.copying.take(record.body_len() as u64).await;
+        self.pace_copy(Amount::record(record.body_len() as u64), false).await;
         let (sender, receiver) = oneshot::channel();
         let op = ReplicaOp::Install { name: name.clone(), ballot, record: Arc::new(record), known };
         self.submit_record(op, move |answer| {

@@ -51,6 +51,8 @@ pub(super) struct Census {
     of_others: BTreeMap<NodeId, (u64, PartitionSet)>,
     /// Those who said last that they are cut off from most others.
     pub(super) cut_off: BTreeSet<NodeId>,
+    /// When this node compared its digests last.
+    pub(super) ended: Option<Instant>,
 }
 
 /// What only the rounds themselves need.
@@ -148,6 +150,7 @@ impl Inner {
         {
             let mut census = self.census.lock();
             census.complete = mine.clone();
+            census.ended = Some(Instant::now());
             census.of_others.retain(|node, _| view.layout.nodes.contains_key(node));
             census.cut_off.retain(|node| view.layout.nodes.contains_key(node) && !answers.contains_key(node));
             census.cut_off.extend(answers.iter().filter(|(_, told)| told.cut_off).map(|(node, _)| *node));
@@ -200,7 +203,7 @@ impl Inner {
         let ask = Ask::Census(v1::Census {
             partitions: Bytes::copy_from_slice(shared.as_bytes()),
             digest: Bytes::copy_from_slice(&sum(own, shared).0.to_be_bytes()),
-            damaged: !self.bodies.damage.is_nothing(),
+            damaged: !self.bodies.damage.is_nothing() || self.store.has_damage(),
         });
         let link = self.links.get(node)?;
         // Before it is asked: if it starts again meanwhile, its answer counts as that of the earlier life.

@@ -30,6 +30,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 const LOOK_ANYWAY: Duration = Duration::from_secs(5);
 /// How long a node may take to say what it has copied.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+/// No move is given up for nodes that have been silent for a shorter time: a node that has just started hears nobody.
+const SILENT_FOR: Duration = Duration::from_millis(500);
 /// A node's capacity counts anew when it differs by more than one part in so many: file systems' sizes vary a little.
 const CAPACITY_STEP: u64 = 20;
 
@@ -77,18 +79,21 @@ impl Inner {
         };
         let there = self.nodes_there(seen);
         let seen = &without_replaced(seen, &there);
-        let answers = |node: &NodeId| *node == self.me || self.links.is_healthy(*node);
-        let known = layout.nodes.keys().chain(seen.nodes.keys()).copied();
-        presence.note(layout, seen, &known.filter(answers).collect());
+        let answering = self.nodes_answering(layout, seen);
+        presence.note(layout, seen, &answering);
         let is_all = there.len() == seen.nodes.len();
         let mut again = Some(if is_all { LOOK_ANYWAY } else { LOOK_EVERY });
         let able: BTreeSet<NodeId> = there.difference(&self.census.lock().cut_off).copied().collect();
         if !presence.is_turn_of(self.me, layout, seen, &able) {
             return again;
         }
+        let answers = |node: NodeId| answering.contains(&node);
+        let is_silent = |node: &NodeId| presence.is_so_for(*node, false, SILENT_FOR, &mut again);
+        let silent: BTreeSet<NodeId> = layout.nodes.keys().copied().filter(is_silent).collect();
+        let served = |layout: &Layout| layout.served(|node| !silent.contains(&node));
         if layout.paused {
             // Nothing moves. But where the next replicas are gone, the old ones serve without them.
-            let next = layout.served(|node| there.contains(&node));
+            let next = served(layout);
             if next != **layout
                 && let Some(version) = self.write_layout((layout, *revision), next).await
             {
@@ -98,40 +103,45 @@ impl Inner {
             return again;
         }
         if layout.partitions.iter().any(|place| place.next.is_some()) {
-            again = Some(LOOK_EVERY);
+            again = again.min(Some(LOOK_EVERY));
         }
         let known = self.view().map(|view| view.nodes.clone()).unwrap_or_default();
         let nodes = members(layout, (seen, &there), &known, presence, patience, &mut again);
-        let answer = |nodes: &[NodeId]| has_majority(nodes, |node| there.contains(&node));
         // A move whose old replicas are gone must not keep the others from their end.
         let mut arrived = self.arrived(layout).await;
-        arrived = arrived.iter().filter(|at| answer(&layout.partition(*at).replicas)).collect();
+        arrived =
+            arrived.iter().filter(|at| has_majority(&layout.partition(*at).replicas, answers)).collect();
         let mut next = Layout::clone(layout);
         if !arrived.is_empty() {
             sometimes!("partitions have arrived where they moved to");
             next = layout.arrived(|partition| arrived.contains(partition));
         }
-        let full = full_nodes(seen);
-        let settled = Some((layout.version, there.clone(), full.clone()));
-        if nodes != next.nodes || settled != presence.settled {
-            match next_layout_sparing(&next, &nodes, next.replication, &full, |node| there.contains(&node)) {
+        let full = self.full_nodes(seen);
+        // What has been copied would be thrown away, and most likely copied elsewhere a moment later.
+        let is_too_early =
+            !layout.nodes.keys().all(|node| answers(*node)) && next.served(answers) != served(&next);
+        let settled = |version| (!is_too_early).then(|| (version, answering.clone(), full.clone()));
+        if is_too_early {
+            next = served(&next);
+        } else if nodes != next.nodes || settled(layout.version) != presence.settled {
+            match next_layout_sparing(&next, &nodes, next.replication, &full, answers) {
                 Ok(planned) => next = planned,
                 Err(error) => {
                     if presence.complaint != error.to_string() {
                         presence.complaint = error.to_string();
                         tracing::warn!(%error, "the layout cannot follow the nodes that are there");
                     }
-                    next = next.served(|node| there.contains(&node));
+                    next = served(&next);
                 }
             }
         }
         if next == **layout {
-            presence.settled = settled;
+            presence.settled = settled(layout.version);
             return again;
         }
         if let Some(version) = self.write_layout((layout, *revision), next).await {
             // What cannot move yet is planned again when other nodes are there, not until it comes out otherwise.
-            presence.settled = Some((version, there, full));
+            presence.settled = settled(version);
             presence.on_written(version);
         }
         // Until the view shows it.
@@ -142,6 +152,19 @@ impl Inner {
     pub(super) fn nodes_there(&self, seen: &RegistryView) -> BTreeSet<NodeId> {
         let answers = |node: &NodeId| *node == self.me || self.links.is_healthy(*node);
         seen.nodes.keys().copied().filter(answers).collect()
+    }
+
+    /// Members and registered nodes that answer. One that has only lost its lease serves on, and copies on.
+    pub(super) fn nodes_answering(&self, layout: &Layout, seen: &RegistryView) -> BTreeSet<NodeId> {
+        let known = layout.nodes.keys().chain(seen.nodes.keys()).copied();
+        known.filter(|node| self.links.is_healthy(*node)).collect()
+    }
+
+    /// Those whose disks are full, or were when they were registered last.
+    pub(super) fn full_nodes(&self, seen: &RegistryView) -> BTreeSet<NodeId> {
+        let view = self.view();
+        let gone = view.iter().flat_map(|view| &view.nodes).filter(|(id, _)| !seen.nodes.contains_key(id));
+        seen.nodes.iter().chain(gone).filter(|(_, entry)| entry.full).map(|(id, _)| *id).collect()
     }
 
     /// Whether most of these nodes answer this one.
@@ -314,10 +337,6 @@ fn members(
 
 pub(super) fn new_member(entry: &NodeEntry) -> Member {
     Member { zone: entry.zone.clone(), capacity: entry.capacity, leaving: None }
-}
-
-pub(super) fn full_nodes(seen: &RegistryView) -> BTreeSet<NodeId> {
-    seen.nodes.iter().filter(|(_, entry)| entry.full).map(|(id, _)| *id).collect()
 }
 
 /// What the registry says, but for nodes at whose address another one answers: a registration outlives its node by

@@ -34,12 +34,7 @@ const KEEP_EVERY: Duration = Duration::from_millis(500);
 
 impl Inner {
     /// Starts the duties; they end with the engine.
-    pub(super) fn start_duties(
-        self: &Arc<Self>,
-        scrub_every: Duration,
-        tombstone_expiry: Duration,
-        patience: Patience,
-    ) {
+    pub(super) fn start_duties(self: &Arc<Self>, tombstone_expiry: Duration, patience: Patience) {
         let tasks = [
             tasks::spawn(tick(Arc::downgrade(self))),
             tasks::spawn(balance(Arc::downgrade(self))),
@@ -52,7 +47,7 @@ impl Inner {
             tasks::spawn(catch_up::follow_moves(Arc::downgrade(self))),
             tasks::spawn(census::compare_replicas(Arc::downgrade(self))),
             tasks::spawn(controller::control(Arc::downgrade(self), patience)),
-            tasks::spawn(scrub::scrub(Arc::downgrade(self), scrub_every)),
+            tasks::spawn(scrub::scrub(Arc::downgrade(self))),
             tasks::spawn(refill::refill(Arc::downgrade(self))),
             tasks::spawn(purge::purge_tombstones(Arc::downgrade(self), tombstone_expiry)),
         ];
@@ -124,10 +119,18 @@ async fn balance(inner: Weak<Inner>) {
     }
 }
 
-/// A node whose store has failed is not ready.
+/// A node whose store has failed is not ready. Damage begins a census, unless one is copying: the others say
+/// "whole" until they hear of it.
 async fn watch_store(inner: Weak<Inner>) {
-    let Some(store) = inner.upgrade().map(|inner| inner.store.clone()) else { return };
-    store.until_failed().await;
+    let watched = inner.upgrade().map(|inner| (inner.store.clone(), inner.comparing.clone()));
+    let Some((store, comparing)) = watched else { return };
+    loop {
+        tokio::select! {
+            biased;
+            _ = store.until_failed() => break,
+            () = store.until_damage() => comparing.notify_one(),
+        }
+    }
     if let Some(inner) = inner.upgrade() {
         inner.note_readiness();
     }

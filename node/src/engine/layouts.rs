@@ -54,6 +54,9 @@ impl Inner {
             self.set_quorum(partition, view.quorum(partition));
         }
         self.progress.lock().on_layout(&view.layout, Instant::now());
+        let is_moving =
+            !view.layout.paused && view.layout.partitions.iter().any(|place| place.next.is_some());
+        self.latencies.lock().is_moving = is_moving;
         self.leaderships.notify_one();
         self.in_force.notify_one();
         self.moving.notify_one();

@@ -12,7 +12,8 @@
 //! * `layouts`: layouts as nodes hear of them: from the registry, and from one another.
 //! * `controller`, `presence`: plan layouts, where this node is the one to do it. `operator`: what people want of them.
 //! * `catch_up`, `left_behind`: copy partitions that move here, and give up those that have moved away.
-//! * `census`: compares what replicas hold.
+//! * `census`: compares what replicas hold. `scrub`: reads again what this one holds.
+//! * `copying`: has what is copied give way to clients. `reports`: what nodes tell of themselves.
 //! * `witnessed`: what a witness is told of it.
 //! * `duties`: what a node does by itself: first layout, taking its share of leaderships, ticks.
 
@@ -21,6 +22,7 @@ mod catch_up;
 mod census;
 mod chunks;
 mod controller;
+mod copying;
 mod duties;
 mod forward;
 mod kept_view;
@@ -35,6 +37,7 @@ mod progress;
 mod purge;
 mod read;
 mod refill;
+mod reports;
 mod scrub;
 mod status;
 mod uploads;
@@ -61,7 +64,6 @@ use kept_view::KeptView;
 pub use view::ClusterView;
 
 use crate::env::Env;
-use crate::pace::Pace;
 use crate::peer::{Identity, Links};
 use crate::pulse::Pulse;
 use crate::registry::Registry;
@@ -157,7 +159,12 @@ pub(super) struct Inner {
     operations: Semaphore,
     repairs: Arc<Semaphore>,
     /// Of what is copied here from other replicas.
-    copying: Pace,
+    copying: copying::Copying,
+    /// How long clients wait here.
+    latencies: Mutex<copying::Latencies>,
+    /// What the nodes have told of themselves.
+    reports: Mutex<reports::Reports>,
+    scrub: scrub::Scrub,
     /// Spreads reads over the replicas.
     turn: AtomicUsize,
     leaving: AtomicBool,

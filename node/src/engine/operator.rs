@@ -2,13 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_core::background::{Amount, copy_time};
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::placement::{Layout, Leaving, Loss, Member, PartitionLayout, next_layout_sparing};
+use holdfast_core::placement::{
+    Layout, Leaving, Loss, Member, PartitionLayout, PlanError, next_layout_sparing,
+};
 use holdfast_proto::v1;
 
 use super::Inner;
-use super::controller::{full_nodes, new_member};
+use super::controller::new_member;
+use super::reports::Holdings;
+use super::status::in_ms;
 use super::write::no_layout;
 use crate::registry::{LayoutWrite, RegistryError, RegistryView};
 
@@ -64,7 +69,9 @@ impl Inner {
                 }
             }
         }
-        Ok(told(&next, if change.dry_run { layout.version } else { next.version }, loss))
+        let holdings = self.ask_holdings(next.nodes.keys().copied()).await;
+        let version = if change.dry_run { layout.version } else { next.version };
+        Ok(v1::ChangeLayoutResponse { layout_version: version, ..told(&next, &holdings, loss) })
     }
 
     /// The layout that an operator's change leads to, with all nodes that are registered.
@@ -81,9 +88,34 @@ impl Inner {
             0 => layout.replication,
             copies => u8::try_from(copies).unwrap_or(u8::MAX),
         };
-        let there = self.nodes_there(&seen);
-        next_layout_sparing(layout, &nodes, replication, &full_nodes(&seen), |node| there.contains(&node))
-            .map_err(|error| Invalid::owned(error.to_string()))
+        let answering = self.nodes_answering(layout, &seen);
+        let is_there = |node| answering.contains(&node);
+        let next = match next_layout_sparing(layout, &nodes, replication, &self.full_nodes(&seen), is_there) {
+            Err(PlanError::TooFewNodes { needed, have }) if !change.drain.is_empty() => {
+                return Err(Invalid::owned(format!(
+                    "after this drain {have} nodes would be left for {needed} copies of every object: start {} more \
+                     first{}",
+                    needed - have,
+                    if have == 0 {
+                        String::new()
+                    } else {
+                        format!(", or `node cluster apply --replication {have}`")
+                    }
+                )));
+            }
+            next => next.map_err(|error| Invalid::owned(error.to_string()))?,
+        };
+        // What is so already is not this change's doing.
+        let lacking = |layout: &Layout| usize::from(layout.replication).saturating_sub(zones(layout));
+        if !change.share_zones && lacking(&next) > lacking(layout) {
+            return Err(Invalid::owned(format!(
+                "{replication} copies would lie in {} zones, so that the loss of one zone takes several: start nodes \
+                 in {} more, choose fewer copies, or add --share-zones",
+                zones(&next),
+                lacking(&next)
+            )));
+        }
+        Ok(next)
     }
 
     /// The layout that goes on without nodes whose disks are gone for good. What is left is copied later: that is the
@@ -143,15 +175,36 @@ fn with_registered(layout: &Layout, seen: &RegistryView) -> BTreeMap<NodeId, Mem
     nodes
 }
 
+/// Those that have a node which is to hold something.
+fn zones(layout: &Layout) -> usize {
+    let staying = layout.nodes.values().filter(|member| member.leaving.is_none());
+    staying.map(|member| &member.zone).collect::<BTreeSet<_>>().len()
+}
+
 fn no_such_node(id: NodeId) -> Invalid {
     Invalid::owned(format!("the cluster has no node {id}: `node cluster status` shows its nodes"))
 }
 
 /// What a layout has move, for people.
-fn told(layout: &Layout, layout_version: u64, loss: Loss) -> v1::ChangeLayoutResponse {
-    let moving = layout.partitions.iter().filter(|place| place.next.is_some());
-    let copies =
-        |place: &PartitionLayout| place.goal().iter().filter(|node| !place.replicas.contains(node)).count();
+fn told(layout: &Layout, holdings: &BTreeMap<NodeId, Holdings>, loss: Loss) -> v1::ChangeLayoutResponse {
+    let (mut copies, mut copies_unmeasured) = (0, 0);
+    let mut arriving: BTreeMap<NodeId, Amount> = BTreeMap::new();
+    for partition in Partition::all() {
+        let place = layout.partition(partition);
+        let held_by = |node: &NodeId| Some(holdings.get(node)?.amounts[partition.index()]);
+        let amount = place.replicas.iter().filter_map(held_by).max_by_key(|amount| amount.cost());
+        for node in place.goal().iter().filter(|node| !place.replicas.contains(node)) {
+            copies += 1;
+            copies_unmeasured += u32::from(amount.is_none());
+            // Of a move that is under way, a part is there.
+            let lacking = amount.unwrap_or_default() - held_by(node).unwrap_or_default();
+            let all = arriving.entry(*node).or_default();
+            *all = *all + lacking;
+        }
+    }
+    let rate_of = |node| holdings.get(node).and_then(|holdings| holdings.copy_rate_max);
+    let time = copy_time(arriving.iter().map(|(node, amount)| (*amount, rate_of(node))));
+    let Amount { records, bytes } = arriving.values().copied().sum();
     let count = |holds: &dyn Fn(&PartitionLayout) -> bool| {
         u32::try_from(layout.partitions.iter().filter(|place| holds(place)).count()).unwrap_or(u32::MAX)
     };
@@ -161,12 +214,17 @@ fn told(layout: &Layout, layout_version: u64, loss: Loss) -> v1::ChangeLayoutRes
         will_hold: count(&|place| place.goal().contains(id)),
     });
     v1::ChangeLayoutResponse {
-        layout_version,
+        layout_version: layout.version,
         moving: count(&|place| place.next.is_some()),
-        copies: u32::try_from(moving.map(copies).sum::<usize>()).unwrap_or(u32::MAX),
+        copies,
         nodes: nodes.collect(),
         outdated: loss.outdated,
         gone: loss.gone,
+        records,
+        bytes,
+        copies_unmeasured,
+        idle_ms: in_ms(time.idle),
+        busy_ms: in_ms(time.busy),
     }
 }
 

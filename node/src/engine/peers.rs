@@ -87,6 +87,7 @@ impl PeerHandler for Engine {
             }
             Ask::Purge(asked) => inner.on_purge(asked, reply),
             Ask::Census(asked) => reply(Reply::Census(inner.on_census(&asked))),
+            Ask::Report(asked) => reply(Reply::Report(inner.on_report(asked))),
             Ask::Layout(theirs) => {
                 let inner = inner.clone();
                 tasks::spawn(async move {

@@ -1,119 +1,169 @@
 //! Reads again what nobody asks for, so that damage is found while other replicas still have what mends it.
 
-use std::io;
-use std::sync::Weak;
+mod place;
+
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
+use holdfast_core::background::{Amount, scrub_rest};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Inner;
-use crate::env::Disk;
-use crate::uploads::LargeBody;
+use crate::store::Checked;
+use place::Place;
 
-/// For each moment of work it rests so many: at a disk's 200 MB/s it gets through 2 TB in a week, and who reads or
-/// writes hardly notices.
-const RESTS: u32 = 50;
-/// But no longer than this: what took so long waited for a disk that did nothing.
-const REST_MAX: Duration = Duration::from_secs(5);
 /// A node that has just started has other things to do. What could not be read is tried again so soon.
 const FIRST_AFTER: Duration = Duration::from_secs(600);
-/// How far a round has come: whoever is started more often than one lasts goes on there. Any bytes are a key to begin
-/// after, so that nothing depends on this file.
-const REACHED: &str = "scrubbed";
-const REACHED_BYTES_MAX: u64 = 4096;
+/// One part in so many of a round's time is kept for what comes meanwhile, and for what is in memory.
+const SPARE_PART: u32 = 10;
 
-/// A round over all records, and the files of the large objects that they name, begins so often, and lasts as long as
-/// it takes.
-pub(super) async fn scrub(inner: Weak<Inner>, every: Duration) {
+/// The scrub of one node.
+pub(super) struct Scrub {
+    /// A round over all records, and the files of the large objects that they name, begins so often, and is to end
+    /// before the next.
+    every: Duration,
+    place: Mutex<Place>,
+}
+
+/// How far it is, for people.
+pub(super) struct ScrubStatus {
+    /// Since the last round that has read everything.
+    pub(super) ended_ms_ago: Option<u64>,
+    /// Of the round under way.
+    pub(super) percent: Option<u32>,
+    /// That should have ended by now.
+    pub(super) is_late: bool,
+}
+
+impl Scrub {
+    pub(super) fn new(every: Duration) -> Self {
+        Self { every, place: Mutex::default() }
+    }
+}
+
+pub(super) async fn scrub(inner: Weak<Inner>) {
+    let Some(every) = inner.upgrade().map(|inner| inner.scrub.every) else { return };
+    if let Some(inner) = inner.upgrade() {
+        inner.load_scrub_place().await;
+    }
     sleep(every.min(FIRST_AFTER)).await;
     loop {
-        let next_round = Instant::now() + every;
-        if round(&inner).await.is_none() {
+        let Some(time_left) = inner.upgrade().map(|inner| inner.begin_round()) else { return };
+        let next_round = Instant::now() + time_left;
+        let due = next_round - time_left.min(every / SPARE_PART);
+        if round(&inner, due).await.is_none() {
             return;
         }
         // Nothing counts as whole while something cannot be read.
-        while let Some(true) = look_at_seen(&inner).await {
+        while let Some(true) = look_at_seen(&inner, every / SPARE_PART).await {
             let next_look = Instant::now() + FIRST_AFTER;
             if next_look >= next_round {
                 break;
             }
             sleep_until(next_look).await;
         }
-        sleep_until(next_round).await;
+        // Also where the round was overdue, and damage has ended it at once.
+        sleep_until(next_round.max(Instant::now() + (every / SPARE_PART).min(FIRST_AFTER))).await;
     }
 }
 
 /// `None`: the engine has ended.
-async fn round(inner: &Weak<Inner>) -> Option<()> {
-    let mut after = None;
-    // Damage makes the store fail, or has already been told where it is not to be mended yet.
-    while let Some((reached, bodies)) = inner.upgrade()?.check_records(after).await {
-        after = Some(reached);
+async fn round(inner: &Weak<Inner>, due: Instant) -> Option<()> {
+    loop {
+        let began = Instant::now();
+        // Damage makes the store fail, or has already been told where it is not to be mended yet.
+        let Some(Checked { reached, amount, bodies }) = inner.upgrade()?.check_records().await else {
+            return Some(());
+        };
+        let rest = inner.upgrade()?.on_scrubbed(amount, began.elapsed(), due);
+        sleep(rest).await;
         // By the records that name them: a file that is gone is missed too.
         for body in bodies {
             for index in 0..body.shape().chunks() {
                 let Some(took) = inner.upgrade()?.check_chunk(&body, index).await else { break };
-                rest(took).await;
+                let bytes = body.shape().bytes_of(index);
+                let rest = inner.upgrade()?.on_scrubbed(Amount::chunk(bytes.end - bytes.start), took, due);
+                sleep(rest).await;
             }
             inner.upgrade()?.check_end(&body).await;
         }
+        inner.upgrade()?.scrub.place.lock().reached = reached;
     }
-    Some(())
 }
 
 /// Compares what the store has in memory with the disk. Answers whether the disk cannot read some of it; `None`: the
 /// engine has ended.
-async fn look_at_seen(inner: &Weak<Inner>) -> Option<bool> {
-    let mut from = 0;
-    while let Some(next) = inner.upgrade()?.check_seen(from).await {
+async fn look_at_seen(inner: &Weak<Inner>, within: Duration) -> Option<bool> {
+    let (mut from, due) = (0, Instant::now() + within);
+    loop {
+        let (began, store) = (Instant::now(), inner.upgrade()?.store.clone());
+        let Ok(Ok(Some(next))) = store.ask_aside(move |store| store.check_seen(from)).await else {
+            return Some(store.is_unreadable());
+        };
+        drop(store);
         from = next;
+        sleep(scrub_rest(began.elapsed(), 1, 0, due.saturating_duration_since(Instant::now()))).await;
     }
-    Some(inner.upgrade()?.store.is_unreadable())
-}
-
-async fn rest(took: Duration) {
-    sleep((RESTS * took).min(REST_MAX)).await;
 }
 
 impl Inner {
-    /// Reads the next records, and rests. Answers up to which key, and which large bodies they name; `None`: there are
-    /// no more, or they cannot be read. `after`: `None` where the last round has ended.
-    async fn check_records(&self, after: Option<Bytes>) -> Option<(Bytes, Vec<LargeBody>)> {
-        let began = Instant::now();
+    pub(super) fn scrub_status(&self) -> ScrubStatus {
+        let (now, all) = (self.env.ambient.unix_ms(), self.cost_of_all());
+        let place = self.scrub.place.lock();
+        let percent = u32::try_from(place.cost_done / (all / 100).max(1)).unwrap_or(u32::MAX);
+        let is_late = |began: u64| Duration::from_millis(now.saturating_sub(began)) > self.scrub.every;
+        ScrubStatus {
+            ended_ms_ago: place.ended_unix_ms.map(|ended| now.saturating_sub(ended)),
+            percent: place.began_unix_ms.map(|_| percent.min(99)),
+            is_late: place.began_unix_ms.is_some_and(is_late),
+        }
+    }
+
+    fn cost_of_all(&self) -> u64 {
+        self.store.amounts().iter().copied().sum::<Amount>().cost()
+    }
+
+    async fn load_scrub_place(&self) {
         let disk = self.env.disk.clone();
+        if let Ok(Ok(place)) = self.store.ask_aside(move |_| Place::read(&*disk)).await {
+            *self.scrub.place.lock() = place;
+        }
+    }
+
+    /// Or goes on with one that a stop has broken off. Answers how much of its time is left.
+    fn begin_round(&self) -> Duration {
+        let now = self.env.ambient.unix_ms();
+        let mut place = self.scrub.place.lock();
+        // The clock may have been set back.
+        let began = place.began_unix_ms.map_or(now, |began| began.min(now));
+        place.began_unix_ms = Some(began);
+        self.scrub.every.saturating_sub(Duration::from_millis(now - began))
+    }
+
+    /// Answers how long to rest.
+    fn on_scrubbed(&self, amount: Amount, took: Duration, due: Instant) -> Duration {
+        let all = self.cost_of_all();
+        let mut place = self.scrub.place.lock();
+        place.cost_done = place.cost_done.saturating_add(amount.cost());
+        let time_left = due.saturating_duration_since(Instant::now());
+        scrub_rest(took, amount.cost(), all.saturating_sub(place.cost_done), time_left)
+    }
+
+    /// Reads the next records. `None`: there are no more, or they cannot be read.
+    async fn check_records(self: Arc<Self>) -> Option<Checked> {
+        let (place, inner) = (self.scrub.place.lock().clone(), self.clone());
         let checked = self.store.ask_aside(move |store| {
-            let after = after.unwrap_or_else(|| reached(&*disk).unwrap_or_default());
             // Best effort: what is before it has been checked, or is once more.
-            drop(keep_reached(&*disk, &after));
-            let checked = store.check_some(&after);
+            drop(place.write(&*inner.env.disk));
+            let checked = store.check_some(&place.reached);
             if let Ok(None) = checked {
-                drop(keep_reached(&*disk, &[]));
+                let ended = Place { ended_unix_ms: Some(inner.env.ambient.unix_ms()), ..Place::default() };
+                drop(ended.write(&*inner.env.disk));
+                *inner.scrub.place.lock() = ended;
             }
             checked
         });
-        let checked = checked.await.ok()?.ok()??;
-        rest(began.elapsed()).await;
-        Some(checked)
+        checked.await.ok()?.ok()?
     }
-
-    /// Reads again what the store has in memory, and rests. `None`: there is no more, or it is damaged.
-    async fn check_seen(&self, from: u64) -> Option<u64> {
-        let began = Instant::now();
-        let next = self.store.ask_aside(move |store| store.check_seen(from)).await.ok()?.ok()?;
-        rest(began.elapsed()).await;
-        next
-    }
-}
-
-fn reached(disk: &dyn Disk) -> io::Result<Bytes> {
-    let file = disk.open(REACHED, false)?;
-    let len = file.len()?.min(REACHED_BYTES_MAX);
-    Ok(file.read(0, usize::try_from(len).expect("it is short"))?.into())
-}
-
-fn keep_reached(disk: &dyn Disk, key: &[u8]) -> io::Result<()> {
-    let file = disk.open(REACHED, true)?;
-    file.set_len(key.len() as u64)?;
-    file.write_at(0, key)
 }

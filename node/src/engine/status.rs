@@ -31,7 +31,7 @@ fn taken(all: usize, permits: &Semaphore) -> u32 {
     u32::try_from(all.saturating_sub(permits.available_permits())).unwrap_or(u32::MAX)
 }
 
-fn in_ms(time: Duration) -> u64 {
+pub(super) fn in_ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -175,6 +175,7 @@ impl Inner {
         if with_places {
             status.places = places(&view.layout, &known.keys().copied().collect::<Vec<_>>());
         }
+        let reports = self.reports.lock();
         let nodes = known.into_iter().map(|(id, Part { reachable, replica_of, leads })| {
             let entry = view.nodes.get(&id);
             v1::NodeStatus {
@@ -191,6 +192,7 @@ impl Inner {
                 started_unix_ms: entry.map_or(0, |entry| entry.started_unix_ms),
                 capacity: entry.map_or(0, |entry| entry.capacity),
                 full: entry.is_some_and(|entry| entry.full),
+                report: reports.of(id).filter(|_| reachable),
             }
         });
         status.nodes = nodes.collect();

@@ -14,8 +14,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::background::Amount;
 use holdfast_core::error::{Code, Error, Invalid};
-use holdfast_core::hash_tree::{CHUNK_BYTES, Hash, HashTree};
+use holdfast_core::hash_tree::{Hash, HashTree};
 use holdfast_core::ids::UploadId;
 use holdfast_core::sometimes;
 use holdfast_core::upload::{Incomplete, ranges};
@@ -111,6 +112,12 @@ impl Bodies {
         claims.entry(id).or_default().clone()
     }
 
+    /// Whether somebody waits for its claim: an accept, say, without which the object cannot be read.
+    fn is_awaited(&self, id: UploadId) -> bool {
+        // The map has one, and so has who holds it.
+        self.claims.lock().get(&id).is_some_and(|claim| Arc::strong_count(claim) > 2)
+    }
+
     /// No record names it, and somebody goes on with it now: it stays for so long from now.
     fn keep_for(&self, id: UploadId, time: Duration) {
         let now = Instant::now();
@@ -169,6 +176,9 @@ impl Inner {
         op: ReplicaOp,
         on_done: impl FnOnce(Result<ReplicaAnswer, StoreError>) + Send + 'static,
     ) {
+        if let ReplicaOp::Install { record, .. } = &op {
+            self.copying.count(record.body_len());
+        }
         let Some(body) = op.large_body() else { return self.submit(op, on_done) };
         let inner = self.clone();
         tasks::spawn(async move {
@@ -276,7 +286,9 @@ impl Inner {
         let begun = Instant::now();
         let fetch = |index| async move {
             if is_copy {
-                self.copying.take(CHUNK_BYTES).await;
+                let bytes = body.shape().bytes_of(index);
+                self.pace_copy(Amount::chunk(bytes.end - bytes.start), self.bodies.is_awaited(body.upload))
+                    .await;
             }
             if !self.store.has_room_for_files() {
                 return Err(UploadError::DiskFull);
@@ -291,6 +303,9 @@ impl Inner {
                 let missing = UploadError::Incomplete(Incomplete::Missing(ranges(iter::once(index))));
                 return if is_doubtful { Ok(false) } else { Err(missing) };
             };
+            if is_copy {
+                self.copying.count(chunk.bytes.len());
+            }
             let written = self.bodies.files.write(body.upload, index, chunk.bytes, None).await;
             self.bodies.on_used(body.upload);
             written.map(|_| true)

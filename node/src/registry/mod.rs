@@ -36,7 +36,7 @@ pub use keys::Keys;
 pub use layout_json::{NODES_MAX, REPLICAS_MAX, check_layout, check_successor, decode_layout, encode_layout};
 pub use layout_swap::{LayoutWrite, RegistryError};
 pub use layout_texts::{layout_of, text_of};
-pub use node_json::{NODE_BYTES_MAX, NodeEntry};
+pub use node_json::{NODE_BYTES_MAX, NodeEntry, check_zone};
 use registration::Keeper;
 pub use registration::Registration;
 pub use store::{RegistryStore, Revision, StoreError};

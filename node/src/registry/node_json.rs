@@ -102,6 +102,15 @@ impl NodeEntry {
     }
 }
 
+/// Whether a node can be given this zone. A name that is empty, or has blanks at an end, is a variable that was not set
+/// or a slip, and would put nodes together or apart unseen.
+pub fn check_zone(zone: &str) -> Result<(), Invalid> {
+    if zone.is_empty() || zone.trim() != zone {
+        return Err(Invalid::new("a node's zone is empty, or begins or ends with a blank"));
+    }
+    check_text("zone", zone, LABEL_BYTES_MAX)
+}
+
 /// Bounded and without control characters, so that it is safe in logs and tables.
 pub(super) fn check_text(what: &str, text: &str, bytes_max: usize) -> Result<(), Invalid> {
     if text.len() > bytes_max {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::record::Record;
-use holdfast_core::register::{Digest, Purge};
+use holdfast_core::register::Purge;
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Term};
 use redb::{AccessGuard, Database, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _};
@@ -29,6 +29,7 @@ use super::format::{self, Place};
 use super::memtable::{self, Generation};
 use super::record_cache::RecordCache;
 use super::tails;
+use super::tally::{Counted, Tally};
 
 const HEADS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("heads");
 const BODIES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("bodies");
@@ -37,7 +38,7 @@ const TAILS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("tails");
 const PROMISED: TableDefinition<'_, u16, &[u8]> = TableDefinition::new("promised");
 /// Which tombstones have gone. A version that knows no purges made no such table.
 const PURGED: TableDefinition<'_, u16, &[u8]> = TableDefinition::new("purged");
-/// What `heads` has of each partition.
+/// What `heads` has of each partition: a [`Tally`].
 const DIGESTS: TableDefinition<'_, u16, &[u8]> = TableDefinition::new("digests");
 const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 const META_NODE: &str = "node";
@@ -66,8 +67,8 @@ pub(super) struct Meta {
     pub(super) wal_first: u64,
     pub(super) promised: Vec<(Partition, Term)>,
     pub(super) purged: Vec<(Partition, Purge)>,
-    /// By partition. `None`: not known; see [`Base::count_digests`].
-    pub(super) digests: Option<Box<[Digest]>>,
+    /// By partition. `None`: not known; see [`Base::count_tallies`].
+    pub(super) tallies: Option<Box<[Tally]>>,
     /// Bytes of values that were replaced or removed, beyond those that were written after them.
     pub(super) given_back: u64,
     /// Something that can be told without it cannot be read.
@@ -163,15 +164,15 @@ impl Base {
         };
         let digests_at = meta.get(META_DIGESTS_AT)?;
         let mut is_damaged = lost_promises;
-        let digests = match digests_at.is_some_and(|at| at.value() == wal_first) {
+        let tallies = match digests_at.is_some_and(|at| at.value() == wal_first) {
             // They can be counted anew, though not written where they were.
-            true => match read_digests(&transaction.open_table(DIGESTS)?) {
+            true => match read_tallies(&transaction.open_table(DIGESTS)?) {
                 Err(redb::Error::Corrupted(what)) => {
                     tracing::error!(what, "the digests cannot be read");
                     is_damaged = true;
                     None
                 }
-                read => Some(read?),
+                read => read?,
             },
             false => None,
         };
@@ -179,7 +180,7 @@ impl Base {
         let given_back =
             given_back.and_then(|bytes| bytes.value().try_into().ok()).map_or(0, u64::from_le_bytes);
         let wal_first = u64::from_le_bytes(wal_first);
-        Ok(Some(Meta { node, wal_first, promised, purged, digests, given_back, is_damaged, lost_promises }))
+        Ok(Some(Meta { node, wal_first, promised, purged, tallies, given_back, is_damaged, lost_promises }))
     }
 
     /// Whether it holds no record and no promise.
@@ -218,7 +219,7 @@ impl Base {
                 let mut heads = transaction.open_table(HEADS)?;
                 let mut bodies = transaction.open_table(BODIES)?;
                 let mut tails = transaction.open_table(TAILS)?;
-                let mut digests: BTreeMap<Partition, Digest> = BTreeMap::new();
+                let mut tallies: BTreeMap<Partition, Tally> = BTreeMap::new();
                 let mut stored = transaction.open_table(DIGESTS)?;
                 for (key, held) in &generation.records {
                     let old = match held {
@@ -230,15 +231,17 @@ impl Base {
                     let mut taken = bytes(held.as_ref().map(|entry| &entry.head[..]));
                     let had_body = old.is_some_and(|head| format::says_body(head, Place::Beside));
                     let partition = Partition::of_name(key);
-                    let digest = match digests.entry(partition) {
+                    let tally = match tallies.entry(partition) {
                         Entry::Occupied(entry) => entry.into_mut(),
                         Entry::Vacant(entry) => {
                             let stored = stored.get(partition.number())?;
-                            entry.insert(stored.map_or(Ok(Digest::default()), |value| digest(value.value()))?)
+                            entry.insert(
+                                stored.map_or(Ok(Tally::default()), |value| Tally::decode(value.value()))?,
+                            )
                         }
                     };
-                    let ballot = held.as_ref().map(|entry| entry.ballot);
-                    digest.replace(key, old.and_then(format::says_ballot), ballot);
+                    let new = held.as_ref().and_then(|entry| Counted::of(key, &entry.head));
+                    tally.replace(key, old.and_then(|head| Counted::of(key, head)), new);
                     let body = held.as_ref().and_then(|entry| entry.body.as_deref()).unwrap_or_default();
                     taken += body.len() as u64;
                     let (body, tail) = body.split_at(body.len() - tails::bytes_apart(key.len(), body.len()));
@@ -267,8 +270,8 @@ impl Base {
                     format::push_purge(&mut bytes, *purge);
                     purged.insert(partition.number(), bytes.as_slice())?;
                 }
-                for (partition, digest) in digests {
-                    stored.insert(partition.number(), digest.0.to_be_bytes().as_slice())?;
+                for (partition, tally) in tallies {
+                    stored.insert(partition.number(), tally.encode().as_slice())?;
                 }
                 let mut meta = transaction.open_table(META)?;
                 meta.insert(META_GIVEN_BACK, given_back.to_le_bytes().as_slice())?;
@@ -285,29 +288,27 @@ impl Base {
         }
     }
 
-    /// Makes the digests of all that is in here, where they are not known, and writes them down with this `wal_first`:
+    /// Makes the tallies of all that is in here, where they are not known, and writes them down with this `wal_first`:
     /// that is done once. `None`: they cannot be written.
-    pub(super) fn count_digests(&self, wal_first: Option<u64>) -> Result<Box<[Digest]>, OpenError> {
-        let mut digests = no_digests();
+    pub(super) fn count_tallies(&self, wal_first: Option<u64>) -> Result<Box<[Tally]>, OpenError> {
+        let mut tallies = Tally::none();
         let count = || -> Result<(), redb::Error> {
             for row in self.database.begin_read()?.open_table(HEADS)?.iter()? {
                 let (key, head) = row?;
-                if let Some(ballot) = format::says_ballot(head.value()) {
-                    digests[Partition::of_name(key.value()).index()].replace(key.value(), None, ballot);
-                }
+                let (key, head) = (key.value(), head.value());
+                tallies[Partition::of_name(key).index()].replace(key, None, Counted::of(key, head));
             }
             let Some(wal_first) = wal_first else { return Ok(()) };
             self.write(|transaction| {
                 let mut stored = transaction.open_table(DIGESTS)?;
                 for partition in Partition::all() {
-                    let digest = digests[partition.index()];
-                    stored.insert(partition.number(), digest.0.to_be_bytes().as_slice())?;
+                    stored.insert(partition.number(), tallies[partition.index()].encode().as_slice())?;
                 }
                 insert_wal_first(&mut transaction.open_table(META)?, wal_first)
             })
         };
         guarded(count).map_err(OpenError::Damaged)?.map_err(open_error)?;
-        Ok(digests)
+        Ok(tallies)
     }
 
     fn write(
@@ -353,26 +354,19 @@ fn by_partition<T>(
     table.iter()?.map(row).collect()
 }
 
-fn no_digests() -> Box<[Digest]> {
-    vec![Digest::default(); usize::from(Partition::COUNT)].into_boxed_slice()
-}
-
-fn read_digests(table: &ReadOnlyTable<u16, &'static [u8]>) -> Result<Box<[Digest]>, redb::Error> {
-    let mut digests = no_digests();
+/// `None`: they are of an older format.
+fn read_tallies(table: &ReadOnlyTable<u16, &'static [u8]>) -> Result<Option<Box<[Tally]>>, redb::Error> {
+    let mut tallies = Tally::none();
     for row in table.iter()? {
         let (partition, value) = row?;
+        if Tally::is_digest_alone(value.value()) {
+            return Ok(None);
+        }
         let partition = Partition::new(partition.value().into());
         let partition = partition.map_err(|e| redb::Error::Corrupted(format!("{BASE_FILE}: {e}")))?;
-        digests[partition.index()] = digest(value.value())?;
+        tallies[partition.index()] = Tally::decode(value.value())?;
     }
-    Ok(digests)
-}
-
-fn digest(value: &[u8]) -> Result<Digest, redb::Error> {
-    let bytes = value.try_into().map_err(|_| {
-        redb::Error::Corrupted(format!("{BASE_FILE}: a digest has {} bytes, not 16", value.len()))
-    })?;
-    Ok(Digest(u128::from_be_bytes(bytes)))
+    Ok(Some(tallies))
 }
 
 /// Where a walk over keys begins.
@@ -479,12 +473,16 @@ impl Snapshot {
         let collect = || -> Result<Vec<(Bytes, Bytes)>, StorageError> {
             let upper = end.map_or(Bound::Unbounded, Bound::Excluded);
             let rows = self.heads.range::<&[u8]>((Bound::Included(start), upper))?;
-            rows.take(limit)
-                .map(|row| {
-                    let (key, head) = row?;
-                    Ok((Bytes::copy_from_slice(key.value()), Bytes::copy_from_slice(head.value())))
-                })
-                .collect()
+            // In one piece of memory: listings and comparisons walk over millions of rows.
+            let (mut all, mut lengths) = (Vec::new(), Vec::new());
+            for row in rows.take(limit) {
+                let (key, head) = row?;
+                all.extend_from_slice(key.value());
+                all.extend_from_slice(head.value());
+                lengths.push((key.value().len(), head.value().len()));
+            }
+            let mut all = Bytes::from(all);
+            Ok(lengths.into_iter().map(|(key, head)| (all.split_to(key), all.split_to(head))).collect())
         };
         read(collect)
     }

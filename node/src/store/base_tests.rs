@@ -55,3 +55,27 @@ fn a_file_without_tails_is_read_and_gets_them() {
         body_has(size);
     }
 }
+
+#[test]
+fn digests_of_format_3_are_counted_anew_with_their_amounts() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(folder.path().to_owned()).unwrap());
+    BaseFiles::IN_USE.create(&*disk).unwrap();
+    let base = Base::open(disk, BaseFiles::IN_USE, &StoreOptions::new("test")).unwrap();
+    base.initialise(NodeId(1), 1).unwrap();
+    base.commit(&generation(1, 3000), Some(1), 0).unwrap();
+    let stored = || base.meta().unwrap().unwrap().tallies;
+    let (tallies, partition) = (stored().unwrap(), Partition::of_name(KEY));
+    let tally = tallies[partition.index()];
+    assert!(tally.amount.records == 1 && (3000..3200).contains(&tally.amount.bytes), "{tally:?}");
+    base.write(|transaction| {
+        transaction
+            .open_table(DIGESTS)?
+            .insert(partition.number(), tally.digest.0.to_be_bytes().as_slice())?;
+        Ok(())
+    })
+    .unwrap();
+    assert_eq!(stored(), None);
+    assert_eq!(base.count_tallies(Some(1)).unwrap(), tallies);
+    assert_eq!(stored(), Some(tallies));
+}

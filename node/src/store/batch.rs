@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_core::ids::{Partition, UploadId};
 use holdfast_core::register::replica::{self, AcceptRule};
-use holdfast_core::register::{Digest, Lost, Purge};
+use holdfast_core::register::{Lost, Purge};
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Term};
 
@@ -22,6 +22,7 @@ use super::memtable::Entry;
 use super::operation::{ReplicaAnswer, Task};
 use super::room::Room;
 use super::shared::{Shared, count};
+use super::tally::{Counted, Tally};
 use super::witnessed::{self, Judged};
 
 /// What becomes of an operation once the frame is durable.
@@ -51,6 +52,7 @@ enum Change {
 /// What a key holds before an operation.
 struct Accepted {
     ballot: Ballot,
+    counted: Option<Counted>,
     upload: Option<UploadId>,
 }
 
@@ -60,7 +62,7 @@ pub(super) struct Batch<'a> {
     frame: Vec<u8>,
     promises: BTreeMap<Partition, Term>,
     purges: BTreeMap<Partition, Purge>,
-    digests: BTreeMap<Partition, Digest>,
+    tallies: BTreeMap<Partition, Tally>,
     records: BTreeMap<Vec<u8>, Change>,
     outcomes: Vec<Outcome>,
     /// Uploads whose records were replaced.
@@ -80,7 +82,7 @@ impl<'a> Batch<'a> {
             frame,
             promises: BTreeMap::new(),
             purges: BTreeMap::new(),
-            digests: BTreeMap::new(),
+            tallies: BTreeMap::new(),
             records: BTreeMap::new(),
             outcomes: Vec::new(),
             unnamed: Vec::new(),
@@ -108,7 +110,8 @@ impl<'a> Batch<'a> {
             Task::Prepare { partition, term } => {
                 let promised = replica::on_prepare(self.promised(*partition), *term);
                 self.promise(*partition, promised);
-                let holds = self.shared.marked(self.lost.as_deref(), *partition, self.digest(*partition));
+                let holds =
+                    self.shared.marked(self.lost.as_deref(), *partition, self.tally(*partition).digest);
                 let purged = self.purged(*partition);
                 Ok(Outcome::Ready(Ok(ReplicaAnswer::Promised { term: promised, holds, purged })))
             }
@@ -244,7 +247,7 @@ impl<'a> Batch<'a> {
             accepted => accepted?,
         };
         if let Some(accepted) = accepted.filter(|accepted| accepted.ballot == ballot) {
-            self.digest_replace(key, partition, Some(ballot), None);
+            self.recount(key, partition, accepted.counted, None);
             let place = fact::push_forgotten(&mut self.frame, key);
             self.tell(|| Judged::Forgotten { key: key.to_vec() });
             self.records.insert(key.to_vec(), Change::Forgotten(place));
@@ -265,9 +268,10 @@ impl<'a> Batch<'a> {
         }
         self.purge(partition, purge);
         for (key, tombstone) in tombstones {
-            let held = self.accepted(key)?.map(|accepted| accepted.ballot);
+            let accepted = self.accepted(key)?;
+            let held = accepted.as_ref().map(|accepted| accepted.ballot);
             if purge.takes(*tombstone, held) {
-                self.digest_replace(key, partition, held, None);
+                self.recount(key, partition, accepted.and_then(|accepted| accepted.counted), None);
                 let place = fact::push_forgotten(&mut self.frame, key);
                 let (ballot, config) = (*tombstone, purge.term.config);
                 self.tell(|| Judged::Purged { key: key.clone(), ballot, config });
@@ -294,13 +298,15 @@ impl<'a> Batch<'a> {
         match self.records.get(key) {
             Some(Change::Stored(placed)) => {
                 sometimes!("two proposals for one key share a sync of the log");
-                return Ok(Some(Accepted { ballot: placed.ballot, upload: placed.upload }));
+                let counted = Counted::of(key, placed.head(&self.frame));
+                return Ok(Some(Accepted { ballot: placed.ballot, counted, upload: placed.upload }));
             }
             Some(Change::Forgotten(_)) => return Ok(None),
             None => {}
         }
         let Some(entry) = self.shared.find(key, false)? else { return Ok(None) };
-        Ok(Some(Accepted { ballot: entry.ballot, upload: format::upload_of(key, &entry)? }))
+        let counted = Counted::of(key, &entry.head);
+        Ok(Some(Accepted { ballot: entry.ballot, counted, upload: format::upload_of(key, &entry)? }))
     }
 
     fn promised(&self, partition: Partition) -> Term {
@@ -325,21 +331,15 @@ impl<'a> Batch<'a> {
         }
     }
 
-    fn digest(&self, partition: Partition) -> Digest {
-        let published = || self.shared.published.read().digests[partition.index()];
-        self.digests.get(&partition).copied().unwrap_or_else(published)
+    fn tally(&self, partition: Partition) -> Tally {
+        let published = || self.shared.published.read().tallies[partition.index()];
+        self.tallies.get(&partition).copied().unwrap_or_else(published)
     }
 
-    fn digest_replace(
-        &mut self,
-        key: &[u8],
-        partition: Partition,
-        before: Option<Ballot>,
-        after: Option<Ballot>,
-    ) {
-        let mut digest = self.digest(partition);
-        digest.replace(key, before, after);
-        self.digests.insert(partition, digest);
+    fn recount(&mut self, key: &[u8], partition: Partition, before: Option<Counted>, after: Option<Counted>) {
+        let mut tally = self.tally(partition);
+        tally.replace(key, before, after);
+        self.tallies.insert(partition, tally);
     }
 
     fn store(
@@ -351,7 +351,8 @@ impl<'a> Batch<'a> {
         value: &Encoded,
         installed: bool,
     ) {
-        self.digest_replace(key, partition, accepted.as_ref().map(|accepted| accepted.ballot), Some(ballot));
+        let before = accepted.as_ref().and_then(|accepted| accepted.counted);
+        self.recount(key, partition, before, Counted::of(key, &value.head));
         let placed = fact::push_record(&mut self.frame, key, ballot, value);
         self.tell(|| Judged::Stored { key: key.to_vec(), placed: placed.clone(), installed });
         self.records.insert(key.to_vec(), Change::Stored(placed));
@@ -376,7 +377,7 @@ impl<'a> Batch<'a> {
             mut frame,
             promises,
             purges,
-            digests,
+            tallies,
             records,
             outcomes,
             unnamed,
@@ -399,8 +400,8 @@ impl<'a> Batch<'a> {
                 published.purged[partition.index()] = purge;
                 published.memtable.active.purge(partition, purge);
             }
-            for (partition, digest) in digests {
-                published.digests[partition.index()] = digest;
+            for (partition, tally) in tallies {
+                published.tallies[partition.index()] = tally;
             }
             for change in records.into_values() {
                 let (key, held) = match change {

@@ -32,6 +32,11 @@ pub(super) struct Placed {
 }
 
 impl Placed {
+    /// Its head in the frame that it was placed in.
+    pub(super) fn head<'f>(&self, frame: &'f [u8]) -> &'f [u8] {
+        &frame[self.head.clone()]
+    }
+
     /// The record in the finished frame, sharing its memory.
     pub(super) fn entry(&self, frame: &Bytes) -> (Bytes, Entry) {
         let entry = Entry {

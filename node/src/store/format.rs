@@ -22,9 +22,9 @@ use prost::Message as _;
 use super::error::StoreError;
 use super::memtable::Entry;
 
-/// The newest format of the data folder as a whole. 2: no body's end is kept apart. 1: redb's blocks have no checksums
-/// either, and the identity has none.
-pub const FORMAT: u32 = 3;
+/// The newest format of the data folder as a whole. 3: of a partition only the digest is kept, not the amount. 2: no
+/// body's end is kept apart either. 1: nor have redb's blocks checksums, or the identity.
+pub const FORMAT: u32 = 4;
 /// The first one in which redb's blocks have checksums.
 pub(super) const FORMAT_SUMMED: u32 = 2;
 
@@ -146,6 +146,25 @@ pub(super) fn says_ballot(value: &[u8]) -> Option<Ballot> {
 /// Whether an unchecked head's value says that the body is there.
 pub(super) fn says_body(value: &[u8], place: Place) -> bool {
     value.get(PLACE_AT) == Some(&(place as u8))
+}
+
+/// Of a record, only the size of its object.
+#[derive(Clone, PartialEq, prost::Message)]
+struct SizeOnly {
+    #[prost(message, optional, tag = "2")]
+    object: Option<Size>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Size {
+    #[prost(uint64, tag = "1")]
+    size: u64,
+}
+
+/// The bytes of its body that an unchecked head's value does not hold itself.
+pub(super) fn says_bytes_elsewhere(value: &[u8]) -> u64 {
+    let record = value.get(RECORD_AT..).filter(|_| !says_body(value, Place::Inside));
+    record.and_then(|record| SizeOnly::decode(record).ok()?.object).map_or(0, |object| object.size)
 }
 
 /// The upload that an entry's record names.

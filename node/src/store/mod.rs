@@ -29,6 +29,7 @@ mod scan;
 mod shared;
 mod sums;
 mod tails;
+mod tally;
 mod unmended;
 mod wal;
 mod witnessed;
@@ -39,7 +40,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
+use holdfast_core::background::Amount;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, Partition, UploadId};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::record::Record;
@@ -50,14 +51,13 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::env::{Blocking, Disk, Env, real, settle, tasks};
-use crate::uploads::LargeBody;
 
 pub use aside::Holds;
 pub use base::is_guarded;
 pub use error::{OpenError, StoreError};
 pub use format::{BODY_INSIDE_BYTES_MAX, FORMAT};
 pub use operation::{ReplicaAnswer, ReplicaOp};
-pub use scan::{BallotPage, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombstone, TombstonePage};
+pub use scan::{BallotPage, Checked, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombstone, TombstonePage};
 
 pub(crate) use error::{is_disk_full, is_out_of_files};
 pub(crate) use format::{name_of, storage_key};
@@ -230,13 +230,13 @@ impl Store {
     /// The same of all partitions, at one moment.
     pub fn digests(&self) -> Box<[Digest]> {
         let published = self.shared.published.read();
-        if published.lost.is_none() {
-            return published.digests[..].into();
-        }
-        let digests = published.digests.iter().zip(Partition::all());
-        digests
-            .map(|(digest, partition)| self.shared.marked(published.lost.as_deref(), partition, *digest))
-            .collect()
+        let tallies = published.tallies.iter().zip(Partition::all());
+        tallies.map(|(tally, at)| self.shared.marked(published.lost.as_deref(), at, tally.digest)).collect()
+    }
+
+    /// How much this replica durably holds of each partition.
+    pub fn amounts(&self) -> Box<[Amount]> {
+        self.shared.published.read().tallies.iter().map(|tally| tally.amount).collect()
     }
 
     /// What is durably accepted for a key; the body only when it is asked for. Does not wait for the writer.
@@ -287,9 +287,9 @@ impl Store {
         scan::tombstones(&self.shared, partitions, after, until)
     }
 
-    /// Reads some records with their bodies, for nobody, from after the stored key `after` on. Answers the last of
-    /// them, and the large bodies that they name; `None`: there are no more.
-    pub fn check_some(&self, after: &[u8]) -> Result<Option<(Bytes, Vec<LargeBody>)>, StoreError> {
+    /// Reads some records with their bodies, for nobody, from after the stored key `after` on. `None`: there are no
+    /// more.
+    pub fn check_some(&self, after: &[u8]) -> Result<Option<Checked>, StoreError> {
         self.shared.check()?;
         scan::check_some(&self.shared, after)
     }
@@ -383,6 +383,11 @@ impl Store {
     /// Whether records here cannot be read, which nobody has mended yet: nor can anybody tell which ones they are.
     pub fn has_damage(&self) -> bool {
         self.shared.has_damage()
+    }
+
+    /// Until more such damage is met. For one caller.
+    pub async fn until_damage(&self) {
+        self.shared.damage_met.notified().await;
     }
 
     /// Whether the disk could not read something at the last look that is in memory still.

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::register::{Digest, Lost, Purge};
+use holdfast_core::register::{Lost, Purge};
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
 
@@ -23,6 +23,7 @@ use super::memtable::Memtable;
 use super::mend::{begin_anew, mend};
 use super::replay::{Replayed, replay};
 use super::shared::{Published, Shared, count};
+use super::tally::{Counted, Tally};
 use super::unmended;
 use super::wal::{WAL_FOLDER, Wal, WalError, segment_path, segments};
 use super::witnessed;
@@ -143,26 +144,27 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         *known = known.and(purge);
     }
     let snapshot = Arc::new(base.snapshot().map_err(OpenError::Damaged)?);
-    let mut digests = match meta.digests {
-        Some(digests) => digests,
-        None if on_damage == OnDamage::Fail => base.count_digests(Some(meta.wal_first))?,
+    let mut tallies = match meta.tallies {
+        Some(tallies) => tallies,
+        None if on_damage == OnDamage::Fail => base.count_tallies(Some(meta.wal_first))?,
         None => {
             // Where they stood may be damaged. A checkpoint would go on from what is there, so there is none.
             on_damage = OnDamage::Kept;
-            match base.count_digests(None) {
-                Err(OpenError::Damaged(_)) => unknown_digests(identity.node),
+            match base.count_tallies(None) {
+                Err(OpenError::Damaged(_)) => unknown_tallies(identity.node),
                 counted => counted?,
             }
         }
     };
     for (key, held) in &facts.records {
         // A damaged head makes the digest wrong: then the others' differ, and a leader learns each key.
-        let old = snapshot.find(key, false).ok().flatten().map(|old| old.ballot);
-        digests[Partition::of_name(key).index()].replace(key, old, held.as_ref().map(|entry| entry.ballot));
+        let old = snapshot.find(key, false).ok().flatten().and_then(|old| Counted::of(key, &old.head));
+        let new = held.as_ref().and_then(|entry| Counted::of(key, &entry.head));
+        tallies[Partition::of_name(key).index()].replace(key, old, new);
     }
     let memtable = Memtable { active: facts, frozen: None };
     let published =
-        Published { memtable, base: snapshot, promised, purged, digests, lost: lost.map(Arc::new) };
+        Published { memtable, base: snapshot, promised, purged, tallies, lost: lost.map(Arc::new) };
     let options = StoreOptions { mend_after, ..options.clone() };
     let shared = Arc::new(Shared::new(published, claim, env, identity.node, meta.given_back, &options));
     if on_damage != OnDamage::Fail {
@@ -176,12 +178,12 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
 
 /// Digests that are no other replica's, so that keys are compared. Those of only the records that can be read might be
 /// the digests of a replica that has missed the rest.
-fn unknown_digests(node: NodeId) -> Box<[Digest]> {
+fn unknown_tallies(node: NodeId) -> Box<[Tally]> {
     let everything = Lost::everything();
     let unknown = |partition| {
-        let mut digest = Digest::default();
-        everything.mark(node, partition, &mut digest);
-        digest
+        let mut tally = Tally::default();
+        everything.mark(node, partition, &mut tally.digest);
+        tally
     };
     Partition::all().map(unknown).collect()
 }

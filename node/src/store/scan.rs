@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_core::background::Amount;
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, Partition};
 use holdfast_core::listing;
 use holdfast_core::partition_set::PartitionSet;
@@ -116,7 +117,9 @@ pub(super) fn ballots(
     }
     let lost = shared.lost();
     let rows = merged(shared, &start, end.as_deref(), ROWS_MAX)?;
-    let reached = if rows.len() < ROWS_MAX { None } else { rows.last().map(|(key, _)| key.clone()) };
+    // A full page that ends with `until` is all that was asked for.
+    let last = rows.last().map(|(key, _)| key).filter(|key| rows.len() >= ROWS_MAX && until != Some(key));
+    let reached = last.cloned();
     if !despite_loss {
         check_lost(lost.as_deref(), Some(partitions), &start, reached.as_deref().or(end.as_deref()))?;
     }
@@ -187,15 +190,23 @@ const A_MOMENT: Duration = Duration::from_millis(10);
 const CHECKED_MAX: usize = 256;
 const CHECKED_FOR: Duration = Duration::from_millis(50);
 
-pub(super) fn check_some(
-    shared: &Shared,
-    after: &[u8],
-) -> Result<Option<(Bytes, Vec<LargeBody>)>, StoreError> {
+/// Consecutive records that were read again, and are whole.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Checked {
+    /// The stored key of the last.
+    pub reached: Bytes,
+    /// What was read.
+    pub amount: Amount,
+    /// The large bodies that they name, which were not.
+    pub bodies: Vec<LargeBody>,
+}
+
+pub(super) fn check_some(shared: &Shared, after: &[u8]) -> Result<Option<Checked>, StoreError> {
     let base = Arc::clone(&shared.published.read().base);
     let start = [after, b"\0"].concat();
     shared.read_base(&base, |base| {
         let rows = base.range(if after.is_empty() { after } else { &start }, None, CHECKED_MAX)?;
-        let (mut bodies, mut reached) = (Vec::new(), None);
+        let (mut bodies, mut amount, mut reached) = (Vec::new(), Amount::default(), None);
         let began = Instant::now();
         for (key, head) in rows {
             let entry = match format::says_body(&head, format::Place::Beside) {
@@ -206,12 +217,14 @@ pub(super) fn check_some(
             };
             let record = format::decode_entry(&key, &entry, true)?;
             bodies.extend(name_of(&key).and_then(|name| LargeBody::of(&name, record.object()?)));
+            let bytes = key.len() + entry.head.len() + entry.body.map_or(0, |body| body.len());
+            amount = amount + Amount::record(bytes as u64);
             reached = Some(key);
             if began.elapsed() >= CHECKED_FOR {
                 break;
             }
         }
-        Ok(reached.map(|key| (key, bodies)))
+        Ok(reached.map(|reached| Checked { reached, amount, bodies }))
     })
 }
 

@@ -25,6 +25,7 @@ use super::error::StoreError;
 use super::format;
 use super::memtable::{Entry, Held, Memtable};
 use super::room::Room;
+use super::tally::Tally;
 use super::unmended;
 use crate::pulse::Pulse;
 
@@ -37,7 +38,7 @@ pub(super) struct Published {
     /// By partition.
     pub(super) purged: Box<[Purge]>,
     /// What is held, by partition.
-    pub(super) digests: Box<[Digest]>,
+    pub(super) tallies: Box<[Tally]>,
     /// What damage has taken.
     pub(super) lost: Option<Arc<Lost>>,
 }
@@ -120,6 +121,8 @@ pub(super) struct Shared {
     mend_from: Option<Instant>,
     /// Damage was met at any time.
     has_damage: AtomicBool,
+    /// Whenever damage is met, or something that cannot be read.
+    pub(super) damage_met: Notify,
     /// A part of the file cannot be read.
     is_unreadable: AtomicBool,
     /// The same, in the look that goes on.
@@ -162,6 +165,7 @@ impl Shared {
             node,
             mend_from: options.mend_after.map(|after| Instant::now() + after),
             has_damage: AtomicBool::new(false),
+            damage_met: Notify::new(),
             is_unreadable: AtomicBool::new(false),
             meets_unreadable: AtomicBool::new(false),
             damaged: AtomicBool::new(false),
@@ -296,6 +300,7 @@ impl Shared {
         {
             tracing::error!(%error, "that records are damaged could not be noted for the next start");
         }
+        self.damage_met.notify_one();
         self.mend_if_due(what);
     }
 
@@ -303,6 +308,7 @@ impl Shared {
     pub(super) fn on_unreadable(&self) {
         self.is_unreadable.store(true, Ordering::Release);
         self.meets_unreadable.store(true, Ordering::Release);
+        self.damage_met.notify_one();
     }
 
     /// All that is in memory was compared with the disk.
@@ -346,7 +352,7 @@ impl Shared {
 
     pub(super) fn digest(&self, partition: Partition) -> Digest {
         let published = self.published.read();
-        self.marked(published.lost.as_deref(), partition, published.digests[partition.index()])
+        self.marked(published.lost.as_deref(), partition, published.tallies[partition.index()].digest)
     }
 
     /// The digest as others may see it.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_core::background::Amount;
 use holdfast_core::history::History;
 use holdfast_core::ids::Partition;
 use holdfast_core::record::Record;
@@ -18,6 +19,9 @@ use crate::store_fixture::{ballot, digest, name, object, term, tombstone};
 
 /// One key with bodies inside the head and tombstones, one with bodies beside it. Different partitions.
 pub const KEYS: [&str; 2] = ["small", "large"];
+
+/// What a key and its head take here, without a body: a tombstone, and an object.
+const HEAD_BYTES: std::ops::RangeInclusive<u64> = 140..=280;
 
 /// What a workload is made of.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -155,7 +159,7 @@ pub fn compare(store: &Store, model: &Model) -> Result<(), Wrong> {
     named.map_or(Ok(()), |what| Err(Wrong::Named(what)))
 }
 
-/// Compares the digests, which must be right where nothing is damaged.
+/// Compares the digests and the amounts, which must be right where nothing is damaged.
 pub fn compare_digests(store: &Store, model: &Model) -> Result<(), Wrong> {
     let mut held: BTreeMap<Partition, Vec<(&str, Ballot)>> = BTreeMap::new();
     for (key, (ballot, _)) in &model.records {
@@ -165,6 +169,16 @@ pub fn compare_digests(store: &Store, model: &Model) -> Result<(), Wrong> {
         if store.digest(partition) != digest(held.remove(&partition).unwrap_or_default()) {
             return Err(Wrong::Silent(format!("the digest of {partition} is not of what is held")));
         }
+    }
+    let Amount { records, bytes } = store.amounts().iter().copied().sum();
+    let bodies: u64 = model.records.values().map(|(_, record)| record.body_len() as u64).sum();
+    let heads = bytes.checked_sub(bodies + records * HEAD_BYTES.start());
+    if records != model.records.len() as u64
+        || heads.is_none_or(|heads| heads > records * (HEAD_BYTES.end() - HEAD_BYTES.start()))
+    {
+        return Err(Wrong::Silent(format!(
+            "{records} records of {bytes} bytes are counted, bodies have {bodies}"
+        )));
     }
     Ok(())
 }

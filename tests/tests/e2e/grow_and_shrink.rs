@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use holdfast::{Client, ClusterStatus, LayoutChange, NodeId, PutOptions};
+use holdfast::{Client, ClusterStatus, GetOptions, LayoutChange, NodeId, PutOptions};
 use holdfast_tests::cluster::{Cluster, RegistryKind};
-use holdfast_tests::node::{Node, NodeOptions};
+use holdfast_tests::node::Node;
 
 use crate::load::Load;
 use crate::scene::{BUCKET, client_of, play, until};
@@ -27,10 +27,7 @@ fn grows_loses_a_disk_and_shrinks_under_load() {
     play(async {
         let client = client_of(&cluster);
         // Something to be copied.
-        for number in 0..OBJECTS {
-            let body = vec![number.to_le_bytes()[0]; OBJECT_BYTES];
-            client.put(BUCKET, &format!("still/{number}"), body, PutOptions::default()).await.unwrap();
-        }
+        put_still(&client).await;
         let load = Load::start(&client, WORKERS, "grow");
         let calm = async |nodes| {
             load.p99();
@@ -42,11 +39,11 @@ fn grows_loses_a_disk_and_shrinks_under_load() {
             settled(client, what, nodes).await;
             println!("  99 of 100 operations within {:.1?}", load.p99());
         };
-        add(&mut cluster, 4);
+        cluster.add().unwrap();
         settled(&client, "three nodes become four", 4).await;
 
-        add(&mut cluster, 5);
-        add(&mut cluster, 6);
+        cluster.add().unwrap();
+        cluster.add().unwrap();
         // In the middle of it, perhaps.
         tokio::time::sleep(Duration::from_millis(1_500)).await;
         cluster.nodes[3].kill().unwrap();
@@ -83,24 +80,62 @@ fn grows_loses_a_disk_and_shrinks_under_load() {
         seen.print("from three nodes to six and back");
         seen.assert_flawless();
         seen.assert_kept(&client).await;
+        assert_still_there(&client).await;
     });
+}
+
+/// A node is gone for good while partitions move to another, and nobody is told.
+#[test]
+fn a_node_that_never_comes_back_is_done_without() {
+    let flags = [&FLAGS[..], &["--out-after-s", "10", "--lease-ttl-s", "2", "--copy-rate", "16M"]].concat();
+    let mut cluster = Cluster::start(3, RegistryKind::ThreeEtcds, &flags).unwrap();
+    play(async {
+        let client = client_of(&cluster);
+        put_still(&client).await;
+        let load = Load::start(&client, WORKERS, "gone");
+        cluster.add().unwrap();
+        let is_moving =
+            async || client.cluster_status().await.is_ok_and(|status| status.partitions.moving > 0);
+        until("partitions move", MOVED_WITHIN, is_moving).await;
+        cluster.nodes[1].kill().unwrap();
+        settled(&client, "the other three hold everything", 3).await;
+        let seen = load.finish().await;
+        seen.assert_flawless();
+        seen.assert_kept(&client).await;
+        assert_still_there(&client).await;
+        let all = u64::from(OBJECTS) + seen.puts.len() as u64;
+        let has_each_all = async || {
+            let nodes = client.cluster_status().await.unwrap().nodes;
+            nodes.iter().filter_map(|node| Some(node.report?.records)).eq([all; 3])
+        };
+        until("each of them counts every object", MOVED_WITHIN, has_each_all).await;
+    });
+}
+
+fn still_body(number: u32) -> Vec<u8> {
+    number.to_le_bytes().repeat(OBJECT_BYTES / size_of::<u32>())
+}
+
+async fn put_still(client: &Client) {
+    for number in 0..OBJECTS {
+        client
+            .put(BUCKET, &format!("still/{number}"), still_body(number), PutOptions::default())
+            .await
+            .unwrap();
+    }
+}
+
+async fn assert_still_there(client: &Client) {
+    for number in 0..OBJECTS {
+        let found = client.get(BUCKET, &format!("still/{number}"), GetOptions::default()).await.unwrap();
+        assert!(found.body == still_body(number), "still/{number} is another");
+    }
 }
 
 /// Waits until the node that answers knows that layout: it tells of the one before until then.
 async fn is_known(client: &Client, version: u64) {
     let is_so = async || client.cluster_status().await.is_ok_and(|status| status.layout_version >= version);
     until("the layout is known", MOVED_WITHIN, is_so).await;
-}
-
-/// Starts one more node of the cluster.
-fn add(cluster: &mut Cluster, number: usize) {
-    let first = cluster.nodes[0].options();
-    let mut options =
-        NodeOptions::new(&first.binary, &cluster.folder(), &format!("n{number}"), first.registry.clone());
-    options.replication = first.replication;
-    options.bootstrap_nodes = first.bootstrap_nodes;
-    options.extra.clone_from(&first.extra);
-    cluster.nodes.push(Node::start(options).unwrap());
 }
 
 /// Waits until so many nodes hold everything, all in equal parts, and nothing moves any more.

@@ -25,6 +25,7 @@ mod large_in_browser;
 mod large_objects;
 mod load;
 mod most_copies_lost;
+mod operators_commands;
 mod real_files;
 mod scale;
 mod scene;

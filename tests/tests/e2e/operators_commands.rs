@@ -1,0 +1,132 @@
+//! The runbook's commands, as an operator types them: what they say before anything moves, and what they refuse.
+
+use std::process::Command;
+use std::time::Duration;
+
+use holdfast_tests::cluster::{Cluster, RegistryKind};
+use holdfast_tests::http::request;
+use holdfast_tests::node::{Node, NodeOptions};
+use serde_json::Value;
+
+use crate::scene::{counted, play, until};
+
+const OBJECTS: u64 = 300;
+const OBJECT_BYTES: u64 = 10_000;
+/// The last object has so many chunks.
+const LARGE_BYTES: u64 = 3 << 20;
+const BODY_BYTES: u64 = (OBJECTS - 1) * OBJECT_BYTES + LARGE_BYTES;
+/// What a key and its head take at most here.
+const HEAD_BYTES_MAX: u64 = 400;
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Nodes take part when they are told to.
+const FLAGS: [&str; 4] = ["--join-delay-s", "86400", "--scrub-every-s", "2"];
+
+/// `node cluster …`, at one node.
+struct Operator(NodeOptions, String);
+
+impl Operator {
+    fn of(node: &Node) -> Self {
+        Self(node.options().clone(), node.url())
+    }
+
+    fn run(&self, words: &str) -> Result<String, String> {
+        let mut command = Command::new(&self.0.binary);
+        let output =
+            command.arg("cluster").args(words.split(' ')).env("HOLDFAST_ENDPOINT", &self.1).output().unwrap();
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    }
+
+    fn json(&self, words: &str) -> Value {
+        serde_json::from_str(&self.run(&format!("{words} --json")).unwrap()).unwrap()
+    }
+
+    fn id_of(&self, node: &Node) -> String {
+        let status = self.json("status");
+        let told = status["nodes"].as_array().unwrap().iter().find(|told| told["client_url"] == node.url());
+        told.unwrap()["node_id"].as_str().unwrap().to_owned()
+    }
+
+    /// Until the text of the status has this so many times.
+    fn until_status(&self, words: &str, times: usize) {
+        play(until(words, PATIENCE, async || self.run("status").unwrap().matches(words).count() == times));
+    }
+
+    /// It says these words, and the layout stays.
+    fn is_refused(&self, words: &str, says: &str) {
+        let before = self.json("status")["layout_version"].clone();
+        let refusal = self.run(words).unwrap_err();
+        assert!(refusal.contains(says), "{words}: {refusal}");
+        assert_eq!(self.json("status")["layout_version"], before, "{words}");
+    }
+}
+
+/// Three nodes with objects, and a fourth that waits, in the zone of the first.
+fn three_and_one() -> (Cluster, Operator) {
+    let mut cluster = Cluster::start(3, RegistryKind::Embedded, &FLAGS).unwrap();
+    for number in 1..=OBJECTS {
+        let body = vec![7; if number == OBJECTS { LARGE_BYTES } else { OBJECT_BYTES } as usize];
+        let url = format!("{}/o/kept/{number}", cluster.nodes[0].url());
+        assert_eq!(request("PUT", &url, &[], &body, PATIENCE).unwrap().status, 200);
+    }
+    let first = cluster.nodes[0].options().clone();
+    let own = NodeOptions::new(&first.binary, &cluster.folder(), "n4", first.registry);
+    let NodeOptions { zone, replication, bootstrap_nodes, extra, .. } = first;
+    cluster
+        .nodes
+        .push(Node::start(NodeOptions { zone, replication, bootstrap_nodes, extra, ..own }).unwrap());
+    let operator = Operator::of(&cluster.nodes[0]);
+    operator.until_status("up, not in the layout", 1);
+    operator.run("wait --nodes 3").unwrap();
+    (cluster, operator)
+}
+
+#[test]
+fn a_plan_tells_what_is_copied_then() {
+    let (cluster, operator) = three_and_one();
+    let first = operator.id_of(&cluster.nodes[0]);
+    // All that the first holds goes to the other of its zone.
+    let has_all = async || operator.json(&format!("drain {first} --dry-run"))["records"] == OBJECTS;
+    play(until("the plan counts every object", PATIENCE, has_all));
+    let plan = operator.json(&format!("drain {first} --dry-run"));
+    let heads = plan["bytes"].as_u64().unwrap() - BODY_BYTES;
+    assert!(heads <= OBJECTS * HEAD_BYTES_MAX, "{plan}");
+    assert!(plan["copies"] == 1024 && plan["copies_unmeasured"] == 0, "{plan}");
+    let text = operator.run(&format!("drain {first} --dry-run")).unwrap();
+    assert!(text.contains("MiB in 300 records to be copied: about 3s"), "{text}");
+
+    operator.run("pause").unwrap();
+    operator.run(&format!("drain {first}")).unwrap();
+    operator.until_status("1024 wait for `node cluster resume`", 1);
+    assert_eq!(counted(&cluster.nodes[3], "copied_bytes"), 0);
+    operator.run("resume").unwrap();
+    operator.until_status("drained: can be stopped", 1);
+    assert_eq!(counted(&cluster.nodes[3], "copied_bytes"), BODY_BYTES);
+    operator.until_status(" 0 B ", 1);
+    operator.until_status("s ago", 4);
+    operator.until_status("last census: each node that answers has compared its copies within", 1);
+}
+
+#[test]
+fn what_cannot_be_is_refused_before_anything_changes() {
+    let (cluster, operator) = three_and_one();
+    let [first, second, third, fourth] = [0, 1, 2, 3].map(|at| operator.id_of(&cluster.nodes[at]));
+    operator.is_refused(&format!("drain {first} {second}"), "2 nodes would be left for 3 copies");
+    operator.is_refused(&format!("drain {first} {second} {third} {fourth}"), "0 nodes would be left");
+    operator.is_refused(&format!("drain {second}"), "3 copies would lie in 2 zones");
+    operator.is_refused("apply --replication 4", "4 copies would lie in 3 zones");
+    operator.is_refused("apply --replication 5", "5 replicas need 5 nodes");
+    operator.is_refused("apply --replication 8", "choose 1 to 7");
+    operator.is_refused("apply --replication 0", "1..");
+    operator.is_refused("drain nobody", "no node's id begins with nobody");
+
+    let planned = operator.run("plan --replication 4 --share-zones").unwrap();
+    let (_, command) = planned.trim_end().split_once("to have it so: node cluster ").unwrap();
+    operator.run("pause").unwrap();
+    operator.is_refused(command, "plan again");
+    let planned = operator.run("plan --replication 4 --share-zones").unwrap();
+    operator.run(planned.trim_end().split_once("to have it so: node cluster ").unwrap().1).unwrap();
+    operator.run("resume").unwrap();
+    operator.until_status("1024 whole, 0 degraded, 0 unavailable; 0 are moving", 1);
+    assert_eq!(operator.json("status")["replication"], 4);
+}
