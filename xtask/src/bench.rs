@@ -20,6 +20,9 @@ pub(crate) struct BenchArguments {
     /// A node that has missed a few of very many writes: takes minutes
     #[arg(long, conflicts_with_all = ["large", "many_keys"])]
     missed_writes: bool,
+    /// A cluster that grows and shrinks under load: takes minutes, and needs etcd
+    #[arg(long, conflicts_with_all = ["large", "many_keys", "missed_writes"])]
+    grow: bool,
     /// The bench's own options, such as --quick or --commit-results docs/bench.json
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     options: Vec<String>,
@@ -45,6 +48,7 @@ pub(crate) fn bench(arguments: &BenchArguments) -> Result<(), String> {
         (arguments.large, "large"),
         (arguments.many_keys, "many-keys"),
         (arguments.missed_writes, "missed-writes"),
+        (arguments.grow, "grow"),
     ];
     let task = tasks.into_iter().find_map(|(is_wanted, task)| is_wanted.then_some(task)).unwrap_or("run");
     bench.arg(task).arg("--node-binary").arg(programs.join("node"));

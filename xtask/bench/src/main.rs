@@ -7,6 +7,7 @@
 mod bars;
 mod disk;
 mod echo;
+mod grow;
 mod large;
 mod load;
 mod machine;
@@ -47,6 +48,8 @@ enum Task {
     ManyKeys(many_keys::ManyKeysArguments),
     /// Measure how a node that has missed a few of many writes gets them
     MissedWrites(missed_writes::MissedWritesArguments),
+    /// Measure a cluster that grows and shrinks under load
+    Grow(grow::GrowArguments),
     /// The bare tonic server that nodes are compared with
     #[command(hide = true)]
     Echo(echo::EchoArguments),
@@ -58,6 +61,7 @@ fn main() -> ExitCode {
         Task::Large(arguments) => large::run(&arguments),
         Task::ManyKeys(arguments) => many_keys::run(&arguments),
         Task::MissedWrites(arguments) => missed_writes::run(&arguments),
+        Task::Grow(arguments) => grow::run(&arguments),
         Task::Echo(arguments) => echo::serve(&arguments),
     };
     match result {

@@ -24,6 +24,7 @@ const OPERATIONS: u32 = 40_000;
 const IN_FLIGHT: u32 = 16;
 /// How many objects one call brings, and how many calls are under way.
 const BATCH: usize = 500;
+const BATCH_BYTES: usize = 2 << 20;
 const BATCHES: usize = 8;
 const PAGE: u32 = 10_000;
 /// Thousands are under way at a time, and the machine may be busy: what it takes to fill is no figure of its own.
@@ -113,15 +114,20 @@ async fn measure(arguments: &ManyKeysArguments) -> Result<(), Failure> {
 }
 
 /// Neighbours by number are none by name, as with names that people or programs give.
-fn key(number: u32) -> String {
-    format!("{:08x}", number.wrapping_mul(0x9e37_79b1))
+pub(crate) fn key(number: u32) -> String {
+    format!("{:08x}", scattered(number))
 }
 
-/// Stores an object of `bytes` for each number.
+fn scattered(number: u32) -> u32 {
+    number.wrapping_mul(0x9e37_79b1)
+}
+
+/// Stores an object of `bytes` for each number, in the order of their keys: in any other, ten millions take hours.
 pub(crate) async fn fill(client: &Client, numbers: Range<u32>, bytes: usize) -> Result<(), Failure> {
-    let numbers: Vec<u32> = numbers.collect();
+    let mut numbers: Vec<u32> = numbers.collect();
+    numbers.sort_unstable_by_key(|number| scattered(*number));
     let mut calls = JoinSet::new();
-    for batch in numbers.chunks(BATCH) {
+    for batch in numbers.chunks(BATCH.min(BATCH_BYTES / bytes)) {
         if calls.len() >= BATCHES {
             calls.join_next().await.ok_or("nothing is under way")???;
         }
@@ -146,7 +152,7 @@ pub(crate) async fn fill(client: &Client, numbers: Range<u32>, bytes: usize) -> 
 }
 
 /// Not compressible, and another for each object.
-fn body(number: u32, bytes: usize) -> Bytes {
+pub(crate) fn body(number: u32, bytes: usize) -> Bytes {
     let mut body = vec![0; bytes];
     blake3::Hasher::new().update(&number.to_le_bytes()).finalize_xof().fill(&mut body);
     body.into()
@@ -162,7 +168,7 @@ async fn p99(client: &Client, keys: u32) -> Result<P99, Failure> {
             Ok(())
         }
     });
-    let put = put.await?;
+    let (put, puts_per_s) = put.await?;
     let getting = client.clone();
     let get = times(move |number| {
         let client = getting.clone();
@@ -172,17 +178,21 @@ async fn p99(client: &Client, keys: u32) -> Result<P99, Failure> {
             Ok(())
         }
     });
-    let get = get.await?;
-    println!("{keys} objects: 99 of 100 puts within {put:.1} ms, gets within {get:.1} ms");
+    let (get, gets_per_s) = get.await?;
+    println!(
+        "{keys} objects: 99 of 100 puts within {put:.1} ms, gets within {get:.1} ms; {puts_per_s:.0} and {gets_per_s:.0} a \
+         second"
+    );
     Ok(P99 { put, get })
 }
 
-/// Loops that each do one operation after the other, on objects all over the place. In ms, of 99 of 100.
-async fn times<F>(operation: impl Fn(u32) -> F + Clone + Send + 'static) -> Result<f64, Failure>
+/// Loops that each do one operation after the other, on objects all over the place. The ms of 99 of 100, and operations
+/// a second: a stall holds up too few operations to show in the former.
+async fn times<F>(operation: impl Fn(u32) -> F + Clone + Send + 'static) -> Result<(f64, f64), Failure>
 where
     F: Future<Output = Result<(), Failure>> + Send,
 {
-    let mut loops = JoinSet::new();
+    let (mut loops, began) = (JoinSet::new(), Instant::now());
     for first in 0..IN_FLIGHT {
         let operation = operation.clone();
         loops.spawn(async move {
@@ -199,7 +209,7 @@ where
     while let Some(ended) = loops.join_next().await {
         all.add(ended??)?;
     }
-    Ok(all.value_at_quantile(0.99) as f64 / 1e3)
+    Ok((all.value_at_quantile(0.99) as f64 / 1e3, f64::from(OPERATIONS) / began.elapsed().as_secs_f64()))
 }
 
 async fn list(client: &Client) -> Result<usize, Failure> {

@@ -10,7 +10,7 @@ use holdfast_tests::cluster::{Cluster, READY_MAX, RegistryKind};
 use tokio::time::sleep;
 
 use crate::bars::Bar;
-use crate::many_keys::{BUCKET, fill};
+use crate::many_keys::{BUCKET, fill, key};
 use crate::{Failure, usage};
 
 const BODY_BYTES: usize = 64;
@@ -61,11 +61,13 @@ async fn measure(arguments: &MissedWritesArguments) -> Result<(), Failure> {
 
     cluster.nodes[2].kill()?;
     for number in 0..MISSED {
-        client.put(BUCKET, &format!("missed/{number}"), vec![1; BODY_BYTES], PutOptions::default()).await?;
+        // All over the others.
+        client.put(BUCKET, &key(keys + number), vec![1; BODY_BYTES], PutOptions::default()).await?;
     }
+    // From before its start: it may begin to compare before it is seen to be ready.
+    let (before, began) = (usage::loopback_bytes()?, Instant::now());
     cluster.nodes[2].restart()?;
     cluster.nodes[2].wait_ready(READY_MAX)?;
-    let (before, began) = (usage::loopback_bytes()?, Instant::now());
     let asked = whole(&client).await?;
     let took = began.elapsed();
     let all = usage::loopback_bytes()? - before;
