@@ -70,14 +70,17 @@ fn compare(test: &str, seed: u64, body: fn(u64, Trace)) {
     println!("{test}, seed {seed}: {one}, twice");
 }
 
-/// Runs `body` with every seed, each in a process of its own; the first `compared` of them twice.
-pub fn sweep(test: &str, seeds: Range<u64>, compared: u64, body: fn(u64, Trace)) {
+/// Runs `body` with every seed, each in a process of its own; the first `compared` of them twice. Answers how many
+/// have passed; in such a process, or where one seed is replayed, none.
+pub fn sweep(test: &str, seeds: Range<u64>, compared: u64, body: fn(u64, Trace)) -> u64 {
     let test = test_name(test);
     if is_child(&test) {
-        return child(chosen_seed().expect("a parent names the seed"), body);
+        child(chosen_seed().expect("a parent names the seed"), body);
+        return 0;
     }
     if chosen_seed().is_some() {
-        return compare(&test, 0, body);
+        compare(&test, 0, body);
+        return 0;
     }
     let seeds = chosen_seeds().unwrap_or(seeds);
     let next = AtomicU64::new(seeds.start);
@@ -122,6 +125,7 @@ pub fn sweep(test: &str, seeds: Range<u64>, compared: u64, body: fn(u64, Trace))
         }
         panic!("seeds {all:?} of {test} failed. Seed {seed} ({SEED}={seed} replays it):\n{why}");
     }
+    count
 }
 
 /// A test's path without the crate, which is what the test binary calls it.

@@ -374,6 +374,7 @@ impl Plan {
             hot: keys(self.keys),
             processes_max: self.processes_max(),
             disk_latency: self.disk_latency,
+            copy_rate: None,
         }
     }
 

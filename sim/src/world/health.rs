@@ -1,10 +1,10 @@
 //! How a world is: whether nodes see each other, whose disks are sound, who has ended.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast::{ClusterStatus, NodeStatus};
+use holdfast::{ClusterStatus, NodeStatus, Version};
 use holdfast_core::ids::{NodeId, ObjectName, UploadId};
 use holdfast_core::placement::Layout;
 use node::env::witness::Unwatched;
@@ -77,12 +77,12 @@ impl World {
     }
 
     /// Two replicas on sound disks that do not hold the same; `None`: there are none.
-    pub(crate) fn unequal_replicas(&self) -> Option<String> {
+    pub fn unequal_replicas(&self) -> Option<String> {
         self.oracles.unequal(&*self.layout()?, &self.sound_nodes())
     }
 
     /// The name of the node with this id; `None`: its disk is gone, or it has none yet.
-    pub(crate) fn node_of(&self, id: NodeId) -> Option<String> {
+    pub fn node_of(&self, id: NodeId) -> Option<String> {
         self.oracles.host_of(id)
     }
 
@@ -190,7 +190,7 @@ impl World {
     }
 
     /// What the registry holds for a layout.
-    pub(crate) fn layout(&self) -> Option<Arc<Layout>> {
+    pub fn layout(&self) -> Option<Arc<Layout>> {
         node::registry::layout_of(&self.registry.lock().value(LAYOUT)?).ok()
     }
 
@@ -225,9 +225,17 @@ impl World {
         })
     }
 
-    /// The first of these keys whose record a node's disk would not give, if the node were started now: what really lies
-    /// there, whatever the node knows of it.
+    /// The first of these keys whose record a node's disk would not give, if the node were started now.
     pub fn lacking_record(&self, node: &str, keys: &[String]) -> Option<String> {
+        match self.records_on(node, keys) {
+            Ok(found) => keys.iter().find(|key| !found.contains_key(*key)).cloned(),
+            Err(error) => Some(format!("anything: {error}")),
+        }
+    }
+
+    /// The versions that a node's disk would give of these keys, if the node were started now: what really lies there,
+    /// whatever the node knows of it. An error: why its store cannot be opened.
+    pub fn records_on(&self, node: &str, keys: &[String]) -> Result<BTreeMap<String, Version>, String> {
         let place = self.place(node);
         let env = Env {
             net: Arc::new(place.net.clone()),
@@ -237,15 +245,14 @@ impl World {
             witness: Arc::new(Unwatched),
         };
         self.runtime().block_on(async {
-            let store = match Store::open(&env, StoreOptions::new(&place.settings.cluster)).await {
-                Ok(store) => store,
-                Err(error) => return Some(format!("anything: {error}")),
-            };
-            let is_there = |key: &&String| {
+            let opened = Store::open(&env, StoreOptions::new(&place.settings.cluster)).await;
+            let store = opened.map_err(|error| error.to_string())?;
+            let found = |key: &String| {
                 let name = ObjectName::new(BUCKET, key).expect("a plain key");
-                matches!(store.read(&name, true), Ok(Some((_, record))) if record.is_whole())
+                let (_, record) = store.read(&name, true).ok()??;
+                record.is_whole().then(|| (key.clone(), record.version))
             };
-            keys.iter().find(|key| !is_there(key)).cloned()
+            Ok(keys.iter().filter_map(found).collect())
         })
     }
 

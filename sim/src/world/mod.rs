@@ -5,6 +5,7 @@
 
 mod harm;
 mod health;
+mod nodes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use tokio::time::Instant;
 use crate::ambient::WallClock;
 use crate::browser::web::Doubled;
 use crate::client::{ClientPlace, SimClient};
-use crate::cluster_node::{CLIENT_PORT, NodePlace, ProcessEnd, SCRUBS_EVERY, settings};
+use crate::cluster_node::{CLIENT_PORT, NodePlace, ProcessEnd};
 use crate::disk::{Latency, SimDisk};
 use crate::history::History;
 use crate::hooks;
@@ -105,6 +106,8 @@ pub struct WorldOptions {
     pub processes_max: usize,
     /// How long nodes' disks take, until they are healed; `None`: no time at all.
     pub disk_latency: Option<Latency>,
+    /// Bytes a second that a node copies at most of what moves to it; `None`: no limit.
+    pub copy_rate: Option<u64>,
 }
 
 impl Default for WorldOptions {
@@ -128,6 +131,7 @@ impl Default for WorldOptions {
             hot: Vec::new(),
             processes_max: 48,
             disk_latency: None,
+            copy_rate: None,
         }
     }
 }
@@ -223,49 +227,9 @@ impl World {
         };
         world.trace.line(format_args!("seed {seed}: {options:?}"));
         world.start_registry();
-        (0..options.nodes).for_each(|number| world.add_node(number, options));
+        (0..options.nodes).for_each(|_| drop(world.add_node(options)));
         (0..options.clients).for_each(|number| world.add_client(number, options));
         world
-    }
-
-    fn add_node(&mut self, number: usize, options: &WorldOptions) {
-        let name = format!("n{number}");
-        let host = self.fabric.add_machine(&name, options.link);
-        let mut random = self.random.fork(&name);
-        let mut settings = settings(options.nodes, &zone_of(&name), options.lease_ttl);
-        settings.fsync = options.fsync;
-        settings.checkpoint_log = options.checkpoint_log;
-        settings.reserve = Some(options.reserve);
-        settings.stop_grace = options.stop_grace;
-        settings.upload_expiry = options.upload_expiry;
-        settings.tombstone_expiry = options.upload_expiry;
-        settings.patience = options.patience;
-        // So that it meets whatever else goes wrong.
-        settings.scrub_every = SCRUBS_EVERY * options.upload_expiry;
-        let place = NodePlace {
-            host,
-            disk: SimDisk::new(&name, random.fork("disk"), self.trace.clone()),
-            net: SimNet::new(self.fabric.clone(), host),
-            clock: WallClock::ahead(random.log_ms(1, 2_000)),
-            settings: Arc::new(settings),
-            trace: self.trace.clone(),
-            end: Arc::new(Mutex::new(ProcessEnd::default())),
-            fabric: self.fabric.clone(),
-            oracles: self.oracles.clone(),
-            next_version: Arc::default(),
-            random,
-            name: name.clone(),
-        };
-        place.disk.set_latency(options.disk_latency);
-        self.nodes.insert(name.clone(), place);
-        self.start_node(&name);
-    }
-
-    fn start_node(&mut self, node: &str) {
-        let place = self.place(node).clone();
-        place.end.lock().ended = None;
-        let process = self.fabric.start_process(place.host);
-        self.run_on(&process, place.run());
     }
 
     /// Spawns a task of a process.

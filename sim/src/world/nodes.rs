@@ -1,0 +1,57 @@
+//! The machines of a world's nodes: those that it begins with, and those that it grows by.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::{World, WorldOptions, zone_of};
+use crate::ambient::WallClock;
+use crate::cluster_node::{NodePlace, ProcessEnd, SCRUBS_EVERY, settings};
+use crate::disk::SimDisk;
+use crate::net::SimNet;
+
+impl World {
+    /// Starts a node on a new machine with an empty disk, and answers its name. Clients hear of it from the others. In
+    /// the wire mode only as the world is made: its network has room for the machines of that moment.
+    pub fn add_node(&mut self, options: &WorldOptions) -> String {
+        let name = format!("n{}", self.nodes.len());
+        let host = self.fabric.add_machine(&name, options.link);
+        let mut random = self.random.fork(&name);
+        let mut settings = settings(options.nodes, &zone_of(&name), options.lease_ttl);
+        settings.fsync = options.fsync;
+        settings.checkpoint_log = options.checkpoint_log;
+        settings.reserve = Some(options.reserve);
+        settings.stop_grace = options.stop_grace;
+        settings.upload_expiry = options.upload_expiry;
+        settings.tombstone_expiry = options.upload_expiry;
+        settings.patience = options.patience;
+        settings.copy_rate = options.copy_rate;
+        // So that it meets whatever else goes wrong.
+        settings.scrub_every = SCRUBS_EVERY * options.upload_expiry;
+        let place = NodePlace {
+            host,
+            disk: SimDisk::new(&name, random.fork("disk"), self.trace.clone()),
+            net: SimNet::new(self.fabric.clone(), host),
+            clock: WallClock::ahead(random.log_ms(1, 2_000)),
+            settings: Arc::new(settings),
+            trace: self.trace.clone(),
+            end: Arc::new(Mutex::new(ProcessEnd::default())),
+            fabric: self.fabric.clone(),
+            oracles: self.oracles.clone(),
+            next_version: Arc::default(),
+            random,
+            name: name.clone(),
+        };
+        place.disk.set_latency(options.disk_latency);
+        self.nodes.insert(name.clone(), place);
+        self.start_node(&name);
+        name
+    }
+
+    pub(super) fn start_node(&mut self, node: &str) {
+        let place = self.place(node).clone();
+        place.end.lock().ended = None;
+        let process = self.fabric.start_process(place.host);
+        self.run_on(&process, place.run());
+    }
+}
