@@ -64,6 +64,45 @@ fn seed(seed: u64, trace: Trace) {
     ends_as_planned(bed, asked, is_given_up);
 }
 
+// Nodes register again one after the other, and all of them answer all the time.
+#[test]
+fn a_move_goes_on_while_only_some_nodes_are_registered_again() {
+    let test = concat!(module_path!(), "::a_move_goes_on_while_only_some_nodes_are_registered_again");
+    isolate::sweep(test, 0..1, 0, |seed, trace| {
+        let (mut bed, asked, [_, late @ ..]) = draining(seed, trace);
+        late.iter().for_each(|node| bed.world.cut(node, REGISTRY));
+        bed.world.registry().lock().revoke_all();
+        bed.run_for(bed.options.lease_ttl);
+        late.iter().for_each(|node| bed.world.heal(node, REGISTRY));
+        ends_as_planned(bed, asked, false);
+    });
+}
+
+#[test]
+fn a_controller_that_has_just_started_gives_no_move_up() {
+    let test = concat!(module_path!(), "::a_controller_that_has_just_started_gives_no_move_up");
+    isolate::sweep(test, 0..1, 0, |seed, trace| {
+        let (mut bed, asked, [controller, far @ ..]) = draining(seed, trace);
+        far.iter().for_each(|node| bed.world.slow_down(node, &controller, Duration::from_millis(50)));
+        bed.world.kill(&controller);
+        bed.world.restart(&controller);
+        ends_as_planned(bed, asked, false);
+    });
+}
+
+/// One of five nodes has just begun to be drained. With the controller, and two others that stay.
+fn draining(seed: u64, trace: Trace) -> (Bed, Move, [String; 3]) {
+    let mut bed = Bed::new(seed, trace, 5, 1);
+    let asked = Change::Drain.begin(&mut bed, &mut Random::new(seed, "drained"));
+    bed.wait_for("the move begins", Duration::from_millis(10), |layout| layout.version > asked.from.version);
+    let controller = asked.planned.planner(|_| true).unwrap();
+    let mut others =
+        asked.planned.nodes.iter().filter(|(id, node)| **id != controller && node.leaving.is_none());
+    let mut other = || *others.next().unwrap().0;
+    let names = [controller, other(), other()].map(|id| bed.name_of(id));
+    (bed, asked, names)
+}
+
 /// `may_begin_anew`: the same move may be given up, and made later.
 fn ends_as_planned(mut bed: Bed, mut asked: Move, may_begin_anew: bool) {
     let out_after = bed.options.patience.out_after;
