@@ -54,10 +54,12 @@ impl Operator {
 
     /// It says these words, and the layout stays.
     fn is_refused(&self, words: &str, says: &str) {
-        let before = self.json("status")["layout_version"].clone();
+        // As the registry has it: a status may come from a node that has not heard yet.
+        let version = || self.json("plan")["layout_version"].clone();
+        let before = version();
         let refusal = self.run(words).unwrap_err();
         assert!(refusal.contains(says), "{words}: {refusal}");
-        assert_eq!(self.json("status")["layout_version"], before, "{words}");
+        assert_eq!(version(), before, "{words}");
     }
 }
 
@@ -76,6 +78,15 @@ fn three_and_one() -> (Cluster, Operator) {
         .nodes
         .push(Node::start(NodeOptions { zone, replication, bootstrap_nodes, extra, ..own }).unwrap());
     let operator = Operator::of(&cluster.nodes[0]);
+    cluster.wait_ready().unwrap();
+    // Any of them may be the one that answers.
+    for node in &cluster.nodes {
+        let url = format!("{}/metrics", node.url());
+        let knows_all = async || {
+            request("GET", &url, &[], &[], PATIENCE).unwrap().text().contains("state=\"registered\"} 4")
+        };
+        play(until("it knows the fourth", PATIENCE, knows_all));
+    }
     operator.until_status("up, not in the layout", 1);
     operator.run("wait --nodes 3").unwrap();
     (cluster, operator)
@@ -128,5 +139,5 @@ fn what_cannot_be_is_refused_before_anything_changes() {
     operator.run(planned.trim_end().split_once("to have it so: node cluster ").unwrap().1).unwrap();
     operator.run("resume").unwrap();
     operator.until_status("1024 whole, 0 degraded, 0 unavailable; 0 are moving", 1);
-    assert_eq!(operator.json("status")["replication"], 4);
+    operator.until_status("copies of each object: 4", 1);
 }

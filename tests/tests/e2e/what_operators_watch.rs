@@ -5,8 +5,10 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use holdfast_tests::cluster::{Cluster, RegistryKind};
+use holdfast_tests::cluster::{Cluster, READY_MAX, RegistryKind};
 use holdfast_tests::http::request;
+
+use crate::scene::{play, until};
 
 /// The names of Holdfast's metrics in a text.
 fn named(text: &str) -> BTreeSet<&str> {
@@ -23,6 +25,7 @@ fn every_metric_that_an_alert_or_a_panel_asks_for_is_there() {
     };
     // Of requests there is something to tell once there was one.
     assert_eq!(get("/o/watched/none").status, 404);
+    play(until("there was a census", READY_MAX, async || get("/metrics").text().contains("census_age")));
     let told = get("/metrics").text();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/deploy");
     for file in ["alerts.yml", "dashboard.json"] {
