@@ -114,7 +114,9 @@ fn a_plan_tells_what_is_copied_then() {
     operator.until_status("drained: can be stopped", 1);
     assert_eq!(counted(&cluster.nodes[3], "copied_bytes"), BODY_BYTES);
     operator.until_status(" 0 B ", 1);
-    operator.until_status("s ago", 4);
+    let is_scrubbed = |node: &Value| node["report"]["scrubbed_ms_ago"].is_u64();
+    let are_all = async || operator.json("status")["nodes"].as_array().unwrap().iter().all(is_scrubbed);
+    play(until("every node is scrubbed", PATIENCE, are_all));
     operator.until_status("last census: each node that answers has compared its copies within", 1);
 }
 
