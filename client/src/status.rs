@@ -80,7 +80,7 @@ pub struct NodeStatus {
 pub struct NodeReport {
     /// Records that it holds, tombstones included.
     pub records: u64,
-    /// The bytes of their keys, heads and bodies. On the disk small ones take up to three times as much.
+    /// The bytes of their keys, heads and bodies. On the disk objects of 1 KiB take about twice as much.
     pub bytes: u64,
     /// Of the disk that its data folder is on.
     pub free_bytes: u64,
