@@ -332,3 +332,17 @@ async fn only_so_many_uploads_come_in_at_a_time() {
     uploads.close(UploadId(0));
     begin(1024).await.unwrap();
 }
+
+/// The disk tells of it once: the seal's own sync would succeed, over bytes that are lost.
+#[tokio::test]
+async fn a_sync_that_fails_while_chunks_come_in_is_not_forgotten() {
+    let (disk, object) = (new_disk(1), Object::new(8 * CHUNK_BYTES));
+    let uploads = start(&disk, Blocking::InPlace);
+    object.send(&uploads, 0..7).await.unwrap();
+    tokio::task::yield_now().await;
+    disk.set_fault(DiskFault::SyncError, Some(Strike::always(FileKind::Uploads)));
+    object.send(&uploads, [7]).await.unwrap();
+    tokio::task::yield_now().await;
+    disk.set_fault(DiskFault::SyncError, None);
+    assert!(matches!(object.seal(&uploads).await, Err(UploadError::Failed(_))));
+}

@@ -9,13 +9,14 @@
 //! themselves says which of them a loss of power has left.
 
 mod contents;
+mod early_sync;
 mod error;
 mod footer;
 mod names;
+mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -32,7 +33,9 @@ use tokio::sync::{OnceCell, Semaphore, oneshot};
 use crate::env::{Blocking, Disk, DiskFile, Env, real, settle, tasks};
 use crate::store::{is_out_of_files, write_again};
 use contents::Contents;
+use early_sync::Syncs;
 use names::Names;
+use stored::{read_range, tree_of, whole_body};
 
 pub use error::UploadError;
 pub use footer::Footer;
@@ -105,6 +108,8 @@ pub struct Uploads {
     disk: Arc<dyn Disk>,
     blocking: Blocking,
     turns: Arc<Semaphore>,
+    /// See [`early_sync`].
+    early_turn: Arc<Semaphore>,
     coming: Arc<Mutex<BTreeMap<UploadId, Coming>>>,
     names: Arc<Names>,
 }
@@ -124,6 +129,7 @@ struct Upload {
     /// How many bytes were found then.
     found_bytes: u64,
     sealed: OnceCell<LargeBody>,
+    syncs: Syncs,
 }
 
 fn path(id: UploadId) -> String {
@@ -139,6 +145,7 @@ impl Uploads {
             disk: env.disk.clone(),
             blocking: env.blocking,
             turns: Arc::new(Semaphore::new(TURNS)),
+            early_turn: Arc::new(Semaphore::new(1)),
             coming: Arc::default(),
             names: Arc::default(),
         })
@@ -157,12 +164,17 @@ impl Uploads {
         if len == 0 || len > CHUNK_BYTES || index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
             return Err(UploadError::Beyond(index));
         }
+        let hashed = bytes.clone();
+        let check = move || match ChunkHasher::new(index).update(&hashed).finish(false) {
+            hash if expected.is_some_and(|expected| expected != hash) => Err(UploadError::Corrupt(index)),
+            hash => Ok(hash),
+        };
+        // No file is made for a chunk that is refused.
+        let checked = if self.is_coming(id) { None } else { Some(self.perform(check.clone()).await?) };
         let upload = self.coming(id, true).await?;
-        self.perform(move || {
-            let hash = ChunkHasher::new(index).update(&bytes).finish(false);
-            if expected.is_some_and(|expected| expected != hash) {
-                return Err(UploadError::Corrupt(index));
-            }
+        let grown = upload.clone();
+        let written = self.perform(move || {
+            let hash = checked.map_or_else(check, Ok)?;
             match upload.contents.lock().on_chunk(index, Chunk { hash, len }) {
                 ChunkRule::Write => {}
                 ChunkRule::Held => return Ok(hash),
@@ -174,8 +186,8 @@ impl Uploads {
             written?;
             upload.file.let_go(index * CHUNK_BYTES, len);
             Ok(hash)
-        })
-        .await
+        });
+        written.await.inspect(|_| self.sync_early(grown, len))
     }
 
     /// The chunks that are surely here, in order.
@@ -245,8 +257,12 @@ impl Uploads {
             Ok(written.file.write_at(size, &end)?)
         })
         .await?;
-        let (number, upload) = (upload.number, upload.clone());
-        let synced = self.perform(move || upload.file.sync_data().map_err(|error| unsynced(&error)));
+        let (number, upload, names) = (upload.number, upload.clone(), self.names.clone());
+        let synced = self.perform(move || {
+            let _alone = upload.syncs.alone();
+            names.check()?;
+            upload.file.sync_data().map_err(|error| names.on_failed(&error))
+        });
         // Both to their ends: an error of one must not hide that of the other.
         let (synced, named) = join(synced, self.sync_name(number)).await;
         synced.and(named)
@@ -492,7 +508,8 @@ impl Uploads {
             None => Contents::found(chunks, zeros),
         };
         let contents = Mutex::new(contents);
-        Ok(Arc::new(Upload { file, number, contents, found, found_bytes: len, sealed: OnceCell::new() }))
+        let (sealed, syncs) = (OnceCell::new(), Syncs::default());
+        Ok(Arc::new(Upload { file, number, contents, found, found_bytes: len, sealed, syncs }))
     }
 
     /// Has work done that asks the disk.
@@ -536,42 +553,4 @@ fn unread(index: u64, error: &io::Error) -> UploadError {
         tracing::warn!(chunk = index, %error, "stored bytes of an upload cannot be read");
     }
     UploadError::Damaged(index)
-}
-
-/// The hash tree above these chunks of a file.
-fn tree_of(file: &dyn DiskFile, size: u64, chunks: Vec<Hash>) -> Result<Vec<Hash>, UploadError> {
-    let mut tree = chunks;
-    if let [only] = &mut tree[..] {
-        // Its hash among others is not its hash alone.
-        *only = hash_of(file, 0, size, true)?;
-    }
-    HashTree::new(size).grow(&mut tree);
-    Ok(tree)
-}
-
-/// What a file with a footer is, if its bytes are those that were sealed.
-fn whole_body(
-    file: &dyn DiskFile,
-    upload: UploadId,
-    footer: Footer,
-    chunks: Vec<Hash>,
-) -> Result<Option<LargeBody>, UploadError> {
-    let Footer { owner: name, size } = footer;
-    let tree = tree_of(file, size, chunks)?;
-    let Some((root, below)) = tree.split_last() else { return Ok(None) };
-    let mut hash = [0; 32];
-    file.read_at(size + 32 * below.len() as u64, &mut hash).map_err(|error| unread(0, &error))?;
-    Ok((*root == hash).then_some(LargeBody { name, upload, size, hash }))
-}
-
-fn hash_of(file: &dyn DiskFile, index: u64, len: u64, is_only: bool) -> Result<Hash, UploadError> {
-    let start = index * CHUNK_BYTES;
-    Ok(ChunkHasher::new(index).update(&read_range(file, start..start + len)?).finish(is_only))
-}
-
-/// Bytes of one chunk.
-fn read_range(file: &dyn DiskFile, place: Range<u64>) -> Result<Bytes, UploadError> {
-    let bytes = usize::try_from(place.end - place.start).expect("a chunk is short");
-    let bytes = file.read(place.start, bytes).map_err(|error| unread(place.start / CHUNK_BYTES, &error))?;
-    Ok(bytes.into())
 }

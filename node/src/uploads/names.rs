@@ -1,5 +1,7 @@
-//! Which uploads' files have durable names: one sync of their folder is enough for all that were opened before it.
+//! Which uploads' files have durable names: one sync of their folder is enough for all that were opened before it. And
+//! whether any sync, of the folder or of a file, has failed.
 
+use std::io;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -34,6 +36,12 @@ impl Names {
     /// Errors once a sync has failed.
     pub(super) fn check(&self) -> Result<(), UploadError> {
         self.failed.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// The sync of an upload's file has failed. Perhaps nobody waits for it.
+    pub(super) fn on_failed(&self, error: &io::Error) -> UploadError {
+        tracing::error!(%error, "the file of an upload cannot be synced");
+        self.failed.get_or_init(|| UploadError::Failed(error.to_string())).clone()
     }
 
     /// Makes the name of this file durable, if it is not. Blocks.
