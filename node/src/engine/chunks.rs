@@ -12,6 +12,7 @@ use futures_util::stream::FuturesUnordered;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash};
 use holdfast_core::ids::{NodeId, ObjectName, UploadId};
+use holdfast_core::register::Quorum;
 use holdfast_core::sometimes;
 use holdfast_core::upload::held_by_majority;
 use holdfast_proto::v1;
@@ -24,6 +25,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use asking::ask_majority;
 
 use super::uploads::{gone, proof_from_wire};
+use super::view::ClusterView;
 use super::write::no_layout;
 use super::{Engine, Inner};
 use crate::peer::LinkError;
@@ -199,7 +201,7 @@ impl Inner {
             let view = self.view().ok_or_else(no_layout)?;
             let quorum = view.quorum(body.name.partition());
             let here = Some(self.me).filter(|me| quorum.contains(*me));
-            let order = here.into_iter().chain(self.read_order(quorum)).collect();
+            let order = here.into_iter().chain(self.chunk_order(&view, quorum)).collect();
             let is_good = |chunk: &Proved| {
                 let is_proved = body.is_proved(index, chunk);
                 sometimes!(!is_proved, "a node is sent a chunk that is not the object's");
@@ -235,7 +237,7 @@ impl Inner {
         let is_good = |chunk: &Proved| chunk.proof.is_empty() || body.is_proved(index, chunk);
         loop {
             let view = self.view()?;
-            let order = self.read_order(view.quorum(body.name.partition()));
+            let order = self.chunk_order(&view, view.quorum(body.name.partition()));
             match self.chunk_from(order, body, index, is_good, begun + FETCH_TIME).await {
                 Ok(chunk) => return Some(chunk),
                 Err(Lacks { is_any_silent: true, .. }) if begun.elapsed() < patience => {}
@@ -244,6 +246,13 @@ impl Inner {
             // A connection may only be coming up.
             sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// The other replicas, in turn.
+    fn chunk_order(&self, view: &ClusterView, quorum: &Quorum) -> Vec<NodeId> {
+        let zone_of = |node| view.nodes.get(&node).map(|entry| &entry.zone);
+        let is_near = |node| zone_of(node) == zone_of(self.me);
+        nearest_first(self.read_order(quorum), |node| self.links.is_healthy(node), is_near)
     }
 
     /// Asks one replica after the other. When one takes long the next is asked beside it: the line may only be slow.
@@ -314,5 +323,30 @@ impl Inner {
             Ok(Reply::Error(detail)) => Err(Error::try_from(detail).ok().map(|error| error.code)),
             _ => Err(None),
         }
+    }
+}
+
+/// Bytes that cross zones are slower, and often paid for. A node that is suspected comes last wherever it is.
+fn nearest_first(
+    mut nodes: Vec<NodeId>,
+    is_healthy: impl Fn(NodeId) -> bool,
+    is_near: impl Fn(NodeId) -> bool,
+) -> Vec<NodeId> {
+    nodes.sort_by_cached_key(|&node| (!is_healthy(node), !is_near(node)));
+    nodes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_healthy_replica_of_the_own_zone_is_asked_first_and_the_others_keep_their_turn() {
+        let order = nearest_first(
+            [4, 1, 3, 2].map(NodeId).into(),
+            |node| node.0 != 3,
+            |node| node.0 == 2 || node.0 == 3,
+        );
+        assert_eq!(order, [2, 4, 1, 3].map(NodeId));
     }
 }
