@@ -105,6 +105,8 @@ pub(crate) struct NodeClients {
     pub(crate) objects: ObjectsClient<NodeChannel>,
     pub(crate) chunks: ChunksClient<NodeChannel>,
     pub(crate) cluster: ClusterClient<NodeChannel>,
+    /// What they all go over.
+    pub(crate) channel: NodeChannel,
 }
 
 impl Client {
@@ -199,7 +201,8 @@ impl Client {
             url: url.into(),
             objects: ObjectsClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),
             chunks: ChunksClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),
-            cluster: ClusterClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX),
+            cluster: ClusterClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),
+            channel,
         };
         if nodes.len() <= slot.index() {
             nodes.resize(slot.index() + 1, None);

@@ -5,7 +5,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_core::client::Kind;
 use holdfast_core::condition::Condition;
-use holdfast_core::error::{Code, Error as CoreError};
 use holdfast_core::ids::{ObjectName, OpId};
 use holdfast_core::term::Version;
 use holdfast_proto::convert::condition_to_wire;
@@ -13,7 +12,6 @@ use holdfast_proto::v1;
 use tokio::time::timeout;
 
 use crate::client::Client;
-use crate::delete::DeleteOptions;
 use crate::drive::{Attempt, Attempted, Call, drive};
 use crate::error::Error;
 use crate::object::ObjectInfo;
@@ -37,10 +35,16 @@ pub struct CopyOptions {
     pub op_id: Option<OpId>,
 }
 
+#[derive(Clone, Copy)]
+enum Verb {
+    Copy,
+    Rename,
+}
+
 impl Client {
     /// Writes what the key `from` holds to the key `to` of the same bucket, with its metadata and content type.
     ///
-    /// Errors: `NotFound`, `ConditionFailed` (of either key), `Invalid`, and what [`Code`] says of all calls.
+    /// Errors: `NotFound`, `ConditionFailed` (of either key), `Invalid`, and what [`Code`](crate::Code) says of all calls.
     pub async fn copy(
         &self,
         bucket: &str,
@@ -51,11 +55,12 @@ impl Client {
         // For how long it may take. Whether there is anything to copy is the copy's own to say.
         let head = timeout(self.timeout_or(options.timeout), self.head(bucket, from)).await;
         let size = head.ok().and_then(Result::ok).map_or(0, |head| head.info.size);
-        self.copy_sized(bucket, from, to, options, size).await
+        self.copy_sized(Verb::Copy, bucket, from, to, options, size).await
     }
 
     async fn copy_sized(
         &self,
+        verb: Verb,
         bucket: &str,
         from: &str,
         to: &str,
@@ -82,14 +87,14 @@ impl Client {
             from_version: options.from_version.map(|version| version.to_text()).unwrap_or_default(),
             ..v1::CopyRequest::default()
         };
-        drive(self, call, |attempt| send(attempt, message.clone())).await.result
+        drive(self, call, |attempt| send(verb, attempt, message.clone())).await.result
     }
 
-    /// Gives an object another key: copies it, and deletes what was copied. In between both keys are there, at no time
-    /// neither. What somebody else writes to the old key meanwhile stays.
+    /// Gives an object another key: a node copies it, and deletes what was copied. In between both keys are there, at no
+    /// time neither. What somebody else writes to the old key meanwhile stays.
     ///
-    /// Errors: those of [`Self::copy`], and of deleting: its message says that both keys may be there then. To repeat
-    /// it under its op id, [`CopyOptions::from_version`] must say what is to be deleted.
+    /// Errors: those of [`Self::copy`]. After `OutcomeUnknown` both keys may be there, and [`Self::outcome`] speaks of
+    /// the copy alone. To repeat it under its op id, [`CopyOptions::from_version`] must say what is to be deleted.
     pub async fn rename(
         &self,
         bucket: &str,
@@ -109,22 +114,16 @@ impl Client {
             (None, head) => head.map(|head| (head.info.version, head.info.size))?,
         };
         let options = CopyOptions { from_version: Some(version), ..options };
-        let info = self.copy_sized(bucket, from, to, options, size).await?;
-        let condition = Condition::IfVersion(version);
-        let delete = DeleteOptions { condition, timeout: options.timeout, op_id: None };
-        match self.delete(bucket, from, delete).await {
-            Err(error) if !matches!(error.code(), Code::ConditionFailed(_)) => {
-                let message = format!("{to} is there, but {from} may be, too: {}", error.message());
-                let told = Error::from(CoreError::owned(error.code().clone(), message));
-                Err(told.with_op_id(error.op_id()))
-            }
-            _ => Ok(info),
-        }
+        self.copy_sized(Verb::Rename, bucket, from, to, options, size).await
     }
 }
 
-async fn send(mut attempt: Attempt, mut message: v1::CopyRequest) -> Attempted<ObjectInfo> {
+async fn send(verb: Verb, mut attempt: Attempt, mut message: v1::CopyRequest) -> Attempted<ObjectInfo> {
     message.op_id = Bytes::copy_from_slice(&attempt.op_id.to_bytes());
     message.retry = attempt.retry;
-    put::written(attempt.node.objects.copy(attempt.request(message)).await)
+    let request = attempt.request(message);
+    put::written(match verb {
+        Verb::Copy => attempt.node.objects.copy(request).await,
+        Verb::Rename => attempt.node.objects.rename(request).await,
+    })
 }

@@ -77,7 +77,7 @@ impl Error {
             Failure::Unavailable => "no node could be reached in time. It did not happen",
             Failure::Timeout => "no answer within the deadline",
             Failure::OutcomeUnknown => {
-                "no answer within the deadline: it may or may not have happened. Ask for its outcome, or repeat it with the same op id"
+                "no answer has settled it: it may or may not have happened. Ask for its outcome, or repeat it with the same op id"
             }
             Failure::Integrity => "what came does not have the object's BLAKE3, from any node",
         };

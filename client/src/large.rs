@@ -28,7 +28,7 @@ use crate::get::{GetOptions, Got};
 use crate::object::ObjectInfo;
 use crate::pace::{PARALLEL_MAX, Pace};
 use crate::put::{self, PutOp, PutOptions};
-use crate::{tasks, wire};
+use crate::{chunk_answer, tasks, wire};
 
 /// A slow disk makes so many bytes durable in a millisecond.
 const SEALED_BYTES_PER_MS: u64 = 8 << 10;
@@ -183,11 +183,11 @@ impl Client {
             index,
         };
         let call = Call::read(Some(name.partition()), timeout);
-        let send = |mut attempt: Attempt| {
-            let message = message.clone();
+        let send = |attempt: Attempt| {
+            let request = attempt.request(message.clone());
             async move {
-                match attempt.node.chunks.read(attempt.request(message)).await {
-                    Ok(answer) => proved(&large.info, index, answer.into_inner()),
+                match chunk_answer::read_chunk(attempt.node.channel, request).await {
+                    Ok(answer) => proved(&large.info, index, answer),
                     Err(status) => wire::failed(&status),
                 }
             }
@@ -273,16 +273,22 @@ impl Client {
         if condition == Condition::Always {
             return Ok(());
         }
-        let (current, tombstone) = match self.head(name.bucket.as_str(), name.key.as_str()).await {
-            Ok(head) => (Some(head.info.version), None),
-            Err(error) if error.is_not_found() => (None, error.version()),
-            Err(error) => return Err(error),
+        let message = v1::BeginRequest {
+            bucket: name.bucket.as_str().to_owned(),
+            key: name.key.as_str().to_owned(),
+            condition: condition_to_wire(condition),
+            ..v1::BeginRequest::default()
         };
-        if condition.holds(current) {
-            return Ok(());
-        }
-        let message = "the condition does not hold: nothing was sent";
-        Err(CoreError::new(Code::ConditionFailed(current), message).with_tombstone(tombstone).into())
+        let send = |mut attempt: Attempt| {
+            let message = message.clone();
+            async move {
+                match attempt.node.chunks.begin(attempt.request(message)).await {
+                    Ok(_) => wire::answered(Answer::Ok, ()),
+                    Err(status) => wire::failed(&status),
+                }
+            }
+        };
+        drive(self, Call::read(Some(name.partition()), self.timeout_or(None)), send).await.result
     }
 
     async fn write_chunk(

@@ -49,6 +49,7 @@
 
 mod ambient;
 mod attempts;
+mod chunk_answer;
 mod client;
 mod connect;
 mod copy;

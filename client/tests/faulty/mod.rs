@@ -345,6 +345,10 @@ impl Objects for Peer {
         self.answer(|truth| truth.delete(&delete)).await
     }
 
+    async fn rename(&self, _: Request<v1::CopyRequest>) -> Result<Response<v1::PutResponse>, Status> {
+        Err(Status::unimplemented("to the client it is a copy"))
+    }
+
     async fn copy(&self, request: Request<v1::CopyRequest>) -> Result<Response<v1::PutResponse>, Status> {
         let v1::CopyRequest { bucket, key, op_id, condition, retry, from_key, .. } = request.into_inner();
         self.answer(|truth| {

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 
-use super::body::Charge;
+use super::body::{Charge, MESSAGE_BYTES_MAX};
 use super::leaving::{Leaving, Waiting};
 use crate::counted::{Counted, Moved};
 use crate::env::{BoxIo, Listener, tasks};
@@ -42,8 +42,9 @@ const HEADER_BYTES_MAX: usize = 64 << 10;
 const PING_EVERY: Duration = Duration::from_secs(20);
 /// HTTP/2 requests at a time on one connection.
 const STREAMS_MAX: u32 = 1024;
-/// HTTP/2 flow control: one largest body in flight per request, some of them per connection.
-const STREAM_WINDOW_BYTES: u32 = 2 << 20;
+/// HTTP/2 flow control: one largest body in flight per request, some of them per connection. A put that waits
+/// for its disks holds a whole window.
+const STREAM_WINDOW_BYTES: u32 = MESSAGE_BYTES_MAX as u32;
 /// Twice the default: half the work for a large body.
 const FRAME_BYTES: u32 = 32 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;

@@ -28,7 +28,7 @@ pub const DRAIN_BYTES_MAX: u64 = 64 << 20;
 /// Time for that.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(60);
 /// A request body that is so much behind [`BYTES_PER_S_MIN`] is given up.
-const BEHIND_MAX: Duration = Duration::from_secs(30);
+pub(super) const BEHIND_MAX: Duration = Duration::from_secs(30);
 /// Slower than any line that somebody would use it over: who sends less holds memory that others need.
 const BYTES_PER_S_MIN: u64 = 4 << 10;
 /// What a piece of a body takes beside its bytes: bodies may come byte by byte.
@@ -230,7 +230,7 @@ where
 /// An error of ours on its way through other code's bodies.
 #[derive(Debug, thiserror::Error)]
 #[error("{error}")]
-struct Refused {
+pub(super) struct Refused {
     error: Error,
     /// What tonic looks for along the sources, and answers with.
     #[source]
@@ -238,13 +238,13 @@ struct Refused {
 }
 
 impl Refused {
-    fn boxed(error: Error) -> BodyError {
+    pub(super) fn boxed(error: Error) -> BodyError {
         let status = to_status(&error);
         Box::new(Self { error, status })
     }
 }
 
-fn stalled() -> Error {
+pub(super) fn stalled() -> Error {
     Error::new(
         Code::Timeout,
         "the request's body arrives too slowly: nothing for 30 s, or that much behind 4 KiB a second",

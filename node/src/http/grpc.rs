@@ -60,6 +60,10 @@ impl Dialect {
     }
 }
 
+/// Among the extensions of a request that brings any number of messages: its service bounds their memory and time.
+#[derive(Clone)]
+pub(super) struct ClientStreaming;
+
 /// Passes a request to `service`, whose messages may have `limit` bytes.
 pub(super) async fn call<S>(
     service: S,
@@ -124,6 +128,9 @@ async fn admit(
         Dialect::Native | Dialect::Web => limit + 16,
     };
     if request.version() >= Version::HTTP_2 {
+        if request.extensions().get::<ClientStreaming>().is_some() {
+            return Ok(request);
+        }
         let announced =
             request.headers().get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
         let request = request.map(|body| Guarded::new(body, charge));
@@ -148,7 +155,7 @@ async fn admit(
     }
 }
 
-fn too_large(limit: usize) -> Error {
+pub(super) fn too_large(limit: usize) -> Error {
     Error::owned(
         Code::TooLarge(limit as u64),
         format!("the request is over the limit of {limit} bytes: send less at once"),

@@ -18,6 +18,8 @@ mod range;
 mod read;
 mod reply;
 mod route;
+mod streamed_put;
+mod streams;
 mod write;
 
 pub(crate) use accept::CONNECTIONS_MAX;

@@ -1,4 +1,4 @@
-//! The bodies of plain PUTs: of any length, read in pieces of one size, in memory that all of them share.
+//! The bodies of plain PUTs and of `Streams.Put`: of any length, read in pieces of one size, in memory that all of them share.
 //!
 //! Room for a piece is set aside before it is read, and is free again once nobody has the piece any more. Who finds
 //! none waits: a body that is refused in the middle has to come again from its start. Nobody waits with a piece that is
@@ -22,7 +22,7 @@ const ROOM_BYTES: usize = 512 << 20;
 /// As many more for those that announce one piece at most: large and silent ones do not keep them out.
 const SMALL_ROOM_BYTES: usize = 64 << 20;
 /// About the most that a connection hands over at a time: by so much the reading goes beyond a piece.
-const FRAME_BYTES: usize = 64 << 10;
+pub(super) const FRAME_BYTES: usize = 64 << 10;
 /// A body that has not begun waits so long for room: its client can soon go elsewhere.
 const BEGIN_WITHIN: Duration = Duration::from_secs(10);
 /// One that has begun: as long as its pieces may take to be written, which is what the others wait for.
@@ -108,7 +108,9 @@ where
         let taken = room.take(wanted, is_small, within).await?;
         body.on_rest(left_at.elapsed());
         // At once: a buffer that doubles ends twice as large as its room, and leaves as much again to the allocator.
-        rest.reserve(to_come.unwrap_or(0).min((size + FRAME_BYTES).saturating_sub(rest.len())));
+        // A body of unknown length may be a few bytes, unless it has filled a piece before.
+        let to_come = to_come.unwrap_or(if rest.is_empty() { 0 } else { usize::MAX });
+        rest.reserve(to_come.min((size + FRAME_BYTES).saturating_sub(rest.len())));
         // A little more than a piece: whether it is the last one.
         while rest.len() <= size {
             let Some(frame) = body.frame().await else {

@@ -10,6 +10,7 @@ use holdfast_core::error::{Code, Error};
 use holdfast_proto::v1::chunks_server::ChunksServer;
 use holdfast_proto::v1::cluster_server::ClusterServer;
 use holdfast_proto::v1::objects_server::ObjectsServer;
+use holdfast_proto::v1::streams_server::StreamsServer;
 use http::header::{ACCEPT_RANGES, ALLOW, CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderName, ORIGIN};
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use http_body::Body as _;
@@ -27,6 +28,7 @@ use super::body::{
 use super::object_path::Target;
 use super::pieces::Room;
 use super::route::{Route, Rpc, route};
+use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
 use super::{grpc, listing, probes, read, reply, write};
 use crate::env::Ambient;
 use crate::metrics::{MethodMetrics, Metrics};
@@ -67,7 +69,16 @@ impl<O: Operations> ClientPort<O> {
     ) -> Self {
         let objects = ObjectsService::new(operations.clone(), ambient.clone(), metrics.clone());
         let server = ObjectsServer::new(objects.clone()).max_encoding_message_size(usize::MAX);
+        let (puts, large_answers) = (Room::default(), Budget::default());
+        let streams = StreamsService {
+            writer: objects.writer.clone(),
+            metrics: metrics.clone(),
+            room: puts.clone(),
+            messages: Budget::default(),
+            answers: large_answers.clone(),
+        };
         let parts = Parts {
+            streams: StreamsServer::new(streams).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX),
             one: server.clone().max_decoding_message_size(MESSAGE_BYTES_MAX),
             many: server.max_decoding_message_size(MANY_MESSAGE_BYTES_MAX),
             chunks: ChunksServer::new(objects.clone())
@@ -82,9 +93,9 @@ impl<O: Operations> ClientPort<O> {
             ambient,
             metrics,
             answers: Budget::default(),
-            large_answers: Budget::default(),
+            large_answers,
             requests: Budget::default(),
-            puts: Room::default(),
+            puts,
             store_check,
         };
         let sorter = Sorter { parts: Arc::new(parts) };
@@ -158,6 +169,7 @@ struct Parts<O> {
     one: ObjectsServer<ObjectsService<O>>,
     many: ObjectsServer<ObjectsService<O>>,
     chunks: ChunksServer<ObjectsService<O>>,
+    streams: StreamsServer<StreamsService<O>>,
     others: Routes,
     objects: ObjectsService<O>,
     operations: O,
@@ -202,12 +214,12 @@ impl<O: Operations> Service<Request<Body>> for Sorter<O> {
 }
 
 impl<O: Operations> Parts<O> {
-    async fn answer(&self, request: Request<Body>) -> Response<Body> {
+    async fn answer(&self, mut request: Request<Body>) -> Response<Body> {
         let began = Instant::now();
         let in_flight = self.metrics.begin_request();
         let route = route(request.uri().path());
         let budget = match &route {
-            Route::Objects(Rpc::ReadChunk) => &self.large_answers,
+            Route::Objects(Rpc::ReadChunk | Rpc::GetStream) => &self.large_answers,
             Route::Objects(rpc) if rpc.is_read() => &self.answers,
             Route::Plain if request.method() == Method::GET => &self.answers,
             _ => &self.requests,
@@ -223,6 +235,13 @@ impl<O: Operations> Parts<O> {
             Route::Objects(rpc) if rpc.is_of_chunks() => {
                 let chunks = ServiceExt::<Request<Body>>::map_response(self.chunks.clone(), with_chunk_body);
                 let response = grpc::call(chunks, request, MESSAGE_BYTES_MAX, &charge).await;
+                (response, &self.rpcs[rpc as usize])
+            }
+            Route::Objects(rpc @ (Rpc::PutStream | Rpc::GetStream)) => {
+                if rpc == Rpc::PutStream {
+                    request.extensions_mut().insert(grpc::ClientStreaming);
+                }
+                let response = grpc::call(self.streams.clone(), request, MESSAGE_BYTES_MAX, &charge).await;
                 (response, &self.rpcs[rpc as usize])
             }
             Route::Objects(rpc) => {

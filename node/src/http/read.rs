@@ -29,7 +29,7 @@ use super::conditional::{Tags, is_modified_since};
 use super::range::{Multipart, content_range, parse_ranges, wanted};
 use super::reply::{self, ascii};
 use crate::service::{DEADLINE_DEFAULT, Operations, object_of, slice_body};
-use crate::uploads::LargeBody;
+use crate::uploads::{LargeBody, Proved};
 
 /// A chunk of a large object is read while the one before is sent, unless all such answers hold more than this. So
 /// many keep the disk busy as it is, and each that is taken slowly would hold twice the memory.
@@ -154,24 +154,9 @@ impl<O: Operations> Source<O> {
         let Some(body) = LargeBody::of(&self.name, &self.object) else {
             return stream::iter([slice_body(self.object.body.as_ref(), bytes)]).boxed();
         };
-        let (operations, shape, body) = (self.operations.clone(), body.shape(), Arc::new(body));
-        let chunks = shape.chunks_with(bytes.clone());
-        let read = move |index| {
-            let (operations, body, bytes) = (operations.clone(), body.clone(), bytes.clone());
-            async move {
-                let read = || operations.read_chunk(&body, index, Instant::now() + DEADLINE_DEFAULT);
-                let chunk = match read().await {
-                    // Nobody goes on with one that is read ahead while its client is slow, and its time runs all the
-                    // same. Now it is its turn.
-                    Err(error) if error.code.is_transient() => read().await?,
-                    chunk => chunk?,
-                };
-                let place = shape.bytes_of(index);
-                let (start, end) = (bytes.start.max(place.start), bytes.end.min(place.end));
-                slice_body(Some(&chunk.bytes), start - place.start..end - place.start)
-            }
-        };
-        read_ahead(chunks.map(read), self.chunks.clone()).boxed()
+        read_chunks(self.operations.clone(), body, bytes, self.chunks.clone())
+            .map_ok(|chunk| chunk.bytes)
+            .boxed()
     }
 
     fn multipart(mut self, ranges: &[Range<u64>]) -> Result<Response<Body>, Error> {
@@ -189,6 +174,38 @@ impl<O: Operations> Source<O> {
         response.headers_mut().insert(CONTENT_TYPE, content_type);
         Ok(response)
     }
+}
+
+/// Some bytes of a large object, a chunk at a time, each verified. One that the range cuts has no proof. `all`: what all
+/// answers hold of large objects.
+pub(super) fn read_chunks<O: Operations>(
+    operations: O,
+    body: LargeBody,
+    bytes: Range<u64>,
+    all: Budget,
+) -> impl Stream<Item = Result<Proved, Error>> + Send + 'static {
+    let (shape, body) = (body.shape(), Arc::new(body));
+    let chunks = shape.chunks_with(bytes.clone());
+    let read = move |index| {
+        let (operations, body, bytes) = (operations.clone(), body.clone(), bytes.clone());
+        async move {
+            let read = || operations.read_chunk(&body, index, Instant::now() + DEADLINE_DEFAULT);
+            let chunk = match read().await {
+                // Nobody goes on with one that is read ahead while its client is slow, and its time runs all the same.
+                // Now it is its turn.
+                Err(error) if error.code.is_transient() => read().await?,
+                chunk => chunk?,
+            };
+            let place = shape.bytes_of(index);
+            let wanted = bytes.start.max(place.start)..bytes.end.min(place.end);
+            if wanted == place {
+                return Ok(chunk);
+            }
+            let bytes = slice_body(Some(&chunk.bytes), wanted.start - place.start..wanted.end - place.start)?;
+            Ok(Proved { bytes, proof: Vec::new() })
+        }
+    };
+    read_ahead(chunks.map(read), all)
 }
 
 /// The results of `reads`, in order. See [`READ_AHEAD_BYTES_MAX`].

@@ -3,7 +3,7 @@
 /// Where a request goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Route {
-    /// An RPC of `Objects` or `Chunks`.
+    /// An RPC of `Objects`, `Chunks` or `Streams`.
     Objects(Rpc),
     /// Another gRPC service: `Cluster`, health, reflection, or an unknown one.
     OtherGrpc,
@@ -19,41 +19,51 @@ pub(super) enum Route {
     Page,
 }
 
-/// An RPC of `Objects` or `Chunks`.
+/// An RPC of `Objects`, `Chunks` or `Streams`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Rpc {
     Put,
     Get,
     Head,
     Delete,
+    Copy,
+    Rename,
     List,
     Outcome,
     PutMany,
     GetMany,
+    Begin,
     WriteChunk,
     ListChunks,
     Complete,
     Abort,
     ReadChunk,
+    PutStream,
+    GetStream,
     Unknown,
 }
 
 impl Rpc {
-    /// All of them, in the order of their discriminants; those of `Chunks` with their service's name.
-    pub(super) const ALL: [(Self, &'static str); 14] = [
+    /// All of them, in the order of their discriminants; those of `Chunks` and `Streams` with their service's name.
+    pub(super) const ALL: [(Self, &'static str); 19] = [
         (Self::Put, "Put"),
         (Self::Get, "Get"),
         (Self::Head, "Head"),
         (Self::Delete, "Delete"),
+        (Self::Copy, "Copy"),
+        (Self::Rename, "Rename"),
         (Self::List, "List"),
         (Self::Outcome, "Outcome"),
         (Self::PutMany, "PutMany"),
         (Self::GetMany, "GetMany"),
+        (Self::Begin, "Chunks/Begin"),
         (Self::WriteChunk, "Chunks/Write"),
         (Self::ListChunks, "Chunks/List"),
         (Self::Complete, "Chunks/Complete"),
         (Self::Abort, "Chunks/Abort"),
         (Self::ReadChunk, "Chunks/Read"),
+        (Self::PutStream, "Streams/Put"),
+        (Self::GetStream, "Streams/Get"),
         (Self::Unknown, "unknown"),
     ];
 
@@ -64,7 +74,7 @@ impl Rpc {
 
     /// Whether it is of `Chunks`.
     pub(super) fn is_of_chunks(self) -> bool {
-        matches!(self, Self::WriteChunk | Self::ListChunks | Self::Complete | Self::Abort | Self::ReadChunk)
+        Self::ALL[self as usize].1.starts_with("Chunks/")
     }
 
     /// Whether its messages hold many bodies.
@@ -75,8 +85,9 @@ impl Rpc {
 
 /// Sorts a raw path.
 pub(super) fn route(path: &str) -> Route {
-    let of_chunks = || path.strip_prefix("/holdfast.v1.").filter(|name| name.starts_with("Chunks/"));
-    if let Some(name) = path.strip_prefix("/holdfast.v1.Objects/").or_else(of_chunks) {
+    let is_other = |name: &&str| name.starts_with("Chunks/") || name.starts_with("Streams/");
+    let of_others = || path.strip_prefix("/holdfast.v1.").filter(is_other);
+    if let Some(name) = path.strip_prefix("/holdfast.v1.Objects/").or_else(of_others) {
         let known = Rpc::ALL.iter().find(|(rpc, text)| *text == name && *rpc != Rpc::Unknown);
         return Route::Objects(known.map_or(Rpc::Unknown, |(rpc, _)| *rpc));
     }

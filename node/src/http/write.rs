@@ -1,11 +1,11 @@
 //! `PUT` and `DELETE` of an object: what `curl -T` uses.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::TryStreamExt as _;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{ObjectName, OpId};
 use holdfast_core::record::{BODY_BYTES_MAX, CONTENT_TYPE_DEFAULT, Record};
 use holdfast_core::upload::OBJECT_BYTES_MAX;
@@ -16,16 +16,11 @@ use tokio::time::Instant;
 use tonic::body::Body;
 
 use super::conditional::mutation_condition;
-use super::pieces::{Piece, Room, in_pieces};
+use super::pieces::{Room, in_pieces};
 use super::read::{HASH, METADATA_PREFIX, hex};
 use super::reply::{self, ascii};
-use crate::service::{
-    DEADLINE_DEFAULT, DEADLINE_MAX, Operations, Put, Writer, check_head, new_object, new_upload,
-    object_too_large,
-};
-
-/// A slow disk makes so many bytes durable in a millisecond: what the client library counts on too.
-const SEALED_BYTES_PER_MS: u64 = 8 << 10;
+use super::streamed_put::StreamedPut;
+use crate::service::{DEADLINE_DEFAULT, Operations, Writer, check_head, object_too_large};
 
 /// Names an operation, as 32 hex digits: the same for every retry of one change.
 const OP_ID: HeaderName = HeaderName::from_static("x-holdfast-op-id");
@@ -38,7 +33,7 @@ pub(super) async fn put<O: Operations>(
     body: Body,
     room: &Room,
 ) -> Result<Response<Body>, Error> {
-    let checked = check(&parts.headers, &name);
+    let checked = check(&parts.headers, name);
     let announced: Option<u64> =
         parts.headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
     if announced.is_some_and(|bytes| bytes > OBJECT_BYTES_MAX) {
@@ -53,38 +48,9 @@ pub(super) async fn put<O: Operations>(
     }
     let mut pieces = Box::pin(in_pieces(body, BODY_BYTES_MAX, room));
     let first = pieces.try_next().await?;
-    let Checked { op, condition, content_type, metadata, hash } = checked?;
-    // One that names its operation does so to be able to try again.
-    let put = |object| Put { name: name.clone(), op, retry: op.is_some(), condition, object };
-    match first {
-        Some(first) if !first.is_last => {
-            let pieces = stream::iter([Ok(first)]).chain(pieces).map_ok(Piece::into_bytes);
-            let (uploaded, upload) = match (writer.upload(&name, pieces, hash).await, op) {
-                (Err(refusal), Some(op)) if refusal.code == Code::DiskFull => {
-                    let deadline = Instant::now() + DEADLINE_DEFAULT;
-                    let record = writer.written_before(&name, op, refusal, deadline).await?;
-                    return Ok(written(condition, &record));
-                }
-                (uploaded, _) => uploaded?,
-            };
-            let object = new_upload(content_type, metadata, uploaded)?;
-            // It takes long to make much durable, and twice as long where a replica has to hash it first, after a
-            // start.
-            let time = DEADLINE_MAX.max(Duration::from_millis(2 * uploaded.size / SEALED_BYTES_PER_MS));
-            let outcome = writer.put_uploaded(put(object), Instant::now() + time).await;
-            if outcome.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {
-                upload.keep();
-            }
-            Ok(written(condition, &outcome?))
-        }
-        // It keeps its room until it is stored.
-        ref whole => {
-            let body = whole.as_ref().map(|piece| piece.bytes.clone()).unwrap_or_default();
-            let hash = hash.as_ref().map(<[u8; 32]>::as_slice);
-            let object = new_object(content_type, metadata, body, hash)?;
-            Ok(written(condition, &writer.put(put(object), Instant::now() + DEADLINE_DEFAULT).await?))
-        }
-    }
+    let (put, hash) = checked?;
+    let condition = put.condition;
+    Ok(written(condition, &put.store(writer, first, pieces, || hash).await?))
 }
 
 fn written(condition: Condition, record: &Record) -> Response<Body> {
@@ -116,16 +82,8 @@ pub(super) async fn delete<O: Operations>(
     }
 }
 
-/// What a put's headers say.
-struct Checked {
-    op: Option<OpId>,
-    condition: Condition,
-    content_type: String,
-    metadata: BTreeMap<String, String>,
-    hash: Option<[u8; 32]>,
-}
-
-fn check(headers: &HeaderMap, name: &ObjectName) -> Result<Checked, Error> {
+/// What a put's headers say, and the hash that its body should have.
+fn check(headers: &HeaderMap, name: ObjectName) -> Result<(StreamedPut, Option<Hash>), Error> {
     check_is_whole(headers)?;
     let content_type = match headers.get(CONTENT_TYPE) {
         Some(value) => value
@@ -137,14 +95,17 @@ fn check(headers: &HeaderMap, name: &ObjectName) -> Result<Checked, Error> {
             mime_guess::from_path(name.key.as_str()).first_raw().unwrap_or(CONTENT_TYPE_DEFAULT).to_owned()
         }
     };
-    let metadata = metadata(headers)?;
-    Ok(Checked {
-        op: op_id(headers)?,
+    let (metadata, op) = (metadata(headers)?, op_id(headers)?);
+    let put = StreamedPut {
+        name,
+        op,
+        // One that names its operation does so to be able to try again.
+        retry: op.is_some(),
         condition: mutation_condition(headers)?,
         content_type: check_head(content_type, &metadata)?,
         metadata,
-        hash: expected_hash(headers)?,
-    })
+    };
+    Ok((put, expected_hash(headers)?))
 }
 
 /// A part would take the whole object's place (RFC 9110, 14.5). `curl -C -` sends all of it, and says so.
@@ -188,7 +149,7 @@ fn metadata(headers: &HeaderMap) -> Result<BTreeMap<String, String>, Error> {
     Ok(metadata)
 }
 
-fn expected_hash(headers: &HeaderMap) -> Result<Option<[u8; 32]>, Error> {
+fn expected_hash(headers: &HeaderMap) -> Result<Option<Hash>, Error> {
     let Some(value) = headers.get(HASH) else {
         return Ok(None);
     };

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{Either, ready};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
+use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash, HashTree};
 use holdfast_core::ids::{ObjectName, UploadId};
@@ -20,7 +21,7 @@ use tonic::{Request, Response, Status};
 
 use super::chunk_body::ChunkBody;
 use super::objects::{answer, open};
-use super::request::{Put, check_head, damaged_body, object_info, object_of, op_id};
+use super::request::{Put, check_head, object_info, object_of, op_id};
 use super::{AnswerRoom, DEADLINE_DEFAULT, DEADLINE_MAX, ObjectsService, Operations, Writer, to_status};
 use crate::engine::{NewChunk, NewObject};
 use crate::env::tasks;
@@ -89,16 +90,13 @@ fn write_behind<F: Future<Output: Send> + Send>(
 
 impl<O: Operations> Writer<O> {
     /// Takes in a body of more than one chunk. Each piece is 1 MiB, but for the last. What has come of one that breaks
-    /// off, or has another hash than it should have, is given up.
+    /// off is given up.
     pub(crate) async fn upload(
         &self,
         name: &ObjectName,
         pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
-        expected: Option<Hash>,
     ) -> Result<(Uploaded, Unnamed<O>), Error> {
-        let mut random = [0; 16];
-        self.ambient.random(&mut random);
-        let upload = UploadId(u128::from_be_bytes(random));
+        let upload = self.fresh_upload_id();
         let unnamed = Unnamed { writer: self.clone(), upload: Some((name.clone(), upload)) };
         let write = |(index, bytes): (u64, Result<Bytes, Error>)| async move {
             let bytes = bytes?;
@@ -116,10 +114,36 @@ impl<O: Operations> Writer<O> {
         let mut tree = chunks.into_iter().map(|(_, hash)| hash).collect();
         HashTree::new(size).grow(&mut tree);
         let hash = *tree.last().expect("a tree has a root");
-        match expected.is_some_and(|expected| expected != hash) {
-            true => Err(damaged_body()),
-            false => Ok((Uploaded { upload, size, hash }, unnamed)),
+        Ok((Uploaded { upload, size, hash }, unnamed))
+    }
+
+    fn fresh_upload_id(&self) -> UploadId {
+        let mut random = [0; 16];
+        self.ambient.random(&mut random);
+        UploadId(u128::from_be_bytes(random))
+    }
+
+    /// Refuses before any byte is moved what would be refused after all of them. What decides is the look at the end.
+    pub(crate) async fn check_condition(
+        &self,
+        name: &ObjectName,
+        condition: Condition,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        if condition == Condition::Always {
+            return Ok(());
         }
+        let (current, tombstone) = match self.operations.head(name.clone(), deadline).await {
+            Ok(record) => (Some(record.version), None),
+            Err(error) if error.code == Code::NotFound => (None, error.tombstone.map(|version| *version)),
+            Err(error) => return Err(error),
+        };
+        if condition.holds(current) {
+            return Ok(());
+        }
+        let refusal =
+            Error::new(Code::ConditionFailed(current), "the condition does not hold: nothing was stored");
+        Err(refusal.with_tombstone(tombstone))
     }
 
     /// Again and again, while only time is wanting.
@@ -224,6 +248,23 @@ pub(crate) fn new_upload(
 
 #[tonic::async_trait]
 impl<O: Operations> v1::chunks_server::Chunks for ObjectsService<O> {
+    async fn begin(&self, request: Request<v1::BeginRequest>) -> Result<Response<v1::BeginResponse>, Status> {
+        let (request, deadline) = open(request)?;
+        answer(
+            async {
+                let name = ObjectName::new(&request.bucket, &request.key)?;
+                if request.size > OBJECT_BYTES_MAX {
+                    return Err(object_too_large());
+                }
+                check_head(request.content_type, &request.metadata)?;
+                let condition = condition_from_wire(request.condition.as_ref())?;
+                self.writer.check_condition(&name, condition, deadline).await?;
+                Ok(v1::BeginResponse { upload: self.writer.fresh_upload_id().to_bytes().to_vec().into() })
+            }
+            .await,
+        )
+    }
+
     async fn write(
         &self,
         request: Request<v1::WriteChunkRequest>,

@@ -1,4 +1,4 @@
-//! `Objects.Copy`: an object under another key of its bucket, without its bytes coming to the client.
+//! `Objects.Copy` and `Objects.Rename`: an object under another key of its bucket, without its bytes coming to the client.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::condition::Condition;
@@ -20,6 +20,13 @@ use crate::uploads::LargeBody;
 pub(super) const CHUNKS_MAX: usize = 32;
 /// And of one.
 const CHUNKS: usize = 4;
+
+/// What becomes of the object that is copied.
+#[derive(Clone, Copy)]
+pub(super) enum Original {
+    Stays,
+    Goes,
+}
 
 /// A checked request.
 struct Copy {
@@ -54,6 +61,7 @@ impl<O: Operations> ObjectsService<O> {
     pub(super) async fn copy_one(
         &self,
         request: v1::CopyRequest,
+        original: Original,
         deadline: Instant,
     ) -> Result<v1::PutResponse, Error> {
         let arrival = self.note(&request.op_id, request.to_life, request.attempt, request.retry);
@@ -61,14 +69,43 @@ impl<O: Operations> ObjectsService<O> {
         let retry = request.retry || arrival.may_be_copy();
         let carried_out = async {
             let copy = Copy::from_wire(&request, retry)?;
-            let record = self.writer.copy(&copy, deadline).await?;
-            Ok(v1::PutResponse { info: Some(object_info(&copy.to.key, record.version, object_of(&record)?)) })
+            let key = copy.to.key.clone();
+            let record = match original {
+                Original::Stays => self.writer.copy(&copy, deadline).await?,
+                Original::Goes => self.writer.rename(copy, deadline).await?,
+            };
+            Ok(v1::PutResponse { info: Some(object_info(&key, record.version, object_of(&record)?)) })
         };
         arrival.settle(carried_out.await, |_| false)
     }
 }
 
 impl<O: Operations> Writer<O> {
+    /// What somebody else writes to the old key meanwhile stays.
+    async fn rename(&self, copy: Copy, deadline: Instant) -> Result<Record, Error> {
+        let version = match (copy.from_version, copy.op) {
+            (Some(version), _) => version,
+            (None, None) => self.operations.head(copy.from.clone(), deadline).await?.version,
+            // The try that took effect may have copied an older version than a later one finds.
+            (None, Some(_)) => {
+                return Err(
+                    Invalid::new("a rename with an op id needs from_version: get the head first").into()
+                );
+            }
+        };
+        let copy = Copy { from_version: Some(version), ..copy };
+        let record = self.copy(&copy, deadline).await?;
+        // Its condition makes it the same however often it comes, so it needs no op id of the client's.
+        match self.delete(copy.from.clone(), None, Condition::IfVersion(version), false, deadline).await {
+            Err(error) if !matches!(error.code, Code::ConditionFailed(_)) => {
+                let (from, to) = (copy.from.key.as_str(), copy.to.key.as_str());
+                let message = format!("{to} is there, but {from} may be, too: {}", error.message);
+                Err(Error::owned(Code::OutcomeUnknown, message))
+            }
+            _ => Ok(record),
+        }
+    }
+
     async fn copy(&self, copy: &Copy, deadline: Instant) -> Result<Record, Error> {
         let source = match self.source(copy, deadline).await {
             Ok(source) => source,
@@ -78,7 +115,10 @@ impl<O: Operations> Writer<O> {
         let upload = match LargeBody::of(&copy.from, object) {
             None => None,
             Some(body) => {
-                self.check_condition(copy, deadline).await?;
+                // A retry has to fence the tries before it.
+                if !copy.retry {
+                    self.check_condition(&copy.to, copy.condition, deadline).await?;
+                }
                 match self.copy_bytes(copy, &body, source.version, deadline).await {
                     Ok(upload) => Some((upload, object.size)),
                     Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
@@ -107,7 +147,8 @@ impl<O: Operations> Writer<O> {
         // Another try may have been the one that took effect, and have found another object: an earlier one, or a later
         // one that has overtaken this.
         let record = match self.written(&copy.to, written.version, deadline).await {
-            Err(_) if !copy.retry => return Ok(written),
+            // It cannot be shown. With the version given, all tries have found the same.
+            Err(_) if !copy.retry || copy.from_version.is_some() => return Ok(written),
             record => record?,
         };
         if let Some((upload, _)) = upload {
@@ -134,24 +175,6 @@ impl<O: Operations> Writer<O> {
             }
             _ => Err(refusal),
         }
-    }
-
-    /// Refuses what would be refused after all bytes were copied. A retry has to fence the tries before it.
-    async fn check_condition(&self, copy: &Copy, deadline: Instant) -> Result<(), Error> {
-        if copy.retry || copy.condition == Condition::Always {
-            return Ok(());
-        }
-        let (current, tombstone) = match self.operations.head(copy.to.clone(), deadline).await {
-            Ok(record) => (Some(record.version), None),
-            Err(error) if error.code == Code::NotFound => (None, error.tombstone.map(|version| *version)),
-            Err(error) => return Err(error),
-        };
-        if copy.condition.holds(current) {
-            return Ok(());
-        }
-        let refusal =
-            Error::new(Code::ConditionFailed(current), "the condition does not hold of the new key");
-        Err(refusal.with_tombstone(tombstone))
     }
 
     /// Has the new key's replicas take over a large object's bytes: the upload that they are in then.

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 use super::arrivals::{Arrival, Arrivals, Attempt};
-use super::copy::CHUNKS_MAX;
+use super::copy::{CHUNKS_MAX, Original};
 use super::request::{self, Put, object_info, object_of, range_from_wire};
 use super::{AnswerRoom, Operations, deadline_of, encode_page_token, many, to_status};
 use crate::engine::{Deleted, Mutation, OutcomeAnswer};
@@ -314,7 +314,12 @@ impl<O: Operations> v1::objects_server::Objects for ObjectsService<O> {
 
     async fn copy(&self, request: Request<v1::CopyRequest>) -> Result<Response<v1::PutResponse>, Status> {
         let (request, deadline) = open(request)?;
-        answer(self.copy_one(request, deadline).await)
+        answer(self.copy_one(request, Original::Stays, deadline).await)
+    }
+
+    async fn rename(&self, request: Request<v1::CopyRequest>) -> Result<Response<v1::PutResponse>, Status> {
+        let (request, deadline) = open(request)?;
+        answer(self.copy_one(request, Original::Goes, deadline).await)
     }
 
     async fn list(&self, request: Request<v1::ListRequest>) -> Result<Response<v1::ListResponse>, Status> {

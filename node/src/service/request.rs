@@ -112,7 +112,7 @@ pub(crate) fn op_id(bytes: &[u8]) -> Result<Option<OpId>, Error> {
 }
 
 /// Checks a range; `None`: the whole body.
-pub(super) fn range_from_wire(range: Option<v1::ByteRange>) -> Result<Option<ByteRange>, Invalid> {
+pub(crate) fn range_from_wire(range: Option<v1::ByteRange>) -> Result<Option<ByteRange>, Invalid> {
     use v1::byte_range::Start;
     let checked = |range: v1::ByteRange| match (range.start, range.last) {
         (Some(Start::First(first)), None) => Ok(ByteRange::From(first)),

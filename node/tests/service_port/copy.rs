@@ -1,4 +1,4 @@
-//! `Objects.Copy`.
+//! `Objects.Copy` and `Objects.Rename`.
 
 use bytes::Bytes;
 use holdfast_core::error::Code;
@@ -10,6 +10,7 @@ use tonic::transport::Channel;
 
 use crate::bed::Bed;
 use crate::grpc::{code_of, put};
+use crate::memory::{OVERTAKEN_KEY, UNDELETABLE_KEY};
 
 fn request(from: &str, to: &str) -> v1::CopyRequest {
     let (bucket, from_key, key) = ("b".to_owned(), from.to_owned(), to.to_owned());
@@ -75,4 +76,44 @@ async fn a_large_object_is_copied_chunk_by_chunk() {
     assert_eq!(bed.http(delete).await.status(), 204);
     let get = bed.http(crate::bed::request("GET", "/o/b/new").body(Default::default()).unwrap()).await;
     assert!(get.body() == &body);
+}
+
+async fn rename(objects: &mut ObjectsClient<Channel>, request: v1::CopyRequest) -> Result<String, Code> {
+    let key = |answer: tonic::Response<v1::PutResponse>| answer.into_inner().info.unwrap().key;
+    objects.rename(request).await.map(key).map_err(|status: Status| code_of(&status))
+}
+
+#[tokio::test]
+async fn a_rename_that_is_refused_changes_nothing() {
+    let bed = Bed::start().await;
+    let mut objects = ObjectsClient::new(bed.channel().await);
+    objects.put(put("old", b"body")).await.unwrap();
+    let taken = objects.put(put("taken", b"kept")).await.unwrap().into_inner().info.unwrap();
+    let condition = v1::Condition { kind: v1::condition::Kind::IfAbsent.into(), version: String::new() };
+    let absent = v1::CopyRequest { condition: Some(condition), ..request("old", "taken") };
+    let changed = v1::CopyRequest { from_version: taken.version, ..request("old", "new") };
+    for refused in [absent, changed] {
+        assert!(matches!(rename(&mut objects, refused).await, Err(Code::ConditionFailed(Some(_)))));
+    }
+    assert_eq!(rename(&mut objects, request("none", "new")).await, Err(Code::NotFound));
+    assert_eq!(rename(&mut objects, request("old", "old")).await, Err(Code::Invalid));
+    let unpinned = v1::CopyRequest { op_id: OpId(1).to_bytes().to_vec().into(), ..request("old", "new") };
+    assert_eq!(rename(&mut objects, unpinned).await, Err(Code::Invalid));
+    assert_eq!(bed.memory.len(), 2);
+
+    assert_eq!(rename(&mut objects, request("old", "new")).await.as_deref(), Ok("new"));
+    assert_eq!(rename(&mut objects, request("old", "other")).await, Err(Code::NotFound));
+    assert_eq!(bed.memory.len(), 2);
+}
+
+#[tokio::test]
+async fn a_rename_spares_what_was_written_meanwhile_and_tells_when_it_is_half_done() {
+    let bed = Bed::start().await;
+    let mut objects = ObjectsClient::new(bed.channel().await);
+    for (old, answer) in [(OVERTAKEN_KEY, Ok(())), (UNDELETABLE_KEY, Err(Code::OutcomeUnknown))] {
+        objects.put(put(old, b"body")).await.unwrap();
+        let before = bed.memory.len();
+        assert_eq!(rename(&mut objects, request(old, &format!("{old}, new"))).await.map(drop), answer);
+        assert_eq!(bed.memory.len(), before + 1, "both keys are there");
+    }
 }

@@ -11,4 +11,5 @@ mod grpc_web;
 mod memory;
 mod plain_http;
 mod stop;
+mod streams;
 mod unread;

@@ -36,6 +36,11 @@ pub(crate) const BUSY: Duration = Duration::from_secs(200);
 /// Chunks of this key take their time, the later ones more.
 pub(crate) const LATE_KEY: &str = "late";
 
+/// Deletes of this key are refused, as without a majority.
+pub(crate) const UNDELETABLE_KEY: &str = "undeletable";
+/// Somebody else writes this key just before each delete.
+pub(crate) const OVERTAKEN_KEY: &str = "overtaken";
+
 #[derive(Clone, Default)]
 pub(crate) struct Memory {
     busy_since: Arc<OnceLock<Instant>>,
@@ -46,6 +51,10 @@ pub(crate) struct Memory {
 impl Memory {
     pub(crate) fn len(&self) -> usize {
         self.objects.lock().unwrap().1.len()
+    }
+
+    pub(crate) fn uploads(&self) -> usize {
+        self.uploads.lock().unwrap().len()
     }
 }
 
@@ -173,6 +182,11 @@ impl Operations for Memory {
     ) -> Result<Deleted, Error> {
         check_stale(&name, op)?;
         let objects = &mut self.objects.lock().unwrap().1;
+        match (name.key.as_str(), objects.get_mut(&name)) {
+            (UNDELETABLE_KEY, _) => return Err(Error::new(Code::Unavailable, "too few replicas answer")),
+            (OVERTAKEN_KEY, Some(record)) => record.version = version(u64::from(u32::MAX)),
+            _ => {}
+        }
         let current = objects.get(&name).map(|record| record.version);
         if !condition.holds(current) {
             return Err(Error::new(Code::ConditionFailed(current), "the condition does not hold"));

@@ -4,11 +4,14 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use holdfast::{Code, GetOptions, PutOptions, UploadId, node_error};
+use holdfast::{Code, Condition, GetOptions, PutOptions, UploadId, node_error};
+use holdfast_proto::convert::condition_to_wire;
 use holdfast_proto::v1::byte_range::Start;
 use holdfast_proto::v1::chunks_client::ChunksClient;
 use holdfast_proto::v1::objects_client::ObjectsClient;
-use holdfast_proto::v1::{AbortRequest, ByteRange, CompleteRequest, GetRequest, WriteChunkRequest};
+use holdfast_proto::v1::{
+    AbortRequest, BeginRequest, ByteRange, CompleteRequest, GetRequest, WriteChunkRequest,
+};
 use holdfast_tests::cluster::{Cluster, RegistryKind};
 use holdfast_tests::http::request;
 use tonic::Status;
@@ -110,6 +113,32 @@ fn bad_parts_are_refused_and_the_upload_goes_on() {
         files_become(&cluster, 3).await;
         let got = client_of(&cluster).get(BUCKET, "film", GetOptions::default()).await.unwrap();
         assert!(got.body == body());
+    });
+}
+
+#[test]
+fn what_is_refused_at_its_beginning_leaves_no_file() {
+    let cluster = three_nodes(RegistryKind::Embedded);
+    play(async {
+        let mut raw = connect(&cluster).await;
+        let begin =
+            BeginRequest { bucket: BUCKET.to_owned(), key: "film".to_owned(), ..BeginRequest::default() };
+        let huge = BeginRequest { size: (100 << 30) + 1, ..begin.clone() };
+        assert_refused(raw.begin(huge).await, &Code::TooLarge(100 << 30), "100 GiB");
+        let untyped = BeginRequest { content_type: "a\nb".to_owned(), ..begin.clone() };
+        assert_refused(raw.begin(untyped).await, &Code::Invalid, "content type");
+        let present = BeginRequest { condition: condition_to_wire(Condition::IfPresent), ..begin.clone() };
+        assert_refused(raw.begin(present).await, &Code::ConditionFailed(None), "nothing was stored");
+        let upload = raw.begin(begin).await.unwrap().into_inner().upload;
+        let upload = UploadId::from_slice(&upload).unwrap().0;
+        let wrong_hash = WriteChunkRequest { hash: vec![0; 32].into(), ..chunk(upload, 0) };
+        assert_refused(raw.write(wrong_hash).await, &Code::ChecksumMismatch, "send it again");
+        assert_eq!(files(&cluster), [] as [PathBuf; 0]);
+
+        for index in [2, 0, 1] {
+            raw.write(chunk(upload, index)).await.unwrap();
+        }
+        raw.complete(complete(upload)).await.unwrap();
     });
 }
 

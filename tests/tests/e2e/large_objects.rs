@@ -32,7 +32,7 @@ impl Noise {
         Self { bytes, left: size, given: Arc::default() }
     }
 
-    fn hash(seed: u64, size: u64) -> blake3::Hash {
+    pub(crate) fn hash(seed: u64, size: u64) -> blake3::Hash {
         let (mut noise, mut hasher) = (Self::new(seed, size), blake3::Hasher::new());
         let mut buffer = vec![0; 1 << 20];
         while let Some(length) = noise.fill(&mut buffer) {
@@ -75,12 +75,12 @@ fn a_node_killed_in_mid_transfer_costs_nothing() {
             let key = format!("film-{round}");
             let calm = put(&client, &key, rounds + round, size).await;
             let (disturbed, put_gap) = put_with_a_kill(&mut cluster, &client, &key, round, size).await;
-            let (hash, read_gap) = read_with_a_kill(&mut cluster, &client, &key).await;
+            let (hash, read, read_gap) = read_with_a_kill(&mut cluster, &client, &key).await;
             assert_eq!(hash, Noise::hash(round, size));
             // Twenty of them would fill a disk.
             client.delete(BUCKET, &key, DeleteOptions::default()).await.unwrap();
             println!(
-                "{} MiB: put in {calm:.1?}, with a node killed in {disturbed:.1?}, longest gap {put_gap:.2?}; read with its node killed, longest gap {read_gap:.2?}",
+                "{} MiB: put in {calm:.1?}, with a node killed in {disturbed:.1?}, longest gap {put_gap:.2?}; read with its node killed in {read:.1?}, longest gap {read_gap:.2?}",
                 size >> 20
             );
         }
@@ -120,8 +120,14 @@ async fn put_with_a_kill(
     (took, longest)
 }
 
-/// At half of it the node that sends the chunks is killed. The hash of what came, and the longest wait for a piece.
-async fn read_with_a_kill(cluster: &mut Cluster, client: &Client, key: &str) -> (blake3::Hash, Duration) {
+/// At half of it the node that sends the chunks is killed. The hash of what came, how long that took, and the
+/// longest wait for a piece.
+async fn read_with_a_kill(
+    cluster: &mut Cluster,
+    client: &Client,
+    key: &str,
+) -> (blake3::Hash, Duration, Duration) {
+    let began = Instant::now();
     let traffic = Traffic::from_now(cluster, "object_bytes_out");
     let mut reading = client.read(BUCKET, key, GetOptions::default()).await.unwrap();
     let (mut hasher, mut victim) = (blake3::Hasher::new(), None);
@@ -135,8 +141,9 @@ async fn read_with_a_kill(cluster: &mut Cluster, client: &Client, key: &str) -> 
             cluster.nodes[busiest].kill().unwrap();
         }
     }
+    let took = began.elapsed();
     restart(cluster, victim.unwrap());
-    (hasher.finalize(), longest)
+    (hasher.finalize(), took, longest)
 }
 
 /// Tells which node a transfer goes through: the death of another one may not be noticed at all.
@@ -215,13 +222,30 @@ fn a_copy_survives_each_of_its_nodes() {
     });
 }
 
+/// As if the node had died between its two steps, and somebody had written the new key before the retry came.
+#[test]
+fn a_retry_finishes_a_rename_whose_copy_has_been_replaced() {
+    let cluster = three_nodes(RegistryKind::Embedded);
+    play(async {
+        let client = client_of(&cluster);
+        let old = client.put(BUCKET, "old", "first", PutOptions::default()).await.unwrap();
+        let (op_id, from_version) = (Some(client.fresh_op_id()), Some(old.version));
+        let options = CopyOptions { op_id, from_version, ..CopyOptions::default() };
+        let copied = client.copy(BUCKET, "old", "new", options).await.unwrap();
+        client.put(BUCKET, "new", "second", PutOptions::default()).await.unwrap();
+        assert_eq!(client.rename(BUCKET, "old", "new", options).await.unwrap().version, copied.version);
+        assert!(client.head(BUCKET, "old").await.unwrap_err().is_not_found());
+        assert_eq!(client.get(BUCKET, "new", GetOptions::default()).await.unwrap().body, "second");
+    });
+}
+
 async fn put(client: &Client, key: &str, seed: u64, size: u64) -> Duration {
     let began = Instant::now();
     client.put_from(BUCKET, key, Noise::new(seed, size), PutOptions::default()).await.unwrap();
     began.elapsed()
 }
 
-fn restart(cluster: &mut Cluster, node: usize) {
+pub(crate) fn restart(cluster: &mut Cluster, node: usize) {
     cluster.nodes[node].restart().unwrap();
     tokio::task::block_in_place(|| cluster.wait_ready()).unwrap_or_else(|error| panic!("{error}"));
 }

@@ -21,6 +21,7 @@ mod full_disks;
 mod grow_and_shrink;
 mod kill_and_freeze;
 mod large_by_command_line;
+mod large_by_streams;
 mod large_in_browser;
 mod large_objects;
 mod load;

@@ -81,6 +81,10 @@ impl Objects for Echo {
         Err(only_get())
     }
 
+    async fn rename(&self, _: Request<CopyRequest>) -> Result<Response<PutResponse>, Status> {
+        Err(only_get())
+    }
+
     async fn list(&self, _: Request<ListRequest>) -> Result<Response<ListResponse>, Status> {
         Err(only_get())
     }

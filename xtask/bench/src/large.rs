@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Cursor, Read as _, Write as _};
+use std::iter;
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -12,7 +13,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::Args;
+use futures_util::{FutureExt as _, StreamExt as _};
 use holdfast::{Client, GetOptions, PutOptions};
+use holdfast_proto::v1;
+use holdfast_proto::v1::put_stream_request::{End, Part};
+use holdfast_proto::v1::streams_client::StreamsClient;
 use holdfast_tests::cluster::{Cluster, RegistryKind};
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::task::JoinSet;
@@ -90,7 +95,8 @@ fn median(values: &[f64]) -> f64 {
 
 /// Measures everything and says which bars are met.
 pub(crate) fn run(arguments: &LargeArguments) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    // As `#[tokio::main]` makes it, for the bare stream too.
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(measure(arguments))
 }
 
@@ -149,6 +155,12 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
     println!("after {SLOW_CLIENTS} slow programs: {:.0} MiB", peak_mib());
     slow_lines(cluster.nodes[0].address(), large).await?;
     println!("after {SLOW_CLIENTS} slow lines to one node: {:.0} MiB", peak_mib());
+    streams(&cluster.nodes[1].url(), large, SLOW_PAUSE).await?;
+    println!("after {SLOW_CLIENTS} slow gRPC streams to another: {:.0} MiB", peak_mib());
+    let with_slow_clients_mib = peak_mib();
+    // No bar speaks of that: here it is the disk that holds them back.
+    streams(&cluster.nodes[2].url(), large, Duration::ZERO).await?;
+    println!("after {SLOW_CLIENTS} streams that never pause, to the third: {:.0} MiB", peak_mib());
     for row in &rows {
         let least = row.mib_per_s.iter().copied().fold(f64::INFINITY, f64::min);
         let most = row.mib_per_s.iter().copied().fold(0.0, f64::max);
@@ -159,7 +171,7 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
             median(&row.cpu_ms)
         );
     }
-    for bar in judge(&rows.each_ref().map(Row::median), peak_mib()) {
+    for bar in judge(&rows.each_ref().map(Row::median), with_slow_clients_mib) {
         bar.print();
     }
     Ok(())
@@ -316,6 +328,40 @@ async fn slow_lines(node: SocketAddr, load: Load) -> Result<(), Failure> {
         });
     }
     while let Some(ended) = lines.join_next().await {
+        ended??;
+    }
+    Ok(())
+}
+
+/// The same in gRPC's streams, each over a connection of its own. `pause`: for each [`SLOW_PIECE`].
+async fn streams(url: &str, load: Load, pause: Duration) -> Result<(), Failure> {
+    let mut streams = JoinSet::new();
+    for number in 0..SLOW_CLIENTS {
+        let (mut node, bucket) = (StreamsClient::connect(url.to_owned()).await?, BUCKET.to_owned());
+        streams.spawn(async move {
+            if number % 2 == 0 {
+                let begin = v1::PutRequest { bucket, key: format!("stream/{number}"), ..Default::default() };
+                let bodies =
+                    iter::repeat_n(Part::Body(vec![0x5a; SLOW_PIECE].into()), SLOW_BYTES / SLOW_PIECE);
+                let parts = iter::once(Part::Begin(begin)).chain(bodies).chain([Part::End(End::default())]);
+                let message = move |part| sleep(pause).map(|()| v1::PutStreamRequest { part: Some(part) });
+                node.put(futures_util::stream::iter(parts).then(message)).await?;
+                return Ok::<_, Failure>(());
+            }
+            let get = v1::GetStreamRequest {
+                bucket,
+                key: key(load, number / 2 % load.count),
+                ..Default::default()
+            };
+            let mut messages = node.get(get).await?.into_inner();
+            for _ in 0..=SLOW_BYTES / MIB {
+                let chunk = messages.message().await?.ok_or("the object ends early")?.body;
+                sleep(pause * u32::try_from(chunk.len() / SLOW_PIECE)?).await;
+            }
+            Ok(())
+        });
+    }
+    while let Some(ended) = streams.join_next().await {
         ended??;
     }
     Ok(())
