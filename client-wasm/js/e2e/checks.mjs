@@ -173,12 +173,13 @@ export const checks = {
     const refusal = await store.rename(old, taken, { ifNoneMatch: "*" }).catch((caught) => caught);
     if (refusal.code !== "condition-failed") throw new Error(`onto a key that is taken: ${refusal}`);
     const overtaken = async (url, init) => {
-      if (url.endsWith("Objects/Delete")) await store.put(old, "second");
+      if (url.endsWith("Objects/Rename")) await store.put(old, "second");
       return fetch(url, init);
     };
-    await new holdfast.Store({ bucket: "e2e", endpoints, fetch: overtaken }).rename(old, fresh);
-    const texts = await Promise.all([old, fresh, taken].map(async (key) => (await store.get(key)).text()));
-    if (texts.join() !== "second,first,kept") throw new Error(`${texts}`);
+    const late = await new holdfast.Store({ bucket: "e2e", endpoints, fetch: overtaken }).rename(old, fresh).catch((caught) => caught);
+    if (late.code !== "condition-failed" || await store.head(fresh) !== null) throw new Error(`of a key that has changed: ${late}`);
+    const texts = await Promise.all([old, taken].map(async (key) => (await store.get(key)).text()));
+    if (texts.join() !== "second,kept") throw new Error(`${texts}`);
   },
 
   "progress of an upload": async ({ endpoints, run }) => {

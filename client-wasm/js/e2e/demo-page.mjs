@@ -48,6 +48,7 @@ export async function checkPage(browser, url, shots) {
   await page.emulateMedia({ colorScheme: "light" });
   await shot("narrow-light");
   await page.getByText("Dismiss").click();
+  await checkBrokenOff(page, shot);
 
   const [download] = await Promise.all([page.waitForEvent("download"), card.getByText("Download").click()]);
   if (!readFileSync(await download.path()).equals(PNG)) {
@@ -63,4 +64,23 @@ export async function checkPage(browser, url, shots) {
     throw new Error(problems.join("; "));
   }
   return { nodes };
+}
+
+/** The page is loaded again in the middle of an upload, and tells of it. */
+async function checkBrokenOff(page, shot) {
+  let chunks = 0;
+  // From the seventh on they hang.
+  await page.route("**/holdfast.v1.Chunks/Write", (route) => ((chunks += 1) <= 6 ? route.continue() : undefined));
+  await page.setInputFiles("#pick", [{ name: "holiday.webm", mimeType: "video/webm", buffer: Buffer.alloc(12 << 20, 9) }]);
+  await page.waitForFunction(() => document.querySelector("#uploads progress")?.value >= 0.5);
+  await page.waitForTimeout(1_500);
+  await page.reload();
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+  const row = page.locator("#uploads li").filter({ hasText: /holiday.webm.*Broke off/ });
+  await row.waitFor();
+  await shot("broken-off-narrow");
+  await page.setViewportSize({ width: 1200, height: 860 });
+  await shot("broken-off-wide");
+  await row.getByText("Discard").click();
+  await row.waitFor({ state: "detached" });
 }

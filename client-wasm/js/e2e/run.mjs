@@ -65,7 +65,8 @@ const browser = await chromium.launch({
   ],
 });
 try {
-  await checkPackage("Chromium", browser);
+  // Its tabs share their storage.
+  await checkPackage("Chromium", await browser.newContext());
   if (values.page !== undefined) {
     if (values.shots !== undefined) {
       mkdirSync(values.shots, { recursive: true });

@@ -15,6 +15,7 @@ import { type Pieces, piecesOf, unless } from "./pieces.js";
 import { conditionOf } from "./put.js";
 import type { ObjectInfo, PutItem, PutOptions } from "./types.js";
 import type { UploadControl } from "./upload-control.js";
+import { type UploadNote, UploadNotes } from "./upload-notes.js";
 import { metadataOf, text } from "./words.js";
 
 /** Chunks under way at once: at first, and at most. Browsers open six connections to a node over HTTP/1.1. */
@@ -60,6 +61,11 @@ export async function putLarge(large: LargePut, pieces: Pieces): Promise<ObjectI
     .catch(onRefused(UNFIT, () => send(large, piecesOf(body, key), undefined)));
 }
 
+/** Gives an upload's space back, unless it has become an object. */
+export function abortUpload(client: Client, bucket: string, key: string, id: Uint8Array, limits: Limits): Promise<void> {
+  return run(client, about("Abort", bucket, key, id, () => undefined), limits);
+}
+
 /** Goes on with `next` after a refusal with one of these codes. What has a cause is the page's: its file cannot be read. */
 function onRefused<T>(codes: readonly ErrorCode[], next: () => Promise<T>): (error: unknown) => Promise<T> {
   return async (error) => {
@@ -82,7 +88,8 @@ async function send(
     const upload = new LargeUpload(large, pieces.size, name, stop);
     // Where it does not hold, what an earlier try has brought stays: the user may choose to replace the object.
     await upload.checkCondition();
-    upload.report();
+    upload.begin();
+    let canGoOn = false;
     const ticks = large.onProgress && setInterval(() => large.control.isPaused || upload.report(), PROGRESS_EVERY_MS);
     try {
       // A stream may say nothing for long: a chunk that has failed is told at once.
@@ -92,10 +99,11 @@ async function send(
       }
       return await upload.complete();
     } catch (error) {
-      upload.stop(error, kept);
+      canGoOn = upload.stop(error, kept);
       throw error;
     } finally {
       clearInterval(ticks);
+      await upload.end(canGoOn);
     }
   });
 }
@@ -114,6 +122,7 @@ class LargeUpload {
   readonly #id: Uint8Array<ArrayBuffer>;
   /** The id is made of the file: another try finds what is there. */
   readonly #isNamed: boolean;
+  #note: UploadNote | undefined;
   #there: Promise<Set<number>> | undefined;
   readonly #hashes: Uint8Array[] = [];
   readonly #underWay = new Map<number, { loaded: number; sent: Promise<void> }>();
@@ -159,6 +168,20 @@ class LargeUpload {
     if (!holds) {
       throw errorOf({ code: "condition-failed", message: "the condition does not hold: nothing was sent", currentVersion }, { key: this.#key });
     }
+  }
+
+  /** Its first chunk comes next. */
+  begin(): void {
+    const { client, bucket, put: { body } } = this.#large;
+    if (this.#isNamed && body instanceof File) {
+      this.#note = new UploadNotes(client.endpoints, bucket).begin(this.#key, body, this.#id);
+    }
+    this.report();
+  }
+
+  /** See {@link UploadNote.end}. */
+  async end(canGoOn: boolean): Promise<void> {
+    await this.#note?.end(canGoOn);
   }
 
   /** Takes the next chunk, and returns when the one after it may come. */
@@ -218,18 +241,19 @@ class LargeUpload {
     }
   }
 
-  /** It has failed: what is under way ends, and what came is given up, unless another try can go on with it. */
-  stop(error: unknown, kept: readonly ErrorCode[]): void {
+  /** It has failed: what is under way ends, and what came is given up, unless another try can go on with it: whether it can. */
+  stop(error: unknown, kept: readonly ErrorCode[]): boolean {
     this.#stop.abort(error);
     const mayHaveHappened = error instanceof StoreError && error.code === "outcome-unknown";
     // What fills the disks does not stay there for the day that another try may take.
     const canGoOn = this.#isNamed && error instanceof StoreError
       && (error.retryable && error.code !== "disk-full" || kept.includes(error.code));
     if (mayHaveHappened || canGoOn) {
-      return;
+      return true;
     }
-    const { client, stepMs } = this.#large;
-    run(client, this.#about("Abort", () => undefined), { deadline: now() + stepMs, signal: undefined }).catch(() => undefined);
+    const { client, bucket, stepMs } = this.#large;
+    abortUpload(client, bucket, this.#key, this.#id, { deadline: now() + stepMs, signal: undefined }).catch(() => undefined);
+    return false;
   }
 
   #encode(core: Parameters<Operation<ObjectInfo>["encode"]>[0], op: Uint8Array, retry: boolean, url: string, attempt: number, root: Uint8Array): Uint8Array {
@@ -239,19 +263,11 @@ class LargeUpload {
     return core.completeRequest(put, this.#id, this.#size);
   }
 
-  #about<T>(method: "List" | "Abort", read: Operation<T>["read"]): Operation<T> {
-    const { bucket } = this.#large;
-    return {
-      path: `holdfast.v1.Chunks/${method}`, bucket, key: this.#key, read,
-      encode: (core) => core.uploadRequest(bucket, this.#key, this.#id),
-    };
-  }
-
   /** The chunks that an earlier try has brought. A node may have to hash them first. */
   async #uploaded(): Promise<Set<number>> {
-    const { client } = this.#large;
+    const { client, bucket } = this.#large;
     const { handle } = client;
-    const list = this.#about("List", (message) =>
+    const list = about("List", bucket, this.#key, this.#id, (message) =>
       handle.use((core) => core.uploadedChunks(handle.fill(core, message))));
     const ranges = await this.#patiently((limits) => run(client, list, limits));
     const there = new Set<number>();
@@ -287,6 +303,7 @@ class LargeUpload {
 
   #sent(piece: Uint8Array<ArrayBuffer>): void {
     this.#done += piece.byteLength;
+    this.#note?.onTaken(this.#done);
     this.buffers.giveBack(piece);
     this.report();
   }
@@ -316,6 +333,10 @@ class LargeUpload {
   #limits(): Limits {
     return { deadline: now() + this.#large.stepMs, signal: this.#stop.signal };
   }
+}
+
+function about<T>(method: "List" | "Abort", bucket: string, key: string, id: Uint8Array, read: Operation<T>["read"]): Operation<T> {
+  return { path: `holdfast.v1.Chunks/${method}`, bucket, key, read, encode: (core) => core.uploadRequest(bucket, key, id) };
 }
 
 /** What tells a file on its way to an object from others, also when it is picked again; undefined: it is none. */

@@ -258,6 +258,13 @@ export class NodeDouble {
           ? this.#put(new Map([...fields, [5, [Buffer.from(source.contentType)]], [7, [source.hash]], [15, [source.body]]]))
           : { status: 9, code: "condition-failed", message: "another version" };
       }
+      case "Rename": {
+        const copied = this.#handle("Copy", fields);
+        if (copied instanceof Uint8Array) {
+          objects.delete(text(fields, 11));
+        }
+        return copied;
+      }
       case "List": {
         const keys = [...objects.keys()].filter((name) => name.startsWith(text(fields, 2))).sort();
         return Buffer.concat(keys.map((name) => bytes(1, info(name, objects.get(name)!))));

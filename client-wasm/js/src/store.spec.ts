@@ -191,6 +191,10 @@ test("copies and new names", async () => {
   assert.equal(await (await store.get("new")).text(), "body");
 });
 
+test("without IndexedDB nothing is unfinished", async () => {
+  assert.deepEqual(await store.unfinished(), []);
+});
+
 test("the cluster, as a node sees it", async () => {
   node(2).mode = "silent";
   const status = await store.cluster();

@@ -4,10 +4,10 @@ import { Buffers } from "./buffers.js";
 import { bytesOf, freshOpId, type Operation, run } from "./call.js";
 import { Client, type Limits, now } from "./client.js";
 import { CoreHandle, type CoreSource, Method, parse } from "./core-host.js";
-import { ConditionFailedError, errorOf, NotFoundError } from "./errors.js";
+import { errorOf, NotFoundError } from "./errors.js";
 import { Hasher } from "./hasher.js";
 import { streamOf } from "./large-get.js";
-import { putLarge } from "./large-put.js";
+import { abortUpload, putLarge } from "./large-put.js";
 import { getMany, putMany } from "./many.js";
 import { infoOf, readList, readWhole, type WireGot, type WireInfo, type WireList } from "./messages.js";
 import { piecesOf, wholeOf } from "./pieces.js";
@@ -15,9 +15,11 @@ import { PlatformTransport } from "./platform-transport.js";
 import { conditionOf, preparePut } from "./put.js";
 import type {
   ByteRange, CallOptions, ClusterOptions, ClusterStatus, CopyOptions, DeleteOptions, GetOptions, Listing, ListOptions, ListPage,
-  ManyResult, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody, PutItem, PutOptions, StoreOptions, Upload,
+  ManyResult, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody, PutItem, PutOptions, StoreOptions,
+  UnfinishedUpload, Upload,
 } from "./types.js";
 import { UploadControl } from "./upload-control.js";
+import { UploadNotes } from "./upload-notes.js";
 import { text } from "./words.js";
 
 const TIMEOUT_DEFAULT_MS = 30_000;
@@ -69,6 +71,20 @@ export class BaseStore {
     } finally {
       pieces.end();
     }
+  }
+
+  /**
+   * The files whose puts broke off in this browser within a week, with these endpoints and this bucket: the latest first. Those
+   * that a tab is sending now are left out, where the page is a secure context. Empty where there is no IndexedDB.
+   */
+  async unfinished(): Promise<UnfinishedUpload[]> {
+    const notes = new UploadNotes(this.#client.endpoints, this.bucket);
+    return (await notes.unfinished()).map((noted) => {
+      const { upload, ...told } = noted;
+      const discard = (options: CallOptions = {}): Promise<void> =>
+        notes.discard(noted, () => abortUpload(this.#client, this.bucket, told.key, upload, this.#limits(options)));
+      return { ...told, discard };
+    });
   }
 
   /**
@@ -151,17 +167,17 @@ export class BaseStore {
 
   /** Writes what the key `from` holds to the key `to`, with its metadata and content type. The bytes stay on the nodes. */
   async copy(from: string, to: string, options: CopyOptions = {}): Promise<ObjectInfo> {
-    return this.#copy(await this.#head(from, options), to, options);
+    return this.#copy("Copy", await this.#head(from, options), to, options);
   }
 
-  async #copy({ key: from, size }: ObjectInfo, to: string, options: CopyOptions): Promise<ObjectInfo> {
+  async #copy(method: "Copy" | "Rename", { key: from, size }: ObjectInfo, to: string, options: CopyOptions): Promise<ObjectInfo> {
     const { handle } = this.#client;
     const fromVersion = text(options.fromVersion ?? "", "fromVersion");
     const condition = conditionOf(options);
     const workMs = size / COPIED_BYTES_PER_MS;
     const limits = this.#limits(options);
     return run(this.#client, {
-      path: "holdfast.v1.Objects/Copy",
+      path: `holdfast.v1.Objects/${method}`,
       bucket: this.bucket,
       key: to,
       op: handle.use((core) => freshOpId(core)),
@@ -173,23 +189,12 @@ export class BaseStore {
   }
 
   /**
-   * Gives an object another key: copies it, and deletes what was copied. In between both keys are there, at no time neither.
-   * What somebody else writes to the old key meanwhile stays. If it rejects, look whether the new key is there: when only deleting has
-   * failed, both are.
+   * Gives an object another key: a node copies it, and deletes what was copied. In between both keys are there, at no time
+   * neither. What somebody else writes to the old key meanwhile stays. After `outcome-unknown` or an abort both may be there.
    */
   async rename(from: string, to: string, options: CopyOptions = {}): Promise<ObjectInfo> {
     const source = await this.#head(from, options);
-    const fromVersion = options.fromVersion ?? source.version;
-    const info = await this.#copy(source, to, { ...options, fromVersion });
-    const { ifMatch: _, ifNoneMatch: __, ...call } = options;
-    try {
-      await this.delete(from, { ...call, ifMatch: fromVersion });
-    } catch (error) {
-      if (!(error instanceof ConditionFailedError)) {
-        throw error;
-      }
-    }
-    return info;
+    return this.#copy("Rename", source, to, { ...options, fromVersion: options.fromVersion ?? source.version });
   }
 
   /** Lists the objects whose keys begin with `prefix`. */

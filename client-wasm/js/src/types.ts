@@ -67,6 +67,18 @@ export interface Upload<T = ObjectInfo> extends Promise<T> {
   abort(reason?: unknown): void;
 }
 
+/** A file of more than 1 MiB whose put broke off in this browser. Put the same file under the same key, and it goes on. */
+export interface UnfinishedUpload {
+  readonly key: string;
+  /** What tells the file from others. */
+  readonly file: Pick<File, "name" | "size" | "lastModified" | "type">;
+  /** Bytes that nodes had taken by `updated`. They keep them for a day, unless they are told otherwise. */
+  readonly loaded: number;
+  readonly updated: Date;
+  /** Has the nodes give its bytes up, and forgets it. Changes no object, and nothing that a tab is sending by now. */
+  discard(options?: CallOptions): Promise<void>;
+}
+
 /** How far a put is. */
 export interface Progress {
   /** Bytes that have left. */

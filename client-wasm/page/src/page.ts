@@ -10,7 +10,9 @@ import { Uploads } from "./uploads.js";
 const store = new Store({ bucket: "demo" });
 const panel: ClusterPanel = new ClusterPanel(store, () => files.redrawNodes());
 const files = new Files(store, panel);
+const uploads = new Uploads(store, () => files.refresh());
 
-new Uploads(store, () => files.refresh()).listen();
+uploads.listen();
+void uploads.showUnfinished();
 void panel.run();
 void files.run();

@@ -1,9 +1,9 @@
 /** Files on their way to the store, each with its progress, and what went wrong in words. */
 
-import { ConditionFailedError, type Store, type Upload as Put } from "holdfast";
+import { ConditionFailedError, type Store, type UnfinishedUpload, type Upload as Put } from "holdfast";
 
 import { byId, element } from "./elements.js";
-import { errorInWords, sizeInWords } from "./words.js";
+import { errorInWords, sizeInWords, timeInWords } from "./words.js";
 
 const PARALLEL_MAX = 4;
 /** What is smaller has gone before anyone could pause it. */
@@ -16,6 +16,8 @@ export class Uploads {
   readonly #store: Store;
   readonly #onStored: () => void;
   readonly #waiting: Upload[] = [];
+  /** The rows of those that broke off, by their keys. */
+  readonly #unfinished = new Map<string, HTMLElement>();
   #running = 0;
 
   constructor(store: Store, onStored: () => void) {
@@ -49,9 +51,20 @@ export class Uploads {
     addEventListener("paste", (event) => this.add([...(event.clipboardData?.files ?? [])]));
   }
 
+  /** Tells of those that broke off before the page was loaded. */
+  async showUnfinished(): Promise<void> {
+    // Of files that had the same name, the latest.
+    for (const upload of (await this.#store.unfinished()).filter(({ key }, at, all) => all.findIndex((one) => one.key === key) === at)) {
+      const item = rowOf(upload);
+      this.#unfinished.set(upload.key, item);
+      byId("uploads").append(item);
+    }
+  }
+
   /** Uploads them. */
   add(files: readonly File[]): void {
     for (const file of files) {
+      this.#unfinished.get(file.name)?.remove();
       const upload = new Upload(file, (again) => this.#enqueue(again));
       byId("uploads").append(upload.item);
       this.#enqueue(upload);
@@ -79,6 +92,22 @@ export class Uploads {
       });
     }
   }
+}
+
+function rowOf({ key, file, loaded, updated, discard }: UnfinishedUpload): HTMLElement {
+  const told = `Broke off ${timeInWords(updated)}, at ${sizeInWords(loaded)} of ${sizeInWords(file.size)}`;
+  const text = element("span", { className: "text", textContent: told });
+  const onDiscard = (): void => void discard().then(() => item.remove(), (error: unknown) => (text.textContent = errorInWords(error)));
+  const item: HTMLElement = element("li", {},
+    element("span", { className: "name", textContent: key, title: key }),
+    element("progress", { max: file.size, value: loaded }),
+    text,
+    element("span", { className: "actions" }, ...buttons([["Choose it again", () => byId("pick").click()], ["Discard", onDiscard]])));
+  return item;
+}
+
+function buttons(actions: readonly (readonly [string, () => void])[]): HTMLElement[] {
+  return actions.map(([label, onclick]) => element("button", { type: "button", textContent: label, onclick }));
 }
 
 class Upload {
@@ -166,6 +195,6 @@ class Upload {
   }
 
   #offer(...actions: readonly (readonly [string, () => void])[]): void {
-    this.#actions.replaceChildren(...actions.map(([label, onclick]) => element("button", { type: "button", textContent: label, onclick })));
+    this.#actions.replaceChildren(...buttons(actions));
   }
 }
