@@ -5,6 +5,7 @@
 //! record was replaced stays for a moment, for those who read it. Whatever a crash leaves behind goes the same way,
 //! found at the start.
 
+mod aborted;
 mod damage;
 
 use std::collections::BTreeMap;
@@ -34,6 +35,7 @@ use crate::env::tasks;
 use crate::pulse::Pulse;
 use crate::store::{ReplicaAnswer, ReplicaOp, StoreError};
 use crate::uploads::{Footer, LargeBody, Proved, UploadError, Uploads};
+use aborted::Aborted;
 pub(super) use damage::mend_damage;
 use damage::{Damage, LOOK_AGAIN};
 
@@ -68,6 +70,7 @@ pub(super) struct Bodies {
     readers_for: Duration,
     /// Those that no record here names.
     unnamed: Mutex<BTreeMap<UploadId, Unnamed>>,
+    aborted: Aborted,
     /// Ticks while there are some.
     pulse: Arc<Pulse>,
     /// See [`Self::claim_of`].
@@ -95,6 +98,7 @@ impl Bodies {
             expiry,
             readers_for,
             unnamed: Mutex::default(),
+            aborted: Aborted::default(),
             pulse,
             claims: Mutex::default(),
             damage: Arc::default(),
@@ -355,6 +359,10 @@ impl Inner {
         self.bodies.on_used(id);
         let hash = self.bodies.files.write(id, asked.index, asked.body, expected).await;
         self.bodies.on_used(id);
+        if self.bodies.aborted.contains(id) {
+            // Not refused: it may be of another try under the same id.
+            self.bodies.hurry(id, SEALED_FOR);
+        }
         if matches!(hash, Err(UploadError::Corrupt(_))) {
             self.bodies.wrong_chunks.inc();
         }
@@ -365,6 +373,7 @@ impl Inner {
     async fn on_list_chunks(&self, asked: &v1::ListChunksRequest) -> Result<Reply, Error> {
         let id = UploadId::from_slice(&asked.upload)?;
         let _claim = self.bodies.claim_of(id).read_owned().await;
+        self.bodies.aborted.on_listed(id);
         let chunks = match self.size_of_object(id).await {
             Some(size) => iter::once(0..HashTree::new(size).chunks()).collect(),
             None => match self.bodies.files.chunks(id).await {
@@ -398,6 +407,7 @@ impl Inner {
     async fn on_abort(&self, asked: &v1::AbortRequest) -> Result<Reply, Error> {
         let id = UploadId::from_slice(&asked.upload)?;
         let _claim = self.bodies.claim_of(id).write_owned().await;
+        self.bodies.aborted.on_aborted(id);
         match self.bodies.files.footer(id).await {
             Err(UploadError::Absent) => {}
             Ok(None) => {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast::{GetOptions, PutOptions};
+use holdfast::{GetOptions, PutOptions, UploadId};
 use sim::client::BUCKET;
 use sim::{Mode, World, WorldOptions, scenario};
 use tokio::io::AsyncWriteExt as _;
@@ -31,6 +31,30 @@ scenario!(a_put_that_is_dropped_leaves_no_bytes, WorldOptions::default(), |world
     world.run_for(SECOND);
     assert_eq!(uploads(world), 0);
 });
+
+scenario!(
+    a_chunk_that_its_abort_has_overtaken_goes_soon_and_a_new_try_stays,
+    WorldOptions { upload_expiry: 3_600 * SECOND, ..WorldOptions::default() },
+    |world| {
+        world.wait_whole();
+        world.call("c0", |client| async move {
+            for upload in [UploadId(1), UploadId(2)] {
+                assert!(client.abort("key", upload, "n0").await);
+            }
+            assert!(client.write_chunk("key", UploadId(1), vec![7; 9].into(), "n0").await);
+            // Its source stands still, and then it is dropped: with an id it can be gone on with.
+            let (mut rest, source) = tokio::io::duplex(4 * MIB);
+            rest.write_all(&vec![7; 3 * MIB]).await.unwrap();
+            let options = PutOptions { upload_id: Some(UploadId(2)), ..PutOptions::default() };
+            assert!(
+                timeout(2 * SECOND, client.raw().put_from(BUCKET, "key", source, options)).await.is_err()
+            );
+        });
+        assert_eq!(uploads(world), 6);
+        world.run_for(130 * SECOND);
+        assert_eq!(uploads(world), 3);
+    }
+);
 
 scenario!(a_put_that_is_repeated_leaves_no_second_copy, WorldOptions::default(), |world| {
     world.wait_whole();
