@@ -139,7 +139,8 @@ impl Operations for Memory {
             return Err(Error::new(Code::Unavailable, "the replicas hash what they have"));
         }
         let hash = ChunkHasher::new(index).update(&bytes).finish(false);
-        self.uploads.lock().unwrap().entry(upload).or_default().insert(index, bytes);
+        // Copied, as to a disk: the port counts the memory of what it has handed over.
+        self.uploads.lock().unwrap().entry(upload).or_default().insert(index, Bytes::copy_from_slice(&bytes));
         Ok(hash)
     }
 
