@@ -7,6 +7,7 @@
 // killed, and the same file is chosen again in a new one. Prints one JSON object: each round's hash, and the worst that was seen of
 // what `most` names.
 
+import { readFileSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 
 import { playwright, serve } from "./serve.mjs";
@@ -29,7 +30,7 @@ await context.addInitScript(watchWasm);
 await context.addInitScript(watchChunks);
 const most = {
   killedAtPercent: 0, sentAgainMiB: 0, wasmMiB: 0, heapMiB: 0, workerHeapMiB: 0, residentUpMiB: 0, residentDownMiB: 0, taskMs: 0,
-  progressGapMs: 0,
+  taskCpuMs: 0, progressGapMs: 0,
 };
 const note = (name, value) => (most[name] = Math.max(most[name], value));
 await context.exposeFunction("note", note);
@@ -111,12 +112,15 @@ async function inTab(work, residentAs = "residentUpMiB") {
   await page.setInputFiles("input", path);
   const heap = await watchHeap(page);
   const resident = await watchResident(residentAs);
+  const threads = await watchMainThreads();
+  await page.exposeFunction("onLongTask", threads.onLongTask);
   await page.evaluate(watchTasks);
   try {
     return await work(page);
   } finally {
     heap.stop();
     resident.stop();
+    threads.stop();
     await page.close();
   }
 }
@@ -151,6 +155,37 @@ async function watchResident(name) {
   const before = await look();
   const timer = setInterval(async () => (await look()).forEach((now, at) => note(name, (now - before[at]) / MIB)), 100);
   return { stop: () => clearInterval(timer) };
+}
+
+/**
+ * A task is long by the clock also where its thread waits for a processor that the nodes have. This tells how much of it was
+ * work, at most: what the pages' main threads have used from the last look before it to the first after it.
+ */
+async function watchMainThreads() {
+  const { processInfo } = await browser.send("SystemInfo.getProcessInfo");
+  const usedMs = new Map(processInfo.filter(({ type }) => type === "renderer").map(({ id }) => [id, 0]));
+  const looks = [];
+  const look = () => {
+    const from = Date.now();
+    for (const id of usedMs.keys()) {
+      try {
+        usedMs.set(id, parseInt(readFileSync(`/proc/${id}/task/${id}/schedstat`, "utf8")) / 1e6);
+      } catch {
+        // It has crashed.
+      }
+    }
+    looks.push({ from, until: Date.now(), ms: [...usedMs.values()].reduce((sum, ms) => sum + ms) });
+  };
+  look();
+  const timer = setInterval(look, 10);
+  const onLongTask = (began, duration) => {
+    look();
+    const before = looks.findLast(({ until }) => until <= began) ?? looks[0];
+    const after = looks.find(({ from }) => from >= began + duration) ?? looks.at(-1);
+    note("taskMs", duration);
+    note("taskCpuMs", Math.min(duration, after.ms - before.ms));
+  };
+  return { onLongTask, stop: () => clearInterval(timer) };
 }
 
 /** In the page and in its worker, before anything else. */
@@ -188,7 +223,7 @@ function watchChunks() {
 
 /** Browsers tell only of tasks of more than 50 ms. */
 function watchTasks() {
-  const tell = (tasks) => tasks.getEntries().forEach(({ duration }) => globalThis.note("taskMs", duration));
+  const tell = (tasks) => tasks.getEntries().forEach(({ startTime, duration }) => globalThis.onLongTask(Date.now() - performance.now() + startTime, duration));
   new PerformanceObserver(tell).observe({ type: "longtask" });
 }
 

@@ -65,6 +65,9 @@ fn run(key: &str, size: u64, rounds: u32, crashes: u32) {
          progress, {task:.0} ms in a task (0: none over 50)",
         size / MIB,
     );
+    if task > 0.0 {
+        println!("no such task had more than {:.0} ms of processor", told["taskCpuMs"].as_f64().unwrap());
+    }
     if crashes > 0 {
         println!("the tab was killed at {:.0} % at the latest", told["killedAtPercent"].as_f64().unwrap());
     }
