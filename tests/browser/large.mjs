@@ -109,6 +109,8 @@ async function inTab(work, residentAs = "residentUpMiB") {
   const page = await context.newPage();
   page.on("console", (message) => console.error(`page: ${message.text()}`));
   await page.goto(site.url);
+  // A person takes longer to pick a file. Meanwhile the browser starts a spare process, which takes the processors from the page.
+  await page.waitForTimeout(1_000);
   await page.setInputFiles("input", path);
   const heap = await watchHeap(page);
   const resident = await watchResident(residentAs);
