@@ -46,6 +46,9 @@ const SLOW_PAUSE: Duration = Duration::from_millis(20);
 /// What each of them moves.
 const SLOW_BYTES: usize = 8 * MIB;
 const SLOW_PATIENCE: Duration = Duration::from_secs(60);
+/// Nodes are idle when no look has found them using a quarter of a processor for so long: they may wait for the disk.
+const IDLE_FOR: Duration = Duration::from_millis(300);
+const IDLE_LOOK: Duration = Duration::from_millis(50);
 
 /// What `holdfast-bench large` takes.
 #[derive(Args)]
@@ -56,7 +59,7 @@ pub(crate) struct LargeArguments {
     /// Folder for the servers' data, on the disk to be measured
     #[arg(long)]
     data: PathBuf,
-    /// Rounds over everything
+    /// Rounds over everything. Each leaves nine times `--mib` on the disk until the end
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// MiB that each measurement moves
@@ -70,6 +73,9 @@ struct Load {
     object_bytes: usize,
     in_flight: usize,
     count: usize,
+    /// Each has keys and files of its own, and nothing is removed before the end: to give room back is work for the disk
+    /// that goes on into whichever row comes next.
+    round: usize,
 }
 
 /// What one kind of measurement showed, by round.
@@ -108,12 +114,12 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
     let nodes: Vec<u32> = cluster.nodes.iter().map(holdfast_tests::node::Node::id).collect();
     let client = Client::connect(cluster.urls())?;
     let (_echo, echo_url) = start_echo(data)?;
-    let load = |object_mib: usize, in_flight| Load {
+    let load = |object_mib: usize, in_flight, round| Load {
         object_bytes: object_mib * MIB,
         in_flight,
         count: mib.div_ceil(object_mib),
+        round,
     };
-    let (large, medium) = (load(64, 2), load(4, 4));
     let mut rows = [
         "disk: 3 x write + fsync, 64 MiB",
         "put 64 MiB, 2 in flight",
@@ -125,6 +131,7 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
     .map(|name| Row { name: name.to_owned(), ..Row::default() });
     let plain_files = cluster.folder().join("plain");
     for round in 0..*rounds {
+        let (large, medium) = (load(64, 2, round), load(4, 4, round));
         for (what, row) in rows.iter_mut().enumerate() {
             let (cpu, began) = (usage::cpu(&nodes), Instant::now());
             let moved = match what {
@@ -136,16 +143,16 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
                 _ => get(&client, medium).await?,
             } as f64
                 / MIB as f64;
-            row.mib_per_s.push(moved / began.elapsed().as_secs_f64());
+            let took = began.elapsed();
+            // A put ends with a majority, and the disk's loops make all three copies.
+            let lagged = busy_for(&nodes).await?;
+            let took = if matches!(what, 1 | 4) { took + lagged } else { took };
+            row.mib_per_s.push(moved / took.as_secs_f64());
             row.cpu_ms.push(usage::cpu(&nodes).saturating_sub(cpu).as_secs_f64() * 1e3 / moved);
-            if what == 0 {
-                // To give room back is work for the disk that belongs neither to this row nor to the next.
-                fs::remove_dir_all(&plain_files)?;
-                File::open(cluster.folder())?.sync_all()?;
-            }
         }
         println!("round {} of {rounds}", round + 1);
     }
+    let large = load(64, 2, rounds.saturating_sub(1));
     let peak_mib = || {
         let peaks = nodes.iter().filter_map(|&id| usage::resident(id)).map(|(_, peak)| peak);
         peaks.max().unwrap_or(0) as f64 / MIB as f64
@@ -177,6 +184,22 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Waits until the nodes are idle: for how long they were not.
+async fn busy_for(nodes: &[u32]) -> Result<Duration, Failure> {
+    let (began, mut busy) = (Instant::now(), Duration::ZERO);
+    while began.elapsed() < busy + IDLE_FOR {
+        let before = usage::cpu(nodes);
+        sleep(IDLE_LOOK).await;
+        if usage::cpu(nodes).saturating_sub(before) > IDLE_LOOK / 4 {
+            busy = began.elapsed();
+        }
+        if busy > SLOW_PATIENCE {
+            return Err("the nodes stay busy without clients".into());
+        }
+    }
+    Ok(busy)
+}
+
 fn judge(&[disk, put, get, stream, put_medium, get_medium]: &[f64; 6], peak_mib: f64) -> Vec<Bar> {
     let at_least = |what: &str, measured: f64, least: f64| Bar {
         asked: format!("{what}, at least {least:.0} MiB/s"),
@@ -200,7 +223,7 @@ fn judge(&[disk, put, get, stream, put_medium, get_medium]: &[f64; 6], peak_mib:
 async fn write_and_sync(data: &Path, load: Load) -> Result<usize, Failure> {
     let mut loops = JoinSet::new();
     for replica in 0..REPLICAS {
-        let folder = data.join(format!("disk-{replica}"));
+        let folder = data.join(format!("{}/{replica}", load.round));
         loops.spawn_blocking(move || {
             fs::create_dir_all(&folder)?;
             let piece = vec![0x5a; MIB];
@@ -277,7 +300,7 @@ where
 }
 
 fn key(load: Load, number: usize) -> String {
-    format!("{}/{number}", load.object_bytes)
+    format!("{}/{}/{number}", load.round, load.object_bytes)
 }
 
 /// Programs that take and give their bytes slowly, all at the same time. To the nodes each chunk is quick.
