@@ -8,6 +8,7 @@ use clap::Args;
 use futures_util::{StreamExt as _, stream};
 use holdfast::{Client, Code, Condition, ObjectInfo, OpId, PutOptions, UploadId, Version};
 use holdfast_core::record::CONTENT_TYPE_DEFAULT;
+use holdfast_core::upload::OBJECT_BYTES_MAX;
 use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncSeekExt as _};
 use walkdir::{DirEntry, WalkDir};
@@ -90,6 +91,12 @@ impl Put {
         let meta = file.metadata().await.map_err(failed)?;
         if meta.is_dir() {
             return Err(Failure::usage(format!("{} is a folder: give it with --recursive", path.display())));
+        }
+        if meta.len() > OBJECT_BYTES_MAX {
+            return Err(Failure::usage(format!(
+                "{} is too large: an object has 100 GiB at most",
+                path.display()
+            )));
         }
         let fresh = self.options(target, Some(path));
         // What a pipe gives is never the same again.

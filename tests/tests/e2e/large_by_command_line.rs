@@ -119,7 +119,9 @@ fn the_command_line_transfers_files_and_folders() {
 
     let before = counted_by_all(&cluster, "object_bytes_in");
     assert_eq!(node(&["put", "--meta", "Colour=red", "films/bad", &text(&file)]).status.code(), Some(2));
-    assert_eq!(counted_by_all(&cluster, "object_bytes_in"), before, "it is refused before it is sent");
+    File::create(folder.join("huge")).unwrap().set_len((100 << 30) + 1).unwrap();
+    assert_eq!(node(&["put", "films/bad", &text(&folder.join("huge"))]).status.code(), Some(2));
+    assert_eq!(counted_by_all(&cluster, "object_bytes_in"), before, "they are refused before they are sent");
 
     done(&["cp", "films/one", "films/copy"]);
     let told = done(&["mv", "films/copy", "films/moved"]);
