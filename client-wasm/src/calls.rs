@@ -184,7 +184,7 @@ pub(crate) fn spec(
 ) -> Result<Spec, Fault> {
     let partition = if key.is_empty() { None } else { Some(ObjectName::new(bucket, key)?.partition()) };
     let kind = if mutation { Kind::Mutation } else { Kind::Read };
-    Ok(Spec { kind, partition, body_bytes, work_ms, deadline_ms, doubtful, pinned: false })
+    Ok(Spec { kind, partition, chunk: None, body_bytes, work_ms, deadline_ms, doubtful, pinned: false })
 }
 
 /// How an attempt ended: `ok`, `unchanged`, `damaged`, `not-sent`, `foreign`, `lost`, or the code of the node's error

@@ -107,6 +107,7 @@ impl Core {
         &mut self,
         bucket: &str,
         key: &str,
+        chunk: Option<u32>,
         mutation: bool,
         body_bytes: f64,
         work_ms: f64,
@@ -116,8 +117,10 @@ impl Core {
         random: f64,
     ) -> Result<String, String> {
         let takes = (body_bytes as u64, work_ms as u64);
-        let spec = calls::spec(bucket, key, mutation, takes, deadline as u64, doubtful);
-        Ok(self.calls.begin(spec.map_err(thrown)?, now as u64, random as u64))
+        let mut spec =
+            calls::spec(bucket, key, mutation, takes, deadline as u64, doubtful).map_err(thrown)?;
+        spec.chunk = chunk.map(u64::from);
+        Ok(self.calls.begin(spec, now as u64, random as u64))
     }
 
     /// An attempt ended so. The effects.

@@ -72,6 +72,7 @@ impl Client {
         let call = Call {
             kind: Kind::Mutation,
             partition: Some(name.partition()),
+            chunk: None,
             body_bytes: 0,
             work_ms: work_ms.min(REQUEST_MS_MAX),
             timeout: self.timeout_or(options.timeout).max(Duration::from_millis(4 * work_ms)),

@@ -45,6 +45,7 @@ impl Client {
         let call = Call {
             kind: Kind::Mutation,
             partition: Some(name.partition()),
+            chunk: None,
             body_bytes: 0,
             work_ms: 0,
             timeout: self.timeout_or(options.timeout),

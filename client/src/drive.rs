@@ -20,6 +20,8 @@ use crate::tasks;
 pub(crate) struct Call {
     pub(crate) kind: Kind,
     pub(crate) partition: Option<Partition>,
+    /// See [`Spec::chunk`].
+    pub(crate) chunk: Option<u64>,
     pub(crate) body_bytes: usize,
     /// See [`Spec::work_ms`].
     pub(crate) work_ms: u64,
@@ -39,6 +41,7 @@ impl Call {
         Self {
             kind,
             partition,
+            chunk: None,
             body_bytes: 0,
             work_ms: 0,
             timeout,
@@ -161,6 +164,7 @@ impl Run {
         let spec = Spec {
             kind: call.kind,
             partition: call.partition,
+            chunk: call.chunk,
             body_bytes: call.body_bytes as u64,
             work_ms: call.work_ms,
             deadline_ms: now_ms.saturating_add(timeout_ms),

@@ -182,7 +182,7 @@ impl Client {
             hash: Bytes::copy_from_slice(&large.info.hash),
             index,
         };
-        let call = Call::read(Some(name.partition()), timeout);
+        let call = Call { chunk: Some(index), ..Call::read(Some(name.partition()), timeout) };
         let send = |attempt: Attempt| {
             let request = attempt.request(message.clone());
             async move {
@@ -300,7 +300,11 @@ impl Client {
         body: Bytes,
         timeout: Duration,
     ) -> Result<(), Error> {
-        let call = Call { body_bytes: body.len(), ..Call::read(Some(name.partition()), timeout) };
+        let call = Call {
+            chunk: Some(index),
+            body_bytes: body.len(),
+            ..Call::read(Some(name.partition()), timeout)
+        };
         let message = v1::WriteChunkRequest {
             bucket: name.bucket.as_str().to_owned(),
             key: name.key.as_str().to_owned(),
@@ -372,6 +376,7 @@ impl Client {
         let call = Call {
             kind: Kind::Mutation,
             partition: Some(name.partition()),
+            chunk: None,
             body_bytes: 0,
             work_ms: work_ms.min(REQUEST_MS_MAX),
             timeout: timeout.max(Duration::from_millis(2 * work_ms)),

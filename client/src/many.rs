@@ -132,6 +132,7 @@ impl Client {
         let call = Call {
             kind: Kind::Mutation,
             partition: batch.first().map(|(_, partition)| *partition),
+            chunk: None,
             body_bytes: message.puts.iter().map(|put| put.body.len()).sum(),
             work_ms: 0,
             timeout,

@@ -81,6 +81,7 @@ impl Client {
         let call = Call {
             kind: Kind::Mutation,
             partition: Some(name.partition()),
+            chunk: None,
             body_bytes: body.len(),
             work_ms: 0,
             timeout: self.timeout_or(options.timeout),

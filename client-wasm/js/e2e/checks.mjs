@@ -202,6 +202,9 @@ export const checks = {
     }
     const error = await store.get(`${run}/abort`, { signal: AbortSignal.abort(reason) }).catch((caught) => caught);
     if (error !== reason) throw new Error("an aborted signal must reject at once");
+    const large = store.put(`${run}/abort`, new Uint8Array(20 << 20), { onProgress: ({ loaded }) => loaded > 0 && large.abort(reason) });
+    if (await large.catch((caught) => caught) !== reason) throw new Error("a large put must end in its middle");
+    if (await (await store.get(`${run}/abort`)).text() !== "x") throw new Error("an aborted put has replaced the object");
   },
 
   "many at once": async ({ endpoints, run }) => {

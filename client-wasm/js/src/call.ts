@@ -26,6 +26,8 @@ export interface Operation<T> {
   readonly bucket: string;
   /** Empty where any node is as good as any other. */
   readonly key: string;
+  /** The chunk of a large object that it writes or reads: that decides which replica is asked first. */
+  readonly chunk?: number;
   /** The first op id of a mutation; undefined for a read. */
   readonly op?: Uint8Array | undefined;
   /** An earlier message carried the op id already and may have taken effect. */
@@ -107,12 +109,12 @@ class Call<T> {
       this.#reject = reject;
       this.#signal?.addEventListener("abort", this.#onAbort);
       this.#guard(() => {
-        const { bucket, key, op, body, workMs = 0, doubtful = false } = this.#operation;
+        const { bucket, key, chunk, op, body, workMs = 0, doubtful = false } = this.#operation;
         // Another node is asked once this one cannot be at work any more, however much there is to do.
         const requestMs = Math.min(workMs, REQUEST_MAX_MS);
         const begun = parse<{ call: number; effects: Effect[] }>(this.#client.handle.use((core) =>
           core.begin(
-            bucket, key, op !== undefined, body?.byteLength ?? 0, requestMs, doubtful, deadline, now(),
+            bucket, key, chunk, op !== undefined, body?.byteLength ?? 0, requestMs, doubtful, deadline, now(),
             Math.random() * 2 ** 53,
           )));
         this.#number = begun.call;

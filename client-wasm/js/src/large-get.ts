@@ -66,6 +66,7 @@ function readChunk(body: LargeBody, index: number, stop: AbortSignal): Promise<U
     path: "holdfast.v1.Chunks/Read",
     bucket,
     key,
+    chunk: index,
     encode: (core) => core.readChunkRequest(bucket, key, id, info.size, hash, index),
     room: buffers && (() => buffers.take()),
     read: async (message) => {

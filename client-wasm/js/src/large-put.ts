@@ -18,6 +18,8 @@ import type { UploadControl } from "./upload-control.js";
 import { type UploadNote, UploadNotes } from "./upload-notes.js";
 import { metadataOf, text } from "./words.js";
 
+/** As `holdfast_core::upload` has it. */
+const OBJECT_BYTES_MAX = 100 * 2 ** 30;
 /** Chunks under way at once: at first, and at most. Browsers open six connections to a node over HTTP/1.1. */
 const WIDTH_FIRST = 2;
 const WIDTH_MAX = 6;
@@ -144,6 +146,9 @@ class LargeUpload {
       ? crypto.getRandomValues(new Uint8Array(16))
       : new Uint8Array(client.handle.use((core) => core.hash(client.handle.fill(core, new TextEncoder().encode(name))))).slice(0, 16);
     // What breaks a rule is refused before anything is sent.
+    if (total !== undefined && total > OBJECT_BYTES_MAX) {
+      throw errorOf({ code: "too-large", message: "an object has 100 GiB at most", limit: OBJECT_BYTES_MAX }, { key: this.#key });
+    }
     client.handle.use((core) => this.#encode(core, freshOpId(core), false, "", 1, new Uint8Array(32)));
   }
 
@@ -287,6 +292,7 @@ class LargeUpload {
       path: "holdfast.v1.Chunks/Write",
       bucket,
       key: this.#key,
+      chunk: index,
       body: piece,
       encode: (core) => core.writeChunkRequest(bucket, this.#key, this.#id, index, hash, piece.byteLength),
       read: () => undefined,

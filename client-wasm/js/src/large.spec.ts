@@ -144,6 +144,12 @@ test("a file that is picked again sends only what is missing", async () => {
   assert.deepEqual(await read("k"), bytes);
 });
 
+test("a file of more than 100 GiB is refused before any of it is sent", async () => {
+  const huge = Object.defineProperty(new File([bytes], "disk.img"), "size", { value: 100 * 2 ** 30 + 1 });
+  await assert.rejects(store.put("k", huge), { code: "too-large" });
+  assert.equal(calls("Chunks/Write"), 0);
+});
+
 test("a condition that does not hold leaves what has come of a file", async () => {
   const film = (): File => new File([bytes], "film.webm", { lastModified: 5 });
   await store.put("k", film());

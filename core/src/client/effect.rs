@@ -20,6 +20,9 @@ pub struct Spec {
     pub kind: Kind,
     /// The key's; `None` when any node is as good as any other (a listing).
     pub partition: Option<Partition>,
+    /// The chunk of a large object that it writes or reads. Its [`crate::register::Quorum::home_of`] is asked
+    /// first, where that is healthy.
+    pub chunk: Option<u64>,
     /// Bytes that each attempt uploads: a large body may take longer before a hedge.
     pub body_bytes: u64,
     /// How much longer a healthy node works on it than on others, in milliseconds.

@@ -35,6 +35,7 @@ pub(super) fn spec(kind: Kind) -> Spec {
     Spec {
         kind,
         partition: Partition::new(7).ok(),
+        chunk: None,
         body_bytes: 0,
         work_ms: 0,
         deadline_ms: 10_000,

@@ -347,7 +347,7 @@ impl Operation {
 
     /// The best node by those attempts that `counts`.
     fn choose_by(&self, router: &Router, counts: impl Fn(&Attempt) -> bool) -> Option<(Slot, u32)> {
-        router.choose(self.spec.kind, self.spec.partition, self.random, |slot| {
+        router.choose(self.spec.kind, self.spec.partition, self.spec.chunk.unwrap_or(self.random), |slot| {
             let of = self.attempts.iter().filter(|attempt| attempt.slot == slot && counts(attempt));
             of.fold(Tried::NOT, |tried, attempt| Tried {
                 busy: tried.busy || attempt.state == State::Pending,

@@ -8,6 +8,9 @@ use super::fixtures::{router, spec, topology};
 use super::router::Tried;
 use super::*;
 use crate::ids::{NodeId, Partition};
+use crate::placement::PartitionLayout;
+use crate::register::Quorum;
+use crate::term::ConfigVersion;
 
 #[test]
 fn a_dead_node_does_not_keep_a_client_that_calls_rarely_from_the_topology() {
@@ -84,4 +87,24 @@ fn who_refuses_is_asked_before_who_is_silent() {
     assert_eq!(chosen(&router), last);
     router.suspect(last, 0);
     assert_ne!(chosen(&router), last, "it is silent now, too");
+}
+
+#[test]
+fn every_client_asks_for_a_chunk_where_the_nodes_keep_it_in_memory() {
+    let first = |router: &mut Router, chunk, random| {
+        let mut effects = Vec::new();
+        Operation::begin(Spec { chunk: Some(chunk), ..spec(Kind::Read) }, router, 1, random, &mut effects);
+        let Effect::Send { slot, .. } = effects[0] else { panic!("{effects:?}") };
+        slot
+    };
+    let replicas: Vec<NodeId> = (0..3).filter_map(|slot| router().node(Slot(slot))).collect();
+    let quorum = Quorum::new(&PartitionLayout { config: ConfigVersion(1), replicas, next: None });
+    assert_ne!(quorum.home_of(0), quorum.home_of(1));
+    for (chunk, random) in (0..7).flat_map(|chunk| (0..4).map(move |random| (chunk, random))) {
+        let mut router = router();
+        let home = first(&mut router, chunk, random);
+        assert_eq!(router.node(home), quorum.home_of(chunk));
+        router.suspect(home, 0);
+        assert_ne!(first(&mut router, chunk, random), home, "health comes first");
+    }
 }

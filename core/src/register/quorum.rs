@@ -51,6 +51,13 @@ impl Quorum {
         &self.voters
     }
 
+    /// The replica that clients ask first for this chunk of a large object, and that keeps it in memory for them. Chunks
+    /// go round the replicas, backwards as a client's `spread` does.
+    pub fn home_of(&self, chunk: u64) -> Option<NodeId> {
+        let back = chunk.checked_rem(self.replicas.len() as u64)? as usize;
+        Some(self.replicas[(self.replicas.len() - back) % self.replicas.len()])
+    }
+
     /// Whether `node` votes.
     pub fn contains(&self, node: NodeId) -> bool {
         self.voters.contains(&node)

@@ -385,7 +385,7 @@ impl<'a> Call<'a> {
             .browser
             .core
             .lock()
-            .begin(BUCKET, key, mutation, bytes, 0.0, doubtful, deadline, now, random);
+            .begin(BUCKET, key, None, mutation, bytes, 0.0, doubtful, deadline, now, random);
         let Begun { call, effects } = parse(&begun.expect("the names are good"));
         self.number = Some(call);
         let mut effects = effects;
