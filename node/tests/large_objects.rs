@@ -255,6 +255,37 @@ async fn zeros_that_all_doubt_do_not_hide_what_is_missing() {
     image.is_everywhere(&cluster).await;
 }
 
+/// One replica has lost its power while chunks came in, and another is away: the two that are there are enough.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_torn_chunk_is_replaced_from_the_replica_that_has_the_object() {
+    let mut cluster = cluster(3).await;
+    let _away = cluster.stop(2).await;
+    let film = Film::new("one", 3);
+    let mut torn = film.bytes.to_vec();
+    torn[CHUNK_BYTES as usize + 4096..][..4096].fill(0);
+    for (member, there) in cluster.members.iter().zip([&film.bytes[..], &torn]) {
+        fs::write(member.folder().join("uploads").join(UploadId(1).to_string()), there).unwrap();
+    }
+    let put = mutation(1000, Condition::Always);
+    cluster.members[0].engine.put(film.name.clone(), put, film.object(UploadId(1)), soon()).await.unwrap();
+    film.is_everywhere(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn uploads_whose_clients_have_vanished_soon_make_room_for_others() {
+    let cluster = cluster(1).await;
+    let (engine, film) = (&cluster.members[0].engine, Film::new("one", 1));
+    let begin = |id| {
+        let chunk = NewChunk { index: 0, bytes: Bytes::from_static(b"."), hash: None };
+        engine.write_chunk(film.name.clone(), UploadId(id), chunk, Instant::now() + Duration::from_secs(60))
+    };
+    // More than may come in at a time.
+    for id in 0..1100 {
+        begin(id).await.unwrap();
+    }
+    assert_eq!(engine.uploaded(film.name.clone(), UploadId(0), soon()).await.unwrap(), [0..1]);
+}
+
 /// An upload is one object's. Who completes it for another is refused, and the first keeps its bytes; also after a
 /// start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

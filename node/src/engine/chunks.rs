@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use asking::ask_majority;
 
-use super::uploads::{gone, proof_from_wire};
+use super::uploads::{Asker, gone, proof_from_wire};
 use super::view::ClusterView;
 use super::write::no_layout;
 use super::{Engine, Inner};
@@ -74,11 +74,12 @@ impl Engine {
         let NewChunk { index, bytes, hash } = chunk;
         let hash = hash.unwrap_or_else(|| ChunkHasher::new(index).update(&bytes).finish(false));
         let ask = Ask::WriteChunk(v1::WriteChunkRequest {
+            bucket: name.bucket.as_str().to_owned(),
+            key: name.key.as_str().to_owned(),
             upload: upload.to_bytes().to_vec().into(),
             index,
             hash: hash.to_vec().into(),
             body: bytes,
-            ..v1::WriteChunkRequest::default()
         });
         self.inner.ask_majority(&name, &ask, deadline).await?;
         Ok(hash)
@@ -176,7 +177,7 @@ impl Inner {
             let is_chunk = matches!(ask, Ask::WriteChunk(_));
             let turn = is_chunk.then(|| self.bodies.own_writes.clone().try_acquire_owned());
             if !matches!(turn, Some(Err(_))) {
-                self.on_bytes(ask, move |reply| {
+                self.on_bytes(Asker::Me, ask, move |reply| {
                     drop(turn);
                     drop(sender.send(Ok(reply)));
                 });

@@ -15,6 +15,7 @@ use holdfast_proto::v1::peer_request::Body as Ask;
 use tokio::time::Instant;
 
 use super::forward::{self, Arrived};
+use super::uploads::Asker;
 use super::write::Done;
 use super::{Engine, Inner};
 use crate::env::tasks;
@@ -101,7 +102,7 @@ impl PeerHandler for Engine {
             | Ask::ListChunks(_)
             | Ask::ReadChunk(_)
             | Ask::Abort(_)
-            | Ask::Seal(_)) => inner.on_bytes(bytes, reply),
+            | Ask::Seal(_)) => inner.on_bytes(Asker::Peer, bytes, reply),
             // The stream answers these by itself.
             Ask::Ping(_) | Ask::Leaving(_) => {
                 reply(Reply::Pong(inner.identity.pong()));

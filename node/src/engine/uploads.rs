@@ -6,6 +6,7 @@
 //! found at the start.
 
 mod aborted;
+mod answers;
 mod damage;
 
 use std::collections::BTreeMap;
@@ -17,14 +18,11 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::background::Amount;
 use holdfast_core::error::{Code, Error, Invalid};
-use holdfast_core::hash_tree::{Hash, HashTree};
-use holdfast_core::ids::UploadId;
+use holdfast_core::hash_tree::Hash;
+use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::sometimes;
 use holdfast_core::upload::{Incomplete, ranges};
 use holdfast_proto::convert::hash_from_slice;
-use holdfast_proto::v1;
-use holdfast_proto::v1::peer_reply::Body as Reply;
-use holdfast_proto::v1::peer_request::Body as Ask;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{RwLock, Semaphore};
@@ -34,18 +32,19 @@ use super::Inner;
 use crate::env::tasks;
 use crate::pulse::Pulse;
 use crate::store::{ReplicaAnswer, ReplicaOp, StoreError};
-use crate::uploads::{Footer, LargeBody, Proved, UploadError, Uploads};
+use crate::uploads::{Footer, LargeBody, UploadError, Uploads};
 use aborted::Aborted;
+pub(super) use answers::Asker;
 pub(super) use damage::mend_damage;
 use damage::{Damage, LOOK_AGAIN};
 
 /// Bytes that a record has named stay so long after anybody read them: whoever reads a large object comes again for
 /// each chunk.
 const READERS_FOR: Duration = Duration::from_secs(30);
-/// A sealed upload that its client gives up stays so long: the record that names it may be on its way.
-const SEALED_FOR: Duration = Duration::from_secs(120);
 /// The file of an upload that nobody goes on with is closed after this time.
 const IDLE_FOR: Duration = Duration::from_secs(600);
+/// The same where many are open: clients that have vanished must not keep others out.
+const IDLE_IN_A_CROWD_FOR: Duration = Duration::from_secs(5);
 /// One that is found at a start stays for this part of the expiry at least: a quarter of an hour, of a day.
 const FOUND_FOR_PART: u32 = 96;
 /// How often it is looked whether some are to go.
@@ -56,8 +55,6 @@ const OWN_WRITES_MAX: usize = 64;
 const CLAIMS_KEPT: usize = 64;
 /// What a record names somebody has, who may only be away for a moment.
 const NAMED_PATIENCE: Duration = Duration::from_secs(10);
-/// What no record names yet its client can send again.
-const UNNAMED_PATIENCE: Duration = Duration::from_millis(500);
 /// Chunks that are fetched at a time for one upload.
 const FETCHES: usize = 4;
 
@@ -166,7 +163,8 @@ impl Bodies {
     /// Those that are to go now. Closes what is idle.
     fn due(&self) -> Vec<UploadId> {
         let (now, unnamed) = (Instant::now(), self.unnamed.lock());
-        for (id, _) in unnamed.iter().filter(|(_, unnamed)| now - unnamed.used_at >= IDLE_FOR) {
+        let idle_for = if self.files.is_crowded() { IDLE_IN_A_CROWD_FOR } else { IDLE_FOR };
+        for (id, _) in unnamed.iter().filter(|(_, unnamed)| now - unnamed.used_at >= idle_for) {
             self.files.close(*id);
         }
         unnamed.iter().filter(|(_, unnamed)| now >= unnamed.goes_at).map(|(id, _)| *id).collect()
@@ -312,13 +310,23 @@ impl Inner {
             }
             let written = self.bodies.files.write(body.upload, index, chunk.bytes, None).await;
             self.bodies.on_used(body.upload);
-            written.map(|_| true)
+            written?;
+            self.uncache_unless_home(&body.name, body.upload, index);
+            Ok(true)
         };
         stream::iter(missing.into_iter().flatten())
             .map(|index| Ok(fetch(index)))
             .try_buffer_unordered(FETCHES)
             .try_fold(false, |is_any, is_new| async move { Ok(is_any || is_new) })
             .await
+    }
+
+    /// A chunk that has just been written stays in memory where readers ask for it first. So the replicas' memory holds
+    /// as many different chunks as it can.
+    fn uncache_unless_home(&self, name: &ObjectName, id: UploadId, index: u64) {
+        if self.view().is_some_and(|view| view.quorum(name.partition()).home_of(index) != Some(self.me)) {
+            self.bodies.files.uncache(id, index);
+        }
     }
 
     /// The next uploads that no record names any more.
@@ -328,127 +336,6 @@ impl Inner {
         }
     }
 
-    /// What a replica is asked about bytes: by others, and by this node.
-    pub(super) fn on_bytes(self: &Arc<Self>, ask: Ask, reply: impl FnOnce(Reply) + Send + 'static) {
-        let inner = self.clone();
-        tasks::spawn(async move {
-            let answer = match ask {
-                Ask::WriteChunk(asked) => inner.on_write_chunk(asked).await,
-                Ask::ListChunks(asked) => inner.on_list_chunks(&asked).await,
-                Ask::ReadChunk(asked) => inner.on_read_chunk(&asked).await,
-                Ask::Abort(asked) => inner.on_abort(&asked).await,
-                Ask::Seal(asked) => inner.on_seal(&asked).await,
-                _ => Err(Invalid::new("this is no question about bytes").into()),
-            };
-            reply(answer.unwrap_or_else(|error| Reply::Error((&error).into())));
-        });
-    }
-
-    async fn on_write_chunk(&self, asked: v1::WriteChunkRequest) -> Result<Reply, Error> {
-        let id = UploadId::from_slice(&asked.upload)?;
-        let expected = (!asked.hash.is_empty()).then(|| hash_from_slice(&asked.hash)).transpose()?;
-        let _claim = self.bodies.claim_of(id).read_owned().await;
-        if self.size_of_object(id).await.is_some() {
-            sometimes!("a chunk comes when its upload has become an object");
-            return Err(Error::new(Code::Invalid, "the upload is complete: begin another"));
-        }
-        if !self.store.has_room_for_files() {
-            sometimes!("a chunk comes to a node whose disk is nearly full");
-            return Err(UploadError::DiskFull.into());
-        }
-        self.bodies.on_used(id);
-        let hash = self.bodies.files.write(id, asked.index, asked.body, expected).await;
-        self.bodies.on_used(id);
-        if self.bodies.aborted.contains(id) {
-            // Not refused: it may be of another try under the same id.
-            self.bodies.hurry(id, SEALED_FOR);
-        }
-        if matches!(hash, Err(UploadError::Corrupt(_))) {
-            self.bodies.wrong_chunks.inc();
-        }
-        let hash = hash.map_err(|error| self.judged(error))?;
-        Ok(Reply::WriteChunk(v1::WriteChunkResponse { hash: hash.to_vec().into() }))
-    }
-
-    async fn on_list_chunks(&self, asked: &v1::ListChunksRequest) -> Result<Reply, Error> {
-        let id = UploadId::from_slice(&asked.upload)?;
-        let _claim = self.bodies.claim_of(id).read_owned().await;
-        self.bodies.aborted.on_listed(id);
-        let chunks = match self.size_of_object(id).await {
-            Some(size) => iter::once(0..HashTree::new(size).chunks()).collect(),
-            None => match self.bodies.files.chunks(id).await {
-                Err(UploadError::Absent) => Vec::new(),
-                chunks => {
-                    let chunks = chunks.map_err(|error| self.judged(error))?;
-                    // Whoever asks goes on with it: what it counts on stays.
-                    self.bodies.on_used(id);
-                    ranges(chunks.into_iter().map(|(index, _)| index))
-                }
-            },
-        };
-        let chunks = chunks.into_iter().map(|range| v1::list_chunks_response::Range {
-            first: range.start,
-            count: range.end - range.start,
-        });
-        Ok(Reply::ListChunks(v1::ListChunksResponse { chunks: chunks.collect() }))
-    }
-
-    async fn on_seal(self: &Arc<Self>, asked: &v1::Seal) -> Result<Reply, Error> {
-        let name = (&*asked.bucket, &*asked.key);
-        let body = LargeBody::from_wire(name, &asked.upload, asked.size, &asked.hash)?;
-        let _claim = self.bodies.claim_of(body.upload).write_owned().await;
-        // Another try of the same put may have come as far as its record.
-        if !self.names(&body).await {
-            self.seal(&body, UNNAMED_PATIENCE, false).await.map_err(|error| self.judged(error))?;
-        }
-        Ok(Reply::Seal(v1::SealReply {}))
-    }
-
-    async fn on_abort(&self, asked: &v1::AbortRequest) -> Result<Reply, Error> {
-        let id = UploadId::from_slice(&asked.upload)?;
-        let _claim = self.bodies.claim_of(id).write_owned().await;
-        self.bodies.aborted.on_aborted(id);
-        match self.bodies.files.footer(id).await {
-            Err(UploadError::Absent) => {}
-            Ok(None) => {
-                sometimes!("a client gives up an upload that is not sealed");
-                self.bodies.files.remove(id).await.map_err(|error| self.judged(error))?;
-            }
-            // Its record may be on its way. It takes the place of none that comes in until then.
-            Ok(Some(_)) => {
-                sometimes!("a client gives up an upload that is sealed");
-                self.bodies.hurry(id, SEALED_FOR);
-                self.bodies.files.close(id);
-            }
-            Err(error) => return Err(self.judged(error)),
-        }
-        Ok(Reply::Abort(v1::AbortResponse {}))
-    }
-
-    async fn on_read_chunk(self: &Arc<Self>, asked: &v1::ReadChunkRequest) -> Result<Reply, Error> {
-        let name = (&*asked.bucket, &*asked.key);
-        let body = LargeBody::from_wire(name, &asked.upload, asked.size, &asked.hash)?;
-        self.bodies.on_read(body.upload);
-        let chunk = match self.bodies.files.read(&body, asked.index).await {
-            Ok(chunk) => return Ok(Reply::ReadChunk(chunk_to_wire(chunk))),
-            Err(error @ (UploadError::Absent | UploadError::Damaged(_))) if self.names(&body).await => {
-                self.on_damaged(body, asked.index, &error);
-                // Also where the file is missing: "not found" would say that the object is no more.
-                Err(UploadError::Damaged(asked.index))
-            }
-            // It is no object yet: the hash tree is not there.
-            Err(UploadError::Damaged(_))
-                if self.bodies.files.footer(body.upload).await.is_ok_and(|footer| footer.is_none()) =>
-            {
-                self.bodies.files.read_coming(body.upload, asked.index).await
-            }
-            Err(error) => Err(error),
-        };
-        let (bytes, hash) = chunk.map_err(|error| self.judged(error))?;
-        let hash = hash.to_vec().into();
-        Ok(Reply::ReadChunk(v1::ReadChunkResponse { proof: bytes::Bytes::new(), hash, body: bytes }))
-    }
-
     /// An error for others. A disk that has failed stops the node.
     pub(super) fn judged(&self, error: UploadError) -> Error {
         if let UploadError::Failed(why) = &error {
@@ -456,10 +343,6 @@ impl Inner {
         }
         error.into()
     }
-}
-
-fn chunk_to_wire(chunk: Proved) -> v1::ReadChunkResponse {
-    v1::ReadChunkResponse { proof: chunk.proof.concat().into(), hash: bytes::Bytes::new(), body: chunk.bytes }
 }
 
 /// The hashes of a proof on the wire.

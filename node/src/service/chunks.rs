@@ -141,9 +141,9 @@ impl<O: Operations> Writer<O> {
         if condition.holds(current) {
             return Ok(());
         }
-        let refusal =
-            Error::new(Code::ConditionFailed(current), "the condition does not hold: nothing was stored");
-        Err(refusal.with_tombstone(tombstone))
+        // A copy has two keys.
+        let message = format!("the condition on {} does not hold: nothing was stored", name.key.as_str());
+        Err(Error::owned(Code::ConditionFailed(current), message).with_tombstone(tombstone))
     }
 
     /// Again and again, while only time is wanting.

@@ -3,7 +3,7 @@
 use std::io;
 
 use holdfast_core::error::{Code, Error};
-use holdfast_core::upload::{Incomplete, OBJECT_BYTES_MAX};
+use holdfast_core::upload::Incomplete;
 
 use crate::store::{is_disk_full, is_out_of_files};
 
@@ -73,8 +73,10 @@ impl From<UploadError> for Error {
     fn from(error: UploadError) -> Self {
         let code = match &error {
             UploadError::Absent => Code::NotFound,
-            UploadError::Beyond(_) => Code::TooLarge(OBJECT_BYTES_MAX),
-            UploadError::Other(_) | UploadError::Incomplete(_) | UploadError::Taken => Code::Invalid,
+            UploadError::Beyond(_)
+            | UploadError::Other(_)
+            | UploadError::Incomplete(_)
+            | UploadError::Taken => Code::Invalid,
             UploadError::Mismatch | UploadError::Corrupt(_) => Code::ChecksumMismatch,
             UploadError::Damaged(_) => Code::Integrity,
             UploadError::Overloaded => Code::Overloaded,

@@ -9,11 +9,11 @@
 //! themselves says which of them a loss of power has left.
 
 mod contents;
-mod early_sync;
 mod error;
+mod folder;
 mod footer;
-mod names;
 mod stored;
+mod syncs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -33,9 +33,9 @@ use tokio::sync::{OnceCell, Semaphore, oneshot};
 use crate::env::{Blocking, Disk, DiskFile, Env, real, settle, tasks};
 use crate::store::{is_out_of_files, write_again};
 use contents::Contents;
-use early_sync::Syncs;
-use names::Names;
+use folder::Folder;
 use stored::{read_range, tree_of, whole_body};
+use syncs::Syncs;
 
 pub use error::UploadError;
 pub use footer::Footer;
@@ -108,10 +108,10 @@ pub struct Uploads {
     disk: Arc<dyn Disk>,
     blocking: Blocking,
     turns: Arc<Semaphore>,
-    /// See [`early_sync`].
+    /// See [`syncs`].
     early_turn: Arc<Semaphore>,
     coming: Arc<Mutex<BTreeMap<UploadId, Coming>>>,
-    names: Arc<Names>,
+    folder: Arc<Folder>,
 }
 
 /// Found, or being looked for.
@@ -121,7 +121,7 @@ type Coming = Arc<OnceCell<Arc<Upload>>>;
 /// that failed behind the scenes.
 struct Upload {
     file: Arc<dyn DiskFile>,
-    /// See [`Names`].
+    /// See [`Folder`].
     number: u64,
     contents: Mutex<Contents>,
     /// What it was found to be after a start; perhaps not durably.
@@ -147,7 +147,7 @@ impl Uploads {
             turns: Arc::new(Semaphore::new(TURNS)),
             early_turn: Arc::new(Semaphore::new(1)),
             coming: Arc::default(),
-            names: Arc::default(),
+            folder: Arc::default(),
         })
     }
 
@@ -257,11 +257,11 @@ impl Uploads {
             Ok(written.file.write_at(size, &end)?)
         })
         .await?;
-        let (number, upload, names) = (upload.number, upload.clone(), self.names.clone());
+        let (number, upload, folder) = (upload.number, upload.clone(), self.folder.clone());
         let synced = self.perform(move || {
             let _alone = upload.syncs.alone();
-            names.check()?;
-            upload.file.sync_data().map_err(|error| names.on_failed(&error))
+            folder.check()?;
+            upload.syncs.sync(&*upload.file).map_err(|error| folder.on_failed(&error))
         });
         // Both to their ends: an error of one must not hide that of the other.
         let (synced, named) = join(synced, self.sync_name(number)).await;
@@ -270,15 +270,15 @@ impl Uploads {
 
     /// Makes the name of an upload's file durable.
     async fn sync_name(&self, number: u64) -> Result<(), UploadError> {
-        if self.names.is_durable(number) {
+        if self.folder.is_durable(number) {
             return Ok(());
         }
-        let _turn = self.names.queue.lock().await;
-        if self.names.is_durable(number) {
+        let _turn = self.folder.queue.lock().await;
+        if self.folder.is_durable(number) {
             return Ok(());
         }
-        let (disk, names) = (self.disk.clone(), self.names.clone());
-        self.perform(move || names.sync(&*disk, number)).await
+        let (disk, folder) = (self.disk.clone(), self.folder.clone());
+        self.perform(move || folder.sync(&*disk, number)).await
     }
 
     /// A record names it now: it no longer comes in.
@@ -387,6 +387,11 @@ impl Uploads {
         }
     }
 
+    /// Whether so many come in that there may soon be no room for another.
+    pub fn is_crowded(&self) -> bool {
+        self.coming.lock().len() > UPLOADS_MAX / 4 * 3
+    }
+
     /// Whether it comes in, in this life of the node.
     pub fn is_coming(&self, id: UploadId) -> bool {
         self.coming.lock().contains_key(&id)
@@ -441,7 +446,7 @@ impl Uploads {
 
     /// One that comes in. After a start, what is there of it is hashed first.
     async fn coming(&self, id: UploadId, create: bool) -> Result<Arc<Upload>, UploadError> {
-        self.names.check()?;
+        self.folder.check()?;
         let cell = {
             let mut coming = self.coming.lock();
             if !coming.contains_key(&id) && coming.len() >= UPLOADS_MAX {
@@ -472,7 +477,7 @@ impl Uploads {
                 Ok((file, footer, len))
             })
             .await?;
-        let number = self.names.number();
+        let number = self.folder.number();
         // Now, while the bytes come: whoever seals it need not wait for another sync. Whoever goes on with an upload is
         // told of an error.
         let this = self.clone();

@@ -100,11 +100,11 @@ fn bad_parts_are_refused_and_the_upload_goes_on() {
         raw.abort(AbortRequest { bucket: "other".to_owned(), ..abort(1) }).await.unwrap();
 
         raw.complete(complete(1)).await.unwrap();
-        let late = WriteChunkRequest { index: 3, ..chunk(1, 1) };
-        assert!(matches!(
-            node_error(&raw.write(late).await.unwrap_err()).unwrap().code,
-            Code::Invalid | Code::TooLarge(_)
-        ));
+        // Beyond its end, and other bytes within it.
+        for index in [3, 0] {
+            let late = WriteChunkRequest { index, ..chunk(1, 1) };
+            assert_refused(raw.write(late).await, &Code::Invalid, "");
+        }
         raw.abort(abort(1)).await.unwrap();
         // It would expire in a day.
         raw.write(chunk(2, 0)).await.unwrap();

@@ -1,5 +1,5 @@
-//! Which uploads' files have durable names: one sync of their folder is enough for all that were opened before it. And
-//! whether any sync, of the folder or of a file, has failed.
+//! What is durable in the uploads' folder: one sync of it is enough for the names of all files that were opened before,
+//! and after one that failed, of the folder or of a file in it, nothing is taken for durable any more.
 
 use std::io;
 use std::sync::OnceLock;
@@ -11,7 +11,7 @@ use super::{FOLDER, UploadError, unsynced};
 use crate::env::Disk;
 
 #[derive(Default)]
-pub(super) struct Names {
+pub(super) struct Folder {
     /// Whoever has it asks for the next sync; the others wait, and mostly need none of their own.
     pub(super) queue: tokio::sync::Mutex<()>,
     /// One at a time, also where nobody waits for it any more.
@@ -23,7 +23,7 @@ pub(super) struct Names {
     failed: OnceLock<UploadError>,
 }
 
-impl Names {
+impl Folder {
     /// Numbers a file that has just been opened.
     pub(super) fn number(&self) -> u64 {
         self.opened.fetch_add(1, Ordering::AcqRel) + 1
