@@ -24,7 +24,7 @@ fn streams_outlive_a_replica_and_a_get_goes_on_at_another_node() {
         assert_eq!(info.hash, Noise::hash(1, size).as_bytes()[..]);
         restart(&mut cluster, 1);
 
-        // Node 1 lacks the bytes: it has them from the others, of which one dies. Then it dies itself.
+        // What node 1 has not caught up with yet it has from the others, of which one dies. Then it dies itself.
         let mut hasher = blake3::Hasher::new();
         let mut messages = get_from(&cluster, 1, 0, &info).await;
         while hasher.count() < size / 2 {

@@ -74,13 +74,14 @@ fn a_node_killed_in_mid_transfer_costs_nothing() {
         for round in 0..rounds {
             let key = format!("film-{round}");
             let calm = put(&client, &key, rounds + round, size).await;
+            let (_, calm_read, _) = read(&mut cluster, &client, &key, false).await;
             let (disturbed, put_gap) = put_with_a_kill(&mut cluster, &client, &key, round, size).await;
-            let (hash, read, read_gap) = read_with_a_kill(&mut cluster, &client, &key).await;
+            let (hash, disturbed_read, read_gap) = read(&mut cluster, &client, &key, true).await;
             assert_eq!(hash, Noise::hash(round, size));
             // Twenty of them would fill a disk.
             client.delete(BUCKET, &key, DeleteOptions::default()).await.unwrap();
             println!(
-                "{} MiB: put in {calm:.1?}, with a node killed in {disturbed:.1?}, longest gap {put_gap:.2?}; read with its node killed in {read:.1?}, longest gap {read_gap:.2?}",
+                "{} MiB: put in {calm:.1?}, with a node killed in {disturbed:.1?}, longest gap {put_gap:.2?}; read in {calm_read:.1?}, with its node killed in {disturbed_read:.1?}, longest gap {read_gap:.2?}",
                 size >> 20
             );
         }
@@ -120,12 +121,13 @@ async fn put_with_a_kill(
     (took, longest)
 }
 
-/// At half of it the node that sends the chunks is killed. The hash of what came, how long that took, and the
+/// Where it `kills`, then at half of it the node that has sent most. The hash of what came, how long that took, and the
 /// longest wait for a piece.
-async fn read_with_a_kill(
+async fn read(
     cluster: &mut Cluster,
     client: &Client,
     key: &str,
+    kills: bool,
 ) -> (blake3::Hash, Duration, Duration) {
     let began = Instant::now();
     let traffic = Traffic::from_now(cluster, "object_bytes_out");
@@ -136,13 +138,15 @@ async fn read_with_a_kill(
         longest = longest.max(last.elapsed());
         last = Instant::now();
         hasher.update(&piece.unwrap());
-        if victim.is_none() && hasher.count() >= reading.info.size / 2 {
+        if kills && victim.is_none() && hasher.count() >= reading.info.size / 2 {
             let busiest = *victim.insert(traffic.busiest(cluster));
             cluster.nodes[busiest].kill().unwrap();
         }
     }
     let took = began.elapsed();
-    restart(cluster, victim.unwrap());
+    if kills {
+        restart(cluster, victim.unwrap());
+    }
     (hasher.finalize(), took, longest)
 }
 
@@ -254,7 +258,8 @@ pub(crate) fn restart(cluster: &mut Cluster, node: usize) {
 /// uploads that nobody goes on with have had their time, each node keeps just the files of the objects that there are.
 #[test]
 fn kills_lose_nothing_and_leave_nothing() {
-    const SIZE: u64 = 5 << 20;
+    /// Beyond the first sync of an upload.
+    const SIZE: u64 = 10 << 20;
     const KEYS: u64 = 4;
     /// On disk beside an object's bytes: its manifest, and what the file system adds.
     const OVERHEAD_MAX: u64 = 64 << 10;
@@ -296,6 +301,7 @@ fn kills_lose_nothing_and_leave_nothing() {
         }
         assert_stored(&client, &seeds, SIZE).await;
         println!("{rounds} kills: {in_the_middle} before the answer, the others right after it");
+        assert!(in_the_middle > 0);
         let left = seeds.iter().flatten().count();
         for node in &cluster.nodes {
             let uploads = node.options().data.join("uploads");
