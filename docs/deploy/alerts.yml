@@ -63,3 +63,11 @@ groups:
         annotations:
           summary: A node has not compared its copies with the others for an hour
           do: Nothing while `holdfast_copied_bytes_total` rises there, since it is getting what it lacks. Else look at its log and its disk.
+      - alert: HoldfastNoCensus
+        # Before the first one there is no age to tell.
+        expr: holdfast_held_bytes unless holdfast_census_age_seconds
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: A node has run for an hour and never compared its copies with the others
+          do: As for HoldfastCensusOld.
