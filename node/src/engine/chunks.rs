@@ -226,16 +226,18 @@ impl Inner {
         }
     }
 
-    /// A chunk of a body from another replica: proved, or of an upload that is no object yet, and then only with its
-    /// own hash. Where nobody has it, those who do not answer are asked again for so long as `patience` says.
+    /// A chunk of a body from another replica: proved, or, unless it `needs_proof`, of an upload that is no object yet,
+    /// and then only with its own hash. Where nobody has it, those who do not answer are asked again for so long as
+    /// `patience` says.
     pub(super) async fn fetch_chunk(
         self: &Arc<Self>,
         body: &LargeBody,
         index: u64,
+        needs_proof: bool,
         patience: Duration,
     ) -> Option<Proved> {
         let begun = Instant::now();
-        let is_good = |chunk: &Proved| chunk.proof.is_empty() || body.is_proved(index, chunk);
+        let is_good = |chunk: &Proved| !needs_proof && chunk.proof.is_empty() || body.is_proved(index, chunk);
         loop {
             let view = self.view()?;
             let order = self.chunk_order(&view, view.quorum(body.name.partition()));
@@ -276,6 +278,8 @@ impl Inner {
             let is_good = |node, chunk: &Proved| node == self.me && !chunk.proof.is_empty() || is_good(chunk);
             match timeout_at(patience.min(until), asked.next()).await {
                 Ok(Some((node, Ok(chunk)))) if is_good(node, &chunk) => return Ok(chunk),
+                // That replica has not sealed it, and has not said that it is the object's.
+                Ok(Some((_, Ok(chunk)))) if chunk.proof.is_empty() && body.shape().chunks() > 1 => {}
                 Ok(Some((node, Ok(_)))) => self.on_wrong_chunk(node, body, index),
                 Ok(Some((node, Err(Some(Code::NotFound))))) => drop(lacks.nodes.insert(node)),
                 Ok(Some((_, Err(None)))) => lacks.is_any_silent = true,

@@ -43,8 +43,8 @@ use damage::{Damage, LOOK_AGAIN};
 const READERS_FOR: Duration = Duration::from_secs(30);
 /// The file of an upload that nobody goes on with is closed after this time.
 const IDLE_FOR: Duration = Duration::from_secs(600);
-/// The same where many are open: clients that have vanished must not keep others out.
-const IDLE_IN_A_CROWD_FOR: Duration = Duration::from_secs(5);
+/// The same for a small one where many are open: clients that have vanished must not keep others out.
+const IDLE_IN_THE_WAY_FOR: Duration = Duration::from_secs(5);
 /// One that is found at a start stays for this part of the expiry at least: a quarter of an hour, of a day.
 const FOUND_FOR_PART: u32 = 96;
 /// How often it is looked whether some are to go.
@@ -78,6 +78,17 @@ pub(super) struct Bodies {
     pub(super) own_writes: Arc<Semaphore>,
     /// Chunks that came over the network, and were not what they were said to be.
     pub(super) wrong_chunks: Counter,
+}
+
+/// How the chunks that an upload lacks are had from other replicas.
+#[derive(Clone, Copy)]
+struct Fetching {
+    /// With those that do not answer.
+    patience: Duration,
+    /// At the pace of what is copied.
+    is_copy: bool,
+    /// Only from those that have sealed it: the others may have the same wrong bytes that were here.
+    needs_proof: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -163,8 +174,9 @@ impl Bodies {
     /// Those that are to go now. Closes what is idle.
     fn due(&self) -> Vec<UploadId> {
         let (now, unnamed) = (Instant::now(), self.unnamed.lock());
-        let idle_for = if self.files.is_crowded() { IDLE_IN_A_CROWD_FOR } else { IDLE_FOR };
-        for (id, _) in unnamed.iter().filter(|(_, unnamed)| now - unnamed.used_at >= idle_for) {
+        let is_idle =
+            |id, idle| idle >= IDLE_FOR || idle >= IDLE_IN_THE_WAY_FOR && self.files.is_in_the_way(id);
+        for (id, _) in unnamed.iter().filter(|(id, unnamed)| is_idle(**id, now - unnamed.used_at)) {
             self.files.close(*id);
         }
         unnamed.iter().filter(|(_, unnamed)| now >= unnamed.goes_at).map(|(id, _)| *id).collect()
@@ -226,7 +238,8 @@ impl Inner {
 
     /// Has all bytes of a body that a record names, whatever is here of them.
     async fn restore(self: &Arc<Self>, body: &LargeBody, is_copy: bool) -> Result<(), UploadError> {
-        match self.seal(body, NAMED_PATIENCE, is_copy).await {
+        let fetching = Fetching { patience: NAMED_PATIENCE, is_copy, needs_proof: false };
+        match self.seal(body, fetching).await {
             Err(
                 UploadError::Mismatch
                 | UploadError::Taken
@@ -236,7 +249,7 @@ impl Inner {
                 // Something else came under this id, or the disk cannot read what came.
                 sometimes!("a replica has other bytes than a record names, and fetches them anew");
                 self.bodies.files.remove(body.upload).await?;
-                self.seal(body, NAMED_PATIENCE, is_copy).await
+                self.seal(body, Fetching { needs_proof: true, ..fetching }).await
             }
             sealed => sealed,
         }
@@ -250,12 +263,7 @@ impl Inner {
     }
 
     /// Makes an upload durable. What is missing comes from others.
-    async fn seal(
-        self: &Arc<Self>,
-        body: &LargeBody,
-        patience: Duration,
-        is_copy: bool,
-    ) -> Result<(), UploadError> {
+    async fn seal(self: &Arc<Self>, body: &LargeBody, fetching: Fetching) -> Result<(), UploadError> {
         self.bodies.on_used(body.upload);
         let sealed = loop {
             let sealed = self.bodies.files.seal(body).await;
@@ -266,7 +274,7 @@ impl Inner {
             };
             sometimes!("a replica fetches chunks that it lacks from others");
             // Each round brings some for good, and the next may find that zeros are no chunks.
-            match self.fill(body, missing, patience, is_copy).await {
+            match self.fill(body, missing, fetching).await {
                 Ok(true) => {}
                 Ok(false) => break sealed,
                 Err(error) => break Err(error),
@@ -282,10 +290,9 @@ impl Inner {
         self: &Arc<Self>,
         body: &LargeBody,
         missing: Vec<Range<u64>>,
-        patience: Duration,
-        is_copy: bool,
+        fetching: Fetching,
     ) -> Result<bool, UploadError> {
-        let begun = Instant::now();
+        let (begun, Fetching { patience, is_copy, needs_proof }) = (Instant::now(), fetching);
         let fetch = |index| async move {
             if is_copy {
                 let bytes = body.shape().bytes_of(index);
@@ -298,7 +305,7 @@ impl Inner {
             let is_doubtful = self.bodies.files.is_doubtful(body.upload, index).await;
             // A disk image has very many zeros: a silent replica is waited for once, not for each of them.
             let waited = if is_doubtful { begun.elapsed() } else { Duration::ZERO };
-            let fetched = self.fetch_chunk(body, index, patience.saturating_sub(waited)).await;
+            let fetched = self.fetch_chunk(body, index, needs_proof, patience.saturating_sub(waited)).await;
             // All of them may take hours: whoever looks for idle files must not close this one.
             self.bodies.on_used(body.upload);
             let Some(chunk) = fetched else {

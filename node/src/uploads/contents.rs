@@ -55,6 +55,11 @@ impl Contents {
         self.arrived.chunks().filter(|(index, _)| !self.doubtful.contains(index))
     }
 
+    /// How many are here, zeros too.
+    pub(super) fn len(&self) -> usize {
+        self.arrived.chunks().count()
+    }
+
     /// See [`Arrived::settle`]. Zeros count: what they make together must be compared with the object's hash.
     pub(super) fn settle(&mut self, size: u64) -> Result<Vec<Hash>, Incomplete> {
         self.arrived.settle(size)

@@ -43,6 +43,8 @@ pub use footer::Footer;
 const FOLDER: &str = "uploads";
 /// Uploads that come in at a time: each has an open file.
 const UPLOADS_MAX: usize = 1024;
+/// So many chunks are read and hashed in a moment.
+const SOON_HASHED_CHUNKS: usize = 16;
 /// Chunks that are read or written at a time; more wait for their turn. Half of the runtime's threads for such work.
 const TURNS: usize = 8;
 /// Bytes that are written again in one turn.
@@ -387,9 +389,20 @@ impl Uploads {
         }
     }
 
-    /// Whether so many come in that there may soon be no room for another.
-    pub fn is_crowded(&self) -> bool {
-        self.coming.lock().len() > UPLOADS_MAX / 4 * 3
+    /// Whether so many come in that there may soon be no room for another, and this one is soon hashed again after
+    /// [`Self::close`].
+    pub fn is_in_the_way(&self, id: UploadId) -> bool {
+        let is_crowded = self.coming.lock().len() > UPLOADS_MAX / 4 * 3;
+        is_crowded && self.opened(id).is_some_and(|upload| upload.contents.lock().len() <= SOON_HASHED_CHUNKS)
+    }
+
+    /// Whether it comes in and has not been sealed as anything: a footer may be all that a loss of power has left of that.
+    pub fn is_unsealed(&self, id: UploadId) -> bool {
+        self.opened(id).is_some_and(|upload| upload.found.is_none() && !upload.sealed.initialized())
+    }
+
+    fn opened(&self, id: UploadId) -> Option<Arc<Upload>> {
+        self.coming.lock().get(&id)?.get().cloned()
     }
 
     /// Whether it comes in, in this life of the node.

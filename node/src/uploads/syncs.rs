@@ -50,7 +50,8 @@ impl Uploads {
     /// Readers will ask another replica for a chunk that has just been written: once durable, it need not stay in this
     /// machine's memory. Only a hint.
     pub fn uncache(&self, id: UploadId, index: u64) {
-        if let Some(upload) = self.coming.lock().get(&id).and_then(|coming| coming.get()) {
+        // What was found may be in memory only, after a sync that failed, until the seal has written it again.
+        if let Some(upload) = self.opened(id).filter(|upload| index * CHUNK_BYTES >= upload.found_bytes) {
             upload.syncs.unwanted.lock().insert(index);
         }
     }
@@ -116,5 +117,19 @@ mod tests {
         syncs.sync(&file).unwrap();
         syncs.sync(&file).unwrap();
         assert_eq!(*file.1.lock(), ["sync", "0+1", "2+1", "sync", "9+1"]);
+    }
+
+    #[tokio::test]
+    async fn what_an_earlier_life_has_written_stays_in_memory() {
+        let (folder, id) = (tempfile::tempdir().unwrap(), UploadId(1));
+        let env = crate::env::real::env(folder.path().to_owned()).unwrap();
+        let chunk = bytes::Bytes::from(vec![1; CHUNK_BYTES as usize]);
+        Uploads::open(&env).unwrap().write(id, 0, chunk.clone(), None).await.unwrap();
+        let uploads = Uploads::open(&env).unwrap();
+        for index in 0..2 {
+            uploads.write(id, index, chunk.clone(), None).await.unwrap();
+            uploads.uncache(id, index);
+        }
+        assert_eq!(*uploads.opened(id).unwrap().syncs.unwanted.lock(), [1].into());
     }
 }

@@ -14,7 +14,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 
-use super::Inner;
+use super::{Fetching, Inner};
 use crate::env::tasks;
 use crate::uploads::{LargeBody, Proved, UploadError};
 
@@ -119,17 +119,20 @@ impl Inner {
     /// A chunk that a loss of power has torn looks like any other, until all of them are not the object. Where another
     /// replica has that, the mistake is here.
     async fn seal_or_replace(self: &Arc<Self>, body: &LargeBody) -> Result<(), UploadError> {
-        let sealed = self.seal(body, UNNAMED_PATIENCE, false).await;
-        // What is sealed here as something else a record may name.
-        let is_torn = sealed == Err(UploadError::Mismatch)
-            && self.bodies.files.footer(body.upload).await == Ok(None)
-            && self.fetch_chunk(body, 0, Duration::ZERO).await.is_some_and(|chunk| !chunk.proof.is_empty());
-        if !is_torn {
+        let (files, id) = (&self.bodies.files, body.upload);
+        let fetching = Fetching { patience: UNNAMED_PATIENCE, is_copy: false, needs_proof: false };
+        let sealed = self.seal(body, fetching).await;
+        if sealed != Err(UploadError::Mismatch) || !files.is_unsealed(id) {
+            return sealed;
+        }
+        // A damaged file of an object looks the same.
+        let is_named = self.is_named(id, files.footer(id).await?.as_ref()).await;
+        if is_named || self.fetch_chunk(body, 0, true, Duration::ZERO).await.is_none() {
             return sealed;
         }
         tracing::warn!(name = %body.name, "an upload has other bytes here than elsewhere, and is fetched anew");
-        self.bodies.files.remove(body.upload).await?;
-        self.seal(body, UNNAMED_PATIENCE, false).await
+        files.remove(id).await?;
+        self.seal(body, Fetching { needs_proof: true, ..fetching }).await
     }
 
     /// What comes late for an upload that was aborted is not refused: it may be of another try under the same id.

@@ -182,8 +182,7 @@ impl Inner {
             }
             Err(_) => return false,
         }
-        let good = self.fetch_chunk(body, index, Duration::ZERO).await;
-        if let Some(good) = good.filter(|good| body.is_proved(index, good)) {
+        if let Some(good) = self.fetch_chunk(body, index, true, Duration::ZERO).await {
             let mended = match self.bodies.files.mend(body, index, good).await {
                 // The file itself is gone, or a part of it.
                 Err(UploadError::Absent) => {
