@@ -20,5 +20,5 @@ test("a node is never waited for longer than nodes work on one request", async (
     encode: () => new Uint8Array(), read: () => "done",
   };
   assert.equal(await run(client, operation, { deadline: now() + 5_000, signal: undefined }), "done");
-  assert.equal(begin.mock.calls[0]?.arguments[4], 60_000);
+  assert.equal(begin.mock.calls[0]?.arguments[5], 60_000);
 });
