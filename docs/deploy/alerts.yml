@@ -70,4 +70,4 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: A node has run for an hour and never compared its copies with the others
-          do: As for HoldfastCensusOld.
+          do: Nothing while `holdfast_copied_bytes_total` rises there, since it is getting what it lacks. Else look at its log and its disk.
