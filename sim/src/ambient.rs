@@ -42,7 +42,7 @@ impl WallClock {
         setting.unread = Some(if ms < 0 { "clock-back" } else { "clock-forward" });
     }
 
-    /// From here on it gains so many milliseconds after each whole second, or loses them.
+    /// From here on it gains so many milliseconds in each second, or loses them.
     pub fn drift(&self, ms_per_s: i64) {
         let mut setting = self.0.lock();
         *setting = Setting {
@@ -69,7 +69,7 @@ impl WallClock {
 impl Setting {
     fn now_ahead_ms(&self) -> i64 {
         let passed = i64::try_from((hooks::now().saturating_sub(self.since)).as_millis()).unwrap_or(i64::MAX);
-        self.ahead_ms + passed / 1000 * self.drift_ms_per_s
+        self.ahead_ms + passed * self.drift_ms_per_s / 1000
     }
 }
 
@@ -123,11 +123,11 @@ mod tests {
             let clock = WallClock::default();
             let began = clock.unix_ms();
             clock.drift(100);
-            [999, 1_000].map(|ms| {
+            [9, 500].map(|ms| {
                 hooks::set_now(Duration::from_millis(ms));
                 (clock.unix_ms() - began, fired().contains_key(DRIFT))
             })
         });
-        assert_eq!(simulation.join().unwrap(), [(999, false), (1_100, true)]);
+        assert_eq!(simulation.join().unwrap(), [(9, false), (550, true)]);
     }
 }
