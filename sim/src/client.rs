@@ -4,19 +4,19 @@ mod body;
 mod copies;
 mod copy;
 mod http;
+mod list;
 mod many;
 mod plain;
 
 pub use plain::Course;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast::{
-    Client, ClientOptions, ClusterStatus, Code, Condition, DeleteOptions, Deleted, Error, GetOptions,
-    ListOptions, OpId, Outcome, PutOptions, Range, Version,
+    Client, ClientOptions, ClusterStatus, Code, Condition, DeleteOptions, Deleted, Error, GetOptions, OpId,
+    Outcome, PutOptions, Range, Version,
 };
 use holdfast_core::ids::{ObjectName, UploadId};
 use parking_lot::Mutex;
@@ -28,7 +28,6 @@ use crate::history::{Action, Held, History, OpNumber, Seen};
 use crate::host::HostId;
 use crate::net::SimNet;
 use crate::oracles::Oracles;
-use crate::plan::PAGE_KEYS_FEW;
 use crate::random::Random;
 use crate::registry::{self, SimRegistry};
 use crate::trace::Trace;
@@ -483,58 +482,6 @@ impl SimClient {
                 Err(error)
             }
         }
-    }
-
-    /// Lists everything with a prefix. `keys`: those under it that may exist; each counts as read by this listing.
-    pub async fn list(&self, prefix: &str, keys: &[String]) -> Result<BTreeMap<String, Version>, Error> {
-        let began = self.history.moment();
-        // Small, so that a few keys take several pages.
-        let page_size = if keys.len() > PAGE_KEYS_FEW { 10 } else { 2 };
-        let objects = self.listed(prefix, page_size).await.inspect_err(|error| self.note(error))?;
-        let (mut found, mut texts) = (BTreeMap::new(), BTreeMap::new());
-        let mut last = String::new();
-        for (key, version, text) in objects {
-            assert!(key > last, "a listing is not in order: {key} after {last}");
-            last.clone_from(&key);
-            texts.insert(key.clone(), text);
-            found.insert(key, version);
-        }
-        for key in keys.iter().filter(|key| key.starts_with(prefix)) {
-            let seen =
-                found.get(key).map_or(Seen::Unlisted, |version| Seen::Found(*version, texts.remove(key)));
-            self.history.add_read(&self.name, key, began, seen);
-        }
-        let stranger = found.keys().find(|key| !keys.contains(key) && !copy::is_source(key));
-        assert!(stranger.is_none(), "a listing shows {stranger:?}, which nobody wrote");
-        Ok(found)
-    }
-
-    /// All pages: key, version and text of each object.
-    async fn listed(&self, prefix: &str, page_size: u32) -> Result<Vec<(String, Version, String)>, Error> {
-        let mut objects = Vec::new();
-        if let Some(browser) = &self.browser {
-            let mut token = String::new();
-            loop {
-                let (page, next) = browser.list(prefix, &token, page_size).await?;
-                objects.extend(page.into_iter().map(|info| {
-                    let (version, text) = of_wire(&info);
-                    (info.key, version, text)
-                }));
-                if next.is_empty() {
-                    return Ok(objects);
-                }
-                token = next;
-            }
-        }
-        let options = ListOptions { prefix: prefix.to_owned(), page_size, ..ListOptions::default() };
-        let mut lister = self.client.list(BUCKET, options)?;
-        while let Some(page) = lister.next_page().await? {
-            objects.extend(page.objects.into_iter().map(|object| {
-                let text = text_of(&object.metadata);
-                (object.key, object.version, text)
-            }));
-        }
-        Ok(objects)
     }
 
     /// The fake registry, over this client's network.

@@ -266,6 +266,7 @@ impl Outcome {
             recovery_ms: 0,
             record: None,
             reached: Vec::new(),
+            played: crate::played::played(),
         }
     }
 }

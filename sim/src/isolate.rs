@@ -142,7 +142,8 @@ fn chosen_seed() -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{SEED} is {text:?}: it must be a number")))
 }
 
-fn chosen_seeds() -> Option<Range<u64>> {
+/// The seeds that `HOLDFAST_SIM_SEEDS` asks for in place of a test's own.
+pub fn chosen_seeds() -> Option<Range<u64>> {
     let text = env::var(SEEDS).ok()?;
     let range = text.split_once("..").and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
     Some(range.unwrap_or_else(|| panic!("{SEEDS} is {text:?}: it must be two numbers, as in 100..200")))

@@ -11,7 +11,7 @@
 //! * [`world`]: hosts, links, power: what a scenario does.
 //! * [`plan`], [`faults`], [`workload`]: random runs, written out. [`run`](mod@run) carries one out.
 //! * [`farm`], [`isolate`]: runs and scenarios in processes of their own.
-//! * [`shrink`](mod@shrink), [`report`]: what is left of a failure, and its page.
+//! * [`shrink`](mod@shrink), [`played`], [`report`]: what is left of a failure, and its page.
 //! * [`hooks`]: time and randomness of the operating system, as the seed says.
 //! * [`real_world`]: it is out of bounds.
 //! * [`history`], [`checks`]: what clients saw, and whether it can be.
@@ -43,6 +43,7 @@ pub mod oracles;
 mod panics;
 mod picture;
 pub mod plan;
+pub mod played;
 pub mod random;
 pub mod reach;
 pub mod real_world;

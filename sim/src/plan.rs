@@ -16,7 +16,7 @@ pub use crate::finale::LastAct;
 use crate::net::LinkOptions;
 use crate::random::Random;
 use crate::registry::RegistryFault;
-use crate::workload::{PlannedOp, STORM_OPS, keys, random_ops};
+use crate::workload::{PlannedOp, keys, random_ops};
 use crate::world::{Mode, REGISTRY, WorldOptions};
 
 mod drawn;
@@ -65,14 +65,6 @@ fn timeout_ms() -> u64 {
 
 fn checkpoint_log() -> u64 {
     64 << 10
-}
-
-fn whole_storm() -> Vec<usize> {
-    (0..STORM_OPS).collect()
-}
-
-fn is_whole_storm(numbers: &[usize]) -> bool {
-    numbers == whole_storm()
 }
 
 /// A run, written out.
@@ -136,9 +128,10 @@ pub struct Plan {
     /// Phases that the run leaves out. The plan of a seed has them all.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub without: BTreeSet<Phase>,
-    /// Which operations of each storm (a burst, a crowd) are asked for, by number. In the plan of a seed, all.
-    #[serde(default = "whole_storm", skip_serializing_if = "is_whole_storm")]
-    pub storm_ops: Vec<usize>,
+    /// The [parts](crate::played) of storms and phases that are played, by name; a name that the run does not come to does
+    /// nothing. In the plan of a seed `None`: all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only: Option<Vec<String>>,
     /// The keys that operations name by number.
     pub keys: usize,
     /// When the faults are over.
@@ -155,6 +148,8 @@ pub struct Plan {
 pub enum Phase {
     /// Just enough nodes are healed, the others are broken for good; every client writes and reads.
     Liveness,
+    /// All is healed and must come to rest, with equal replicas and no needless bytes. The phases after it need it.
+    Healing,
     /// Every client writes and reads when all is healed. The phases after it count on that.
     Probes,
     /// One more thing happens to the healed cluster: see [`LastAct`].
@@ -165,15 +160,25 @@ pub enum Phase {
 
 impl Phase {
     /// In the order of a run.
-    pub const ALL: [Self; 4] = [Self::Liveness, Self::Probes, Self::LastAct, Self::Reads];
+    pub const ALL: [Self; 5] = [Self::Liveness, Self::Healing, Self::Probes, Self::LastAct, Self::Reads];
 
     /// Its name, as in a plan.
     pub fn name(self) -> &'static str {
         match self {
             Self::Liveness => "liveness",
+            Self::Healing => "healing",
             Self::Probes => "probes",
             Self::LastAct => "last-act",
             Self::Reads => "reads",
+        }
+    }
+
+    /// Those that cannot be without it.
+    pub(crate) fn needed_by(self) -> &'static [Self] {
+        match self {
+            Self::Healing => &[Self::Probes, Self::LastAct, Self::Reads],
+            Self::Probes => &[Self::LastAct, Self::Reads],
+            Self::Liveness | Self::LastAct | Self::Reads => &[],
         }
     }
 }
@@ -246,7 +251,7 @@ impl Plan {
             ("keys", self.keys, 1, 10_000),
             ("faults", self.faults.len(), 0, FAULTS_MAX),
             ("ops", self.ops.len(), 0, OPS_MAX),
-            ("storm_ops", self.storm_ops.len(), 1, STORM_OPS),
+            ("parts in `only`", self.only.as_ref().map_or(0, Vec::len), 0, OPS_MAX),
         ];
         for (what, is, least, most) in limits {
             if !(least..=most).contains(&is) {
@@ -268,8 +273,14 @@ impl Plan {
         }
         self.check_roles()?;
         self.check_destroyed()?;
-        if !self.has(Phase::Probes) && (self.has(Phase::LastAct) || self.has(Phase::Reads)) {
-            return Err(PlanError("it is without probes: leave out last-act and reads too".to_owned()));
+        for gone in &self.without {
+            if let Some(phase) = gone.needed_by().iter().find(|phase| self.has(**phase)) {
+                return Err(PlanError(format!(
+                    "it is without {}: leave out {} too",
+                    gone.name(),
+                    phase.name()
+                )));
+            }
         }
         if let Some(op) = self.ops.iter().find(|op| op.client >= self.clients || op.key >= self.keys) {
             return Err(PlanError(format!(

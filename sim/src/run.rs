@@ -4,13 +4,13 @@
 //! every client must succeed soon. At last everything is healed, the cluster must become whole, every key is read, and
 //! what clients saw is checked.
 
-use std::collections::BTreeMap;
+mod outcome;
+
 use std::panic::{self, AssertUnwindSafe};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast::Condition;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::checks::{self, GUILTY_MAX};
@@ -23,11 +23,14 @@ use crate::hooks;
 use crate::panics;
 use crate::picture::picture;
 use crate::plan::{Phase, Plan};
+use crate::played::{self, Played, plays};
 use crate::random::Random;
-use crate::report::RunRecord;
 use crate::trace::Trace;
 use crate::workload::{PlannedOp, Program, keys};
 use crate::world::{Job, World, zone_of};
+pub use outcome::{Failure, Outcome};
+use outcome::{NOT_LINEARIZABLE, ORACLE};
+pub(crate) use outcome::{OUT_OF_TIME, UNDECIDED};
 
 /// A client that does not succeed within this time of a healed core does not live.
 const LIVE_WITHIN: Duration = Duration::from_secs(5);
@@ -52,65 +55,10 @@ const LIVE_KEYS: usize = 5;
 /// A client's operation that is not over by then hangs.
 const PROGRAM_WITHIN: Duration = Duration::from_secs(120);
 
-/// The kind of failure of a run that had to be ended from outside.
-pub(crate) const OUT_OF_TIME: &str = "out of time";
-/// And of one whose history no checker could judge.
-pub(crate) const UNDECIDED: &str = "undecided";
+/// The line of the trace between a plan's own faults and its phases.
+pub(crate) const PLAN_IS_OVER: &str = "scenario: the plan's time is over";
 
-/// What came of a run.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Outcome {
-    /// `None`: it passed.
-    pub failure: Option<Failure>,
-    /// The trace's hash.
-    pub hash: String,
-    /// Events in the trace.
-    pub events: u64,
-    /// Simulated milliseconds.
-    pub sim_ms: u64,
-    /// Processor microseconds.
-    pub cpu_us: u64,
-    /// Operations that clients asked for, and those with an answer that tells what became of them.
-    pub ops: usize,
-    /// The latter.
-    pub settled: usize,
-    /// How often each kind of fault had an effect.
-    pub fired: BTreeMap<String, u64>,
-    /// Milliseconds that the slowest client needed after the core was healed.
-    pub recovery_ms: u64,
-    /// Points of the product's code that were reached.
-    #[serde(default)]
-    pub reached: Vec<String>,
-    /// What a page shows, where lines were kept.
-    pub record: Option<Box<RunRecord>>,
-}
-
-/// Why a run failed.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Failure {
-    /// What was violated, in a word or two: runs that fail alike have the same.
-    pub kind: String,
-    /// What happened, for a person.
-    pub sentence: String,
-    /// The operations that cannot be, by their number in the history.
-    pub guilty: Vec<usize>,
-    /// The end of the trace, where lines were kept.
-    pub lines: Vec<String>,
-}
-
-impl Failure {
-    /// Whether the run had to be ended from outside: it may have been in a loop without end.
-    pub fn is_out_of_time(&self) -> bool {
-        self.kind == OUT_OF_TIME
-    }
-
-    /// Without operations.
-    pub fn new(kind: &str, sentence: impl Into<String>) -> Self {
-        Self { kind: kind.to_owned(), sentence: sentence.into(), guilty: Vec::new(), lines: Vec::new() }
-    }
-}
-
-/// When the parts of a run began.
+/// When the phases of a run began.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RunTimes {
     pub(crate) safety: Duration,
@@ -124,6 +72,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> (Outcome, World) {
     if !hooks::entered() {
         hooks::enter(plan.seed);
     }
+    played::allow(plan.only.as_deref());
     let mut run = Run::new(plan, trace);
     if trace.keeps_lines() {
         run.world.fabric().keep_messages();
@@ -135,6 +84,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> (Outcome, World) {
     };
     let record =
         trace.keeps_lines().then(|| Box::new(picture(plan, &run.world, trace, run.times, failure.as_ref())));
+    let failed_ms = failure.as_ref().and_then(|failure| run.failed_ms(failure));
     let history = run.world.history();
     let (ops, settled) = (history.ops().len(), history.settled());
     trace.event("finished", [ops, settled], &hooks::draws().to_le_bytes());
@@ -143,6 +93,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> (Outcome, World) {
         failure,
         record,
         reached: crate::reach::reached().into_iter().collect(),
+        played: Played { failed_ms, ..played::played() },
         hash: format!("{hash:032x}"),
         events,
         sim_ms: u64::try_from(run.world.now().as_millis()).unwrap_or(u64::MAX),
@@ -158,6 +109,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> (Outcome, World) {
 struct Run<'p> {
     plan: &'p Plan,
     world: World,
+    trace: Trace,
     random: Random,
     programs: Vec<Program>,
     jobs: Vec<(String, Job<()>)>,
@@ -172,6 +124,7 @@ impl<'p> Run<'p> {
         Self {
             plan,
             world,
+            trace: trace.clone(),
             random,
             programs: Vec::new(),
             jobs: Vec::new(),
@@ -181,17 +134,27 @@ impl<'p> Run<'p> {
     }
 
     fn all(&mut self) -> Result<(), Failure> {
+        match self.phases() {
+            Err(failure) if failure.is_of_time() && played::is_unprepared() => self.check_history(),
+            ended => ended,
+        }
+    }
+
+    fn phases(&mut self) -> Result<(), Failure> {
         self.first_start()?;
         self.safety();
         self.is_lawful()?;
         self.liveness()?;
         self.is_lawful()?;
+        if !self.plan.has(Phase::Healing) {
+            return self.check();
+        }
         self.heal()?;
         self.is_lawful()?;
         if self.plan.has(Phase::LastAct) {
             finale::play(&mut self.world, self.plan, self.random.fork("finale"))?;
             self.is_lawful()?;
-            self.succeed("after the last act")?;
+            self.succeed(Phase::LastAct, "after the last act")?;
             self.is_lawful()?;
         }
         if self.plan.has(Phase::Reads) {
@@ -263,8 +226,8 @@ impl<'p> Run<'p> {
                     self.spawn_program(&client, self.programs[number].clone());
                 }
                 Step::Storm(storm, client) => {
-                    let (program, numbers) = (self.programs[0].clone(), self.plan.storm_ops.clone());
-                    let job = self.world.spawn(&client, move |client| program.storm(client, storm, numbers));
+                    let program = self.programs[0].clone();
+                    let job = self.world.spawn(&client, move |client| program.storm(client, storm));
                     self.jobs.push((client, job));
                 }
                 _ => {}
@@ -281,6 +244,7 @@ impl<'p> Run<'p> {
     /// Just enough is healed, the rest is broken for good.
     fn liveness(&mut self) -> Result<(), Failure> {
         self.times.liveness = self.world.now();
+        self.trace.line(format_args!("{PLAN_IS_OVER}"));
         if !self.plan.has(Phase::Liveness) {
             return Ok(());
         }
@@ -311,7 +275,7 @@ impl<'p> Run<'p> {
             although += " (the registry is away)";
             can_plan = false;
         }
-        let told = self.succeed(&although);
+        let told = self.succeed(Phase::Liveness, &although);
         let groups = self.world.voters(&keys(self.plan.keys)).unwrap_or_default();
         if told.is_ok() || have_majorities(&core, &groups) {
             return told;
@@ -319,7 +283,7 @@ impl<'p> Run<'p> {
         // A layout that was on its way to the registry has come since, and these are not enough any more: until they
         // see who is gone, and take it back.
         fire("moves-to-lost-nodes", 1);
-        if can_plan { self.succeed_within(SETTLED_WITHIN, &although) } else { Ok(()) }
+        if can_plan { self.succeed_within(Phase::Liveness, SETTLED_WITHIN, &although) } else { Ok(()) }
     }
 
     /// The smallest set of nodes, as the seed chooses, that has the majorities that every key needs. A disk that has
@@ -346,14 +310,17 @@ impl<'p> Run<'p> {
     }
 
     /// Every client writes and reads again, soon.
-    fn succeed(&mut self, although: &str) -> Result<(), Failure> {
-        self.succeed_within(LIVE_WITHIN, although)
+    fn succeed(&mut self, phase: Phase, although: &str) -> Result<(), Failure> {
+        self.succeed_within(phase, LIVE_WITHIN, although)
     }
 
-    fn succeed_within(&mut self, limit: Duration, although: &str) -> Result<(), Failure> {
+    fn succeed_within(&mut self, phase: Phase, limit: Duration, although: &str) -> Result<(), Failure> {
         let began = self.world.now();
         let keys = keys(self.plan.keys.min(LIVE_KEYS));
         let has_large = self.plan.ops.iter().any(PlannedOp::is_large);
+        // They mend what faults have left of clients' connections and of their trust in nodes.
+        let has_faults = !self.plan.faults.is_empty() || self.plan.has(Phase::Liveness);
+        let plays = if phase == Phase::Probes && has_faults { played::prepares } else { plays };
         let jobs: Vec<_> = self
             .plan
             .client_names()
@@ -362,10 +329,12 @@ impl<'p> Run<'p> {
                 let keys = keys.clone();
                 let job = self.world.spawn(&client, move |client| async move {
                     let one = async |key: &String| {
-                        while client.put(key, Condition::Always, 0).await.is_err() {}
+                        let plays = |verb| plays(format!("{}: {} {verb} {key}", phase.name(), client.name()));
+                        while plays("writes") && client.put(key, Condition::Always, 0).await.is_err() {}
                         // Another client may have put more there than its line brings in time.
-                        while has_large && client.head(key).await.is_err() {}
-                        while !has_large && client.get(key).await.is_err() {}
+                        let is_small = !has_large && plays("writes");
+                        while !is_small && plays("reads") && client.head(key).await.is_err() {}
+                        while is_small && plays("reads") && client.get(key).await.is_err() {}
                     };
                     join_all(keys.iter().map(one)).await;
                 });
@@ -388,7 +357,7 @@ impl<'p> Run<'p> {
         self.programs.iter().for_each(Program::stop);
         self.world.heal_all();
         if self.plan.has(Phase::Probes) {
-            self.succeed("although everything is healed")?;
+            self.succeed(Phase::Probes, "although everything is healed")?;
         }
         let (jobs, limit) = (&self.jobs, self.world.now() + PROGRAM_WITHIN);
         self.world.drive_until(limit, || jobs.iter().all(|(_, job)| job.is_done()));
@@ -456,6 +425,9 @@ impl<'p> Run<'p> {
                 let of_others = |number: usize| sound.get(number % sound.len().max(1)) != Some(node);
                 let through_it = |number: &usize| *number < LIVE_KEYS || !of_others(*number);
                 for (_, key) in keys.iter().enumerate().filter(|(number, _)| through_it(number)) {
+                    if !plays(format!("reads: {key} through {node}")) {
+                        continue;
+                    }
                     // A client that has heard of the others would ask them.
                     match client.get_through(&client.only(node), key).await {
                         Err(error) if sound.contains(node) => {
@@ -469,7 +441,9 @@ impl<'p> Run<'p> {
             }
             // With a deadline that is hardly enough, not always at the first try.
             let end = Instant::now() + LIVE_WITHIN;
-            while let Err(error) = client.list("", &keys).await {
+            while plays("reads: a listing".to_owned())
+                && let Err(error) = client.list("", &keys).await
+            {
                 if is_hopeless {
                     break;
                 }
@@ -549,18 +523,33 @@ impl<'p> Run<'p> {
             |op: &Op| violation.key.as_ref().is_some_and(|key| *key == format!("{BUCKET}/{}", op.key));
         let ops = ops.iter().enumerate().rev().filter(|(_, op)| op.began <= violation.at && of_key(op));
         let guilty = ops.take(GUILTY_MAX).map(|(number, _)| number).collect();
-        let kind = format!("oracle: {}", violation.oracle);
+        let kind = format!("{ORACLE}{}", violation.oracle);
         Some(Failure { guilty, ..Failure::new(&kind, violation.sentence) })
     }
 
+    fn failed_ms(&self, failure: &Failure) -> Option<u64> {
+        let ops = self.world.history().ops();
+        let guilty = failure.guilty.iter().map(|number| ops[*number].ended.unwrap_or(ops[*number].began));
+        let at = self.world.oracle_violation().map(|violation| violation.at).or(guilty.max());
+        u64::try_from(at.filter(|_| failure.is_of_safety())?.saturating_sub(self.times.safety).as_millis())
+            .ok()
+    }
+
     fn check(&mut self) -> Result<(), Failure> {
-        if let Some(ended) = self.world.ended_by_itself() {
+        let is_healed = self.plan.has(Phase::Healing);
+        if let Some(ended) =
+            if is_healed { self.world.ended_by_itself() } else { self.world.ended_for_nothing() }
+        {
             return Err(Failure::new("ended by itself", ended));
         }
+        self.check_history()
+    }
+
+    fn check_history(&self) -> Result<(), Failure> {
         let ops = self.world.history().ops();
         self.world.check_history(&ops).map_err(|violation| {
             let undecided = violation.kind == checks::Kind::Undecided;
-            let kind = if undecided { UNDECIDED } else { "not linearizable" };
+            let kind = if undecided { UNDECIDED } else { NOT_LINEARIZABLE };
             Failure { guilty: violation.guilty.clone(), ..Failure::new(kind, violation.to_string()) }
         })
     }

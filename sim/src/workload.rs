@@ -11,12 +11,13 @@ use tokio::time::{Instant, sleep_until};
 use crate::client::SimClient;
 use crate::disk::KEYS_BEGIN;
 use crate::plan::{Plan, TIME_MS};
+use crate::played::{self, Begun, plays};
 use crate::random::Random;
 
 /// How long an unknown outcome is asked for.
 const OUTCOME_PATIENCE: Duration = Duration::from_secs(5);
 /// Operations of one storm.
-pub(crate) const STORM_OPS: usize = 24;
+const STORM_OPS: usize = 24;
 /// Keys of one call for several.
 const MANY_KEYS: usize = 4;
 /// A large body, of a storm.
@@ -43,9 +44,19 @@ pub struct PlannedOp {
     pub condition: When,
     /// Bytes of the body beside its text.
     pub bytes: usize,
+    /// Of its own choices, such as which node it asks and how patiently; `None`: `at_ms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<u64>,
 }
 
 impl PlannedOp {
+    /// At another time, with the same choices.
+    pub(crate) fn move_to(&mut self, at_ms: u64) {
+        if at_ms != self.at_ms {
+            (self.seed, self.at_ms) = (self.seed.or(Some(self.at_ms)), at_ms);
+        }
+    }
+
     /// Whether its body goes in chunks.
     pub(crate) fn is_large(&self) -> bool {
         self.bytes > CHUNK_BYTES
@@ -255,7 +266,7 @@ fn random_op(client: usize, at_ms: u64, keys: usize, style: Style, random: &mut 
     };
     let exponent = random.below(15);
     let bytes = usize::try_from(random.below(1 << exponent)).expect("below 16 KiB");
-    PlannedOp { client, at_ms, key: random.index(keys), verb, condition, bytes }
+    PlannedOp { client, at_ms, key: random.index(keys), verb, condition, bytes, seed: None }
 }
 
 /// What one client does. Clones share what it has seen and how far it is: a client that vanishes is followed by one
@@ -292,6 +303,8 @@ impl Program {
         loop {
             let Some(op) = self.rest.lock().pop_front() else { return };
             sleep_until(self.start + Duration::from_millis(op.at_ms)).await;
+            let began_ms = u64::try_from(self.start.elapsed().as_millis()).expect("a day at most");
+            played::begins(Begun { client: op.client, at_ms: op.at_ms, began_ms });
             self.one(&client, &op).await;
         }
     }
@@ -311,20 +324,21 @@ impl Program {
             (When::Seen, Some(version)) => Condition::IfVersion(version),
             _ => Condition::Always,
         };
+        let random = |of: &str| client.random(&format!("{of} {}", op.seed.unwrap_or(op.at_ms)));
         let version = match op.verb {
             Verb::Put => client.put(key, condition, op.bytes).await.ok(),
             Verb::PutSettled => client.put_settled(key, condition, op.bytes, OUTCOME_PATIENCE).await.ok(),
             Verb::PutAgain => client.put_again(key, condition, op.bytes, OUTCOME_PATIENCE).await.ok(),
             Verb::PutAsked => {
-                let wait = client.random(&format!("asked {}", op.at_ms)).log_ms(1, 200);
+                let wait = random("asked").log_ms(1, 200);
                 client.put_asked(key, condition, op.bytes, wait).await
             }
             Verb::PutPlain => {
-                let course = client.course(client.random(&format!("plain {}", op.at_ms)));
+                let course = client.course(random("plain"));
                 client.put_plain(key, condition, op.bytes, course).await
             }
             Verb::PutHttp => {
-                let course = client.course(client.random(&format!("http {}", op.at_ms)));
+                let course = client.course(random("http"));
                 client.put_http(key, condition, op.bytes, course).await
             }
             Verb::PutMany => {
@@ -335,11 +349,11 @@ impl Program {
                 None
             }
             Verb::Copy => {
-                let impatient = client.random(&format!("copy {}", op.at_ms)).one_in(3);
+                let impatient = random("copy").one_in(3);
                 client.copy(key, condition, op.bytes, impatient).await
             }
             Verb::DeletePlain => {
-                let mut random = client.random(&format!("plain {}", op.at_ms));
+                let mut random = random("plain");
                 let by_http = random.one_in(2);
                 let course = client.course(random);
                 if by_http {
@@ -359,7 +373,7 @@ impl Program {
             }
             Verb::Get => client.get(key).await.ok().flatten().map(|(version, _)| version),
             Verb::GetHttp => {
-                let course = client.course(client.random(&format!("http {}", op.at_ms)));
+                let course = client.course(random("http"));
                 let unless = seen.filter(|_| op.condition == When::Seen);
                 client.get_http(key, unless, course).await
             }
@@ -392,8 +406,8 @@ impl Program {
         self.keys.iter().cycle().skip(first).take(self.keys.len().min(MANY_KEYS))
     }
 
-    /// A storm, beside the operations of the plan: those of its operations that have these numbers.
-    pub async fn storm(self, client: SimClient, storm: Storm, numbers: Vec<usize>) {
+    /// A storm, beside the operations of the plan.
+    pub async fn storm(self, client: SimClient, storm: Storm) {
         let began = Instant::now();
         let one = |number: usize| {
             let (client, keys) = (client.clone(), self.keys.clone());
@@ -432,6 +446,7 @@ impl Program {
             }
         };
         let count = if storm == Storm::LargeBodies { STORM_OPS / 12 } else { STORM_OPS };
-        futures_util::future::join_all(numbers.into_iter().filter(|number| *number < count).map(one)).await;
+        let is_played = |number: &usize| plays(format!("{} of {}: {number}", storm.kind(), client.name()));
+        futures_util::future::join_all((0..count).filter(is_played).map(one)).await;
     }
 }

@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 use super::{BUCKET, SimClient, TEXT, address, body_of};
 use crate::browser::web::Reply;
 use crate::history::{Action, Held, OpNumber, Seen};
+use crate::played;
 use crate::random::Random;
 
 /// A node that does not end a request at its deadline is not waited for longer.
@@ -173,6 +174,7 @@ impl SimClient {
 
     /// Calls a method of `Chunks` once.
     async fn is_taken(&self, method: &str, message: &[u8], node: &str) -> bool {
+        played::unrecorded(1);
         let limit_ms = u64::try_from(GRACE.as_millis()).expect("short");
         let post = self.web.post(&address(node), &format!("holdfast.v1.Chunks/{method}"), message, limit_ms);
         matches!(post.await, Some(Reply::Message(_)))
@@ -236,18 +238,16 @@ impl SimClient {
         let limit_ms = u64::try_from(limit.as_millis()).expect("seconds");
         match timeout(limit + GRACE, self.web.post(&node, path, &message, limit_ms)).await {
             Ok(Some(Reply::Message(message))) => done(message).unwrap_or(Said::Unknown),
-            Ok(Some(Reply::Status(status))) => match holdfast::node_error(&status) {
-                Some(error) => {
-                    check_status(&status, &error.code);
-                    self.said(&error.into())
-                }
-                None => Said::Unknown,
-            },
+            Ok(Some(Reply::Status(status))) => self.said_by(&status),
             Ok(None) | Err(_) => Said::Unknown,
         }
     }
 
-    fn said(&self, error: &Error) -> Said {
+    /// What a call's status says of a mutation.
+    pub(super) fn said_by(&self, status: &tonic::Status) -> Said {
+        let Some(error) = holdfast::node_error(status) else { return Said::Unknown };
+        check_status(status, &error.code);
+        let error = &Error::from(error);
         match error.code() {
             Code::OutcomeUnknown | Code::Timeout | Code::Internal => {
                 self.note(error);

@@ -145,14 +145,6 @@ impl Fault {
         matches!(self, Self::DiskFull { .. } | Self::Disk { fault: DiskFault::NoRoom, .. })
     }
 
-    /// Whether it is a client's load.
-    pub(crate) fn is_storm(&self) -> bool {
-        matches!(
-            self,
-            Self::Burst { .. } | Self::Crowd { .. } | Self::ListingStorm { .. } | Self::LargeBodies { .. }
-        )
-    }
-
     /// Whether a node loses something that it had acknowledged.
     pub(crate) fn destroys(&self) -> bool {
         matches!(self, Self::NewDisk { .. }) || matches!(self, Self::Disk { fault, .. } if fault.destroys())

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use holdfast::Condition;
 
-use super::Stage;
+use super::{Stage, plays};
 use crate::client::BUCKET;
 use crate::fired::fire;
 use crate::run::Failure;
@@ -115,13 +115,17 @@ impl Stage<'_> {
         let some: Vec<_> = keys.iter().filter(|_| self.random.one_in(3)).cloned().collect();
         let meanwhile = self.world.spawn("c0", async move |client| {
             for key in some {
-                drop(client.get(&key).await);
-                drop(client.put(&key, Condition::Always, 100).await);
+                if plays(&format!("{key} is read meanwhile")) {
+                    drop(client.get(&key).await);
+                }
+                if plays(&format!("{key} is written meanwhile")) {
+                    drop(client.put(&key, Condition::Always, 100).await);
+                }
             }
         });
         self.world.wait(meanwhile);
         self.all_is_back(&node)?;
-        self.damaged_without_room(&node, last)
+        if plays("damaged without room") { self.damaged_without_room(&node, last) } else { Ok(()) }
     }
 
     /// Once more, and nothing can be mended until somebody has made room and starts the node again.
@@ -160,13 +164,14 @@ impl Stage<'_> {
     }
 
     fn write_all(&mut self, keys: &[String]) {
-        let keys = keys.to_vec();
+        let (keys, name) = (keys.to_vec(), self.numbered("records"));
         self.world.call("c0", async move |client| {
             let put = |(key, size): (&String, &usize)| {
                 let (client, key, size) = (client.clone(), key.clone(), *size);
                 async move { drop(client.put(&key, Condition::Always, size).await) }
             };
-            join_all(keys.iter().zip(SIZES.iter().cycle()).map(put)).await;
+            let records = keys.iter().zip(SIZES.iter().cycle());
+            join_all(records.filter(|(key, _)| plays(&format!("{name}: {key}"))).map(put)).await;
         });
     }
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use holdfast::Condition;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use super::{FAR_LONGER, FROZEN_WITHIN, KILLED_WITHIN, Kinds, Load, PATIENCE, Size, Stage, Took};
+use super::{FAR_LONGER, FROZEN_WITHIN, KILLED_WITHIN, Kinds, Load, PATIENCE, Size, Stage, Took, plays};
 use crate::client::Course;
 use crate::run::Failure;
 use crate::workload::{key_name, keys};
@@ -68,6 +68,7 @@ impl Stage<'_> {
         let clients = self.plan.client_names();
         // Clients do not ask the leader any more; of the others they ask the next one first.
         self.world.kill(leader);
+        self.prepares = true;
         let size = |kinds| Size { ops: 3, keys: 1, kinds };
         let load = self.load(LOAD, size(Kinds::Usual));
         self.world.run_for(LOAD / 2);
@@ -90,6 +91,7 @@ impl Stage<'_> {
         // The third one notices first that the leader hangs, and does not pass on what it is asked next.
         self.world.freeze(leader);
         let mut load = vec![self.one_put(&clients[0], &beside, third, PATIENCE)];
+        self.prepares = false;
         self.world.run_for(AHEAD);
         load.extend(self.load(PASSED_ON / 2, size(Kinds::Refused)));
         self.world.run_for(PASSED_ON + Duration::from_millis(self.plan.latency_ms + self.plan.jitter_ms / 2));
@@ -149,7 +151,12 @@ impl Stage<'_> {
         limit: Duration,
     ) -> (String, Job<Vec<Took>>) {
         let (key, node) = (key.to_owned(), node.to_owned());
+        let name = self.numbered(&format!("put of {client}"));
+        let is_played = self.plays(&name);
         let job = self.world.spawn(client, move |client| async move {
+            if !is_played {
+                return Vec::new();
+            }
             let began = Instant::now();
             client.put_plain(&key, Condition::Always, 0, Course::once(&node, limit)).await;
             let what = format!("a put of {key} by {} through {node}", client.name());
@@ -169,10 +176,15 @@ impl Stage<'_> {
         let mut random = self.random.fork(&format!("{client} hurries with {key}"));
         let (key, node) = (key.to_owned(), node.to_owned());
         let spread = 2 * (self.plan.latency_ms + self.plan.jitter_ms) + 6;
+        let name = self.numbered(&format!("hurried puts of {client}"));
         let job = self.world.spawn(client, move |client| async move {
             let (mut took, start) = (Vec::new(), Instant::now());
-            while start.elapsed() < lasts {
+            for number in (0..).take_while(|_| start.elapsed() < lasts) {
                 let limit = Duration::from_millis(1 + random.below(spread));
+                if !plays(&format!("{name}: {number}")) {
+                    sleep(limit).await;
+                    continue;
+                }
                 let began = Instant::now();
                 client.put_plain(&key, Condition::Always, 0, Course::once(&node, limit)).await;
                 took.push(Took::new(format!("a put of {key} by {}", client.name()), began, Ok(())));

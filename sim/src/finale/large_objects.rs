@@ -10,7 +10,7 @@ use bytes::Bytes;
 use holdfast::Condition;
 use holdfast_core::ids::{ObjectName, UploadId};
 
-use super::{PATIENCE, Stage};
+use super::{PATIENCE, Stage, plays};
 use crate::client::BUCKET;
 use crate::cluster_node::SCRUBS_EVERY;
 use crate::disk::Latency;
@@ -31,6 +31,8 @@ const WHOLE_WITHIN: Duration = Duration::from_secs(60);
 /// Who was found to lack something is mended within this time.
 const MENDED_WITHIN: Duration = Duration::from_secs(5);
 
+type Scene<'a, S> = &'a dyn Fn(&mut S) -> Result<(), Failure>;
+
 impl Stage<'_> {
     /// All that, one after the other. Pages in browsers do not take part.
     pub(super) fn large_objects(mut self) -> Result<(), Failure> {
@@ -39,14 +41,17 @@ impl Stage<'_> {
         let [leader, _, last, ..] = order.as_slice() else { return Ok(()) };
         self.many_large_puts(&key, last);
         self.bytes_are_there()?;
-        self.no_room(&key, last)?;
-        self.torn_upload(&key, last)?;
-        self.replaced_before_the_retry(&key, leader)?;
-        self.copied_from_what_is_gone(&key, leader)?;
-        self.wrong_bytes(leader)?;
-        self.given_up(&key, &order)?;
-        self.given_up_while_it_is_completed(&key, last)?;
-        self.flipped_bit(&key, last)
+        let scenes: [(&str, Scene<'_, Self>); 8] = [
+            ("no room", &|stage| stage.no_room(&key, last)),
+            ("a torn upload", &|stage| stage.torn_upload(&key, last)),
+            ("replaced before the retry", &|stage| stage.replaced_before_the_retry(&key, leader)),
+            ("copied from what is gone", &|stage| stage.copied_from_what_is_gone(&key, leader)),
+            ("wrong bytes", &|stage| stage.wrong_bytes(leader)),
+            ("given up", &|stage| stage.given_up(&key, &order)),
+            ("given up while it is completed", &|stage| stage.given_up_while_it_is_completed(&key, last)),
+            ("a flipped bit", &|stage| stage.flipped_bit(&key, last)),
+        ];
+        scenes.into_iter().filter(|(name, _)| plays(name)).try_for_each(|(_, scene)| scene(&mut self))
     }
 
     /// All clients write the same key, and a replica's disk is slow: while it seals the bytes of one record, the next
@@ -57,8 +62,11 @@ impl Stage<'_> {
             let key = key.to_owned();
             self.world.spawn(&client, move |client| async move {
                 // Whatever they are told: the history is checked.
-                let _ = client.put(&key, Condition::Always, BYTES).await;
-                let _ = client.put(&key, Condition::Always, 0).await;
+                for bytes in [BYTES, 0] {
+                    if plays(&format!("{} puts {bytes} bytes", client.name())) {
+                        let _ = client.put(&key, Condition::Always, bytes).await;
+                    }
+                }
             })
         };
         let puts: Vec<_> = self.plan.client_names().into_iter().map(start).collect();

@@ -16,6 +16,7 @@ mod sudden;
 mod two_operators;
 mod unheard;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast::{Code, Condition, Error};
@@ -26,6 +27,7 @@ use crate::client::SimClient;
 use crate::history::Op;
 use crate::hooks;
 use crate::plan::Plan;
+use crate::played;
 use crate::random::Random;
 use crate::run::Failure;
 use crate::workload::{PlannedOp, key_name, keys};
@@ -46,7 +48,7 @@ const MESSAGES: u32 = 14;
 /// A node writes again so long after its disk has room.
 const DISKS_AGAIN: Duration = Duration::from_millis(1_500);
 /// The kind of failure where something is right, and takes too long.
-const NOT_PROMPT: &str = "not prompt";
+pub(crate) const NOT_PROMPT: &str = "not prompt";
 /// Clients with shorter deadlines are told of the deadline before: they do nothing here.
 const TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
@@ -114,7 +116,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan, mut random: Random) -> Result
         world.run_for(DISKS_AGAIN);
     }
     let act = random.below(15);
-    let mut stage = Stage { world, plan, random };
+    let mut stage = Stage { world, plan, random, named: BTreeMap::new(), prepares: false };
     if plan.last_act != Some(LastAct::LargeObjects) {
         stage.make_small()?;
     }
@@ -159,6 +161,15 @@ struct Stage<'a> {
     world: &'a mut World,
     plan: &'a Plan,
     random: Random,
+    /// How many parts have had each name.
+    named: BTreeMap<String, u32>,
+    /// Whether the loads and single puts that are begun now [prepare](played::prepares) what follows.
+    prepares: bool,
+}
+
+/// Whether this [part](crate::played) of the act is played.
+fn plays(part: &str) -> bool {
+    played::plays(format!("last-act: {part}"))
 }
 
 /// Operations of each client, on how many keys.
@@ -210,6 +221,18 @@ impl Stage<'_> {
         self.random.pick(&self.world.nodes())
     }
 
+    /// As [`plays`], of what may prepare.
+    fn plays(&self, part: &str) -> bool {
+        if self.prepares { played::prepares(format!("last-act: {part}")) } else { plays(part) }
+    }
+
+    /// A name for what an act may do several times.
+    fn numbered(&mut self, what: &str) -> String {
+        let times = self.named.entry(what.to_owned()).or_default();
+        *times += 1;
+        format!("{what}, {times}")
+    }
+
     /// What takes long to read is replaced: operations are expected to be prompt.
     fn make_small(&mut self) -> Result<(), Failure> {
         if !self.plan.ops.iter().any(PlannedOp::is_large) {
@@ -246,13 +269,15 @@ impl Stage<'_> {
         if !self.is_patient() {
             return Vec::new();
         }
-        let began = self.world.now();
+        let clients = self.plan.client_names();
         let start = |client: String| {
-            let random = self.random.fork(&format!("{client} at {began:?}"));
-            let job = self.world.spawn(&client, move |client| load(client, size, within, random));
+            let name = self.numbered(&format!("load of {client}"));
+            let random = self.random.fork(&name);
+            let numbers = (0..size.ops).filter(|number| self.plays(&format!("{name}: {number}"))).collect();
+            let job = self.world.spawn(&client, move |client| load(client, numbers, size, within, random));
             (client, job)
         };
-        self.plan.client_names().into_iter().map(start).collect()
+        clients.into_iter().map(start).collect()
     }
 
     /// The usual load.
@@ -331,7 +356,13 @@ fn not_prompt<T>(why: String) -> Result<T, Failure> {
     Err(Failure::new(NOT_PROMPT, why))
 }
 
-async fn load(client: SimClient, size: Size, within: Duration, random: Random) -> Vec<Took> {
+async fn load(
+    client: SimClient,
+    numbers: Vec<u64>,
+    size: Size,
+    within: Duration,
+    random: Random,
+) -> Vec<Took> {
     let keys = keys(size.keys);
     let within_ms = u64::try_from(within.as_millis()).expect("short");
     let one = |number: u64| {
@@ -351,5 +382,5 @@ async fn load(client: SimClient, size: Size, within: Duration, random: Random) -
             Took::new(format!("a {what} of {key} by {}", client.name()), began, result)
         }
     };
-    futures_util::future::join_all((0..size.ops).map(one)).await
+    futures_util::future::join_all(numbers.into_iter().map(one)).await
 }

@@ -6,7 +6,7 @@ use futures_util::future::join;
 use holdfast::Condition;
 use tokio::time::sleep;
 
-use super::{FROZEN_WITHIN, PATIENCE, Stage};
+use super::{FROZEN_WITHIN, PATIENCE, Stage, plays};
 use crate::client::Course;
 use crate::run::Failure;
 use crate::workload::key_name;
@@ -19,9 +19,15 @@ const REFUSED_AFTER: Duration = Duration::from_millis(8_500);
 impl Stage<'_> {
     /// The node must know each copy, whether or not the first is over, and whether or not it was started again.
     pub(super) fn sent_twice(mut self) -> Result<(), Failure> {
-        self.refused_before_its_copy();
-        self.copied_when_refused(false);
-        self.copied_when_refused(true);
+        if plays("refused before its copy") {
+            self.refused_before_its_copy();
+        }
+        if plays("copied when refused") {
+            self.copied_when_refused(false);
+        }
+        if plays("copied to the next process") {
+            self.copied_when_refused(true);
+        }
         Ok(())
     }
 

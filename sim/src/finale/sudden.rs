@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     FAR_LONGER, FROZEN_WITHIN, KILLED_WITHIN, Kinds, Load, OPS, PATIENCE, Size, Stage, Took, not_prompt,
+    plays,
 };
 use crate::client::Course;
 use crate::run::Failure;
@@ -54,12 +55,19 @@ impl Stage<'_> {
 
     /// Puts of one key by clients of another make, each through one of these nodes, which pass them on.
     fn one_by_one(&mut self, through: &[String], lasts: Duration, limit: Duration) -> Load {
+        let clients = self.plan.client_names();
         let start = |client: String| {
             let mut random = self.random.fork(&format!("{client} through {through:?}"));
             let (other, key) = (random.pick(through), key_name(0));
+            let (name, usual) = (self.numbered(&format!("puts of {client}")), self.messages() / 3);
             let job = self.world.spawn(&client, move |client| async move {
                 let (mut took, start) = (Vec::new(), Instant::now());
-                while start.elapsed() < lasts && took.len() < ONE_BY_ONE_MAX {
+                for number in (0..ONE_BY_ONE_MAX).take_while(|_| start.elapsed() < lasts) {
+                    if !plays(&format!("{name}: {number}")) {
+                        // The next ones stay where they were, about.
+                        sleep(usual).await;
+                        continue;
+                    }
                     let (began, course) = (Instant::now(), Course::once(&other, limit));
                     client.put_plain(&key, Condition::Always, 0, course).await;
                     let what = format!("a put of {key} by {} through {other}", client.name());
@@ -69,7 +77,7 @@ impl Stage<'_> {
             });
             (client, job)
         };
-        self.plan.client_names().into_iter().map(start).collect()
+        clients.into_iter().map(start).collect()
     }
 
     /// So many puts of one key by clients of another make that it soon does not remember those that went astray.
@@ -90,7 +98,8 @@ impl Stage<'_> {
                         Took::new(format!("a put by {}", client.name()), began, Ok(()))
                     }
                 };
-                futures_util::future::join_all((0..AT_ONCE).map(one)).await
+                let is_played = |number: &usize| plays(&format!("{}, all at once: {number}", client.name()));
+                futures_util::future::join_all((0..AT_ONCE).filter(is_played).map(one)).await
             });
             (client, job)
         };
@@ -289,7 +298,8 @@ impl Stage<'_> {
         if !self.is_patient() {
             return;
         }
-        let keys = keys(self.plan.keys.min(CHANGED_MAX));
+        let (mut keys, name) = (keys(self.plan.keys.min(CHANGED_MAX)), self.numbered("changes"));
+        keys.retain(|key| plays(&format!("{name}: {key}")));
         self.world.call("c0", move |client| async move {
             for key in keys {
                 let _ = match gone {

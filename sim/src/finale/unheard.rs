@@ -7,7 +7,7 @@ use holdfast::Condition;
 use holdfast_core::history::HISTORY_ENTRIES_MAX;
 use tokio::time::Instant;
 
-use super::{FROZEN_WITHIN, PATIENCE, Stage};
+use super::{FROZEN_WITHIN, PATIENCE, Stage, plays};
 use crate::client::{Course, SimClient};
 use crate::run::Failure;
 use crate::workload::{key_name, keys};
@@ -73,8 +73,10 @@ impl Stage<'_> {
         let start = |client: String| {
             let puts = [(key.clone(), Condition::Always)];
             self.world.spawn(&client, move |client| async move {
-                for _ in 0..LATE_BATCHES {
-                    client.put_many(&puts, 0).await;
+                for number in 0..LATE_BATCHES {
+                    if plays(&format!("batch {number} of {}", client.name())) {
+                        client.put_many(&puts, 0).await;
+                    }
                 }
             })
         };
@@ -158,5 +160,6 @@ impl Stage<'_> {
 /// So many puts through the node that the key does not remember those before.
 async fn forget(client: &SimClient, key: &str, node: &str) {
     let one = |_| client.put_plain(key, Condition::Always, 0, Course::once(node, PATIENCE));
-    futures_util::future::join_all((0..FORGOTTEN_AFTER).map(one)).await;
+    let numbers = (0..FORGOTTEN_AFTER).filter(|number| plays(&format!("put {number} to forget by")));
+    futures_util::future::join_all(numbers.map(one)).await;
 }

@@ -209,6 +209,8 @@ pub struct Summary {
     pub shrunk: usize,
     /// Of them, those found in time, with at most 3 faults and 6 operations in their run, that failed in every replay.
     pub small: usize,
+    /// Of these, those with a last act: it counts as one fault, and may be of many steps.
+    pub small_with_last_act: usize,
 }
 
 /// Half of the mistakes must be found within so many seeds.
@@ -230,6 +232,7 @@ impl Summary {
             seeds_median: seeds.get(seeds.len().saturating_sub(1) / 2).copied().unwrap_or(0),
             shrunk: shrunk.len(),
             small: shrunk.iter().filter(is_small).count(),
+            small_with_last_act: shrunk.iter().filter(is_small).filter(|small| small.last_act).count(),
         }
     }
 
@@ -241,7 +244,7 @@ impl Summary {
 
 impl std::fmt::Display for Summary {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { mutants, killed, seeds_median, shrunk, small } = self;
+        let Self { mutants, killed, seeds_median, shrunk, small, small_with_last_act } = self;
         write!(
             f,
             "{killed} of {mutants} killed (bar: all); median {seeds_median} seeds (bar: {MEDIAN_MAX})"
@@ -249,7 +252,7 @@ impl std::fmt::Display for Summary {
         if *shrunk > 0 {
             write!(
                 f,
-                "; {small} of {shrunk} shrunk to {} faults and {} operations that fail {REPLAYS} times of {REPLAYS} (bar: 90 %)",
+                "; {small} of {shrunk} shrunk to {} faults and {} operations that fail {REPLAYS} times of {REPLAYS} (bar: 90 %), {small_with_last_act} of them with a last act",
                 SMALL.0, SMALL.1
             )?;
         }

@@ -52,7 +52,7 @@ impl Plan {
             ]),
             last_act: None,
             without: BTreeSet::new(),
-            storm_ops: whole_storm(),
+            only: None,
             // Few, so that they are hot; sometimes more than a page of a listing.
             keys: random.pick(&[1, 1, 2, 3, 5, 5, 30]),
             time_ms: random.fork("time").pick(&[

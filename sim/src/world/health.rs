@@ -271,13 +271,18 @@ impl World {
     /// last where it did. One with a disk that destroys may do so.
     pub fn ended_by_itself(&self) -> Option<String> {
         if self.ended_for_nothing.is_some() {
-            return self.ended_for_nothing.clone();
+            return self.ended_for_nothing();
         }
         let sound = self.nodes.values().filter(|place| !place.disk.has_destroyed());
         sound.into_iter().find_map(|place| match &place.end.lock().ended {
             Some(Err(error)) => Some(format!("{} ended by itself: {error}", place.name)),
             _ => None,
         })
+    }
+
+    /// The same of a world that was not healed: a node whose disk has failed may be down there.
+    pub(crate) fn ended_for_nothing(&self) -> Option<String> {
+        self.ended_for_nothing.clone()
     }
 }
 

@@ -5,21 +5,25 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use sim::Mode;
 use sim::disk::{DiskFault, FileKind};
 use sim::farm::{Farm, Job};
 use sim::faults::Fault;
 use sim::plan::{Phase, Plan, PlannedFault};
-use sim::shrink::shrink;
+use sim::played::Played;
+use sim::shrink::edits::{FIRST, Freedom, LAST, another, vary};
+use sim::shrink::{SMALL, shrink};
 use sim::sum::Sum;
+use sim::{Mode, Random, isolate};
 
 /// Seeds of one `cargo test`, in each mode.
 const SEEDS_DIRECT: u64 = 488;
 const SEEDS_WIRE: u64 = 12;
 /// The first ones of each run in two processes, and their traces are compared.
 const COMPARED: u64 = 8;
-/// Seeds that run without their phases too.
-const SEEDS_BARE: u64 = 16;
+/// Walks of shrinking with the correct product, the runs of each, and the edits from one run to the next.
+const WALKS: u64 = 4;
+const STEPS: usize = 6;
+const EDITS_A_STEP: usize = 3;
 /// The canary must be found within so many seeds.
 const CANARY_SEEDS: u64 = 16;
 
@@ -106,12 +110,17 @@ fn nodes_that_do_not_sync_are_found_out() {
 
 /// A small plan may be a large run: phases and storms have faults and operations that it does not write out.
 #[test]
-fn what_is_left_of_a_failure_is_counted_in_its_run() {
+fn a_failure_is_counted_in_its_run_and_becomes_small() {
     let faults = [(0, Fault::Burst { client: "c0".to_owned() }), (1_000, Fault::PowerLossAll)];
     let faults = faults.map(|(at_ms, fault)| PlannedFault { at_ms, lasts_ms: 100, fault }).into();
     let plan = Plan { fsync: false, faults, ops: Vec::new(), ..Plan::random(0, Mode::Direct) };
     let whole = shrink(&farm(), plan.clone(), Duration::ZERO).unwrap().unwrap();
-    assert!(whole.plan == plan && whole.faults() == 4 && whole.ops >= plan.storm_ops.len(), "{whole}");
+    assert_eq!((whole.faults(), whole.ops), (4, 24), "{whole}");
+    // It ends when nothing more is found: the limit is for a machine that stands still.
+    let small = shrink(&farm(), plan, Duration::from_secs(600)).unwrap().unwrap();
+    assert!(small.faults() <= SMALL.0 && small.ops <= SMALL.1, "{small}");
+    let again = farm().run_one(Job::Plan(Box::new(Plan::parse(&small.plan.text()).unwrap())), false).unwrap();
+    assert_eq!((again.failure, again.ops), (Some(small.failure), small.ops));
 }
 
 #[test]
@@ -119,7 +128,7 @@ fn a_plan_without_phases_asks_for_what_it_says_and_no_more() {
     let fault = Fault::Burst { client: "c0".to_owned() };
     let plan = Plan {
         without: Phase::ALL.into(),
-        storm_ops: vec![3, 5],
+        only: Some(vec!["burst of c0: 3".to_owned(), "burst of c0: 5".to_owned()]),
         faults: vec![PlannedFault { at_ms: 0, lasts_ms: 1, fault }],
         ops: Vec::new(),
         ..Plan::random(0, Mode::Direct)
@@ -129,20 +138,27 @@ fn a_plan_without_phases_asks_for_what_it_says_and_no_more() {
     assert_eq!((outcome.failure, outcome.ops), (None, 2));
 }
 
-/// Otherwise shrinking, which leaves phases out, would make failures of its own.
+/// Otherwise shrinking would make failures of its own. Each walk goes on from what has passed, down to small plans.
 #[test]
-fn plans_pass_without_their_phases() {
-    let plan = |seed| {
-        let without = if seed % 2 == 0 { Phase::ALL.into() } else { [Phase::Liveness].into() };
-        Plan { without, ..Plan::random(seed, Mode::Direct) }
-    };
-    let mut sum = Sum::default();
-    let adding = |job: &Job, outcome| {
-        sum.add(job.seed(), outcome, false);
-        true
-    };
-    farm().run_all((0..SEEDS_BARE).map(|seed| Job::Plan(Box::new(plan(seed)))), adding).unwrap();
-    assert!(sum.is_good(), "{sum}");
+fn what_shrinking_tries_passes() {
+    for seed in isolate::chosen_seeds().unwrap_or(0..WALKS) {
+        let mut random = Random::new(seed, "a walk");
+        let whole = Plan::random(seed, if seed % 10 == 9 { Mode::Wire } else { Mode::Direct });
+        let whole = if seed % 2 == 0 { whole } else { another(&whole, &mut random) };
+        let (mut plan, mut played) = (whole.clone(), Played::default());
+        for _ in 0..STEPS {
+            let mut next = plan.clone();
+            random.pick(&[FIRST, LAST].concat())(&mut next, &played);
+            next = Plan::parse(&next.text()).unwrap_or(plan);
+            for _ in 0..EDITS_A_STEP {
+                let varied = vary(&next, &played, &whole, Freedom::Course, &mut random);
+                next = Plan::parse(&varied.text()).unwrap_or(next);
+            }
+            let outcome = farm().run_one(Job::Plan(Box::new(next.clone())), false).unwrap();
+            assert_eq!(outcome.failure, None, "walk {seed}: {}", serde_json::to_string(&next).unwrap());
+            (plan, played) = (Plan { only: Some(outcome.played.parts.clone()), ..next }, outcome.played);
+        }
+    }
 }
 
 #[test]
