@@ -7,6 +7,7 @@ mod http;
 mod list;
 mod many;
 mod plain;
+mod streams;
 
 pub use plain::Course;
 

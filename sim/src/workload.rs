@@ -79,6 +79,8 @@ pub enum Verb {
     PutPlain,
     /// Write over plain HTTP.
     PutHttp,
+    /// Write by gRPC's `Streams`; now and then the stream breaks off.
+    PutStream,
     /// Write several keys with one call, this one on the condition.
     PutMany,
     /// Write to another key, and have that copied.
@@ -93,6 +95,8 @@ pub enum Verb {
     Get,
     /// Read over plain HTTP; on the condition that it is another version than the last.
     GetHttp,
+    /// Read by gRPC's `Streams`.
+    GetStream,
     /// Read several keys with one call.
     GetMany,
     /// Read the head.
@@ -213,6 +217,8 @@ pub(crate) fn random_ops(plan: &Plan, is_contended: bool, random: &Random) -> Ve
             );
             let mut size = random.fork(&format!("size at {at_ms}"));
             let is_large = has_large && in_chunks && size.one_in(large_one_in);
+            // Nodes serve it by the code of plain HTTP, and HTTP/2 is dear: only in plans with large objects.
+            let is_streamed = has_large && random.fork(&format!("stream at {at_ms}")).one_in(3);
             let bytes = if is_large { CHUNK_BYTES + 1 + size.index(2 * CHUNK_BYTES) } else { op.bytes };
             // Few keys have a large object at any time: they are read more often than others.
             match last_large {
@@ -220,6 +226,11 @@ pub(crate) fn random_ops(plan: &Plan, is_contended: bool, random: &Random) -> Ve
                 Some(key) if matches!(verb, Verb::Get | Verb::GetHttp) && size.one_in(2) => op.key = key,
                 _ => {}
             }
+            let verb = match verb {
+                Verb::PutHttp if is_streamed => Verb::PutStream,
+                Verb::GetHttp if is_streamed => Verb::GetStream,
+                verb => verb,
+            };
             ops.push(PlannedOp { verb, bytes, ..op });
             // Each order of magnitude as likely as the next: the mean is about half of what is named.
             at_ms += u64::try_from(random.log_ms(1, 4 * pause_ms).as_millis()).expect("short");
@@ -341,6 +352,10 @@ impl Program {
                 let course = client.course(random("http"));
                 client.put_http(key, condition, op.bytes, course).await
             }
+            Verb::PutStream => {
+                let (course, is_whole) = (client.course(random("stream")), !random("whole").one_in(4));
+                client.put_stream(key, condition, op.bytes, course, is_whole).await
+            }
             Verb::PutMany => {
                 let puts = self.some_keys(op.key).enumerate().map(|(number, key)| {
                     (key.clone(), if number == 0 { condition } else { Condition::Always })
@@ -377,6 +392,7 @@ impl Program {
                 let unless = seen.filter(|_| op.condition == When::Seen);
                 client.get_http(key, unless, course).await
             }
+            Verb::GetStream => client.get_stream(key, client.course(random("stream"))).await,
             Verb::GetMany => {
                 client.get_many(&self.some_keys(op.key).cloned().collect::<Vec<_>>()).await;
                 None
