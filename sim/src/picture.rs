@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use holdfast::{Condition, Version};
+
 use crate::faults::Fault;
-use crate::history::{Action, Seen};
+use crate::history::{Action, Held, Seen};
 use crate::plan::Plan;
 use crate::report::{
     FaultBand, FaultFamily, Lane, LaneKind, Level, MessageArrow, Note, OpSpan, RunRecord, Verdict,
 };
-use crate::run::{Failure, RunTimes};
+use crate::run::{Failure, PLAN_IS_OVER, RunTimes};
 use crate::trace::{Line, Trace};
 use crate::world::{Mode, REGISTRY, World};
 
@@ -199,7 +201,9 @@ fn later_bands(
     lane: &impl Fn(&str) -> Option<usize>,
 ) -> Vec<FaultBand> {
     let mut bands: Vec<FaultBand> = Vec::new();
-    for line in lines.iter().filter(|line| line.at >= times.liveness) {
+    // The plan's last steps may be of the same moment. Of a long trace the beginning is gone.
+    let first = lines.iter().position(|line| line.text == PLAN_IS_OVER).unwrap_or(0);
+    for line in lines[first..].iter().filter(|line| line.at >= times.liveness) {
         let lanes = |text: &str| -> Vec<usize> { text.split([' ', ';']).filter_map(lane).collect() };
         if let Some(text) = line.text.strip_prefix("fault over: ") {
             let over = lanes(text);
@@ -231,8 +235,8 @@ fn ops(world: &World, failure: Option<&Failure>, lane: &impl Fn(&str) -> Option<
             number: number as u64,
             lane: lane(&op.client)?,
             action: match &op.action {
-                Action::Put(text, condition) => format!("put {text:?} {condition:?}"),
-                Action::Delete(condition) => format!("delete {condition:?}"),
+                Action::Put(text, condition) => format!("put {text:?}{}", on(*condition)),
+                Action::Delete(condition) => format!("delete{}", on(*condition)),
                 Action::Read => "read".to_owned(),
             },
             key: op.key,
@@ -245,12 +249,32 @@ fn ops(world: &World, failure: Option<&Failure>, lane: &impl Fn(&str) -> Option<
     .collect()
 }
 
+fn on(condition: Condition) -> String {
+    match condition {
+        Condition::Always => String::new(),
+        Condition::IfAbsent => " if absent".to_owned(),
+        Condition::IfPresent => " if present".to_owned(),
+        Condition::IfVersion(version) => format!(" if it is {version}"),
+    }
+}
+
 fn seen(seen: &Seen) -> String {
+    let absent = |tombstone: &Option<Version>| match tombstone {
+        Some(version) => format!("nothing since {version}"),
+        None => "nothing".to_owned(),
+    };
     match seen {
         Seen::Pending => "nothing yet".to_owned(),
         Seen::Unknown => "outcome unknown".to_owned(),
         Seen::Nothing => "it did not happen".to_owned(),
-        other => format!("{other:?}"),
+        Seen::Wrote(version) => format!("written as {version}"),
+        Seen::Deleted(version) => format!("deleted as {version}"),
+        Seen::NothingToDelete(tombstone) | Seen::Absent(tombstone) => format!("found {}", absent(tombstone)),
+        Seen::ConditionFailed(Held::Object(version)) => format!("refused: it is {version}"),
+        Seen::ConditionFailed(Held::Absent(tombstone)) => format!("refused: there is {}", absent(tombstone)),
+        Seen::Found(version, Some(text)) => format!("found {text:?}, {version}"),
+        Seen::Found(version, None) => format!("found {version}"),
+        Seen::Unlisted => "not listed".to_owned(),
     }
 }
 

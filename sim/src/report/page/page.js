@@ -54,7 +54,8 @@ function fillGuilty() {
     const light = (on) => () => { lit.hover = on ? { op } : null; draw(); };
     const row = html("tr", {},
       html("td", {}, button),
-      html("td", { className: "who" }, laneName(op.lane)),
+      // The verdict's sentence knows it by that number.
+      html("td", { className: "who" }, laneName(op.lane), " ", html("span", { className: "fine" }, `operation\u00a0${op.number}`)),
       html("td", {}, html("bdi", {}, op.action), ...(several ? [" on ", html("code", {}, op.keyText)] : [])),
       html("td", {}, html("bdi", {}, op.ended === null && op.seen === "" ? "nothing" : op.seen)),
       when);
