@@ -1,7 +1,5 @@
 //! `sim explore`.
 
-use std::fs;
-use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -9,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
 
-use super::{Done, farm, replay};
+use super::{Done, farm, replay, write};
 use crate::farm::{Farm, Job};
 use crate::plan::Plan;
 use crate::report;
@@ -111,12 +109,11 @@ impl Explore {
             let mut sum = sum.lock().expect("nothing panics while it holds this");
             if outcome.failure.is_some() && !sum.failures.contains_key(&seed) {
                 // At once: who ends a long exploration has what it found.
-                match self.keep_plan(&job.plan()) {
-                    Ok(path) => say!("seed {seed} failed: cargo run -p sim -- replay {}", path.display()),
-                    Err(error) => eprintln!(
-                        "seed {seed} failed, and its plan could not be written to {}: {error}",
-                        self.keep.display()
-                    ),
+                let plan = job.plan();
+                let path = self.path_of(&plan, ".json");
+                match write(&path, &plan.text()) {
+                    Ok(()) => say!("seed {seed} failed: cargo run -p sim -- replay {}", path.display()),
+                    Err(error) => eprintln!("seed {seed} failed; {error}"),
                 }
             }
             sum.add(seed, outcome, self.twice);
@@ -162,15 +159,8 @@ impl Explore {
         self.keep.join(format!("seed-{}-{mode}{ending}", plan.seed))
     }
 
-    fn keep_plan(&self, plan: &Plan) -> io::Result<PathBuf> {
-        let path = self.path_of(plan, ".json");
-        fs::create_dir_all(&self.keep)?;
-        fs::write(&path, plan.text())?;
-        Ok(path)
-    }
-
     /// Shrinks a failing plan, and keeps what is left with its page.
-    fn make_small(&self, farm: &Farm, plan: Plan) -> io::Result<()> {
+    fn make_small(&self, farm: &Farm, plan: Plan) -> Result<(), Box<dyn std::error::Error>> {
         say!("shrinking seed {}, for {} s at most", plan.seed, self.shrink_seconds);
         let (small, page) = (self.path_of(&plan, "-small.json"), self.path_of(&plan, "-small.html"));
         let Some(shrunk) = shrink(farm, plan, Duration::from_secs(self.shrink_seconds))? else {
@@ -178,11 +168,11 @@ impl Explore {
             return Ok(());
         };
         replay::tell(&shrunk);
-        fs::write(&small, shrunk.plan.text())?;
+        write(&small, &shrunk.plan.text())?;
         say!("the plan is {}", small.display());
         // Of a run that had to be ended from outside there is none.
         if let Some(record) = farm.run_one(Job::Plan(Box::new(shrunk.plan)), true)?.record {
-            fs::write(&page, report::render(&record))?;
+            write(&page, &report::render(&record))?;
             say!("the page is {}", page.display());
         }
         Ok(())

@@ -13,7 +13,8 @@ mod mutants;
 mod replay;
 mod speed;
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -74,4 +75,12 @@ fn farm(workers: Option<usize>) -> Result<Farm, Box<dyn std::error::Error>> {
         farm.workers = workers.clamp(1, 256);
     }
     Ok(farm)
+}
+
+/// Writes a file, and its folder. An error names it.
+fn write(path: &Path, text: &str) -> Result<(), String> {
+    let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
+    folder
+        .and_then(|()| fs::write(path, text))
+        .map_err(|error| format!("cannot write {}: {error}", path.display()))
 }

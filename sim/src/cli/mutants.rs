@@ -1,13 +1,12 @@
 //! `sim mutants`.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::Args;
 use serde::Serialize;
 
-use super::Done;
+use super::{Done, write};
 use crate::mutants::catalog::{Catalog, Mutant};
 use crate::mutants::hunt::{CLEAN_SEEDS, Hunter, Summary, Verdict};
 use crate::mutants::tree::Tree;
@@ -63,7 +62,7 @@ impl Mutants {
             let verdict = hunter.hunt(mutant, self.shrink)?;
             say!("{}  {:.1} s", line(&verdict), began.elapsed().as_secs_f64());
             if let Some(small) = &verdict.shrunk {
-                keep(&tree, &verdict.name, &small.plan.text())?;
+                write(&tree.folder().join(format!("plans/{}.json", verdict.name)), &small.plan.text())?;
             }
             verdicts.push(verdict);
         }
@@ -71,7 +70,7 @@ impl Mutants {
         say!("{summary}");
         if let Some(path) = &self.json {
             let results = Results { seeds: self.seeds, summary: &summary, verdicts: &verdicts };
-            fs::write(path, serde_json::to_string_pretty(&results)?)?;
+            write(path, &serde_json::to_string_pretty(&results)?)?;
         }
         Ok(sound && summary.is_kept())
     }
@@ -128,10 +127,4 @@ fn line(verdict: &Verdict) -> String {
         line += &format!("  (seeds {unsound:?} fail without it too)");
     }
     line
-}
-
-fn keep(tree: &Tree, name: &str, plan: &str) -> std::io::Result<()> {
-    let folder = tree.folder().join("plans");
-    fs::create_dir_all(&folder)?;
-    fs::write(folder.join(format!("{name}.json")), plan)
 }

@@ -1,11 +1,10 @@
 //! `sim replay`, `sim plan` and `sim shrink`.
 
-use std::fs;
 use std::path::PathBuf;
 
 use clap::Args;
 
-use super::{Done, explore, farm};
+use super::{Done, explore, farm, write};
 use crate::farm::Job;
 use crate::plan::Plan;
 use crate::report;
@@ -31,11 +30,11 @@ impl Replay {
         let outcome = farm(Some(1))?.run_one(Job::Plan(Box::new(plan)), true)?;
         if let Some(record) = &outcome.record {
             if let Some(path) = &self.html {
-                fs::write(path, report::render(record))?;
+                write(path, &report::render(record))?;
                 say!("the page is {}", path.display());
             }
             if let Some(path) = &self.record {
-                fs::write(path, record.to_json())?;
+                write(path, &record.to_json())?;
             }
         }
         if outcome.record.is_none() && (self.html.is_some() || self.record.is_some()) {
@@ -90,7 +89,7 @@ impl ShrinkPlan {
             say!("the plan does not fail: there is nothing to shrink");
             return Ok(false);
         };
-        fs::write(&self.output, shrunk.plan.text())?;
+        write(&self.output, &shrunk.plan.text())?;
         tell(&shrunk);
         Ok(true)
     }
