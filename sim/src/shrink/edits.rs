@@ -177,7 +177,7 @@ fn cut_short(plan: &mut Plan) {
     plan.time_ms = plan.time_ms.min(moments(plan).into_iter().max().map_or(0, |last| last + TAIL_MS));
 }
 
-/// Where the failure is in one of them, the plan stays as it is.
+/// Leaves out all that follows the failure. Where that is in a phase, the plan stays as it is.
 fn end_at_the_failure(plan: &mut Plan, played: &Played) {
     let Some(failed_ms) = played.failed_ms.filter(|failed_ms| *failed_ms < plan.time_ms) else { return };
     keep_between(plan, 0, failed_ms + 1);
