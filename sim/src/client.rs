@@ -411,16 +411,16 @@ impl SimClient {
         let op = self.history.begin(&self.name, key, Action::Read);
         let got = match &self.browser {
             Some(browser) => browser.get(key).await,
-            None => self.fetch(&self.client, key, op).await,
+            None => self.fetch(key, op).await,
         };
         self.end_get(op, got)
     }
 
     /// Some ask for the end of the body only: the rest follows from its text.
-    async fn fetch(&self, client: &Client, key: &str, op: OpNumber) -> Result<(Version, Bytes), Error> {
+    async fn fetch(&self, key: &str, op: OpNumber) -> Result<(Version, Bytes), Error> {
         let mut random = self.random.fork(&format!("get {op:?}"));
         let range = random.one_in(4).then(|| Range::Last(1 + random.below(2 << 20)));
-        let object = client.get(BUCKET, key, GetOptions { range, ..GetOptions::default() }).await?;
+        let object = self.client.get(BUCKET, key, GetOptions { range, ..GetOptions::default() }).await?;
         let (info, part) = (object.info, object.body);
         if range.is_none() {
             return Ok((info.version, part));
@@ -428,11 +428,11 @@ impl SimClient {
         Ok((info.version, body_ending_in(&text_of(&info.metadata), info.size, &part)))
     }
 
-    /// Reads through a client of its own choice, such as [`Self::only`].
+    /// Reads all of the body, through a client of its own choice, such as [`Self::only`].
     pub async fn get_through(&self, client: &Client, key: &str) -> Result<Option<(Version, String)>, Error> {
         let op = self.history.begin(&self.name, key, Action::Read);
-        let got = self.fetch(client, key, op).await;
-        self.end_get(op, got)
+        let got = client.get(BUCKET, key, GetOptions::default()).await;
+        self.end_get(op, got.map(|object| (object.info.version, object.body)))
     }
 
     fn end_get(
