@@ -8,6 +8,7 @@
 //! What was not sealed when the process ended is hashed anew when somebody asks for it: nothing but the bytes
 //! themselves says which of them a loss of power has left.
 
+mod checksums;
 mod contents;
 mod error;
 mod folder;
@@ -32,9 +33,10 @@ use tokio::sync::{OnceCell, Semaphore, oneshot};
 
 use crate::env::{Blocking, Disk, DiskFile, Env, real, settle, tasks};
 use crate::store::{is_out_of_files, write_again};
+use checksums::Checksums;
 use contents::Contents;
 use folder::Folder;
-use stored::{read_range, tree_of, whole_body};
+use stored::{read_proved, read_range, tree_of, whole_body};
 use syncs::Syncs;
 
 pub use error::UploadError;
@@ -114,6 +116,7 @@ pub struct Uploads {
     early_turn: Arc<Semaphore>,
     coming: Arc<Mutex<BTreeMap<UploadId, Coming>>>,
     folder: Arc<Folder>,
+    checksums: Arc<Checksums>,
 }
 
 /// Found, or being looked for.
@@ -150,6 +153,7 @@ impl Uploads {
             early_turn: Arc::new(Semaphore::new(1)),
             coming: Arc::default(),
             folder: Arc::default(),
+            checksums: Arc::new(Checksums::new()),
         })
     }
 
@@ -166,8 +170,8 @@ impl Uploads {
         if len == 0 || len > CHUNK_BYTES || index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
             return Err(UploadError::Beyond(index));
         }
-        let hashed = bytes.clone();
-        let check = move || match ChunkHasher::new(index).update(&hashed).finish(false) {
+        let (hashed, checksums) = (bytes.clone(), self.checksums.clone());
+        let check = move || match checksums.hash(index, &hashed, false) {
             hash if expected.is_some_and(|expected| expected != hash) => Err(UploadError::Corrupt(index)),
             hash => Ok(hash),
         };
@@ -290,36 +294,14 @@ impl Uploads {
 
     /// Reads a chunk of a sealed upload, and makes sure that it is the object's.
     pub async fn read(&self, body: &LargeBody, index: u64) -> Result<Proved, UploadError> {
-        self.read_chunk(body, index, false).await
+        let (disk, body, checksums) = (self.disk.clone(), body.clone(), self.checksums.clone());
+        self.perform(move || read_proved(&*disk, &body, index, Some(&checksums))).await
     }
 
-    /// The same, though the system may have it in memory still.
+    /// The same, though the system may have it in memory still, and by its hash alone.
     pub async fn read_from_disk(&self, body: &LargeBody, index: u64) -> Result<Proved, UploadError> {
-        self.read_chunk(body, index, true).await
-    }
-
-    async fn read_chunk(&self, body: &LargeBody, index: u64, from_disk: bool) -> Result<Proved, UploadError> {
         let (disk, body) = (self.disk.clone(), body.clone());
-        self.perform(move || {
-            let shape = body.shape();
-            if index >= shape.chunks() {
-                return Err(UploadError::Beyond(index));
-            }
-            let file = disk.open(&path(body.upload), false)?;
-            let place = shape.bytes_of(index);
-            let let_go = || file.let_go(place.start, place.end - place.start);
-            from_disk.then(let_go);
-            let bytes = read_range(&*file, place.clone())?;
-            from_disk.then(let_go);
-            let proof = shape.proof_of(index).map(|at| {
-                let mut hash = [0; 32];
-                file.read_at(body.size + 32 * at, &mut hash).map(|()| hash)
-            });
-            let proof = proof.collect::<io::Result<Vec<Hash>>>().map_err(|error| unread(index, &error))?;
-            let chunk = Proved { bytes, proof };
-            if body.is_proved(index, &chunk) { Ok(chunk) } else { Err(UploadError::Damaged(index)) }
-        })
-        .await
+        self.perform(move || read_proved(&*disk, &body, index, None)).await
     }
 
     /// Reads a chunk of one that comes in, and its hash.

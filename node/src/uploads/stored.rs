@@ -6,8 +6,45 @@ use bytes::Bytes;
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::UploadId;
 
-use super::{Footer, LargeBody, UploadError, unread};
-use crate::env::DiskFile;
+use super::{Checksums, Footer, LargeBody, Proved, UploadError, path, unread};
+use crate::env::{Disk, DiskFile};
+
+/// A chunk of a sealed upload, if it is the object's. Without `checksums` nothing is taken from memory: neither the bytes
+/// nor their hash.
+pub(super) fn read_proved(
+    disk: &dyn Disk,
+    body: &LargeBody,
+    index: u64,
+    checksums: Option<&Checksums>,
+) -> Result<Proved, UploadError> {
+    let shape = body.shape();
+    if index >= shape.chunks() {
+        return Err(UploadError::Beyond(index));
+    }
+    let (file, place) = (disk.open(&path(body.upload), false)?, shape.bytes_of(index));
+    let let_go = || file.let_go(place.start, place.end - place.start);
+    checksums.is_none().then(let_go);
+    let bytes = read_range(&*file, place.clone())?;
+    checksums.is_none().then(let_go);
+    let stored = |at: u64| {
+        let mut hash = [0; 32];
+        file.read_at(body.size + 32 * at, &mut hash).map(|()| hash).map_err(|error| unread(index, &error))
+    };
+    let proof = shape.proof_of(index).map(stored).collect::<Result<Vec<Hash>, _>>()?;
+    let is_only = shape.chunks() == 1;
+    let hash = match checksums {
+        // The stored hash only says where to look: the proof decides.
+        Some(checksums) => match stored(index) {
+            Ok(hash) if checksums.know(index, &bytes, hash) => hash,
+            _ => checksums.hash(index, &bytes, is_only),
+        },
+        None => ChunkHasher::new(index).update(&bytes).finish(is_only),
+    };
+    match shape.prove(index, hash, &proof) == Some(body.hash) {
+        true => Ok(Proved { bytes, proof }),
+        false => Err(UploadError::Damaged(index)),
+    }
+}
 
 /// The hash tree above these chunks of a file.
 pub(super) fn tree_of(file: &dyn DiskFile, size: u64, chunks: Vec<Hash>) -> Result<Vec<Hash>, UploadError> {

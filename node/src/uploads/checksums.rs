@@ -1,0 +1,66 @@
+//! Checksums of the chunks that this node has hashed lately.
+//!
+//! A chunk that is read from the page cache costs more for its BLAKE3 than for the read. Bytes with the checksum of those
+//! that were hashed before have the same hash, unless somebody has made them so on purpose: a disk does not. What comes
+//! over the network is always hashed.
+
+use holdfast_core::hash_tree::{ChunkHasher, Hash};
+use parking_lot::Mutex;
+use quick_cache::unsync::Cache;
+use quick_cache::{OptionsBuilder, UnitWeighter};
+use twox_hash::XxHash3_128;
+
+/// 32 GiB of chunks, in some 3 MiB. What is older mostly comes from the disk, which is slower than the hash.
+const CHUNKS_MAX: usize = 32 << 10;
+
+/// By a chunk's place and hash. Only in memory: nothing of it can be damaged, or out of date.
+pub(super) struct Checksums(Mutex<Cache<(u64, Hash), u128>>);
+
+impl Checksums {
+    pub(super) fn new() -> Self {
+        // Without a number of shards it asks the machine for its processors, also in the simulator.
+        let options = OptionsBuilder::new()
+            .estimated_items_capacity(CHUNKS_MAX)
+            .weight_capacity(CHUNKS_MAX as u64)
+            .shards(1)
+            .build()
+            .expect("both capacities are given");
+        Self(Mutex::new(Cache::with_options(options, UnitWeighter, Default::default(), Default::default())))
+    }
+
+    /// The hash of a chunk, which is remembered with its checksum. `is_only`: its object has no other.
+    pub(super) fn hash(&self, index: u64, bytes: &[u8], is_only: bool) -> Hash {
+        let (hash, checksum) =
+            (ChunkHasher::new(index).update(bytes).finish(is_only), XxHash3_128::oneshot(bytes));
+        self.0.lock().insert((index, hash), checksum);
+        hash
+    }
+
+    /// Whether these bytes are known to have that hash.
+    pub(super) fn know(&self, index: u64, bytes: &[u8], hash: Hash) -> bool {
+        let checksum = self.0.lock().get(&(index, hash)).copied();
+        checksum.is_some_and(|checksum| checksum == XxHash3_128::oneshot(bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_bytes_that_were_hashed_are_known_and_only_at_their_place() {
+        let (checksums, mut bytes) = (Checksums::new(), vec![7; 3_000]);
+        let hash = ChunkHasher::new(2).update(&bytes).finish(false);
+        assert!(!checksums.know(2, &bytes, hash));
+        assert_eq!(checksums.hash(2, &bytes, false), hash);
+        assert!(checksums.know(2, &bytes, hash));
+        assert!(!checksums.know(3, &bytes, hash));
+        assert!(!checksums.know(2, &bytes, [0; 32]));
+        assert!(!checksums.know(2, &bytes[1..], hash));
+        for bit in 0..8 * bytes.len() {
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            assert!(!checksums.know(2, &bytes, hash), "bit {bit}");
+            bytes[bit / 8] ^= 1 << (bit % 8);
+        }
+    }
+}
