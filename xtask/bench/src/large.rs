@@ -59,7 +59,7 @@ pub(crate) struct LargeArguments {
     /// Folder for the servers' data, on the disk to be measured
     #[arg(long)]
     data: PathBuf,
-    /// Rounds over everything. Each leaves nine times `--mib` on the disk until the end
+    /// Rounds over everything. Each leaves twelve times `--mib` on the disk until the end
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// MiB that each measurement moves
@@ -125,6 +125,7 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
         "put 64 MiB, 2 in flight",
         "get 64 MiB, 2 in flight",
         "bare tonic stream of 1 MiB, 2 in flight",
+        "disk: 3 x 4 x write + fsync, 4 MiB",
         "put 4 MiB, 4 in flight",
         "get 4 MiB, 4 in flight",
     ]
@@ -135,18 +136,19 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
         for (what, row) in rows.iter_mut().enumerate() {
             let (cpu, began) = (usage::cpu(&nodes), Instant::now());
             let moved = match what {
-                0 => write_and_sync(&plain_files, large).await?,
+                0 => write_and_sync(&plain_files, large, 1).await?,
                 1 => put(&client, large).await?,
                 2 => get(&client, large).await?,
                 3 => stream(&echo_url, large).await?,
-                4 => put(&client, medium).await?,
+                4 => write_and_sync(&plain_files, medium, medium.in_flight).await?,
+                5 => put(&client, medium).await?,
                 _ => get(&client, medium).await?,
             } as f64
                 / MIB as f64;
             let took = began.elapsed();
             // A put ends with a majority, and the disk's loops make all three copies.
             let lagged = busy_for(&nodes).await?;
-            let took = if matches!(what, 1 | 4) { took + lagged } else { took };
+            let took = if matches!(what, 1 | 5) { took + lagged } else { took };
             row.mib_per_s.push(moved / took.as_secs_f64());
             row.cpu_ms.push(usage::cpu(&nodes).saturating_sub(cpu).as_secs_f64() * 1e3 / moved);
         }
@@ -200,7 +202,7 @@ async fn busy_for(nodes: &[u32]) -> Result<Duration, Failure> {
     Ok(busy)
 }
 
-fn judge(&[disk, put, get, stream, put_medium, get_medium]: &[f64; 6], peak_mib: f64) -> Vec<Bar> {
+fn judge(&[disk, put, get, stream, _, put_medium, get_medium]: &[f64; 7], peak_mib: f64) -> Vec<Bar> {
     let at_least = |what: &str, measured: f64, least: f64| Bar {
         asked: format!("{what}, at least {least:.0} MiB/s"),
         measured: format!("{measured:.0}"),
@@ -219,15 +221,15 @@ fn judge(&[disk, put, get, stream, put_medium, get_medium]: &[f64; 6], peak_mib:
     ]
 }
 
-/// As many loops as there are replicas write the same bytes, and make each object durable. The bytes of one copy.
-async fn write_and_sync(data: &Path, load: Load) -> Result<usize, Failure> {
+/// For each replica so many loops together write the same bytes, and make each object durable. The bytes of one copy.
+async fn write_and_sync(data: &Path, load: Load, each: usize) -> Result<usize, Failure> {
     let mut loops = JoinSet::new();
-    for replica in 0..REPLICAS {
-        let folder = data.join(format!("{}/{replica}", load.round));
+    for number in 0..REPLICAS * each {
+        let folder = data.join(format!("{}/{}/{}", load.round, load.object_bytes, number / each));
         loops.spawn_blocking(move || {
             fs::create_dir_all(&folder)?;
             let piece = vec![0x5a; MIB];
-            for object in 0..load.count {
+            for object in (number % each..load.count).step_by(each) {
                 let mut file = File::create(folder.join(object.to_string()))?;
                 for _ in 0..load.object_bytes / MIB {
                     file.write_all(&piece)?;
