@@ -236,8 +236,11 @@ impl ListMerge {
     /// Keeps a replica's copies of undecided keys, which are in order.
     fn note(&mut self, source: usize, entries: Vec<Entry>) {
         let (sources, bucket) = (&self.sources, self.query.bucket());
-        let nothing =
-            |key: &ObjectKey| Found { quorums: sources.quorums_of(bucket, key), copies: Vec::new() };
+        // Replicas mostly agree, and room for four copies would be a KiB for each key.
+        let nothing = |key: &ObjectKey| Found {
+            quorums: sources.quorums_of(bucket, key),
+            copies: Vec::with_capacity(1),
+        };
         let votes = |Quorums { replicas, next }: Quorums| {
             let is_in = |quorum: usize| usize::from(sources.quorum(quorum).nodes.contains(&source));
             (is_in(replicas), next.map_or(0, is_in))

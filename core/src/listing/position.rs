@@ -21,9 +21,7 @@ impl Position {
 
     /// Directly above one key.
     pub(super) fn after(key: &str) -> Self {
-        let mut bytes = key.as_bytes().to_vec();
-        bytes.push(0);
-        Self::At(bytes)
+        Self::At([key.as_bytes(), &[0]].concat())
     }
 
     /// Above every key that starts with `prefix`, below every larger one.

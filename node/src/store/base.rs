@@ -24,6 +24,7 @@ use crate::env::Disk;
 use super::StoreOptions;
 use super::backend::Backend;
 use super::base_files::{BASE_FILE, BaseFiles};
+use super::change::{Change, write_part};
 use super::error::{OpenError, StoreError, is_disk_full};
 use super::format::{self, Place};
 use super::memtable::{self, Generation};
@@ -216,20 +217,29 @@ impl Base {
     ) -> Result<u64, CommitError> {
         let written = guarded(|| {
             self.write(|transaction| {
-                let mut heads = transaction.open_table(HEADS)?;
-                let mut bodies = transaction.open_table(BODIES)?;
-                let mut tails = transaction.open_table(TAILS)?;
+                let mut changes: Vec<_> = generation.records.iter().map(Change::new).collect();
+                // One table after the other: heads that follow each other lie together, and are listed with few reads.
+                write_part(
+                    transaction,
+                    HEADS,
+                    &mut changes,
+                    |change| change.head,
+                    |change, old| {
+                        change.old = Counted::of(change.key, old);
+                        format::says_body(old, Place::Beside)
+                    },
+                )?;
+                write_part(
+                    transaction,
+                    BODIES,
+                    &mut changes,
+                    |change| change.body,
+                    |change, old| tails::may_be_apart(change.key.len(), old.len()),
+                )?;
+                write_part(transaction, TAILS, &mut changes, |change| change.tail, |_, _| false)?;
                 let mut tallies: BTreeMap<Partition, Tally> = BTreeMap::new();
                 let mut stored = transaction.open_table(DIGESTS)?;
-                for (key, held) in &generation.records {
-                    let old = match held {
-                        Some(entry) => heads.insert(&key[..], &entry.head[..])?,
-                        None => heads.remove(&key[..])?,
-                    };
-                    let old = old.as_ref().map(AccessGuard::value);
-                    let mut freed = bytes(old);
-                    let mut taken = bytes(held.as_ref().map(|entry| &entry.head[..]));
-                    let had_body = old.is_some_and(|head| format::says_body(head, Place::Beside));
+                for Change { key, head, body, tail, old, freed, .. } in changes {
                     let partition = Partition::of_name(key);
                     let tally = match tallies.entry(partition) {
                         Entry::Occupied(entry) => entry.into_mut(),
@@ -240,23 +250,9 @@ impl Base {
                             )
                         }
                     };
-                    let new = held.as_ref().and_then(|entry| Counted::of(key, &entry.head));
-                    tally.replace(key, old.and_then(|head| Counted::of(key, head)), new);
-                    let body = held.as_ref().and_then(|entry| entry.body.as_deref()).unwrap_or_default();
-                    taken += body.len() as u64;
-                    let (body, tail) = body.split_at(body.len() - tails::bytes_apart(key.len(), body.len()));
-                    let mut may_be_there = had_body;
-                    for (table, part) in [(&mut bodies, body), (&mut tails, tail)] {
-                        let old = match part.is_empty() {
-                            false => table.insert(&key[..], part)?,
-                            true if may_be_there => table.remove(&key[..])?,
-                            true => None,
-                        };
-                        let old = old.as_ref().map_or(0, |old| old.value().len());
-                        may_be_there = tails::may_be_apart(key.len(), old);
-                        freed += old as u64;
-                    }
-                    given_back = (given_back + freed).saturating_sub(taken);
+                    tally.replace(key, old, Counted::of(key, head));
+                    given_back =
+                        (given_back + freed).saturating_sub((head.len() + body.len() + tail.len()) as u64);
                 }
                 let mut promised = transaction.open_table(PROMISED)?;
                 for (partition, term) in &generation.promises {
@@ -321,10 +317,6 @@ impl Base {
         transaction.commit()?;
         Ok(())
     }
-}
-
-fn bytes(value: Option<&[u8]>) -> u64 {
-    value.map_or(0, |value| value.len() as u64)
 }
 
 fn insert_wal_first(

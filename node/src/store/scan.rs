@@ -86,14 +86,17 @@ pub(super) fn scan(
     let complete = rows.len() <= limit;
     let reached = if complete { end.as_deref() } else { rows.last().map(|(key, _)| &key[..]) };
     check_lost(lost.as_deref(), None, &start, reached)?;
-    let entries = rows.into_iter().take(limit).map(|(key, row)| {
+    let entry = |(key, row): (Bytes, Row)| {
         let (ballot, record) = format::decode_listed(&key, row.head())?;
         let text = key.split(|byte| *byte == 0).nth(1).and_then(|text| std::str::from_utf8(text).ok());
         let text = text.and_then(|text| ObjectKey::new(text).ok());
         let text = text.ok_or_else(|| StoreError::Integrity("a stored key is not a key".to_owned()))?;
         Ok(listing::Entry { key: text, ballot, record })
-    });
-    let entries = shared.counted(entries.collect())?;
+    };
+    let mut entries = Vec::with_capacity(rows.len());
+    for row in rows.into_iter().take(limit) {
+        entries.push(shared.counted(entry(row))?);
+    }
     Ok(ScanPage { entries, complete })
 }
 
@@ -303,6 +306,7 @@ fn merged(
     loop {
         let rows = with_forgotten(shared, &from, end, limit)?;
         let last = rows.last().filter(|_| rows.len() >= limit).map(|(key, _)| key.clone());
+        found.reserve(rows.len());
         found.extend(rows.into_iter().filter_map(|(key, row)| Some((key, row?))));
         match last {
             // Where keys were forgotten, more must be looked at.
@@ -329,13 +333,18 @@ fn with_forgotten(
             published.memtable.active.records.range::<[u8], _>(bounds).take(limit).map(copy).collect();
         (active, published.memtable.frozen.clone(), Arc::clone(&published.base))
     };
+    let stored = shared.read_base(&base, |base| base.range(start, end, limit))?;
+    // Memory has few of many keys: most of as many as that lie far behind the page.
+    let last = stored.last().filter(|_| stored.len() >= limit).map(|(key, _)| key.clone());
+    let is_within = |key: &Bytes| last.as_ref().is_none_or(|last| key <= last);
     let mut newer = BTreeMap::new();
     if let Some(frozen) = frozen {
-        newer.extend(frozen.records.range::<[u8], _>(bounds).take(limit).map(copy));
+        let frozen = frozen.records.range::<[u8], _>(bounds).take(limit);
+        newer.extend(frozen.take_while(|(key, _)| is_within(key)).map(copy));
     }
-    newer.extend(active);
-    let mut stored = shared.read_base(&base, |base| base.range(start, end, limit))?.into_iter().peekable();
-    let mut rows = Vec::new();
+    newer.extend(active.into_iter().take_while(|(key, _)| is_within(key)));
+    let mut rows = Vec::with_capacity(stored.len() + newer.len());
+    let mut stored = stored.into_iter().peekable();
     let of_base = |(key, head)| (key, Some(Row::Stored(head)));
     for (key, held) in newer {
         while let Some(older) = stored.next_if(|(other, _)| *other < key) {
