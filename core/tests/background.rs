@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 const MIB: u64 = 1 << 20;
 const LOOK: Duration = Duration::from_millis(250);
-const CALM: Strain = Strain { operations: 1000, slow: 10 };
+const CALM: Strain = Strain { operations: 1000, slow: 5 };
 const STRAINED: Strain = Strain { operations: 1000, slow: 11 };
 
 fn ms(count: u64) -> Duration {
@@ -31,6 +31,15 @@ fn the_rate_doubles_until_clients_suffer_then_halves_and_creeps() {
     let rates =
         [CALM, CALM, CALM, CALM, STRAINED, CALM, STRAINED].map(|strain| look(&mut throttle, 999, strain));
     assert_eq!(rates, [16.0, 32.0, 64.0, 128.0, 64.0, 72.0, 36.0]);
+}
+
+#[test]
+fn after_a_burst_the_rate_stays_until_calm_looks_have_made_up_for_it() {
+    let mut throttle = Throttle::default();
+    (0..3).for_each(|_| assert!(look(&mut throttle, 999, CALM) > 8.0));
+    assert_eq!(look(&mut throttle, 999, Strain { operations: 1000, slow: 100 }), 32.0);
+    let stays = (0..100).take_while(|_| look(&mut throttle, 999, CALM) == 32.0).count();
+    assert!((8..16).contains(&stays), "{stays}");
 }
 
 #[test]
@@ -72,6 +81,14 @@ fn what_is_usual_does_not_follow_what_a_move_causes() {
     assert!((0..10).all(|_| strain_of(&mut foreground, ms(11), false).is_high()));
     strain_of(&mut foreground, ms(11), true);
     assert!(!strain_of(&mut foreground, ms(11), true).is_high(), "but what clients cause themselves");
+}
+
+#[test]
+fn what_was_usual_during_an_import_is_soon_forgotten() {
+    let mut foreground = Foreground::default();
+    strain_of(&mut foreground, ms(800), true);
+    strain_of(&mut foreground, ms(8), true);
+    assert!(strain_of(&mut foreground, ms(12), false).is_high());
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use core::ops::{Add, Sub};
 
-/// A record is copied or checked in about the time that so many bytes of a large object take: 16 KiB
-/// at 128 MiB/s are 8,000 small records a second.
-const RECORD_COST_BYTES: u64 = 16 << 10;
+/// A record is copied or checked in about the time that so many bytes of a large object take: 32 KiB
+/// at 128 MiB/s are 4,000 small records a second.
+const RECORD_COST_BYTES: u64 = 32 << 10;
 
 /// Records, tombstones included, and their bytes: keys, heads and bodies.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -76,9 +76,12 @@ impl Foreground {
         }
         self.in_window += 1;
         if self.in_window == WINDOW {
-            // One stall of the disk must not make everything look quick for long.
-            let follow = |usual: Duration| (usual * (WINDOWS - 1) + self.slowest[0].min(2 * usual)) / WINDOWS;
-            self.usual = Some(self.usual.map_or(self.slowest[0], follow).max(Duration::from_micros(1)));
+            // Neither one stall of the disk nor an import that is over may make everything look quick for long.
+            let last = self.slowest[0];
+            let follow = |usual: Duration| {
+                (usual.min(last + last / 2) * (WINDOWS - 1) + last.min(2 * usual)) / WINDOWS
+            };
+            self.usual = Some(self.usual.map_or(last, follow).max(Duration::from_micros(1)));
             (self.slowest, self.in_window) = Default::default();
         }
     }

@@ -1,4 +1,4 @@
-//! The rate at which a node copies: halved when clients suffer, raised while they do not.
+//! The rate at which a node copies: halved when clients suffer, raised while they have not of late.
 //!
 //! Rates are in [`Amount::cost`] a second.
 
@@ -6,12 +6,14 @@ use core::time::Duration;
 
 use super::{Amount, Strain};
 
-/// Whatever clients suffer, copying must end: 500 small records a second, or a terabyte in a day and a half.
+/// Whatever clients suffer, copying must end: 250 small records a second, or a terabyte in a day and a half.
 const RATE_MIN: u64 = 8 << 20;
 /// What one node takes in where nobody else wants anything, on two processors (`cargo xtask bench --grow`).
 const RATE_IDLE: u64 = 128 << 20;
 /// Once clients have suffered, the rate grows by one part in so many at each look.
 const STEP: u64 = 8;
+/// What clients have suffered fades by one part in so many at each look.
+const FADES: u64 = 32;
 /// After so many looks without an operation, there are no clients.
 const QUIET_LOOKS_MAX: u8 = 8;
 /// Besides the copying: promises, and the controller's looks.
@@ -26,13 +28,22 @@ pub struct Throttle {
     has_strained: bool,
     /// Of the last looks, where they could not tell.
     open: Strain,
+    /// Of the last some dozen looks. Slow operations come in bursts, as with a checkpoint: a rate that grew between two of
+    /// them would keep the 99th percentile high.
+    recent: Strain,
     /// In a row, in which no operation has ended.
     quiet_looks: u8,
 }
 
 impl Default for Throttle {
     fn default() -> Self {
-        Self { rate: RATE_MIN, has_strained: false, open: Strain::default(), quiet_looks: 0 }
+        Self {
+            rate: RATE_MIN,
+            has_strained: false,
+            open: Strain::default(),
+            recent: Strain::default(),
+            quiet_looks: 0,
+        }
     }
 }
 
@@ -47,7 +58,11 @@ impl Throttle {
         // Where the clients have gone, nothing more will be told of them.
         let open = core::mem::take(&mut self.open);
         self.quiet_looks = if strain.operations == 0 { self.quiet_looks.saturating_add(1) } else { 0 };
-        let strain = if self.quiet_looks > QUIET_LOOKS_MAX { strain } else { open + strain };
+        let faded = |count: u64| count - count.div_ceil(FADES);
+        let recent = Strain { operations: faded(self.recent.operations), slow: faded(self.recent.slow) };
+        let are_gone = self.quiet_looks > QUIET_LOOKS_MAX;
+        let (strain, recent) = if are_gone { (strain, strain) } else { (open + strain, recent + strain) };
+        self.recent = recent;
         if strain.is_open() {
             self.open = strain;
             return;
@@ -58,6 +73,7 @@ impl Throttle {
         let rate = match (strain.is_high(), self.has_strained) {
             // Of what was really copied: half of a rate that nothing reaches would change nothing.
             (true, _) => self.rate.min(reached) / 2,
+            (false, true) if recent.is_high() => self.rate,
             (false, true) => self.rate.saturating_add(self.rate / STEP),
             (false, false) => self.rate.saturating_mul(2),
         };

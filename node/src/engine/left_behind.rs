@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_core::background::Amount;
 use holdfast_core::ids::Partition;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::Digest;
@@ -13,7 +14,9 @@ use super::{ClusterView, Inner};
 use crate::store::{ReplicaOp, name_of};
 
 /// Keys given up in one commit.
-const KEYS_AT_ONCE: usize = 256;
+const KEYS_AT_ONCE: usize = 32;
+/// So many are given up for what one costs to copy.
+const KEYS_PER_COPY: u64 = 8;
 
 impl Inner {
     pub(super) fn left_behind(&self, view: &ClusterView) -> Vec<Partition> {
@@ -56,6 +59,7 @@ impl Inner {
             let forgotten: Vec<_> = page.entries.iter().filter_map(forget).collect();
             keys += forgotten.len();
             for some in forgotten.chunks(KEYS_AT_ONCE) {
+                self.pace_copy(Amount { records: some.len() as u64 / KEYS_PER_COPY, bytes: 0 }, false).await;
                 self.store.apply_all(some.to_vec()).await;
             }
             let Some(reached) = page.reached else { break };
