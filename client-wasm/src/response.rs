@@ -116,7 +116,7 @@ pub(crate) fn status(message: &[u8]) -> Result<String, Fault> {
     let mut json = JsonObject::new();
     let mut nodes = Vec::new();
     let mut partitions = named_numbers(&[], &PARTITION_COUNTS)?.finish();
-    let (mut places, mut paused) = (Vec::new(), false);
+    let (mut places, mut paused, mut moves_left_ms) = (Vec::new(), false, 0);
     let mut flags = [false];
     let mut texts = [""; 3];
     let mut numbers = [0; 2];
@@ -128,6 +128,7 @@ pub(crate) fn status(message: &[u8]) -> Result<String, Fault> {
             7 => nodes.push(node(field.bytes()?)?),
             8 => partitions = named_numbers(field.bytes()?, &PARTITION_COUNTS)?.finish(),
             11 => paused = field.number()? != 0,
+            13 => moves_left_ms = field.number()?,
             14 => places.push(place(field.bytes()?)?),
             _ => {}
         }
@@ -142,6 +143,7 @@ pub(crate) fn status(message: &[u8]) -> Result<String, Fault> {
         .flag("registryConnected", flags[0])
         .json("nodes", &array(nodes.into_iter()))
         .json("partitions", &partitions)
+        .number("movesLeftMs", moves_left_ms)
         .flag("paused", paused)
         .json("places", &array(places.into_iter()))
         .finish())
@@ -220,7 +222,8 @@ const PARTITION_COUNTS: [(u32, &str); 5] =
 
 /// A NodeStatus.
 fn node(message: &[u8]) -> Result<String, Stop> {
-    const TEXTS: [(u32, &str); 4] = [(1, "id"), (2, "url"), (3, "zone"), (7, "softwareVersion")];
+    const TEXTS: [(u32, &str); 5] =
+        [(1, "id"), (2, "url"), (3, "zone"), (7, "softwareVersion"), (12, "leaving")];
     const NUMBERS: [(u32, &str); 7] = [
         (4, "registered"),
         (5, "reachable"),
@@ -230,18 +233,36 @@ fn node(message: &[u8]) -> Result<String, Stop> {
         (10, "started"),
         (13, "full"),
     ];
-    let mut texts = [""; TEXTS.len()];
+    let (mut texts, mut json) = ([""; TEXTS.len()], named_numbers(message, &NUMBERS)?);
+    let mut told = None;
     walk(message, |field| {
         if let Some(at) = TEXTS.iter().position(|(number, _)| *number == field.number) {
             texts[at] = field.text()?;
+        } else if field.number == 14 {
+            told = Some(report(field.bytes()?)?);
         }
         Ok::<(), Stop>(())
     })?;
-    let mut json = named_numbers(message, &NUMBERS)?;
+    if let Some(told) = told {
+        json = json.json("report", &told);
+    }
     for ((_, name), text) in TEXTS.iter().zip(texts) {
         json = json.string(name, text);
     }
     Ok(json.finish())
+}
+
+/// A NodeReport.
+fn report(message: &[u8]) -> Result<String, Stop> {
+    let mut census = None;
+    walk(message, |field| {
+        if field.number == 4 {
+            census = Some(field.number()?);
+        }
+        Ok::<(), Stop>(())
+    })?;
+    let json = named_numbers(message, &[(2, "bytes"), (3, "freeBytes")])?;
+    Ok(census.into_iter().fold(json, |json, ms| json.number("censusMsAgo", ms)).finish())
 }
 
 /// Numbers (truth values as 0 and 1) of a message, by name.

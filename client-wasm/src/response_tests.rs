@@ -82,12 +82,16 @@ fn status() {
         reachable: true,
         replica_of: 1024,
         full: true,
+        leaving: "drained".into(),
+        report: Some(v1::NodeReport { bytes: 5, census_ms_ago: Some(0), ..Default::default() }),
         ..Default::default()
     };
+    let new = v1::NodeStatus { report: Some(v1::NodeReport::default()), ..Default::default() };
     let status = v1::StatusResponse {
         cluster: "c".into(),
         registry_connected: true,
-        nodes: vec![node],
+        nodes: vec![node, new],
+        moves_left_ms: 9,
         partitions: Some(v1::PartitionCounts {
             total: 1024,
             whole: 1000,
@@ -107,6 +111,10 @@ fn status() {
         r#""replicaOf":1024"#,
         r#""id":"0a""#,
         r#""full":1"#,
+        r#""leaving":"drained""#,
+        r#""report":{"bytes":5,"freeBytes":0,"censusMsAgo":0}"#,
+        r#""report":{"bytes":0,"freeBytes":0}"#,
+        r#""movesLeftMs":9"#,
         r#""partitions":{"total":1024,"whole":1000,"degraded":24,"unavailable":0,"moving":7}"#,
         r#""paused":true,"places":[{"replicas":[2,256],"next":[]}]"#,
     ] {

@@ -20,6 +20,8 @@ export async function checkPage(browser, url, shots) {
   await page.goto(url);
   await page.waitForFunction(() => document.querySelectorAll("#nodes li.up").length > 0);
   const nodes = await page.locator("#nodes li").count();
+  await page.locator("#nodes li", { hasText: /holds .+, .+ free/ }).first().waitFor();
+  await page.getByText(/of 1024 partitions are whole\. Copies were compared at most/).waitFor();
 
   await page.setInputFiles("#pick", [{ name, mimeType: "image/png", buffer: PNG }]);
   const card = page.locator("#files li").filter({ has: page.locator(".name", { hasText: name }) });

@@ -184,6 +184,17 @@ export interface NodeStatus {
   readonly leads: number;
   /** Its disk is nearly full: it takes no new objects. */
   readonly full: boolean;
+  /** Why it is to hold nothing: an operator wants it so, or it was away for too long. Empty: it holds its share. */
+  readonly leaving: "" | "drained" | "away";
+  /** What it tells of itself. Missing: it has not answered within the last seconds. */
+  readonly report?: {
+    /** What it holds: the bytes of keys, heads and bodies. */
+    readonly bytes: number;
+    /** Of its disk. */
+    readonly freeBytes: number;
+    /** Since it last compared what it holds with the other replicas. Missing: not since its start. */
+    readonly censusMsAgo?: number;
+  };
 }
 
 /** Options of a look at the cluster. */
@@ -219,6 +230,8 @@ export interface ClusterStatus {
     /** On their way to other nodes; counted above, too. */
     readonly moving: number;
   };
+  /** About how long what moves will take. 0: nothing moves, or nothing has arrived yet. */
+  readonly movesLeftMs: number;
   /** An operator wants nothing to move for now. */
   readonly paused: boolean;
   /** By partition. Empty unless it was asked for. */

@@ -4,7 +4,7 @@ import type { ClusterStatus, NodeStatus, Store } from "holdfast";
 
 import { byId, element } from "./elements.js";
 import { drawRing } from "./ring.js";
-import { errorInWords } from "./words.js";
+import { durationInWords, errorInWords, sizeInWords } from "./words.js";
 
 const INTERVAL_MS = 1_000;
 const TIMEOUT_MS = 3_000;
@@ -57,7 +57,7 @@ export class ClusterPanel {
     nodes.sort((a, b) => a.url.localeCompare(b.url, "en", { numeric: true }) || a.id.localeCompare(b.id));
     const isUp = (node: NodeStatus): boolean => node.id === status.nodeId || node.reachable;
     const up = nodes.filter(isUp).length;
-    const { degraded, unavailable, moving } = status.partitions;
+    const { degraded, unavailable } = status.partitions;
     this.#marks.clear();
     nodes.forEach((node, at) => this.#marks.set(node.id, { letter: letterOf(at), url: node.url, up: isUp(node) }));
     byId("summary").textContent = `${status.cluster}: ${up} of ${nodes.length} nodes up`;
@@ -66,11 +66,15 @@ export class ClusterPanel {
     byId("trouble").textContent = trouble;
     byId("trouble").hidden = trouble === "";
     this.#showRing(status, nodes, isUp);
-    byId("foot").textContent = `Holdfast ${status.softwareVersion}, layout ${status.layoutVersion}${moving > 0 ? `, ${moving} of ${status.partitions.total} partitions are moving` : ""}`;
+    byId("partitions").textContent = partitionsInWords(status);
+    byId("foot").textContent = `Holdfast ${status.softwareVersion}, layout ${status.layoutVersion}`;
+    const items = nodes.map((node, at) => nodeItem(node, letterOf(at), isUp(node)));
+    if (items.length !== byId("nodes").children.length || items.some((item, at) => !item.isEqualNode(byId("nodes").children[at]!))) {
+      byId("nodes").replaceChildren(...items);
+    }
     const shown = JSON.stringify([...this.#marks, nodes.map((node) => [node.leads, node.replicaOf, node.zone, node.full])]);
     if (shown !== this.#shown) {
       this.#shown = shown;
-      byId("nodes").replaceChildren(...nodes.map((node, at) => nodeItem(node, letterOf(at), isUp(node))));
       this.#onChange();
     }
   }
@@ -92,6 +96,7 @@ export class ClusterPanel {
     byId("summary").className = "bad";
     byId("trouble").textContent = errorInWords(error);
     byId("trouble").hidden = false;
+    byId("partitions").textContent = "";
     // As it was when a node answered last.
     byId("ring").className = "lost";
     for (const [id, mark] of this.#marks) {
@@ -115,12 +120,29 @@ function letterOf(at: number): string {
 function nodeItem(node: NodeStatus, letter: string, up: boolean): HTMLElement {
   const address = node.url.replace(/^https?:\/\//, "");
   const detail = up ? `leads ${node.leads} of ${node.replicaOf} partitions` : node.registered ? "not answering" : "gone";
-  const item = element("li", { className: !up ? "down" : node.full ? "up full" : "up", title: `Node ${node.id}${node.zone ? `, zone ${node.zone}` : ""}` },
+  const space = node.report ? `holds ${sizeInWords(node.report.bytes)}, ${sizeInWords(node.report.freeBytes)} free` : "";
+  return element("li", { className: !up ? "down" : node.full ? "up full" : "up", title: `Node ${node.id}` },
     element("span", { className: "letter", textContent: letter }),
     element("span", { className: "address", textContent: address }),
-    element("span", { className: "state", textContent: !up ? "down" : node.full ? "disk full" : "up" }),
-    element("span", { className: "fine", textContent: detail }));
-  return item;
+    element("span", { className: "state", textContent: up ? stateInWords(node) : "down" }),
+    ...[node.zone && `zone ${node.zone}`, detail, space].map((textContent) => element("span", { className: "fine", textContent })));
+}
+
+/** Of a node that is up. */
+function stateInWords(node: NodeStatus): string {
+  if (node.leaving === "drained") {
+    return node.replicaOf > 0 ? "draining" : "drained";
+  }
+  return node.full ? "disk full" : node.member ? "up" : "new";
+}
+
+/** How many are whole, how old the oldest look is that this rests on, and what moves. */
+function partitionsInWords({ partitions: { total, whole, moving }, nodes, paused, movesLeftMs }: ClusterStatus): string {
+  const ages = nodes.flatMap(({ replicaOf, report }) => (replicaOf > 0 && report ? [report.censusMsAgo ?? Infinity] : []));
+  const age = Math.max(...ages);
+  const census = Number.isFinite(age) ? `Copies were compared at most ${durationInWords(age)} ago.` : "Not all copies were compared yet.";
+  const left = paused ? ", but that is paused" : movesLeftMs > 0 ? `: about ${durationInWords(movesLeftMs)} left` : "";
+  return `${whole} of ${total} partitions are whole. ${census}${moving > 0 ? ` ${moving} move to other nodes${left}.` : ""}`;
 }
 
 function troubleInWords(down: number, degraded: number, unavailable: number, registry: boolean): string {

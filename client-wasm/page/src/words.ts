@@ -8,7 +8,7 @@ const AGO = new Intl.RelativeTimeFormat("en", { numeric: "auto" });
 
 /** Such as `3.5 KiB`. */
 export function sizeInWords(bytes: number): string {
-  const units = ["bytes", "KiB", "MiB", "GiB"];
+  const units = ["bytes", "KiB", "MiB", "GiB", "TiB"];
   const power = Math.min(units.length - 1, bytes < 1 ? 0 : Math.floor(Math.log2(bytes) / 10));
   return bytes === 1 ? "1 byte" : `${NUMBER.format(bytes / 1024 ** power)} ${units[power] ?? ""}`;
 }
@@ -23,6 +23,12 @@ export function timeInWords(time: Date): string {
     return AGO.format(Math.round(seconds / 60), "minute");
   }
   return seconds > -22 * 3600 ? AGO.format(Math.round(seconds / 3600), "hour") : TIME.format(time);
+}
+
+/** Such as `40 seconds`. */
+export function durationInWords(ms: number): string {
+  const [unit, length] = ms < 90_000 ? ["second", 1_000] : ms < 90 * 60_000 ? ["minute", 60_000] : ["hour", 3_600_000];
+  return new Intl.NumberFormat("en", { style: "unit", unit, unitDisplay: "long" }).format(Math.max(1, Math.round(ms / length)));
 }
 
 /** In full, for a tooltip. */
