@@ -91,7 +91,11 @@ pub(crate) fn settings(nodes: usize, zone: &str, lease_ttl: Duration) -> Setting
         copy_rate: None,
         tombstone_expiry: Duration::from_secs(60),
         scrub_every: Duration::from_secs(604_800),
-        patience: Patience { join_delay: Duration::from_secs(30), out_after: Duration::from_secs(600) },
+        patience: Patience {
+            join_delay: Duration::from_secs(30),
+            out_after: Duration::from_secs(600),
+            wave: crate::plan::ALL_AT_ONCE,
+        },
         stop_grace: Duration::from_secs(5),
         log_format: LogFormat::Text,
         log: String::new(),

@@ -55,6 +55,13 @@ fn join_delay_ms() -> u64 {
     30_000
 }
 
+/// A wave that holds nothing back. Each wave is a layout more, which takes simulated nodes long to read.
+pub(crate) const ALL_AT_ONCE: u16 = holdfast_core::ids::Partition::COUNT;
+
+fn wave() -> u16 {
+    ALL_AT_ONCE
+}
+
 fn out_after_ms() -> u64 {
     PATIENT_MS
 }
@@ -119,6 +126,9 @@ pub struct Plan {
     /// How long it may be away until it is given up.
     #[serde(default = "out_after_ms")]
     pub out_after_ms: u64,
+    /// How many partitions move at a time.
+    #[serde(default = "wave")]
+    pub wave: u16,
     /// How long nodes' disks take, until they are healed.
     #[serde(default)]
     pub disk_latency: Option<Latency>,
@@ -374,7 +384,11 @@ impl Plan {
             reserve: self.reserve,
             stop_grace: ms(self.stop_grace_ms),
             upload_expiry: ms(self.upload_expiry_ms),
-            patience: Patience { join_delay: ms(self.join_delay_ms), out_after: ms(self.out_after_ms) },
+            patience: Patience {
+                join_delay: ms(self.join_delay_ms),
+                out_after: ms(self.out_after_ms),
+                wave: self.wave,
+            },
             // What one disk destroys, others must have.
             copies_min: match self.last_act == Some(LastAct::DamagedRecords)
                 || self.faults.iter().any(|fault| fault.fault.destroys())

@@ -52,6 +52,7 @@ pub fn any_layout(
 pub fn next_layout(layout: &Layout, hot: &[Partition], random: &mut Random) -> Layout {
     let mut next = layout.clone();
     next.version += 1;
+    next.queued.clear();
     let nodes: Vec<_> = layout.nodes.keys().copied().collect();
     for (partition, place) in Partition::all().zip(&mut next.partitions) {
         if !hot.contains(&partition) && !random.one_in(OTHERS_ONE_IN) {

@@ -16,10 +16,12 @@ use crate::sometimes;
 /// are leaving are given nothing; a node of the layout that is not among `nodes` counts as away, and stays for as long
 /// as it holds something.
 ///
-/// What is on its way already goes on, if it goes the right way, unless clearly less is copied from where everything is
-/// now: as when a node that was to leave stays. No partition moves from or to nodes of which no
-/// majority `is_there` now: it stays where it is served, or comes back there, until this is asked again. The very same
-/// layout where nothing is to be changed, else one of the next version.
+/// All begin at once, also what is queued: see [`Layout::in_waves`].
+///
+/// What is on its way already, or queued, goes on, if it goes the right way, unless clearly less is copied from where
+/// everything is now: as when a node that was to leave stays. No partition moves from or to nodes of which no majority
+/// `is_there` now: it stays where it is served, or comes back there, until this is asked again. The very same layout
+/// where nothing is to be changed, else one of the next version.
 pub fn next_layout(
     layout: &Layout,
     nodes: &BTreeMap<NodeId, Member>,
@@ -42,12 +44,13 @@ pub fn next_layout_sparing(
     let staying = staying.map(|(id, member)| (*id, member.clone())).collect();
     check(&staying, replication)?;
     let mut full: BTreeMap<NodeId, u32> = full.iter().map(|id| (*id, 0)).collect();
-    for node in layout.partitions.iter().flat_map(PartitionLayout::goal) {
+    let planned = &layout.with_all_begun();
+    for node in planned.partitions.iter().flat_map(PartitionLayout::goal) {
         full.entry(*node).and_modify(|held| *held += 1);
     }
-    let is_met = |targets: &Targets| is_met(targets, &indexes(layout, targets, PartitionLayout::goal));
+    let is_met = |targets: &Targets| is_met(targets, &indexes(planned, targets, PartitionLayout::goal));
     let targets = Targets::sparing(&staying, replication, &full, is_met);
-    let goals = goals(layout, &targets);
+    let goals = goals(planned, &targets);
     let partitions =
         layout.partitions.iter().zip(goals).map(|(place, goal)| place.bound_for(goal, &is_there));
     let mut next = Layout {
@@ -57,6 +60,7 @@ pub fn next_layout_sparing(
         paused: layout.paused,
         nodes: nodes.clone(),
         partitions: partitions.collect(),
+        queued: BTreeMap::new(),
     };
     next.keep_holders_of(layout);
     if next != *layout {
@@ -195,7 +199,11 @@ impl Layout {
     /// Nodes that `last` knows and this one does not stay while they hold something.
     pub(super) fn keep_holders_of(&mut self, last: &Self) {
         for (id, member) in &last.nodes {
-            if !self.nodes.contains_key(id) && self.partitions.iter().any(|place| place.counts_on(*id)) {
+            let is_named = || {
+                self.partitions.iter().any(|place| place.counts_on(*id))
+                    || self.queued.values().any(|goal| goal.contains(id))
+            };
+            if !self.nodes.contains_key(id) && is_named() {
                 let leaving = member.leaving.or(Some(Leaving::Away));
                 self.nodes.insert(*id, Member { leaving, ..member.clone() });
             }
@@ -208,6 +216,8 @@ impl Layout {
         for (partition, place) in Partition::all().zip(&mut self.partitions) {
             if is_left(partition) {
                 place.clone_from(last.partition(partition));
+                self.queued.remove(&partition);
+                self.queued.extend(last.queued.get(&partition).map(|goal| (partition, goal.clone())));
             }
         }
         self.keep_holders_of(last);

@@ -22,6 +22,8 @@ impl Layout {
     pub fn rejoined(&self, known: &BTreeMap<NodeId, Arc<Layout>>) -> Self {
         let mut next = self.clone();
         next.version += 1;
+        // It is planned again from where everything turns out to be.
+        next.queued.clear();
         for layout in known.values() {
             next.version = next.version.max(layout.version + 1);
         }

@@ -54,6 +54,9 @@ pub struct Layout {
     pub nodes: BTreeMap<NodeId, Member>,
     /// Exactly [`Partition::COUNT`], in order.
     pub partitions: Vec<PartitionLayout>,
+    /// Partitions that do not move yet, and where they will go when it is their turn. Only a plan: no majority is counted
+    /// by it, and no config changes with it.
+    pub queued: BTreeMap<Partition, Vec<NodeId>>,
 }
 
 impl Layout {

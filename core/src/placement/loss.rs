@@ -62,6 +62,7 @@ impl Layout {
                 }
             };
             *place = place.followed_by(replicas, None);
+            next.queued.remove(&partition);
         }
         (next, loss)
     }

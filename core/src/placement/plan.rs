@@ -84,6 +84,7 @@ pub fn first_layout(nodes: &BTreeMap<NodeId, Member>, replication: u8) -> Result
         version: 1,
         replication,
         paused: false,
+        queued: BTreeMap::new(),
         nodes: nodes.clone(),
         partitions,
     })

@@ -21,7 +21,15 @@ fn layout(replicas: &[Vec<NodeId>]) -> Layout {
             next: None,
         })
         .collect();
-    Layout { cluster: 0, version: 1, replication: 3, paused: false, nodes: Default::default(), partitions }
+    Layout {
+        cluster: 0,
+        version: 1,
+        replication: 3,
+        paused: false,
+        nodes: Default::default(),
+        partitions,
+        queued: Default::default(),
+    }
 }
 
 fn key(text: &str) -> ObjectKey {

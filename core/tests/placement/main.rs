@@ -9,6 +9,7 @@ mod change;
 mod first;
 mod least;
 mod movement;
+mod waves;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use holdfast_core::client::check_url;
-use holdfast_core::ids::check_cluster_name;
+use holdfast_core::ids::{Partition, check_cluster_name};
+use holdfast_core::placement::WAVE_DEFAULT;
 
 use crate::engine::Patience;
 use crate::registry::check_zone;
@@ -150,6 +151,7 @@ impl Settings {
             in_range("tombstone-expiry-s", input.tombstone_expiry_s, 86_400, 1..=31_536_000)?;
         let scrub_every_s = in_range("scrub-every-s", input.scrub_every_s, 604_800, 1..=31_536_000)?;
         let join_delay_s = in_range("join-delay-s", input.join_delay_s, 30, 0..=86_400)?;
+        let wave = in_range("wave", input.wave, WAVE_DEFAULT.into(), 1..=Partition::COUNT.into())?;
         let out_after_s = in_range("out-after-s", input.out_after_s, 600, 10..=31_536_000)?;
         let checkpoint_log = input.checkpoint_log.map_or(CHECKPOINT_LOG_BYTES, |count| count.0);
         if !CHECKPOINT_LOG_RANGE.contains(&checkpoint_log) {
@@ -207,6 +209,7 @@ impl Settings {
             patience: Patience {
                 join_delay: Duration::from_secs(join_delay_s.into()),
                 out_after: Duration::from_secs(out_after_s.into()),
+                wave: u16::try_from(wave).expect("it is in range"),
             },
             stop_grace: Duration::from_secs(stop_grace_s.into()),
             log_format: input.log_format.unwrap_or_default(),

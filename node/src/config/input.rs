@@ -150,6 +150,10 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_JOIN_DELAY_S", value_name = "SECONDS")]
     pub join_delay_s: Option<u32>,
 
+    /// So many of the 1024 partitions move at a time; the others are queued. Give all nodes the same [default: 128]
+    #[arg(long, env = "HOLDFAST_WAVE", value_name = "PARTITIONS")]
+    pub wave: Option<u32>,
+
     /// When partitions move here, or this node has missed writes, at most so many bytes are copied in a second
     /// [default: no limit; it gives way to clients anyway]
     #[arg(long, env = "HOLDFAST_COPY_RATE", value_name = "BYTES")]
@@ -209,6 +213,7 @@ impl SettingsInput {
             tombstone_expiry_s: self.tombstone_expiry_s.or(other.tombstone_expiry_s),
             scrub_every_s: self.scrub_every_s.or(other.scrub_every_s),
             join_delay_s: self.join_delay_s.or(other.join_delay_s),
+            wave: self.wave.or(other.wave),
             copy_rate: self.copy_rate.or(other.copy_rate),
             out_after_s: self.out_after_s.or(other.out_after_s),
             stop_grace_s: self.stop_grace_s.or(other.stop_grace_s),

@@ -168,6 +168,7 @@ impl Engine {
             operations: Semaphore::new(OPERATIONS_MAX),
             repairs: Arc::new(Semaphore::new(REPAIRS_MAX)),
             copying: Copying::new(copy_rate),
+            wave: patience.wave,
             latencies: Mutex::default(),
             reports: Mutex::default(),
             scrub: Scrub::new(scrub_every),

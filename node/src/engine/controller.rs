@@ -24,7 +24,7 @@ use super::presence::Presence;
 use crate::registry::{HeldLayout, LayoutWrite, NodeEntry, RegistryView, Revision};
 
 /// While something moves, how often it is asked whether it has arrived.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// How often the nodes that are there are looked at, where the registry has nothing new: it does not tell which of them
 /// answer.
 const LOOK_ANYWAY: Duration = Duration::from_secs(5);
@@ -42,6 +42,8 @@ pub struct Patience {
     pub join_delay: Duration,
     /// What a node holds goes to others once it has been away for so long.
     pub out_after: Duration,
+    /// So many partitions move at a time, at least 1.
+    pub wave: u16,
 }
 
 /// Looks whenever the registry has something new, and now and then.
@@ -83,7 +85,8 @@ impl Inner {
         presence.note(layout, seen, &answering);
         let is_all = there.len() == seen.nodes.len();
         let mut again = Some(if is_all { LOOK_ANYWAY } else { LOOK_EVERY });
-        let able: BTreeSet<NodeId> = there.difference(&self.census.lock().cut_off).copied().collect();
+        let cut_off = self.census.lock().cut_off.clone();
+        let able: BTreeSet<NodeId> = there.difference(&cut_off).copied().collect();
         if !presence.is_turn_of(self.me, layout, seen, &able) {
             return again;
         }
@@ -102,7 +105,7 @@ impl Inner {
             }
             return again;
         }
-        if layout.partitions.iter().any(|place| place.next.is_some()) {
+        if layout.moves() > 0 {
             again = again.min(Some(LOOK_EVERY));
         }
         let known = self.view().map(|view| view.nodes.clone()).unwrap_or_default();
@@ -135,6 +138,8 @@ impl Inner {
                 }
             }
         }
+        let is_troubled = |node| silent.contains(&node) || full.contains(&node) || cut_off.contains(&node);
+        let next = next.in_waves(layout, patience.wave, answers, is_troubled);
         if next == **layout {
             presence.settled = settled(layout.version);
             return again;
@@ -217,10 +222,15 @@ impl Inner {
         if next == *layout {
             return Some(next.version);
         }
-        let moving = next.partitions.iter().filter(|place| place.next.is_some()).count();
+        let (moving, queued) = (next.moves() - next.queued.len(), next.queued.len());
         match self.registry.replace_layout(revision, &next).await {
             Ok(LayoutWrite::Done(_)) => {
-                tracing::info!(version = next.version, moving, "a new layout is written to the registry");
+                tracing::info!(
+                    version = next.version,
+                    moving,
+                    queued,
+                    "a new layout is written to the registry"
+                );
                 if next.replication == 1 && next.nodes.len() > 1 {
                     tracing::warn!(
                         "each object has one copy, and is lost with its disk: `node cluster apply --replication 3`"
@@ -361,7 +371,7 @@ mod tests {
     use super::*;
 
     const PATIENCE: Patience =
-        Patience { join_delay: Duration::from_secs(30), out_after: Duration::from_secs(600) };
+        Patience { join_delay: Duration::from_secs(30), out_after: Duration::from_secs(600), wave: 128 };
 
     /// Five nodes, all of them registered.
     struct World {

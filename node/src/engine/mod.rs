@@ -160,6 +160,8 @@ pub(super) struct Inner {
     repairs: Arc<Semaphore>,
     /// Of what is copied here from other replicas.
     copying: copying::Copying,
+    /// See [`Patience::wave`].
+    wave: u16,
     /// How long clients wait here.
     latencies: Mutex<copying::Latencies>,
     /// What the nodes have told of themselves.

@@ -5,13 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_core::background::{Amount, copy_time};
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::placement::{
-    Layout, Leaving, Loss, Member, PartitionLayout, PlanError, next_layout_sparing,
-};
+use holdfast_core::placement::{Layout, Leaving, Loss, Member, PlanError, next_layout_sparing};
 use holdfast_proto::v1;
 
 use super::Inner;
-use super::controller::new_member;
+use super::controller::{LOOK_EVERY, new_member};
 use super::reports::Holdings;
 use super::status::in_ms;
 use super::write::no_layout;
@@ -71,7 +69,7 @@ impl Inner {
         }
         let holdings = self.ask_holdings(next.nodes.keys().copied()).await;
         let version = if change.dry_run { layout.version } else { next.version };
-        Ok(v1::ChangeLayoutResponse { layout_version: version, ..told(&next, &holdings, loss) })
+        Ok(v1::ChangeLayoutResponse { layout_version: version, ..told(&next, &holdings, self.wave, loss) })
     }
 
     /// The layout that an operator's change leads to, with all nodes that are registered.
@@ -90,7 +88,8 @@ impl Inner {
         };
         let answering = self.nodes_answering(layout, &seen);
         let is_there = |node| answering.contains(&node);
-        let next = match next_layout_sparing(layout, &nodes, replication, &self.full_nodes(&seen), is_there) {
+        let full = self.full_nodes(&seen);
+        let next = match next_layout_sparing(layout, &nodes, replication, &full, is_there) {
             Err(PlanError::TooFewNodes { needed, have }) if !change.drain.is_empty() => {
                 return Err(Invalid::owned(format!(
                     "after this drain {have} nodes would be left for {needed} copies of every object: start {} more \
@@ -115,7 +114,7 @@ impl Inner {
                 lacking(&next)
             )));
         }
-        Ok(next)
+        Ok(next.in_waves(layout, self.wave, is_there, |node| !is_there(node) || full.contains(&node)))
     }
 
     /// The layout that goes on without nodes whose disks are gone for good. What is left is copied later: that is the
@@ -186,14 +185,19 @@ fn no_such_node(id: NodeId) -> Invalid {
 }
 
 /// What a layout has move, for people.
-fn told(layout: &Layout, holdings: &BTreeMap<NodeId, Holdings>, loss: Loss) -> v1::ChangeLayoutResponse {
+fn told(
+    layout: &Layout,
+    holdings: &BTreeMap<NodeId, Holdings>,
+    wave: u16,
+    loss: Loss,
+) -> v1::ChangeLayoutResponse {
     let (mut copies, mut copies_unmeasured) = (0, 0);
     let mut arriving: BTreeMap<NodeId, Amount> = BTreeMap::new();
     for partition in Partition::all() {
         let place = layout.partition(partition);
         let held_by = |node: &NodeId| Some(holdings.get(node)?.amounts[partition.index()]);
         let amount = place.replicas.iter().filter_map(held_by).max_by_key(|amount| amount.cost());
-        for node in place.goal().iter().filter(|node| !place.replicas.contains(node)) {
+        for node in layout.goal_of(partition).iter().filter(|node| !place.replicas.contains(node)) {
             copies += 1;
             copies_unmeasured += u32::from(amount.is_none());
             // Of a move that is under way, a part is there.
@@ -205,17 +209,17 @@ fn told(layout: &Layout, holdings: &BTreeMap<NodeId, Holdings>, loss: Loss) -> v
     let rate_of = |node| holdings.get(node).and_then(|holdings| holdings.copy_rate_max);
     let time = copy_time(arriving.iter().map(|(node, amount)| (*amount, rate_of(node))));
     let Amount { records, bytes } = arriving.values().copied().sum();
-    let count = |holds: &dyn Fn(&PartitionLayout) -> bool| {
-        u32::try_from(layout.partitions.iter().filter(|place| holds(place)).count()).unwrap_or(u32::MAX)
-    };
+    let count = |is_so: &dyn Fn(Partition) -> bool| Partition::all().map(|at| u32::from(is_so(at))).sum();
+    // Each wave that is queued begins at a look of the controller.
+    let between = LOOK_EVERY * u32::div_ceil(count(&|at| layout.queued.contains_key(&at)), wave.into());
     let nodes = layout.nodes.keys().map(|id| v1::NodeShare {
         node_id: id.to_string(),
-        holds: count(&|place| place.replicas.contains(id)),
-        will_hold: count(&|place| place.goal().contains(id)),
+        holds: count(&|at| layout.partition(at).replicas.contains(id)),
+        will_hold: count(&|at| layout.goal_of(at).contains(id)),
     });
     v1::ChangeLayoutResponse {
         layout_version: layout.version,
-        moving: count(&|place| place.next.is_some()),
+        moving: count(&|at| layout.is_to_move(at)),
         copies,
         nodes: nodes.collect(),
         outdated: loss.outdated,
@@ -223,8 +227,8 @@ fn told(layout: &Layout, holdings: &BTreeMap<NodeId, Holdings>, loss: Loss) -> v
         records,
         bytes,
         copies_unmeasured,
-        idle_ms: in_ms(time.idle),
-        busy_ms: in_ms(time.busy),
+        idle_ms: in_ms(time.idle.saturating_add(between)),
+        busy_ms: in_ms(time.busy.saturating_add(between)),
     }
 }
 

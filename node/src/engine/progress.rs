@@ -18,8 +18,7 @@ pub(super) struct Progress {
 impl Progress {
     /// Another layout is in force.
     pub(super) fn on_layout(&mut self, layout: &Layout, now: Instant) {
-        let moving = layout.partitions.iter().filter(|place| place.next.is_some()).count();
-        let moving = u32::try_from(moving).unwrap_or(u32::MAX);
+        let moving = u32::try_from(layout.moves()).unwrap_or(u32::MAX);
         if moving == 0 || layout.paused {
             *self = Self::default();
             return;
@@ -45,7 +44,7 @@ impl Progress {
 mod tests {
     use std::collections::BTreeMap;
 
-    use holdfast_core::ids::NodeId;
+    use holdfast_core::ids::{NodeId, Partition};
     use holdfast_core::placement::PartitionLayout;
     use holdfast_core::term::ConfigVersion;
 
@@ -57,8 +56,16 @@ mod tests {
             replicas: vec![NodeId(1)],
             next: (at < moving).then(|| vec![NodeId(2)]),
         };
-        let partitions = (0..10).map(place).collect();
-        Layout { cluster: 0, version: 1, replication: 1, paused, nodes: BTreeMap::new(), partitions }
+        let partitions = (0..Partition::COUNT.into()).map(place).collect();
+        Layout {
+            cluster: 0,
+            version: 1,
+            replication: 1,
+            paused,
+            nodes: BTreeMap::new(),
+            partitions,
+            queued: BTreeMap::new(),
+        }
     }
 
     #[test]

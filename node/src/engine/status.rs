@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_core::client::check_url;
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::placement::{Layout, Leaving, PartitionLayout};
+use holdfast_core::placement::{Layout, Leaving};
 use holdfast_proto::v1;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -41,11 +41,11 @@ fn places(layout: &Layout, nodes: &[NodeId]) -> Vec<v1::PartitionPlace> {
     let numbers = |held_by: &[NodeId]| -> Bytes {
         held_by.iter().filter_map(|node| index.get(node)).flat_map(|at| at.to_be_bytes()).collect()
     };
-    let place = |place: &PartitionLayout| v1::PartitionPlace {
-        replicas: numbers(&place.replicas),
-        next: numbers(place.next.as_deref().unwrap_or_default()),
+    let place = |partition| v1::PartitionPlace {
+        replicas: numbers(&layout.partition(partition).replicas),
+        next: if layout.is_to_move(partition) { numbers(layout.goal_of(partition)) } else { Bytes::new() },
     };
-    layout.partitions.iter().map(place).collect()
+    Partition::all().map(place).collect()
 }
 
 fn index(nodes: &[NodeId]) -> BTreeMap<NodeId, u16> {
@@ -148,7 +148,7 @@ impl Inner {
         let complete = self.complete_on(&census);
         for partition in Partition::all() {
             let (quorum, place) = (view.quorum(partition), view.layout.partition(partition));
-            counts.moving += u32::from(place.next.is_some());
+            counts.moving += u32::from(view.layout.is_to_move(partition));
             let is_complete = |node| complete.get(node).is_some_and(|complete| complete.contains(partition));
             let mut whole = place.replicas.len() >= usize::from(view.layout.replication)
                 && place.replicas.iter().all(is_complete);

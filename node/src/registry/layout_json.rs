@@ -16,7 +16,8 @@
 //!
 //! A node is named once in full; partitions use a short label, the beginning of its id. 1024 partitions with three
 //! replicas take 65 to 75 KiB, far below etcd's 1.5 MiB. A node that is to hold nothing says why: `"leaving":"drained"`
-//! or `"away"`. While nothing is to move, `"paused":true` stands beside the replication.
+//! or `"away"`. A partition that waits for its turn to move has `"queued"` in place of `"next"`.
+//! While nothing is to move, `"paused":true` stands beside the replication.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +80,8 @@ struct PartitionJson<'a> {
     replicas: Vec<Label<'a>>,
     #[serde(default, borrow, skip_serializing_if = "Option::is_none")]
     next: Option<Vec<Label<'a>>>,
+    #[serde(default, borrow, skip_serializing_if = "Option::is_none")]
+    queued: Option<Vec<Label<'a>>>,
 }
 
 /// There are thousands in a layout: they are not copied.
@@ -152,6 +155,7 @@ pub fn encode_layout(layout: &Layout) -> Result<String, Invalid> {
             config: place.config.0,
             replicas: names(&place.replicas),
             next: place.next.as_deref().map(names),
+            queued: layout.queued.get(&partition).map(|goal| names(goal)),
         };
         let comma = if partition.number() + 1 < Partition::COUNT { "," } else { "" };
         writeln!(text, "{}{comma}", line(&json)).expect("a String takes all");
@@ -209,6 +213,7 @@ pub fn decode_layout(json: &str) -> Result<Layout, Invalid> {
         labels.iter().map(find).collect()
     };
     let mut partitions = Vec::with_capacity(json.partitions.len());
+    let mut queued = BTreeMap::new();
     for (index, place) in json.partitions.iter().enumerate() {
         if usize::try_from(place.partition) != Ok(index) {
             return Err(Invalid::owned(format!(
@@ -221,13 +226,16 @@ pub fn decode_layout(json: &str) -> Result<Layout, Invalid> {
             replicas: ids(&place.replicas)?,
             next: place.next.as_deref().map(ids).transpose()?,
         });
+        if let Some(goal) = &place.queued {
+            queued.insert(Partition::new(place.partition)?, ids(goal)?);
+        }
     }
     let LayoutJson { version, replication, paused, .. } = json;
     let cluster = if json.cluster.is_empty() { "0" } else { &*json.cluster };
     let cluster = u64::from_str_radix(cluster, 16).map_err(|_| {
         Invalid::owned(format!("the layout's cluster is {:?}: it must be 16 hex digits", json.cluster))
     })?;
-    let layout = Layout { cluster, version, replication, paused, nodes, partitions };
+    let layout = Layout { cluster, version, replication, paused, nodes, partitions, queued };
     check_layout(&layout)?;
     Ok(layout)
 }
@@ -266,6 +274,12 @@ pub fn check_layout(layout: &Layout) -> Result<(), Invalid> {
         check_replicas(layout, partition, &place.replicas)?;
         if let Some(next) = &place.next {
             check_replicas(layout, partition, next)?;
+        }
+    }
+    for (partition, goal) in &layout.queued {
+        check_replicas(layout, *partition, goal)?;
+        if layout.partition(*partition).next.is_some() {
+            return Err(Invalid::owned(format!("partition {partition} moves, and is queued to move")));
         }
     }
     Ok(())
@@ -359,6 +373,7 @@ mod tests {
                 .map(|id| (*id, Member { zone: "a".into(), capacity: 9, leaving: None }))
                 .collect(),
             partitions: Partition::all().map(place).collect(),
+            queued: [(Partition::new(7).unwrap(), ids[..replicas].to_vec())].into(),
         }
     }
 
@@ -374,7 +389,7 @@ mod tests {
 
     #[test]
     fn format_1_looks_like_this() {
-        let mut small = layout(1, 1);
+        let mut small = Layout { queued: BTreeMap::new(), ..layout(1, 1) };
         small.nodes =
             [(NodeId(0x5f02 << 112), Member { zone: "a".into(), capacity: 9, leaving: None })].into();
         for place in &mut small.partitions {
@@ -410,6 +425,8 @@ mod tests {
                 "a node twice",
                 good.replacen("\"replicas\":[", &format!("\"replicas\":[\"{label}\",\"{label}\","), 1),
             ),
+            ("queued twice", good.replacen("\"next\":[", &format!("\"queued\":[\"{label}\"],\"next\":["), 1)),
+            ("queued for nobody", good.replacen("\"queued\":[", "\"queued\":[\"zzzz\",", 1)),
             ("no capacity", good.replacen("\"capacity\":9", "\"capacity\":0", 1)),
             ("version 0", good.replacen("\"version\":3", "\"version\":0", 1)),
             ("replication 0", good.replacen("\"replication\":3", "\"replication\":0", 1)),
@@ -461,7 +478,7 @@ mod tests {
 
     #[test]
     fn ids_with_one_beginning_still_have_labels_of_their_own() {
-        let mut layout = layout(2, 2);
+        let mut layout = Layout { queued: BTreeMap::new(), ..layout(2, 2) };
         let (a, b) = (NodeId(0xabcd_ef01 << 96), NodeId(0xabcd_ef02 << 96));
         layout.nodes =
             [a, b].map(|id| (id, Member { zone: String::new(), capacity: 1, leaving: None })).into();

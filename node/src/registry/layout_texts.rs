@@ -79,6 +79,7 @@ mod tests {
             version,
             replication: 1,
             paused: false,
+            queued: [].into(),
             nodes: [(id, Member { zone: "a".into(), capacity: 9, leaving: None })].into(),
             partitions: vec![place; usize::from(Partition::COUNT)],
         }

@@ -113,7 +113,11 @@ async fn start(
         tombstone_expiry: periods.upload_expiry,
         scrub_every: periods.scrub_every,
         accept_loss: Arc::default(),
-        patience: Patience { join_delay: Duration::from_secs(1), out_after: Duration::from_secs(600) },
+        patience: Patience {
+            join_delay: Duration::from_secs(1),
+            out_after: Duration::from_secs(600),
+            wave: 512,
+        },
     };
     let engine = Engine::start(parts).unwrap();
     let garbles = Arc::<AtomicBool>::default();

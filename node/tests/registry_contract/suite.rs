@@ -88,6 +88,7 @@ pub(crate) fn layout(version: u64, zone: &str) -> Layout {
         version,
         replication: 3,
         paused: false,
+        queued: BTreeMap::new(),
         nodes: ids.map(|id| (id, Member { zone: zone.into(), capacity: 1, leaving: None })).into(),
         partitions: Partition::all().map(place).collect(),
     }

@@ -40,6 +40,7 @@ pub(super) fn layout(version: u64, config: u64, replicas: &[NodeId], next: Optio
         version,
         replication: 3,
         paused: false,
+        queued: BTreeMap::new(),
         nodes: NODES.iter().map(|node| (*node, member())).collect(),
         partitions: vec![place; usize::from(Partition::COUNT)],
     }

@@ -1,5 +1,7 @@
 //! The plans of seeds: what each draws of all that can be simulated.
 
+use holdfast_core::placement::WAVE_DEFAULT;
+
 use super::*;
 
 /// Above this latency, a line carries less than 8 MB/s.
@@ -44,6 +46,7 @@ impl Plan {
             upload_expiry_ms: random.fork("upload expiry").pick(&[200, 1_000, 10_000]),
             join_delay_ms: 30_000,
             out_after_ms: PATIENT_MS,
+            wave: random.fork("wave").pick(&[ALL_AT_ONCE, ALL_AT_ONCE, 384, WAVE_DEFAULT]),
             disk_latency: random.fork("disk latency").pick(&[
                 None,
                 Some(Latency::ORDINARY),

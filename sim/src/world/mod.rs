@@ -126,7 +126,11 @@ impl Default for WorldOptions {
             reserve: 0,
             stop_grace: Duration::from_secs(5),
             upload_expiry: Duration::from_secs(60),
-            patience: Patience { join_delay: Duration::from_secs(30), out_after: Duration::from_secs(600) },
+            patience: Patience {
+                join_delay: Duration::from_secs(30),
+                out_after: Duration::from_secs(600),
+                wave: crate::plan::ALL_AT_ONCE,
+            },
             copies_min: 1,
             hot: Vec::new(),
             processes_max: 48,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use holdfast::{Condition, Version};
 use holdfast_core::ids::{NodeId, ObjectName};
-use holdfast_core::placement::Layout;
+use holdfast_core::placement::{Layout, WAVE_DEFAULT};
 use sim::client::BUCKET;
 use sim::disk::Latency;
 use sim::trace::Trace;
@@ -20,6 +20,8 @@ const LARGE_BYTES: usize = (1 << 20) + 1_000;
 const OBJECTS: usize = 160;
 /// So that a move takes some seconds, and its partitions arrive in several layouts.
 const COPY_RATE: u64 = 512 << 10;
+/// One for each seed, in turn.
+const WAVES: [u16; 3] = [WAVE_DEFAULT, 1024, 400];
 /// What drawn plans give a healed cluster to settle, and replicas to become equal.
 pub(super) const SETTLED_WITHIN: Duration = Duration::from_secs(90);
 const EQUAL_WITHIN: Duration = Duration::from_secs(100);
@@ -38,13 +40,14 @@ pub(super) struct Bed {
 impl Bed {
     /// With the patience of production, and three copies.
     pub(super) fn new(seed: u64, trace: Trace, nodes: usize, workers_per_client: usize) -> Self {
-        let options = WorldOptions {
+        let mut options = WorldOptions {
             nodes,
             clients: 4,
             copy_rate: Some(COPY_RATE),
             disk_latency: Some(Latency::ORDINARY),
             ..WorldOptions::default()
         };
+        options.patience.wave = WAVES[usize::try_from(seed).unwrap() % WAVES.len()];
         let mut world = World::new(seed, &options, trace);
         world.wait_whole();
         let objects = world.call("c0", move |client| async move {
@@ -88,7 +91,7 @@ impl Bed {
                 return self.load.set_calm(false);
             }
             let waited = self.world.now() - began;
-            assert!(waited < SETTLED_WITHIN, "not after {waited:?}: {what}; {} move", moving(&self.layout()));
+            assert!(waited < SETTLED_WITHIN, "not after {waited:?}: {what}; {} move", self.layout().moves());
             self.load.set_calm(waited > BUSY_FOR);
             self.world.run_for(step);
         }
@@ -97,7 +100,7 @@ impl Bed {
     /// Lets time pass until the layout is as wanted, nothing moves, and every node that runs says that all is whole.
     /// At that moment it must be true.
     pub(super) fn settle(&mut self, what: &str, is_wanted: impl Fn(&Layout) -> bool) {
-        self.wait_for(what, LOOK_EVERY, |layout| moving(layout) == 0 && is_wanted(layout));
+        self.wait_for(what, LOOK_EVERY, |layout| layout.moves() == 0 && is_wanted(layout));
         let (version, limit) = (self.layout().version, self.world.now() + SETTLED_WITHIN);
         for node in running(&self.world) {
             while !self.says_whole(&node, version) {
@@ -141,11 +144,6 @@ impl Bed {
         });
         world
     }
-}
-
-/// Partitions on their way.
-pub(super) fn moving(layout: &Layout) -> usize {
-    layout.partitions.iter().filter(|place| place.next.is_some()).count()
 }
 
 fn running(world: &World) -> Vec<String> {

@@ -9,7 +9,7 @@ use holdfast_core::placement::{Layout, Leaving, Member, next_layout};
 use sim::{Job, Random};
 use tokio::time::sleep;
 
-use super::bed::{Bed, moving};
+use super::bed::Bed;
 
 /// A move is cut into so many parts, by the partitions that have arrived.
 const PARTS: usize = 4;
@@ -92,10 +92,10 @@ impl Move {
     /// have arrived, or when all have and old copies are given up. Half of the moments are just after a layout was
     /// written, when its writer has not heard of that yet, or only some nodes have.
     pub(super) fn run_to_some_step(&self, bed: &mut Bed, random: &mut Random) {
-        let all = moving(&self.planned);
+        let all = self.planned.moves();
         if let Some(part) = random.index(PARTS + 2).checked_sub(1).filter(|_| all > 0) {
             let has_come = |layout: &Layout| {
-                layout.version > self.from.version && moving(layout) <= all - all * part / PARTS
+                layout.version > self.from.version && layout.moves() <= all - all * part / PARTS
             };
             bed.wait_for("the move goes on", MILLISECOND, has_come);
         }
@@ -105,8 +105,7 @@ impl Move {
         };
         bed.world.run_for(after);
         let layouts = bed.layout().version - self.from.version;
-        bed.world
-            .note(&format!("after {layouts} layouts {} of {all} partitions move", moving(&bed.layout())));
+        bed.world.note(&format!("after {layouts} layouts {} of {all} partitions move", bed.layout().moves()));
     }
 }
 

@@ -73,7 +73,8 @@ fn copies(seed: u64, trace: Trace) {
     bed.rest().finish();
 }
 
-/// After the change each node holds its share within 5 %, and of all layouts on the way there, the copies of partitions
+/// No more than a wave moves at a time. After the change each node holds its share within 5 %, and
+/// of all layouts on the way there, the copies of partitions
 /// that they ask for are at most 1.1 times what the nodes have gained.
 fn economically(bed: &mut Bed, change: impl FnOnce(&mut Bed)) {
     let before = bed.layout();
@@ -95,6 +96,8 @@ fn economically(bed: &mut Bed, change: impl FnOnce(&mut Bed)) {
     let least: usize = holders.keys().map(|id| holds(&after, id).saturating_sub(holds(&before, id))).sum();
     let mut copies = BTreeSet::new();
     for layout in bed.world.layouts_since(before.version) {
+        let moving = layout.moves() - layout.queued.len();
+        assert!(moving <= bed.options.patience.wave.into(), "{moving} partitions move at a time");
         for (partition, place) in Partition::all().zip(&layout.partitions) {
             let new = place.goal().iter().filter(|id| !place.replicas.contains(id));
             copies.extend(new.map(|id| (partition, *id)));

@@ -130,7 +130,8 @@ impl Outage {
                 bed.run_for(lasts);
                 // Another one has taken its place: only what needs its disk waits for it.
                 let layout = bed.layout();
-                let waiting = layout.partitions.iter().filter_map(|place| place.next.as_ref());
+                let waiting =
+                    Partition::all().filter(|at| layout.is_to_move(*at)).map(|at| layout.goal_of(at));
                 let waiting = waiting.filter(|next| !next.contains(&id)).count();
                 assert!(lasts < SETTLED_WITHIN || waiting == 0, "{waiting} partitions wait for {controller}");
                 bed.world.restart(&controller);
@@ -187,12 +188,12 @@ fn assert_as_planned(world: &World, asked: &Move, may_begin_anew: bool) {
     let names =
         |nodes: &BTreeSet<NodeId>| BTreeSet::from_iter(nodes.iter().flat_map(|id| world.node_of(*id)));
     for (partition, planned) in Partition::all().zip(&asked.planned.partitions) {
-        let (from, to) = (set(&planned.replicas), set(planned.goal()));
+        let (from, to) = (set(&planned.replicas), set(asked.planned.goal_of(partition)));
         let steps = [(&from, &from), (&from, &to), (&to, &to)];
         let mut reached = 0;
         for layout in &layouts {
             let place = layout.partition(partition);
-            let (on, goal) = (set(&place.replicas), set(place.goal()));
+            let (on, goal) = (set(&place.replicas), set(layout.goal_of(partition)));
             let step = steps.iter().rposition(|step| *step == (&on, &goal));
             let Some(step) = step.filter(|step| *step >= reached || may_begin_anew && reached == 1) else {
                 let [from, to, on, goal] = [&from, &to, &on, &goal].map(names);
