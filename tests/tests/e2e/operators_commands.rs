@@ -104,7 +104,8 @@ fn a_plan_tells_what_is_copied_then() {
     assert!(heads <= OBJECTS * HEAD_BYTES_MAX, "{plan}");
     assert!(plan["copies"] == 1024 && plan["copies_unmeasured"] == 0, "{plan}");
     let text = operator.run(&format!("drain {first} --dry-run")).unwrap();
-    assert!(text.contains("MiB in 300 records to be copied: about 3s"), "{text}");
+    // Three seconds, and one for each of the seven waves that are queued.
+    assert!(text.contains("MiB in 300 records to be copied: about 10s"), "{text}");
 
     operator.run("pause").unwrap();
     operator.run(&format!("drain {first}")).unwrap();
