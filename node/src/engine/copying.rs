@@ -18,8 +18,9 @@ use crate::pace::Pace;
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// After so long without copying, nothing is known of what clients bear.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(10);
-/// Copying may be ahead of its rate by so much: timers know no less than a millisecond.
-const AHEAD_MAX: Duration = Duration::from_millis(2);
+/// Copying may be ahead of its rate by so much, and then waits for all of it. At the lowest rate that is 16 small
+/// records: they share their messages and one sync of the disk, which is most of what each would cost alone.
+const AHEAD_MAX: Duration = Duration::from_millis(60);
 /// A node that has said that it copies is taken to go on for so long.
 const COPIES_FOR: Duration = Duration::from_secs(1);
 
@@ -115,7 +116,7 @@ impl Inner {
             (spell.looked_at, spell.cost, spell.strains) = (Instant::now(), 0, strains);
         }
         if spell.paid_at > now + AHEAD_MAX {
-            sleep_until(spell.paid_at - AHEAD_MAX).await;
+            sleep_until(spell.paid_at).await;
         }
         spell.paid_at = spell.paid_at.max(now) + spell.throttle.time_for(amount.cost());
         spell.cost += amount.cost();
