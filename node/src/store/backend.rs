@@ -28,11 +28,16 @@ pub(super) struct Backend {
     accept_unreadable: bool,
     /// Counts the blocks that are put right too: their disk is no better for it.
     integrity_errors: Arc<AtomicU64>,
+    /// Shared by those who read and write blocks, who never meet in one: redb writes only what nobody reads. Were a block
+    /// written under it alone, that would wait for all reads from the disk, and the next reads for that.
     state: Arc<RwLock<State>>,
 }
 
 struct State {
     sums: Sums,
+    /// Held by who changes blocks or sums, or reads blocks that redb has not asked for. Readers write, too: redb has
+    /// them make room in its cache.
+    writing: Mutex<()>,
     /// redb may have these in memory, and not read them again.
     seen: Mutex<Seen>,
     /// The first block as redb knows it. Empty where the file is.
@@ -66,7 +71,9 @@ impl Backend {
             // While what lies below is still one of the two that the sums allow.
             sync_first(&*file, &first[..there])?;
         }
-        let state = Arc::new(RwLock::new(State { sums, seen: Mutex::default(), first, first_waits: false }));
+        let state =
+            State { sums, writing: Mutex::new(()), seen: Mutex::default(), first, first_waits: false };
+        let state = Arc::new(RwLock::new(state));
         let integrity_errors = Arc::clone(&options.integrity_errors);
         Ok(Self { file, fsync, accept_unreadable, integrity_errors, state })
     }
@@ -79,6 +86,7 @@ impl Backend {
             return Some((1, self.check_first(&mut self.state.write()).map(|()| false)));
         }
         let state = self.state.read();
+        let _writing = state.writing.lock();
         let run = state.seen.lock().next(from)?;
         let check = || {
             let start = run.start * BLOCK_BYTES as u64;
@@ -146,10 +154,11 @@ impl Backend {
     }
 
     /// Writes whole blocks, or parts of blocks together with what is around them.
-    fn write_blocks(&self, state: &mut State, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write_blocks(&self, state: &State, offset: u64, data: &[u8]) -> io::Result<()> {
         let (first, skip) = block_of(offset);
+        let _writing = state.writing.lock();
         let written = self.write_summed(state, (first, skip), data);
-        let (seen, bytes) = (state.seen.get_mut(), skip + data.len());
+        let (mut seen, bytes) = (state.seen.lock(), skip + data.len());
         // Nobody knows what a write that failed has left.
         match written {
             Ok(()) => seen.note(first, bytes),
@@ -158,7 +167,7 @@ impl Backend {
         written
     }
 
-    fn write_summed(&self, state: &mut State, (first, skip): (u64, usize), data: &[u8]) -> io::Result<()> {
+    fn write_summed(&self, state: &State, (first, skip): (u64, usize), data: &[u8]) -> io::Result<()> {
         let start = first * BLOCK_BYTES as u64;
         if skip == 0 && data.len().is_multiple_of(BLOCK_BYTES) {
             state.sums.set(first, data);
@@ -257,7 +266,8 @@ impl StorageBackend for Backend {
     fn sync_data(&self) -> io::Result<()> {
         // Readers are not held up by the syncs. There is only one writer, who waits for this.
         let sums = {
-            let state = &mut *self.state.write();
+            let state = self.state.read();
+            let _writing = state.writing.lock();
             state.sums.write()?;
             state.sums.file()
         };
@@ -280,11 +290,11 @@ impl StorageBackend for Backend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let state = &mut *self.state.write();
         let (first, skip) = block_of(offset);
         if first > 0 {
-            return self.write_blocks(state, offset, data);
+            return self.write_blocks(&self.state.read(), offset, data);
         }
+        let state = &mut *self.state.write();
         let (within, behind) = data.split_at(data.len().min(BLOCK_BYTES - skip));
         // In memory until the next sync.
         state.first.resize(BLOCK_BYTES, 0);

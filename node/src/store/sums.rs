@@ -42,8 +42,8 @@ const BUILD_BLOCKS: usize = 256;
 pub(super) struct Sums {
     path: String,
     file: Arc<dyn DiskFile>,
-    /// Not in the file yet.
-    pending: BTreeMap<u64, u64>,
+    /// Not in the file yet. Never locked while the disk is waited for.
+    pending: Mutex<BTreeMap<u64, u64>>,
     /// The first block: what is on the disk, and what is about to be.
     first: (u64, u64),
     /// Blocks of which more than a bit is wrong.
@@ -52,7 +52,7 @@ pub(super) struct Sums {
 
 impl Sums {
     fn new(path: &str, file: Arc<dyn DiskFile>) -> Self {
-        let (pending, hopeless) = (BTreeMap::new(), Mutex::default());
+        let (pending, hopeless) = (Mutex::default(), Mutex::default());
         Self { path: path.to_owned(), file, pending, first: (0, 0), hopeless }
     }
 
@@ -154,10 +154,11 @@ impl Sums {
     }
 
     /// Keeps the sums of consecutive blocks, to be written by [`Self::write`].
-    pub(super) fn set(&mut self, first: u64, blocks: &[u8]) {
+    pub(super) fn set(&self, first: u64, blocks: &[u8]) {
         for (number, block) in (first..).zip(blocks.chunks(BLOCK_BYTES)) {
-            self.pending.insert(number, block_sum(number, block));
-            self.hopeless.get_mut().remove(&number);
+            let sum = block_sum(number, block);
+            self.pending.lock().insert(number, sum);
+            self.hopeless.lock().remove(&number);
         }
     }
 
@@ -166,8 +167,9 @@ impl Sums {
         self.first.1 = block_sum(0, block);
     }
 
-    /// Writes what is pending. To be synced before the first block is written.
-    pub(super) fn write(&mut self) -> io::Result<()> {
+    /// Writes what is pending. To be synced before the first block is written. The caller sees to it that nobody sets a
+    /// sum meanwhile.
+    pub(super) fn write(&self) -> io::Result<()> {
         let mut header = [0; HEADER_USED_BYTES];
         header[..4].copy_from_slice(MAGIC);
         header[4..8].copy_from_slice(&SUMS_FORMAT.to_le_bytes());
@@ -178,7 +180,8 @@ impl Sums {
         self.file.write_at(0, &header)?;
         let mut run = (0, Vec::new());
         // What is not written stays pending: an error leaves nothing half known.
-        for (&number, sum) in &self.pending {
+        let pending = self.pending.lock().clone();
+        for (number, sum) in pending {
             if run.0 + (run.1.len() / SUM_BYTES) as u64 != number {
                 self.write_run(&run)?;
                 run = (number, Vec::new());
@@ -186,7 +189,7 @@ impl Sums {
             run.1.extend_from_slice(&sum.to_le_bytes());
         }
         self.write_run(&run)?;
-        self.pending.clear();
+        self.pending.lock().clear();
         Ok(())
     }
 
@@ -213,19 +216,20 @@ impl Sums {
     /// which blocks that were, and whether any is damaged for good.
     pub(super) fn correct(&self, first: u64, blocks: &mut [u8]) -> io::Result<(Vec<u64>, bool)> {
         let count = blocks.len().div_ceil(BLOCK_BYTES);
-        let mut stored = vec![0; count * SUM_BYTES];
-        let there = self.file.len()?.saturating_sub(sum_offset(first));
-        // Behind the end of the file stand the sums of blocks that were never written.
-        let there = usize::try_from(there).unwrap_or(usize::MAX).min(stored.len());
-        if there > 0 {
-            self.file.read_at(sum_offset(first), &mut stored[..there])?;
-        }
+        // Before the file: what is not pending any more is there.
+        let pending: BTreeMap<u64, u64> = self
+            .pending
+            .lock()
+            .range(first..first + count as u64)
+            .map(|(number, sum)| (*number, *sum))
+            .collect();
+        let stored = self.stored(first, count)?;
         let (mut corrected, mut is_damaged) = (Vec::new(), false);
         for ((number, block), stored) in
             (first..).zip(blocks.chunks_mut(BLOCK_BYTES)).zip(stored.chunks_exact(SUM_BYTES))
         {
             let stored = u64::from_le_bytes(stored.try_into().expect("chunks of 8 bytes"));
-            let sum = self.pending.get(&number).copied().unwrap_or(stored);
+            let sum = pending.get(&number).copied().unwrap_or(stored);
             let is_sound = match sum {
                 0 => block.iter().all(|byte| *byte == 0),
                 // Or it is the sum that has changed.
@@ -245,6 +249,21 @@ impl Sums {
             is_damaged = true;
         }
         Ok((corrected, is_damaged))
+    }
+
+    /// What the file has for consecutive blocks. Behind its end stand the sums of blocks that were never written.
+    fn stored(&self, first: u64, count: usize) -> io::Result<Vec<u8>> {
+        let (at, bytes) = (sum_offset(first), count * SUM_BYTES);
+        // Its length is not asked first: that would be a third call to the system for each page.
+        match self.file.read(at, bytes) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                let there = usize::try_from(self.file.len()?.saturating_sub(at)).unwrap_or(bytes).min(bytes);
+                let mut stored = if there == 0 { Vec::new() } else { self.file.read(at, there)? };
+                stored.resize(bytes, 0);
+                Ok(stored)
+            }
+            stored => stored,
+        }
     }
 }
 
