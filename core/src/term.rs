@@ -1,7 +1,7 @@
 //! The order of everything: terms, ballots, versions.
 
 use alloc::string::String;
-use core::fmt::{self, Write as _};
+use core::fmt;
 use core::str::FromStr;
 
 use crate::error::Invalid;
@@ -111,16 +111,23 @@ impl fmt::Debug for Version {
 impl fmt::Display for Version {
     /// `config-round-seq-node` in hex without leading zeros.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Ballot { term, seq } = self.0;
-        write!(f, "{:x}-{:x}-{:x}-{:x}", term.config.0, term.round, seq, term.node.0)
+        f.write_str(&self.to_text())
     }
 }
 
 impl Version {
     /// Its text.
     pub fn to_text(&self) -> String {
-        let mut text = String::with_capacity(48);
-        write!(text, "{self}").expect("writing to a String cannot fail");
+        let Ballot { term, seq } = self.0;
+        let mut text = String::with_capacity(56);
+        // By hand: with `write!` this is a tenth of a listing.
+        for number in [term.config.0.into(), term.round.into(), seq.into(), term.node.0] {
+            let digits = (number | 1).ilog2() / 4;
+            let digit = |at: u32| char::from(b"0123456789abcdef"[(number >> (4 * at)) as usize & 15]);
+            text.extend((0..=digits).rev().map(digit));
+            text.push('-');
+        }
+        text.pop();
         text
     }
 }
@@ -131,16 +138,18 @@ impl FromStr for Version {
     fn from_str(text: &str) -> Result<Self, Invalid> {
         const WHAT: Invalid = Invalid::new("not a version: pass one exactly as it was given to you");
         // Only the canonical text is accepted, so that equal versions have equal texts.
-        let number = |part: Option<&str>, digits: usize| -> Result<u128, Invalid> {
+        let number = |part: Option<&[u8]>, digits: usize| -> Result<u128, Invalid> {
             let part = part.ok_or(WHAT)?;
-            let plain = part.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
-            if part.is_empty() || part.len() > digits || !plain || (part.len() > 1 && part.starts_with('0')) {
+            if part.is_empty() || part.len() > digits || (part.len() > 1 && part[0] == b'0') {
                 return Err(WHAT);
             }
-            u128::from_str_radix(part, 16).map_err(|_| WHAT)
+            part.iter().try_fold(0, |number, digit| match digit {
+                b'0'..=b'9' | b'a'..=b'f' => Ok(number << 4 | u128::from((digit & 15) + 9 * (digit >> 6))),
+                _ => Err(WHAT),
+            })
         };
         let narrow = |value: u128| u64::try_from(value).map_err(|_| WHAT);
-        let mut parts = text.split('-');
+        let mut parts = text.as_bytes().split(|byte| *byte == b'-');
         let config = ConfigVersion(narrow(number(parts.next(), 16)?)?);
         let round = narrow(number(parts.next(), 16)?)?;
         let seq = narrow(number(parts.next(), 16)?)?;

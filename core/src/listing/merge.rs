@@ -254,6 +254,7 @@ impl ListMerge {
                 (key, found)
             });
             self.found = alone.collect();
+            self.listing.objects.reserve(self.found.len().min(self.query.limit() - self.len()));
             return;
         }
         for Entry { key, ballot, record } in undecided {
@@ -370,7 +371,7 @@ impl ListMerge {
                     (None, Some(Doubt::Resolved(object))) => object,
                     (None, _) => None,
                 };
-                self.pass(Position::after(key.as_str()));
+                self.cursor.move_after(key.as_str());
                 let (version, object) = object.expect("it was judged to be there");
                 self.listing.objects.push((key, version, object));
             }

@@ -24,6 +24,14 @@ impl Position {
         Self::At([key.as_bytes(), &[0]].concat())
     }
 
+    /// The same, in the memory that it has.
+    pub(super) fn move_after(&mut self, key: &str) {
+        let Self::At(bytes) = self else { return *self = Self::after(key) };
+        bytes.clear();
+        bytes.extend_from_slice(key.as_bytes());
+        bytes.push(0);
+    }
+
     /// Above every key that starts with `prefix`, below every larger one.
     pub(super) fn after_prefix(prefix: &str) -> Self {
         let mut bytes = prefix.as_bytes().to_vec();

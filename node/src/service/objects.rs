@@ -232,11 +232,7 @@ impl<O: Operations> ObjectsService<O> {
         let query = request::list_query(&bucket, &prefix, &delimiter, &page_token, page_size)?;
         let page = self.operations().list(query, deadline).await?;
         Ok(v1::ListResponse {
-            objects: page
-                .objects
-                .iter()
-                .map(|(key, version, object)| object_info(key, *version, object))
-                .collect(),
+            objects: request::object_infos(page.objects),
             prefixes: page.prefixes,
             next_page_token: page
                 .next_after

@@ -161,6 +161,23 @@ pub fn object_info(key: &ObjectKey, version: Version, object: &Object) -> v1::Ob
     }
 }
 
+/// The same of a listing's objects.
+pub(super) fn object_infos(objects: Vec<(ObjectKey, Version, Object)>) -> Vec<v1::ObjectInfo> {
+    // In one piece of memory: one for each would be two, once it is shared with the encoder.
+    let hashes: Vec<_> = objects.iter().map(|(_, _, object)| object.hash).collect();
+    let mut hashes = Bytes::from(hashes.into_flattened());
+    let info = |(key, version, object): (ObjectKey, Version, Object)| v1::ObjectInfo {
+        key: key.as_str().to_owned(),
+        version: version.to_text(),
+        size: object.size,
+        content_type: object.content_type,
+        metadata: object.metadata,
+        hash: hashes.split_to(object.hash.len()),
+        modified_unix_ms: object.modified_unix_ms,
+    };
+    objects.into_iter().map(info).collect()
+}
+
 /// The object of a record that an operation answered. Errors with `NotFound` for a tombstone.
 pub(crate) fn object_of(record: &Record) -> Result<&Object, Error> {
     record.object().ok_or_else(|| Error::not_found(record.tombstone_version()))
