@@ -443,7 +443,10 @@ async fn a_folder_of_format_1_is_upgraded() {
         assert_holds(&store, "old", ballot(1, 1));
         assert_holds(&store, "new", ballot(1, 2));
         let identity = String::from_utf8(disk.contents()["identity"].clone()).unwrap();
-        assert!(identity.starts_with("format: 4\n") && identity.contains("checksum: "), "{identity}");
+        assert!(
+            identity.starts_with(&format!("format: {FORMAT}\n")) && identity.contains("checksum: "),
+            "{identity}"
+        );
         assert!(disk.contents().contains_key("heads.sums"));
         if !interrupted && power > 10 {
             return;

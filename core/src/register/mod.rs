@@ -7,6 +7,7 @@
 //! * [`decide`]: what a request does to a record, as a pure function.
 //! * [`read`]: a quorum read, which any replica may coordinate.
 //! * [`digest`]: what a replica holds, so that a new leader knows whether it holds what a majority does.
+//! * [`ranges`]: the same by ranges of keys, which tells where replicas differ.
 //! * [`compare`]: which keys a replica lacks, by what others list.
 //! * [`lost`]: what a replica with a damaged disk does not know any more.
 //! * [`purge`]: when tombstones go.
@@ -24,6 +25,7 @@ pub mod message;
 mod phase;
 pub mod purge;
 pub mod quorum;
+pub mod ranges;
 pub mod read;
 pub mod replica;
 mod slot;

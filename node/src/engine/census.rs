@@ -2,8 +2,8 @@
 //! asks how the cluster does is told the truth.
 //!
 //! A node compares digests of the partitions that it is to hold. As long as nothing is lacking, that takes a message of
-//! some hundred bytes to each other node. Where a digest stays another one, keys are compared as for a partition that
-//! moves here.
+//! some hundred bytes to each other node. Where a digest stays another one, those of its ranges of keys tell
+//! where ([`super::ranges`]), and the keys there are compared as for a partition that moves here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -14,13 +14,14 @@ use futures_util::future::join_all;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::Digest;
+use holdfast_core::register::ranges::KeyRange;
 use holdfast_core::sometimes;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::catch_up::{Copied, Refusals};
+use super::fetch::{Copied, Refusals, Sources};
 use super::{ClusterView, Inner};
 
 /// Where nothing is lacking.
@@ -62,6 +63,8 @@ struct Rounds {
     different: BTreeMap<Partition, u8>,
     /// The own digests in the last round.
     own: Box<[Digest]>,
+    /// How often the keys of a partition were compared with nothing found to fetch, while it had this digest here.
+    in_vain: BTreeMap<Partition, (Digest, u8)>,
     rests_until: Option<Instant>,
     refusals: Refusals,
     /// When all nodes were asked last, also those that share no partition with this one.
@@ -83,7 +86,9 @@ pub(super) async fn compare_replicas(inner: Weak<Inner>) {
         };
         let pause = if rounds.different.is_empty() { EVERY } else { AGAIN };
         if lacking {
-            sleep(soon).await;
+            // What waits for the rest to end need not wait for another pause.
+            let rest = rounds.rests_until.and_then(|until| until.checked_duration_since(Instant::now()));
+            sleep(rest.map_or(soon, |rest| rest.clamp(SOON, soon))).await;
             soon = (2 * soon).min(SOON_MAX);
         } else if timeout(pause, wanted.notified()).await.is_ok() {
             soon = SOON;
@@ -117,6 +122,7 @@ impl Inner {
             &unsure | &(shared - answers.get(node).map_or(&nothing, |told| &told.same))
         });
         rounds.different.retain(|partition, _| unsure.contains(*partition));
+        rounds.in_vain.retain(|partition, _| unsure.contains(*partition));
         let mut doubtful = BTreeMap::new();
         let mut mine = &held - &unsure;
         for partition in unsure.iter() {
@@ -127,6 +133,7 @@ impl Inner {
             // What was chosen before is on one of a majority that holds the same, and so on all of it.
             if 2 * count(&|told| told.same.contains(partition)) > replicas.len() {
                 rounds.different.remove(&partition);
+                rounds.in_vain.remove(&partition);
                 mine.insert(partition);
                 continue;
             }
@@ -175,7 +182,7 @@ impl Inner {
     async fn compare_keys(
         self: &Arc<Self>,
         view: &ClusterView,
-        doubtful: BTreeMap<Partition, Vec<NodeId>>,
+        mut doubtful: Sources,
         rounds: &mut Rounds,
         mine: &mut PartitionSet,
     ) {
@@ -183,14 +190,31 @@ impl Inner {
         let began = Instant::now();
         // Whatever was known of them before.
         *mine = &*mine - &doubtful.keys().copied().collect();
-        let Copied { complete, pages, is_refused } = self.copy(view, doubtful).await;
+        let before = self.store.digests();
+        let times_in_vain = |rounds: &Rounds, at: Partition| match rounds.in_vain.get(&at) {
+            Some((digest, times)) if *digest == before[at.index()] => *times,
+            _ => 0,
+        };
+        // The short digests of ranges may have hidden it. Only once: else it is the others who lack something.
+        let ranges = match doubtful.keys().any(|at| times_in_vain(rounds, *at) == 1) {
+            true => vec![KeyRange::default()],
+            false => self.differing_ranges(view, &mut doubtful).await,
+        };
+        let Copied { complete, pages, is_refused } = self.copy(view, doubtful, ranges).await;
+        let ms = began.elapsed().as_millis();
+        tracing::debug!(complete = complete.len(), pages, ms, "keys were compared with other replicas");
         rounds.refusals.on_fetched(is_refused);
         for partition in complete {
             rounds.different.remove(&partition);
+            let digest = self.store.digest(partition);
+            if digest == before[partition.index()] {
+                let times = times_in_vain(rounds, partition).saturating_add(1);
+                rounds.in_vain.insert(partition, (digest, times));
+            }
             mine.insert(partition);
         }
         self.census.lock().complete = mine.clone();
-        rounds.rests_until = Some(Instant::now() + RESTS * began.elapsed().min(pages * PAGE_TAKES_MAX));
+        rounds.rests_until = Some(Instant::now() + RESTS * began.elapsed().min((pages + 1) * PAGE_TAKES_MAX));
     }
 
     /// `None`: it does not answer.

@@ -12,7 +12,8 @@
 //! * `layouts`: layouts as nodes hear of them: from the registry, and from one another.
 //! * `controller`, `presence`: plan layouts, where this node is the one to do it. `operator`: what people want of them.
 //! * `catch_up`, `left_behind`: copy partitions that move here, and give up those that have moved away.
-//! * `census`: compares what replicas hold. `scrub`: reads again what this one holds.
+//! * `census`, `ranges`: compare what replicas hold. `fetch`: gets what this one lacks.
+//! * `scrub`: reads again what this one holds.
 //! * `copying`: has what is copied give way to clients. `reports`: what nodes tell of themselves.
 //! * `witnessed`: what a witness is told of it.
 //! * `duties`: what a node does by itself: first layout, taking its share of leaderships, ticks.
@@ -24,6 +25,7 @@ mod chunks;
 mod controller;
 mod copying;
 mod duties;
+mod fetch;
 mod forward;
 mod kept_view;
 mod layouts;
@@ -35,6 +37,7 @@ mod peers;
 mod presence;
 mod progress;
 mod purge;
+mod ranges;
 mod read;
 mod refill;
 mod reports;

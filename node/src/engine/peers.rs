@@ -86,6 +86,15 @@ impl PeerHandler for Engine {
                     });
                 });
             }
+            Ask::ListRanges(list) => {
+                let inner = inner.clone();
+                self.inner.store.aside_for_long(move |_| {
+                    reply(match inner.list_ranges(&list) {
+                        Ok(page) => Reply::ListRanges(page),
+                        Err(error) => Reply::Error((&error).into()),
+                    });
+                });
+            }
             Ask::Purge(asked) => inner.on_purge(asked, reply),
             Ask::Census(asked) => reply(Reply::Census(inner.on_census(&asked))),
             Ask::Report(asked) => reply(Reply::Report(inner.on_report(asked))),

@@ -13,7 +13,7 @@ use holdfast_core::record::Record;
 use holdfast_core::term::Ballot;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{Store, StoreError};
 use crate::env::{Blocking, real, tasks};
@@ -40,6 +40,8 @@ pub(super) struct Aside {
     /// When the oldest read in place began, and 1; 0: there is none.
     reading_since: AtomicU64,
     room: Arc<Semaphore>,
+    /// Work that takes long has one of those places at a time: clients need the others.
+    long: Semaphore,
 }
 
 impl Aside {
@@ -50,7 +52,20 @@ impl Aside {
             Blocking::Threads => Handle::current().metrics().num_workers() - 1,
         });
         let (slow_until, reading_since) = (AtomicU64::new(0), AtomicU64::new(0));
-        Self { blocking, places, start: Instant::now(), slow_until, reading_since, room }
+        Self {
+            blocking,
+            places,
+            start: Instant::now(),
+            slow_until,
+            reading_since,
+            room,
+            long: Semaphore::new(1),
+        }
+    }
+
+    /// Waits for the reads on other threads, unless the disk hangs, and lets no more begin while this is kept.
+    pub(super) async fn stop(&self) -> Option<SemaphorePermit<'_>> {
+        timeout(SLOW_FOR, self.room.acquire_many(ASIDE_MAX as u32)).await.ok()?.ok()
     }
 
     fn ms(&self) -> u64 {
@@ -122,19 +137,49 @@ impl Store {
         receiver.await.map_err(|_| StoreError::Closed)
     }
 
+    /// Has work that nobody needs yet carried out on another thread, where there are threads and the disk is not
+    /// waited for by many. Else it is dropped.
+    pub(super) fn meanwhile(&self, work: impl FnOnce(&Self) + Send + 'static) {
+        if self.aside.blocking == Blocking::InPlace {
+            return work(self);
+        }
+        let (Ok(runtime), Ok(turn)) = (Handle::try_current(), self.aside.room.clone().try_acquire_owned())
+        else {
+            return;
+        };
+        let store = self.clone();
+        real::begin_block(&runtime, move || {
+            work(&store);
+            drop(turn);
+        });
+    }
+
     /// Has work that reads much carried out: in place while reads are quick, else where it may block.
     pub fn aside(&self, work: impl FnOnce(&Self) + Send + 'static) {
         if let Some(_place) = self.aside.place() {
             return self.aside.watch(|| work(self));
         }
+        tasks::spawn(self.clone().elsewhere(work));
+    }
+
+    /// Has work carried out that takes long even where reads are quick.
+    pub fn aside_for_long(&self, work: impl FnOnce(&Self) + Send + 'static) {
+        if self.aside.blocking == Blocking::InPlace {
+            return work(self);
+        }
         let store = self.clone();
         tasks::spawn(async move {
-            let Ok(permit) = store.aside.room.clone().acquire_owned().await else { return };
-            real::block(move || {
-                work(&store);
-                drop(permit);
-            })
-            .await;
+            let _turn = store.aside.long.acquire().await;
+            store.clone().elsewhere(work).await;
         });
+    }
+
+    async fn elsewhere(self, work: impl FnOnce(&Self) + Send + 'static) {
+        let Ok(permit) = self.aside.room.clone().acquire_owned().await else { return };
+        real::block(move || {
+            work(&self);
+            drop(permit);
+        })
+        .await;
     }
 }

@@ -6,16 +6,13 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io;
-use std::ops::{Bound, Deref};
+use std::ops::Deref;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::record::Record;
 use holdfast_core::register::Purge;
-use holdfast_core::sometimes;
-use holdfast_core::term::{Ballot, Term};
+use holdfast_core::term::Term;
 use redb::{AccessGuard, Database, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _};
 use redb::{StorageError, Table, TableDefinition, TableError};
 
@@ -27,15 +24,17 @@ use super::base_files::{BASE_FILE, BaseFiles};
 use super::change::{Change, write_part};
 use super::error::{OpenError, StoreError, is_disk_full};
 use super::format::{self, Place};
-use super::memtable::{self, Generation};
-use super::record_cache::RecordCache;
-use super::tails;
+use super::memtable::Generation;
+use super::snapshot::Snapshot;
 use super::tally::{Counted, Tally};
+use super::{ranges, tails};
 
-const HEADS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("heads");
-const BODIES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("bodies");
+pub(super) const HEADS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("heads");
+pub(super) const BODIES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("bodies");
 /// The ends of some bodies; see [`tails`]. A version that knows none made no such table.
-const TAILS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("tails");
+pub(super) const TAILS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("tails");
+/// What `heads` has of each range of keys; see [`ranges`]. The first checkpoint makes it.
+pub(super) const RANGES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("ranges");
 const PROMISED: TableDefinition<'_, u16, &[u8]> = TableDefinition::new("promised");
 /// Which tombstones have gone. A version that knows no purges made no such table.
 const PURGED: TableDefinition<'_, u16, &[u8]> = TableDefinition::new("purged");
@@ -59,6 +58,14 @@ pub(super) enum CommitError {
     Damaged(String),
     /// The disk failed.
     Failed(String),
+}
+
+/// When a commit does what can wait.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Upkeep {
+    Now,
+    /// There is little room, or damage that it might meet.
+    Later,
 }
 
 /// What stands in the file besides records.
@@ -187,33 +194,30 @@ impl Base {
     /// Whether it holds no record and no promise.
     pub(super) fn is_unused(&self) -> Result<bool, OpenError> {
         let Some(meta) = self.meta()? else { return Ok(true) };
-        let heads = self.snapshot().map_err(OpenError::Damaged)?.range(&[], None, 1);
-        let heads = heads.map_err(|error| OpenError::Damaged(error.to_string()))?;
+        let heads = self.snapshot()?.range(&[], None, 1);
+        let heads = heads.map_err(|error| match error {
+            StoreError::Failed(why) => OpenError::Io(io::Error::other(why)),
+            error => OpenError::Damaged(error.to_string()),
+        })?;
         Ok(heads.is_empty() && meta.promised.is_empty())
     }
 
     /// A view of what is checkpointed now.
-    pub(super) fn snapshot(&self) -> Result<Snapshot, String> {
-        let open = || -> Result<Snapshot, redb::Error> {
-            let transaction = self.database.begin_read()?;
-            let (heads, bodies) = (transaction.open_table(HEADS)?, transaction.open_table(BODIES)?);
-            let tails = match transaction.open_table(TAILS) {
-                Err(TableError::TableDoesNotExist(_)) => None,
-                table => Some(table?),
-            };
-            Ok(Snapshot { heads, bodies, tails, records: RecordCache::new(), backend: self.backend.clone() })
-        };
-        guarded(open)?.map_err(|error| format!("reading {BASE_FILE} failed: {error}"))
+    pub(super) fn snapshot(&self) -> Result<Snapshot, OpenError> {
+        let open =
+            || Ok::<_, redb::Error>(Snapshot::new(&self.database.begin_read()?, self.backend.clone())?);
+        guarded(open).map_err(OpenError::Damaged)?.map_err(open_error)
     }
 
     /// Writes a generation in one durable transaction. From then on the log before `wal_first` is not needed; `None`:
     /// it is a part of one, and the log stays in force. Gives the bytes that are free within the file after it, where
-    /// `given_back` were before.
+    /// `given_back` were before. `upkeep`: whether ranges of keys are split and counted, too.
     pub(super) fn commit(
         &self,
         generation: &Generation,
         wal_first: Option<u64>,
         mut given_back: u64,
+        upkeep: Upkeep,
     ) -> Result<u64, CommitError> {
         let written = guarded(|| {
             self.write(|transaction| {
@@ -237,6 +241,9 @@ impl Base {
                     |change, old| tails::may_be_apart(change.key.len(), old.len()),
                 )?;
                 write_part(transaction, TAILS, &mut changes, |change| change.tail, |_, _| false)?;
+                let (mut rows, heads) = (transaction.open_table(RANGES)?, transaction.open_table(HEADS)?);
+                let keys_max = (upkeep == Upkeep::Now).then(|| self.options.range_keys_max());
+                ranges::follow(&mut rows, &heads, &changes, keys_max)?;
                 let mut tallies: BTreeMap<Partition, Tally> = BTreeMap::new();
                 let mut stored = transaction.open_table(DIGESTS)?;
                 for Change { key, head, body, tail, old, freed, .. } in changes {
@@ -361,137 +368,8 @@ fn read_tallies(table: &ReadOnlyTable<u16, &'static [u8]>) -> Result<Option<Box<
     Ok(Some(tallies))
 }
 
-/// Where a walk over keys begins.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Side {
-    /// At the lowest, upwards.
-    Front,
-    /// At the highest, downwards.
-    Back,
-}
-
-/// A consistent view of one checkpoint. Pages that it sees are not reused while it lives.
-pub(super) struct Snapshot {
-    heads: ReadOnlyTable<&'static [u8], &'static [u8]>,
-    bodies: ReadOnlyTable<&'static [u8], &'static [u8]>,
-    tails: Option<ReadOnlyTable<&'static [u8], &'static [u8]>>,
-    records: RecordCache,
-    backend: Backend,
-}
-
-impl Snapshot {
-    /// See [`Backend::check_seen`].
-    pub(super) fn check_seen(&self, from: u64) -> Option<(u64, io::Result<bool>)> {
-        self.backend.check_seen(from)
-    }
-
-    /// A key's record, its checksums verified when it was read from the file; the body only when it is asked for.
-    pub(super) fn record(&self, key: &[u8], with_body: bool) -> Result<Option<(Ballot, Record)>, StoreError> {
-        if let Some(cached) = self.records.get(key, with_body) {
-            return Ok(Some(cached));
-        }
-        let Some(entry) = self.find(key, with_body)? else { return Ok(None) };
-        sometimes!("a record is read from the checkpointed store");
-        let record = format::decode_entry(key, &entry, with_body)?;
-        self.records.insert(key, entry.ballot, &record);
-        Ok(Some((entry.ballot, record)))
-    }
-
-    /// Whether [`Self::record`] needs no file.
-    pub(super) fn is_cached(&self, key: &[u8], with_body: bool) -> bool {
-        self.records.get(key, with_body).is_some()
-    }
-
-    /// A key's entry, its checksum verified; the body only when it is asked for.
-    pub(super) fn find(&self, key: &[u8], with_body: bool) -> Result<Option<memtable::Entry>, StoreError> {
-        let get = || -> Result<Option<(Bytes, Option<Bytes>)>, StorageError> {
-            let Some(head) = self.heads.get(key)? else { return Ok(None) };
-            let head = Bytes::copy_from_slice(head.value());
-            let is_wanted = with_body && format::says_body(&head, Place::Beside);
-            Ok(Some((head, if is_wanted { self.body(key)? } else { None })))
-        };
-        let Some((head, body)) = read(get)? else { return Ok(None) };
-        let ballot = format::check(key, &head)?.ballot;
-        Ok(Some(memtable::Entry { ballot, head, body }))
-    }
-
-    fn body(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
-        let Some(body) = self.bodies.get(key)? else { return Ok(None) };
-        let tail = match &self.tails {
-            Some(tails) if tails::may_be_apart(key.len(), body.value().len()) => tails.get(key)?,
-            _ => None,
-        };
-        Ok(Some([body.value(), tail.as_ref().map_or(&[], AccessGuard::value)].concat().into()))
-    }
-
-    /// Heads within some bounds, beginning on one side, until there are `limit` of them; and whether that, or the end,
-    /// is why there are no more: else the next one is behind damage. What the disk refuses to read is an error: it may
-    /// be there later.
-    pub(super) fn walk(
-        &self,
-        bounds: (Bound<&[u8]>, Bound<&[u8]>),
-        side: Side,
-        limit: usize,
-    ) -> Result<(Vec<(Bytes, Bytes)>, bool), CommitError> {
-        let mut rows = Vec::new();
-        let walked = guarded(|| -> Result<(), StorageError> {
-            let mut range = self.heads.range::<&[u8]>(bounds)?;
-            while rows.len() < limit {
-                let row = match side {
-                    Side::Front => range.next(),
-                    Side::Back => range.next_back(),
-                };
-                let Some(row) = row else { break };
-                let (key, head) = row?;
-                rows.push((Bytes::copy_from_slice(key.value()), Bytes::copy_from_slice(head.value())));
-            }
-            Ok(())
-        });
-        match walked {
-            Ok(Err(error @ (StorageError::Io(_) | StorageError::PreviousIo))) => {
-                Err(CommitError::Failed(format!("reading {BASE_FILE} failed: {error}")))
-            }
-            walked => Ok((rows, matches!(walked, Ok(Ok(()))))),
-        }
-    }
-
-    /// Up to `limit` heads from `start` (inclusive) to `end` (exclusive; `None`: the end), in key order.
-    pub(super) fn range(
-        &self,
-        start: &[u8],
-        end: Option<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        let collect = || -> Result<Vec<(Bytes, Bytes)>, StorageError> {
-            let upper = end.map_or(Bound::Unbounded, Bound::Excluded);
-            let rows = self.heads.range::<&[u8]>((Bound::Included(start), upper))?;
-            // In one piece of memory: listings and comparisons walk over millions of rows.
-            let (mut all, mut lengths) = (Vec::new(), Vec::new());
-            for row in rows.take(limit) {
-                let (key, head) = row?;
-                all.extend_from_slice(key.value());
-                all.extend_from_slice(head.value());
-                lengths.push((key.value().len(), head.value().len()));
-            }
-            let mut all = Bytes::from(all);
-            Ok(lengths.into_iter().map(|(key, head)| (all.split_to(key), all.split_to(head))).collect())
-        };
-        read(collect)
-    }
-}
-
-/// Runs a read. redb trusts its file and may panic where that was altered: an error here, never a dead node.
-fn read<T>(work: impl FnOnce() -> Result<T, StorageError>) -> Result<T, StoreError> {
-    match guarded(work) {
-        Ok(Ok(value)) => Ok(value),
-        Ok(Err(StorageError::Corrupted(what))) | Err(what) => Err(StoreError::Integrity(what)),
-        // Something has panicked there before.
-        Ok(Err(error @ StorageError::LockPoisoned(_))) => Err(StoreError::Integrity(error.to_string())),
-        Ok(Err(error)) => Err(StoreError::Failed(format!("reading {BASE_FILE} failed: {error}"))),
-    }
-}
-
-fn guarded<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+/// Runs what redb may panic in, where its file was altered.
+pub(super) fn guarded<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     let outer = GUARDED.replace(true);
     // redb's own state stays sound behind its locks: it refuses them once poisoned.
     let done = catch_unwind(AssertUnwindSafe(work));

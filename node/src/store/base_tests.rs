@@ -1,10 +1,12 @@
 //! What a file of an earlier version lacks.
 
+use bytes::Bytes;
 use holdfast_core::history::History;
-use holdfast_core::record::{Object, State};
-use holdfast_core::term::{ConfigVersion, Version};
+use holdfast_core::record::{Object, Record, State};
+use holdfast_core::term::{Ballot, ConfigVersion, Version};
 
 use crate::env::real::RealDisk;
+use crate::store::memtable;
 
 use super::*;
 
@@ -33,7 +35,7 @@ fn generation(seq: u64, size: usize) -> Generation {
 }
 
 #[test]
-fn a_file_without_tails_is_read_and_gets_them() {
+fn a_file_without_tails_and_ranges_is_read_and_gets_them() {
     let folder = tempfile::tempdir().unwrap();
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(folder.path().to_owned()).unwrap());
     BaseFiles::IN_USE.create(&*disk).unwrap();
@@ -43,16 +45,21 @@ fn a_file_without_tails_is_read_and_gets_them() {
         let (_, record) = base.snapshot().unwrap().record(KEY, true).unwrap().unwrap();
         assert_eq!(record.body_len(), size);
     };
-    base.commit(&generation(1, 3000), Some(1), 0).unwrap();
+    base.commit(&generation(1, 3000), Some(1), 0, Upkeep::Now).unwrap();
     base.write(|transaction| {
-        assert!(transaction.delete_table(TAILS)?);
+        assert!(transaction.delete_table(TAILS)? && transaction.delete_table(RANGES)?);
         Ok(())
     })
     .unwrap();
     body_has(3000);
+    let all = Partition::all().collect();
+    let digest = || base.snapshot().unwrap().ranges(&all, &[]).unwrap().ranges[0].digest;
+    assert_eq!(digest(), None);
     for (seq, size) in (2..).zip([4096, 65_536, 3000, 8192]) {
-        base.commit(&generation(seq, size), Some(seq), 0).unwrap();
+        base.commit(&generation(seq, size), Some(seq), 0, Upkeep::Now).unwrap();
         body_has(size);
+        let tallies = base.meta().unwrap().unwrap().tallies.unwrap();
+        assert_eq!(digest(), Some(tallies[Partition::of_name(KEY).index()].digest.into()));
     }
 }
 
@@ -63,7 +70,7 @@ fn digests_of_format_3_are_counted_anew_with_their_amounts() {
     BaseFiles::IN_USE.create(&*disk).unwrap();
     let base = Base::open(disk, BaseFiles::IN_USE, &StoreOptions::new("test")).unwrap();
     base.initialise(NodeId(1), 1).unwrap();
-    base.commit(&generation(1, 3000), Some(1), 0).unwrap();
+    base.commit(&generation(1, 3000), Some(1), 0, Upkeep::Now).unwrap();
     let stored = || base.meta().unwrap().unwrap().tallies;
     let (tallies, partition) = (stored().unwrap(), Partition::of_name(KEY));
     let tally = tallies[partition.index()];

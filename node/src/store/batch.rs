@@ -411,6 +411,7 @@ impl<'a> Batch<'a> {
                     }
                     Change::Forgotten(key) => (frame.slice(key), None),
                 };
+                shared.expected.on_written(&key);
                 published.memtable.active.store(key, held);
             }
             published.memtable.active.log_bytes += frame.len() as u64;

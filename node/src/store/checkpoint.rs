@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 use crate::env::{Blocking, Disk, real, settle, tasks};
 
-use super::base::{Base, CommitError};
+use super::base::{Base, CommitError, Upkeep};
 use super::memtable::Generation;
 use super::shared::{CheckpointPhase, Shared, count};
 use super::wal::Wal;
@@ -50,7 +50,7 @@ pub(super) struct Job {
 }
 
 /// Records in one piece of a checkpoint that found no room. Each may change a page of heads, one of bodies and one of
-/// their ends, 4 KiB each: about 12 MiB, well below what a disk keeps free for checkpoints.
+/// their ends, 4 KiB each, and two of its range: up to 20 MiB, well below what a disk keeps free for checkpoints.
 const PIECE_RECORDS: usize = 1024;
 /// After so many that fit, one after the other, they grow: there may be room again.
 const PIECES_TO_GROW: usize = 32;
@@ -222,14 +222,16 @@ impl Checkpointer {
 
     fn commit_some(&self, some: &Generation, wal_first: Option<u64>) -> Result<(), CommitError> {
         let given_back = &self.shared.given_back;
-        let after = self.base.commit(some, wal_first, given_back.load(Ordering::Relaxed))?;
+        let is_at_ease = self.pieces.is_none() && self.on_damage == OnDamage::Fail;
+        let upkeep = if is_at_ease { Upkeep::Now } else { Upkeep::Later };
+        let after = self.base.commit(some, wal_first, given_back.load(Ordering::Relaxed), upkeep)?;
         given_back.store(after, Ordering::Relaxed);
         Ok(())
     }
 
     /// Shows readers what is in the file now; once a checkpoint has ended, the frozen generation goes.
     fn publish(&self, phase: CheckpointPhase) -> Result<(), String> {
-        let snapshot = Arc::new(self.base.snapshot()?);
+        let snapshot = Arc::new(self.base.snapshot().map_err(|error| error.to_string())?);
         // Dropped after the lock: freeing a generation takes a while.
         let (_old_base, _frozen) = {
             let mut published = self.shared.published.write();

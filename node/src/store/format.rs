@@ -22,9 +22,10 @@ use prost::Message as _;
 use super::error::StoreError;
 use super::memtable::Entry;
 
-/// The newest format of the data folder as a whole. 3: of a partition only the digest is kept, not the amount. 2: no
-/// body's end is kept apart either. 1: nor have redb's blocks checksums, or the identity.
-pub const FORMAT: u32 = 4;
+/// The newest format of the data folder as a whole. 4: ranges of keys have no digests. 3: of a partition only the
+/// digest is kept, not the amount. 2: no body's end is kept apart either. 1: nor have redb's blocks checksums, or the
+/// identity.
+pub const FORMAT: u32 = 5;
 /// The first one in which redb's blocks have checksums.
 pub(super) const FORMAT_SUMMED: u32 = 2;
 

@@ -16,12 +16,13 @@ use holdfast_core::sometimes;
 use crate::env::Disk;
 
 use super::StoreOptions;
-use super::base::{Base, CommitError, Meta, Side, Snapshot};
+use super::base::{Base, CommitError, Meta, Upkeep};
 use super::base_files::BaseFiles;
 use super::error::{OpenError, StoreError};
 use super::format::{self, Place};
 use super::lost;
 use super::memtable::{Entry, Generation};
+use super::snapshot::{Side, Snapshot};
 
 /// Heads that are read at a time.
 const PAGE: usize = 1000;
@@ -51,7 +52,7 @@ pub(super) fn mend(
     new.create(&**disk)?;
     let to = Base::open(Arc::clone(disk), new, options)?;
     to.initialise(meta.node, meta.wal_first)?;
-    let from = damaged.snapshot().map_err(OpenError::Damaged)?;
+    let from = damaged.snapshot()?;
     let mut mending = Mending {
         from,
         to,
@@ -237,7 +238,7 @@ impl Mending {
     }
 
     fn write(&mut self) -> Result<(), CommitError> {
-        self.to.commit(&std::mem::take(&mut self.some), Some(self.wal_first), 0).map(drop)
+        self.to.commit(&std::mem::take(&mut self.some), Some(self.wal_first), 0, Upkeep::Now).map(drop)
     }
 }
 

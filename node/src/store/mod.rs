@@ -24,11 +24,15 @@ mod memtable;
 mod mend;
 mod open;
 mod operation;
+mod options;
+mod ranges;
+mod read_ahead;
 mod record_cache;
 mod replay;
 mod room;
 mod scan;
 mod shared;
+mod snapshot;
 mod sums;
 mod tails;
 mod tally;
@@ -40,7 +44,6 @@ mod writer;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use holdfast_core::background::Amount;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, Partition, UploadId};
@@ -59,6 +62,8 @@ pub use base::is_guarded;
 pub use error::{OpenError, StoreError};
 pub use format::{BODY_INSIDE_BYTES_MAX, FORMAT};
 pub use operation::{ReplicaAnswer, ReplicaOp};
+pub use options::{CHECKPOINT_LOG_BYTES, CHECKPOINT_QUIET_S, StoreOptions};
+pub use ranges::RangePage;
 pub use scan::{BallotPage, Checked, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombstone, TombstonePage};
 
 pub(crate) use error::{is_disk_full, is_out_of_files};
@@ -70,6 +75,7 @@ use checkpoint::{CheckpointPolicy, Checkpoints};
 use open::Opened;
 use operation::{Done, OnDone, Task};
 pub use room::Room;
+use scan::Span;
 use shared::{Shared, count};
 use writer::{Command, Submission, Writer};
 
@@ -81,57 +87,6 @@ const QUEUE_KIB: u32 = 32 << 10;
 const SUBMISSION_BYTES_MAX: usize = 16 << 20;
 const _: () = assert!(SUBMISSION_BYTES_MAX <= (QUEUE_KIB as usize) << 10);
 const _: () = assert!(2 * SUBMISSION_BYTES_MAX <= frame::PAYLOAD_BYTES_MAX);
-
-/// Log bytes that begin a checkpoint where nothing else is asked: a replay of it takes well below a second.
-pub const CHECKPOINT_LOG_BYTES: u64 = 16 << 20;
-/// Seconds after the last write until the rest is checkpointed, where nothing else is asked.
-pub const CHECKPOINT_QUIET_S: u32 = 5;
-
-/// How a store is opened.
-#[derive(Clone, Debug)]
-pub struct StoreOptions {
-    /// The cluster's name, checked.
-    pub cluster: String,
-    /// Whether answers wait for the disk. Without, a power loss forgets promises and acknowledged writes, and may leave
-    /// a folder that does not open; a killed process loses nothing.
-    pub fsync: bool,
-    /// Memory for redb's pages.
-    pub cache_bytes: usize,
-    /// Log bytes that begin a checkpoint. At twice as many the writer waits for the checkpoint before.
-    pub checkpoint_log_bytes: u64,
-    /// How long after the last write the rest is checkpointed.
-    pub checkpoint_quiet: Duration,
-    /// Bytes of the disk that new objects must leave free, see [`Room`]; 0: none.
-    pub reserve_bytes: u64,
-    /// Whether records were found to be damaged: what can be read of them is copied to a new file before anything else.
-    pub mend: bool,
-    /// Damage that is met so long after the opening makes the store fail ([`Store::is_damaged`]), so that it is mended;
-    /// earlier, or with `None`, only what lies behind it cannot be read.
-    pub mend_after: Option<Duration>,
-    /// Whether parts of the file of records that the disk cannot read count as damaged. Otherwise the store fails: the
-    /// disk may be able to later.
-    pub accept_unreadable: bool,
-    /// Counts stored bytes that were found to be damaged, over several openings: the first of them ends a store.
-    pub integrity_errors: Arc<AtomicU64>,
-}
-
-impl StoreOptions {
-    /// What a node uses when nothing else is asked.
-    pub fn new(cluster: impl Into<String>) -> Self {
-        Self {
-            cluster: cluster.into(),
-            fsync: true,
-            cache_bytes: 16 << 20,
-            checkpoint_log_bytes: CHECKPOINT_LOG_BYTES,
-            checkpoint_quiet: Duration::from_secs(CHECKPOINT_QUIET_S.into()),
-            reserve_bytes: 0,
-            mend: false,
-            mend_after: None,
-            accept_unreadable: false,
-            integrity_errors: Arc::default(),
-        }
-    }
-}
 
 /// What a store has done since it was opened, and holds now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -260,7 +215,21 @@ impl Store {
         limit: usize,
     ) -> Result<ScanPage, StoreError> {
         self.shared.check()?;
-        scan::scan(&self.shared, bucket, prefix, start, limit)
+        let Some(span) = Span::new(bucket, prefix, start, limit) else {
+            return Ok(ScanPage { entries: Vec::new(), complete: true });
+        };
+        let (page, next) = read_ahead::page(&self.shared, &span)?;
+        if let Some(next) = next {
+            self.meanwhile(move |store| next.read(&store.shared));
+        }
+        Ok(page)
+    }
+
+    /// The digests of what is durably held of some partitions, in the ranges of keys from the bound `from` on (empty:
+    /// from the first); as many as one call looks at. Errors with [`StoreError::Lost`] where something may be missing.
+    pub fn ranges(&self, partitions: &PartitionSet, from: &[u8]) -> Result<RangePage, StoreError> {
+        self.shared.check()?;
+        ranges::page(&self.shared, partitions, from)
     }
 
     /// What is accepted in some partitions, after the stored key `after`, up to and with `until` (`None`: to the last);
@@ -519,6 +488,8 @@ impl Store {
 
     /// Carries out what is queued, checkpoints, and gives the folder free. Later operations are refused.
     pub async fn close(&self) -> Result<(), StoreError> {
+        // A page that is read ahead would take the closed file for one that has failed.
+        let _no_reads = self.aside.stop().await;
         let (sender, receiver) = oneshot::channel();
         let _ = self.commands.send(Command::Close(sender)).await;
         // The sender is dropped when the writer has ended, or had before.

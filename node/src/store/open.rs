@@ -143,7 +143,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         let known = &mut purged[partition.index()];
         *known = known.and(purge);
     }
-    let snapshot = Arc::new(base.snapshot().map_err(OpenError::Damaged)?);
+    let snapshot = Arc::new(base.snapshot()?);
     let mut tallies = match meta.tallies {
         Some(tallies) => tallies,
         None if on_damage == OnDamage::Fail => base.count_tallies(Some(meta.wal_first))?,

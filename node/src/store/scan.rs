@@ -55,37 +55,50 @@ pub struct BallotPage {
     pub reached: Option<Bytes>,
 }
 
-pub(super) fn scan(
-    shared: &Shared,
-    bucket: &BucketName,
-    prefix: &str,
-    start: ScanStart<'_>,
+/// The stored keys that a page is of.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Span {
+    /// Inclusive. `start < end`.
+    pub(super) start: Vec<u8>,
+    /// Exclusive; `None`: the last.
+    end: Option<Vec<u8>>,
     limit: usize,
-) -> Result<ScanPage, StoreError> {
-    let limit = limit.clamp(1, SCAN_ENTRIES_MAX);
-    let whole = |key: &str| [bucket.as_str().as_bytes(), b"\0", key.as_bytes()].concat();
-    let prefix = whole(prefix);
-    let end = after_prefix(prefix.clone());
-    let start = match start {
-        ScanStart::First => prefix.clone(),
-        ScanStart::From(key) => [bucket.as_str().as_bytes(), b"\0", key].concat(),
-        // The smallest key after it is it and a zero byte.
-        ScanStart::After(key) => whole(key).into_iter().chain([0]).collect(),
-        ScanStart::Past(common) => match after_prefix(whole(common)) {
-            Some(start) => start,
-            None => return Ok(ScanPage { entries: Vec::new(), complete: true }),
-        },
-    };
-    let start = start.max(prefix);
-    if end.as_ref().is_some_and(|end| start >= *end) {
-        return Ok(ScanPage { entries: Vec::new(), complete: true });
+}
+
+impl Span {
+    /// `None`: there are none.
+    pub(super) fn new(bucket: &BucketName, prefix: &str, start: ScanStart<'_>, limit: usize) -> Option<Self> {
+        let whole = |key: &str| [bucket.as_str().as_bytes(), b"\0", key.as_bytes()].concat();
+        let prefix = whole(prefix);
+        let end = after_prefix(prefix.clone());
+        let start = match start {
+            ScanStart::First => prefix.clone(),
+            ScanStart::From(key) => [bucket.as_str().as_bytes(), b"\0", key].concat(),
+            // The smallest key after it is it and a zero byte.
+            ScanStart::After(key) => whole(key).into_iter().chain([0]).collect(),
+            ScanStart::Past(common) => after_prefix(whole(common))?,
+        };
+        let (start, limit) = (start.max(prefix), limit.clamp(1, SCAN_ENTRIES_MAX));
+        end.as_ref().is_none_or(|end| start < *end).then_some(Self { start, end, limit })
     }
+
+    /// What follows a page of it. `None`: nothing.
+    pub(super) fn after(&self, page: &ScanPage) -> Option<Self> {
+        let last = page.entries.last().filter(|_| !page.complete)?;
+        let bucket = self.start.split_inclusive(|byte| *byte == 0).next()?;
+        let start = [bucket, last.key.as_str().as_bytes(), b"\0"].concat();
+        Some(Self { start, end: self.end.clone(), limit: self.limit })
+    }
+}
+
+pub(super) fn page(shared: &Shared, span: &Span) -> Result<ScanPage, StoreError> {
+    let (start, end, limit) = (&span.start, &span.end, span.limit);
     // One more than asked, to know whether there is more.
     let lost = shared.lost();
-    let rows = merged(shared, &start, end.as_deref(), limit + 1)?;
+    let rows = merged(shared, start, end.as_deref(), limit + 1)?;
     let complete = rows.len() <= limit;
     let reached = if complete { end.as_deref() } else { rows.last().map(|(key, _)| &key[..]) };
-    check_lost(lost.as_deref(), None, &start, reached)?;
+    check_lost(lost.as_deref(), None, start, reached)?;
     let entry = |(key, row): (Bytes, Row)| {
         let (ballot, record) = format::decode_listed(&key, row.head())?;
         let text = key.split(|byte| *byte == 0).nth(1).and_then(|text| std::str::from_utf8(text).ok());

@@ -20,11 +20,12 @@ use crate::env::witness::Witness;
 use crate::env::{Disk, Env};
 
 use super::StoreOptions;
-use super::base::Snapshot;
 use super::error::StoreError;
 use super::format;
 use super::memtable::{Entry, Held, Memtable};
+use super::read_ahead::Expected;
 use super::room::Room;
+use super::snapshot::Snapshot;
 use super::tally::Tally;
 use super::unmended;
 use crate::pulse::Pulse;
@@ -108,6 +109,7 @@ pub(super) struct Shared {
     pub(super) published: RwLock<Published>,
     pub(super) counters: Counters,
     pub(super) unnamed: Unnamed,
+    pub(super) expected: Expected,
     pub(super) room: watch::Sender<Room>,
     /// Bytes that were given back within redb's file and not taken again.
     pub(super) given_back: AtomicU64,
@@ -158,6 +160,7 @@ impl Shared {
                 ..Counters::default()
             },
             unnamed: Unnamed::default(),
+            expected: Expected::default(),
             room: watch::Sender::new(Room::Enough),
             given_back: AtomicU64::new(given_back),
             disk: Arc::clone(&env.disk),

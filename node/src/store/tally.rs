@@ -33,6 +33,10 @@ impl Counted {
         let bytes = ((key.len() + head.len()) as u64).saturating_add(format::says_bytes_elsewhere(head));
         Some(Self { ballot: format::says_ballot(head)?, amount: Amount::record(bytes) })
     }
+
+    pub(super) fn ballot(self) -> Ballot {
+        self.ballot
+    }
 }
 
 impl Tally {

@@ -48,6 +48,11 @@ pub async fn block(work: impl FnOnce() + Send + 'static) {
     drop(tokio::task::spawn_blocking(work).await);
 }
 
+/// The same, at once, for one who does not wait for it.
+pub fn begin_block(runtime: &tokio::runtime::Handle, work: impl FnOnce() + Send + 'static) {
+    drop(runtime.spawn_blocking(work));
+}
+
 /// Starts a thread of its own for blocking work. A panic in it ends the thread only.
 pub fn spawn_thread(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<thread::JoinHandle<()>> {
     thread::Builder::new().name(name.to_owned()).spawn(move || {

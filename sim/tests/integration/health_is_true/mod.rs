@@ -219,3 +219,19 @@ scenario!(a_node_that_is_back_is_not_whole_before_it_has_what_it_missed, options
     }
     assert_eq!(world.lacking_record("n1", &keys), None);
 });
+
+// Its links for bytes are not open yet when it asks first.
+scenario!(a_node_that_is_back_looks_for_what_it_missed_only_where_it_is, options(), |world| {
+    world.wait_whole();
+    write(world, (0..2 * KEYS).filter(|number| number % LARGE_ONE_IN != 0).collect());
+    world.run_for(CHECKPOINTED);
+    world.kill("n1");
+    write(world, vec![1]);
+    holdfast_core::sometimes::forget();
+    world.restart("n1");
+    world.wait_whole();
+    assert_eq!(world.unequal_replicas(), None);
+    let reached = sim::reach::reached();
+    assert!(reached.contains("the digests of ranges tell where replicas differ"));
+    assert!(!reached.contains("the digests of ranges leave all keys to be compared"));
+});
