@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use super::change::has_majority;
 use super::layout::Layout;
 use crate::ids::{NodeId, Partition};
+use crate::partition_set::PartitionSet;
 use crate::sometimes;
 
 /// How many partitions move at a time where nothing else is asked: an eighth of them.
@@ -25,6 +26,15 @@ impl Layout {
     /// How many are.
     pub fn moves(&self) -> usize {
         Partition::all().filter(|partition| self.is_to_move(*partition)).count()
+    }
+
+    /// Those of them that can: most of their replicas are there, and most of those that they are to have.
+    pub fn movable(&self, is_there: impl Fn(NodeId) -> bool) -> PartitionSet {
+        let can = |partition: &Partition| {
+            has_majority(&self.partition(*partition).replicas, &is_there)
+                && has_majority(self.goal_of(*partition), &is_there)
+        };
+        Partition::all().filter(|partition| self.is_to_move(*partition)).filter(can).collect()
     }
 
     /// This layout, which is to follow `last`, but that at most `wave` partitions move: those that it has begin are

@@ -114,3 +114,14 @@ proptest! {
         prop_assert_eq!(now.partitions, at_once.arrived(|_| true).partitions);
     }
 }
+
+#[test]
+fn what_is_queued_needs_its_nodes_as_what_moves_does() {
+    let (first, planned) = draining();
+    let now = planned.clone().in_waves(&first, 1, all, none);
+    assert_eq!(now.movable(all).iter().count(), planned.moves());
+    let most = |node: NodeId| node.0 > 2;
+    assert_eq!(now.movable(most), planned.movable(most));
+    assert!(now.movable(most).iter().count() < planned.moves());
+    assert!(first.movable(all).is_empty());
+}

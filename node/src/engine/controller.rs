@@ -120,9 +120,9 @@ impl Inner {
             next = layout.arrived(|partition| arrived.contains(partition));
         }
         let full = self.full_nodes(seen);
-        // What has been copied would be thrown away, and most likely copied elsewhere a moment later.
-        let is_too_early =
-            !layout.nodes.keys().all(|node| answers(*node)) && next.served(answers) != served(&next);
+        // What has been copied would be thrown away, and what is queued forgotten: a moment later it might be planned
+        // to go elsewhere.
+        let is_too_early = next.movable(answers) != next.movable(|node| !silent.contains(&node));
         let settled = |version| (!is_too_early).then(|| (version, answering.clone(), full.clone()));
         if is_too_early {
             next = served(&next);

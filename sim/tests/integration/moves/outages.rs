@@ -37,6 +37,13 @@ fn a_move_ends_as_planned_whatever_befalls_controller_or_registry() {
     isolate::sweep(test, 0..SEEDS, 0, seed);
 }
 
+// It has started again, and plans when it hears enough nodes for what moves, but not for all that is queued.
+#[test]
+fn a_controller_that_has_just_started_forgets_no_queued_move() {
+    let test = concat!(module_path!(), "::a_controller_that_has_just_started_forgets_no_queued_move");
+    isolate::sweep(test, 900..901, 0, seed);
+}
+
 fn seed(seed: u64, trace: Trace) {
     let mut random = Random::new(seed, "outages");
     let number = usize::try_from(seed).unwrap();
