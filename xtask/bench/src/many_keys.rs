@@ -2,17 +2,21 @@
 //! and how soon a killed node serves them again.
 
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use std::{fs, process};
 
 use bytes::Bytes;
 use clap::Args;
 use hdrhistogram::Histogram;
 use holdfast::{Client, GetOptions, ListOptions, PutItem, PutOptions};
-use holdfast_tests::cluster::{Cluster, RegistryKind};
+use holdfast_tests::http;
+use holdfast_tests::node::{Node, NodeOptions, Registry};
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use crate::bars::Bar;
+use crate::large::median;
 use crate::{Failure, usage};
 
 pub(crate) const BUCKET: &str = "many";
@@ -32,7 +36,7 @@ const FILLED_WITHIN: Duration = Duration::from_secs(60);
 const P99_GROWTH_MAX: f64 = 1.5;
 const RESTART_MAX: Duration = Duration::from_secs(5);
 const LISTED_PER_S_MIN: f64 = 200_000.0;
-/// A restart that takes longer has failed.
+/// A restart that takes longer has failed, and so has a node that is not at rest by then.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// What `holdfast-bench many-keys` takes.
@@ -47,6 +51,12 @@ pub(crate) struct ManyKeysArguments {
     /// Objects in the end
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(i64::from(FEW) + 1..))]
     keys: u32,
+    /// Rounds, each of which measures a node with few objects, and then the one with many
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
+    rounds: u32,
+    /// Leaves the objects on the disk: the next run with as many need not store them again
+    #[arg(long)]
+    keep: bool,
 }
 
 /// Measures everything and says which bars are met.
@@ -55,49 +65,61 @@ pub(crate) fn run(arguments: &ManyKeysArguments) -> Result<(), Failure> {
     runtime.block_on(measure(arguments))
 }
 
-/// 99 of 100 operations take at most so long, in ms.
-struct P99 {
-    put: f64,
-    get: f64,
+/// A node on its own with the first `keys` objects, and what each round has measured there.
+struct Filled {
+    node: Node,
+    client: Client,
+    keys: u32,
+    /// 99 of 100 operations took at most so long, in ms.
+    put_p99: Vec<f64>,
+    /// While the node still checkpoints those puts, and when it has.
+    busy_get_p99: Vec<f64>,
+    get_p99: Vec<f64>,
 }
 
 async fn measure(arguments: &ManyKeysArguments) -> Result<(), Failure> {
-    let ManyKeysArguments { node_binary, data, keys } = arguments;
-    let mut cluster = Cluster::start_in(node_binary, data, 1, RegistryKind::Embedded, &[])?;
-    let client = Client::connect(cluster.urls())?;
-    fill(&client, 0..FEW, BODY_BYTES).await?;
-    let few = p99(&client, FEW).await?;
+    let ManyKeysArguments { node_binary, data, keys, rounds, keep } = arguments;
+    let folders = [FEW, *keys].map(|keys| data.join(format!("keys-{keys}")));
+    let measured = async {
+        let few = Filled::start(node_binary, &folders[0], FEW).await?;
+        let many = Filled::start(node_binary, &folders[1], *keys).await?;
+        compare(few, many, *rounds).await
+    };
+    let measured = measured.await;
+    let removed = folders.iter().filter(|_| !keep).try_for_each(fs::remove_dir_all);
+    measured?.iter().for_each(Bar::print);
+    Ok(removed?)
+}
+
+/// In turns: the machine's speed may be another one after the minutes that it takes to store the many.
+async fn compare(mut few: Filled, mut many: Filled, rounds: u32) -> Result<[Bar; 5], Failure> {
+    for round in 0..rounds {
+        // Other objects in each round and each run: the system would have them in its cache.
+        let first = process::id().wrapping_mul(100).wrapping_add(round).wrapping_mul(2 * OPERATIONS);
+        few.round(first).await?;
+        many.round(first).await?;
+    }
+    let keys = many.keys;
     let began = Instant::now();
-    fill(&client, FEW..*keys, BODY_BYTES).await?;
-    let puts_per_s = f64::from(keys - FEW) / began.elapsed().as_secs_f64();
-    println!("filled: {puts_per_s:.0} objects/s, {BATCH} with one call");
-    let many = p99(&client, *keys).await?;
-    let began = Instant::now();
-    let listed = list(&client).await?;
-    if listed != *keys as usize {
+    let listed = list(&many.client).await?;
+    if listed != keys as usize {
         return Err(format!("{listed} objects are listed, of {keys}").into());
     }
-    let listed_per_s = f64::from(*keys) / began.elapsed().as_secs_f64();
-    let memory = usage::resident(cluster.nodes[0].id()).map_or(0, |(_, peak)| peak >> 20);
+    let listed_per_s = f64::from(keys) / began.elapsed().as_secs_f64();
+    let memory = usage::resident(many.node.id()).map_or(0, |(_, peak)| peak >> 20);
     println!("memory of the node: at most {memory} MiB");
-    // So that there is a log to be read again.
-    fill(&client, 0..FEW, BODY_BYTES).await?;
-    cluster.nodes[0].kill()?;
-    let began = Instant::now();
-    cluster.nodes[0].restart()?;
-    cluster.nodes[0].wait_ready(PATIENCE)?;
-    Client::connect(cluster.urls())?.get(BUCKET, &key(0), GetOptions::default()).await?;
-    let restart = began.elapsed();
+    let restart = many.restart().await?;
     let growth = |what: &str, few: f64, many: f64| Bar {
         asked: format!(
             "p99 of a {what} among {keys} objects: at most {P99_GROWTH_MAX} times that among {FEW}, {few:.1} ms"
         ),
-        measured: format!("{many:.1} ms, {:.1} times", many / few),
+        measured: format!("{many:.1} ms, {:.2} times", many / few),
         met: many <= few * P99_GROWTH_MAX,
     };
-    let bars = [
-        growth("put", few.put, many.put),
-        growth("get", few.get, many.get),
+    Ok([
+        growth("put", median(&few.put_p99), median(&many.put_p99)),
+        growth("get just after puts", median(&few.busy_get_p99), median(&many.busy_get_p99)),
+        growth("get", median(&few.get_p99), median(&many.get_p99)),
         Bar {
             asked: format!("killed, until it serves again: at most {} s", RESTART_MAX.as_secs()),
             measured: format!("{:.2} s", restart.as_secs_f64()),
@@ -108,9 +130,112 @@ async fn measure(arguments: &ManyKeysArguments) -> Result<(), Failure> {
             measured: format!("{listed_per_s:.0}"),
             met: listed_per_s >= LISTED_PER_S_MIN,
         },
-    ];
-    bars.iter().for_each(Bar::print);
-    Ok(())
+    ])
+}
+
+impl Filled {
+    async fn start(binary: &Path, folder: &Path, keys: u32) -> Result<Self, Failure> {
+        let registry = Registry::Embedded(folder.join("registry"));
+        let mut node = Node::start(NodeOptions::new(binary, folder, "n1", registry))?;
+        node.wait_ready(PATIENCE)?;
+        let (client, done) = (Client::connect([node.url()])?, folder.join("filled"));
+        if done.exists() {
+            println!("{keys} objects are there from an earlier run");
+        } else {
+            let began = Instant::now();
+            fill(&client, 0..keys, BODY_BYTES).await?;
+            let puts_per_s = f64::from(keys) / began.elapsed().as_secs_f64();
+            println!("{keys} objects are stored: {puts_per_s:.0} a second, {BATCH} with one call");
+            fs::write(done, [])?;
+        }
+        let [put_p99, busy_get_p99, get_p99] = Default::default();
+        let filled = Self { node, client, keys, put_p99, busy_get_p99, get_p99 };
+        filled.rest().await?;
+        Ok(filled)
+    }
+
+    /// Puts, gets while the node still checkpoints those, and gets at rest. By the numbers from `first` on.
+    async fn round(&mut self, first: u32) -> Result<(), Failure> {
+        let keys = self.keys;
+        let put = move |client: Client, number| async move {
+            client.put(BUCKET, &key(number % keys), body(number, BODY_BYTES), PutOptions::default()).await?;
+            Ok(())
+        };
+        // Others than were put a moment ago.
+        let get = move |client: Client, number: u32| async move {
+            client.get(BUCKET, &key((number ^ 0x5555_5555) % keys), GetOptions::default()).await?;
+            Ok(())
+        };
+        self.put_p99.push(self.times("puts", first, put).await?);
+        self.busy_get_p99.push(self.times("gets after puts", first, get).await?);
+        self.rest().await?;
+        self.get_p99.push(self.times("gets", first.wrapping_add(OPERATIONS), get).await?);
+        Ok(())
+    }
+
+    /// Loops that each do one operation after the other, on objects all over the place. Answers the ms of 99 of 100, and
+    /// tells operations a second too: a stall holds up too few operations to show in the former.
+    async fn times<F>(
+        &self,
+        what: &str,
+        from: u32,
+        operation: impl Fn(Client, u32) -> F + Copy + Send + 'static,
+    ) -> Result<f64, Failure>
+    where
+        F: Future<Output = Result<(), Failure>> + Send,
+    {
+        let (mut loops, began, cpu) = (JoinSet::new(), Instant::now(), usage::cpu(&[self.node.id()]));
+        for first in 0..IN_FLIGHT {
+            let client = self.client.clone();
+            loops.spawn(async move {
+                let mut took = Histogram::<u64>::new(3)?;
+                for number in (first..OPERATIONS).step_by(IN_FLIGHT as usize) {
+                    let began = Instant::now();
+                    operation(client.clone(), number.wrapping_add(from).wrapping_mul(0x85eb_ca6b)).await?;
+                    took.record(u64::try_from(began.elapsed().as_micros())?)?;
+                }
+                Ok::<_, Failure>(took)
+            });
+        }
+        let mut all = Histogram::<u64>::new(3)?;
+        while let Some(ended) = loops.join_next().await {
+            all.add(ended??)?;
+        }
+        let [p50, p99, most] = [0.5, 0.99, 1.0].map(|part| all.value_at_quantile(part) as f64 / 1e3);
+        println!(
+            "{what:>15} among {:>8}: {:>6.0} a second, p50 {p50:>5.2} ms, p99 {p99:>5.2} ms, the slowest \
+             {most:>4.0} ms, {:>3} µs of the node's CPU each",
+            self.keys,
+            f64::from(OPERATIONS) / began.elapsed().as_secs_f64(),
+            (usage::cpu(&[self.node.id()]).saturating_sub(cpu) / OPERATIONS).as_micros()
+        );
+        Ok(p99)
+    }
+
+    /// Until all is checkpointed: that must not slow down what is measured on the other node.
+    async fn rest(&self) -> Result<(), Failure> {
+        let (url, began) = (format!("{}/metrics", self.node.url()), Instant::now());
+        while began.elapsed() < PATIENCE {
+            let metrics = http::request("GET", &url, &[], &[], PATIENCE)?.text();
+            if metrics.lines().any(|line| line == "holdfast_store_pending_log_bytes 0") {
+                return Ok(());
+            }
+            sleep(Duration::from_millis(200)).await;
+        }
+        Err("a node does not end its checkpoints".into())
+    }
+
+    /// Kills the node. From its start until it has served an object.
+    async fn restart(&mut self) -> Result<Duration, Failure> {
+        // So that there is a log to be read again.
+        fill(&self.client, 0..FEW, BODY_BYTES).await?;
+        self.node.kill()?;
+        let began = Instant::now();
+        self.node.restart()?;
+        self.node.wait_ready(PATIENCE)?;
+        Client::connect([self.node.url()])?.get(BUCKET, &key(0), GetOptions::default()).await?;
+        Ok(began.elapsed())
+    }
 }
 
 /// Neighbours by number are none by name, as with names that people or programs give.
@@ -156,60 +281,6 @@ pub(crate) fn body(number: u32, bytes: usize) -> Bytes {
     let mut body = vec![0; bytes];
     blake3::Hasher::new().update(&number.to_le_bytes()).finalize_xof().fill(&mut body);
     body.into()
-}
-
-/// Of operations on the first `keys` objects.
-async fn p99(client: &Client, keys: u32) -> Result<P99, Failure> {
-    let putting = client.clone();
-    let put = times(move |number| {
-        let client = putting.clone();
-        async move {
-            client.put(BUCKET, &key(number % keys), body(number, BODY_BYTES), PutOptions::default()).await?;
-            Ok(())
-        }
-    });
-    let (put, puts_per_s) = put.await?;
-    let getting = client.clone();
-    let get = times(move |number| {
-        let client = getting.clone();
-        async move {
-            // Others than were put a moment ago.
-            client.get(BUCKET, &key((number ^ 0x5555_5555) % keys), GetOptions::default()).await?;
-            Ok(())
-        }
-    });
-    let (get, gets_per_s) = get.await?;
-    println!(
-        "{keys} objects: 99 of 100 puts within {put:.1} ms, gets within {get:.1} ms; {puts_per_s:.0} and {gets_per_s:.0} a \
-         second"
-    );
-    Ok(P99 { put, get })
-}
-
-/// Loops that each do one operation after the other, on objects all over the place. The ms of 99 of 100, and operations
-/// a second: a stall holds up too few operations to show in the former.
-async fn times<F>(operation: impl Fn(u32) -> F + Clone + Send + 'static) -> Result<(f64, f64), Failure>
-where
-    F: Future<Output = Result<(), Failure>> + Send,
-{
-    let (mut loops, began) = (JoinSet::new(), Instant::now());
-    for first in 0..IN_FLIGHT {
-        let operation = operation.clone();
-        loops.spawn(async move {
-            let mut took = Histogram::<u64>::new(3)?;
-            for number in (first..OPERATIONS).step_by(IN_FLIGHT as usize) {
-                let began = Instant::now();
-                operation(number.wrapping_mul(0x85eb_ca6b)).await?;
-                took.record(u64::try_from(began.elapsed().as_micros())?)?;
-            }
-            Ok::<_, Failure>(took)
-        });
-    }
-    let mut all = Histogram::<u64>::new(3)?;
-    while let Some(ended) = loops.join_next().await {
-        all.add(ended??)?;
-    }
-    Ok((all.value_at_quantile(0.99) as f64 / 1e3, f64::from(OPERATIONS) / began.elapsed().as_secs_f64()))
 }
 
 async fn list(client: &Client) -> Result<usize, Failure> {
