@@ -8,53 +8,142 @@ mod store_fixture;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use crash_disk::{env, new_disk};
+use crash_disk::{SimDisk, env, new_disk};
 use node::env::{Blocking, Env};
-use node::store::Store;
+use node::store::{Holds, Store, StoreOptions};
 use slow_disk::{Reads, Slow};
-use store_fixture::{accept, ballot, name, options, record, stored};
+use store_fixture::{accept, assert_holds, ballot, name, options, record, stored};
 use tokio::sync::mpsc;
 
+const KEYS: usize = 200;
+
+type OnDone = Box<dyn FnOnce(Holds) + Send>;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_the_first_slow_read_is_waited_for() {
-    let (here, elsewhere) = slow_reads().await;
-    assert!(here > 0 && here < 10 && elsewhere > here, "{here} reads here, {elsewhere} elsewhere");
+async fn of_work_that_reads_much_only_the_first_slow_one_is_waited_for() {
+    let (here, elsewhere) = Bed::new().await.read_all(read_much).await;
+    assert!(here > 0 && here < 20 && elsewhere > here, "{here} reads here, {elsewhere} elsewhere");
 }
 
 /// The disk may hang, and the node with it.
 #[tokio::test]
-async fn the_only_thread_reads_nothing_itself() {
-    assert_eq!(slow_reads().await.0, 0);
+async fn the_only_thread_never_waits_for_the_disk() {
+    assert_eq!(Bed::new().await.read_all(read_much).await.0, 0);
+    assert_eq!(Bed::new().await.read_all(read_one).await.0, 0);
 }
 
-/// How many of some slow reads were carried out in place, and how many elsewhere.
-async fn slow_reads() -> (usize, usize) {
-    const KEYS: usize = 200;
-    let reads = Reads::quick();
-    let env = env(&new_disk(1), 1, Blocking::Threads);
-    let disk = Arc::new(Slow { disk: env.disk.clone(), reads: reads.clone() });
-    let env = Env { disk, ..env };
-    let keys: Vec<String> = (0..KEYS).map(|number| format!("k{number}")).collect();
-    let store = Store::open(&env, options()).await.unwrap();
-    for key in &keys {
-        stored(&store, accept(key, ballot(1, 1))).await;
+#[tokio::test]
+async fn what_the_system_has_in_memory_takes_no_other_thread() {
+    let bed = Bed::new().await;
+    bed.reads.cached_below.store(u64::MAX, Ordering::Relaxed);
+    assert_eq!(bed.read_all(read_one).await, (0, 0));
+}
+
+/// Wherever on its way through redb's pages that is.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_that_is_given_up_leaves_nothing_behind() {
+    for blocks in [1, 4, 8, 16, 32, 64] {
+        let bed = Bed::new().await;
+        bed.reads.cached_below.store(blocks * 4096, Ordering::Relaxed);
+        assert_eq!(bed.read_all(read_one).await.0, 0);
+        assert_eq!(bed.store.stats().integrity_errors, 0);
     }
-    store.close().await.unwrap();
-    // Nothing is in memory now.
-    let store = Store::open(&env, options()).await.unwrap();
-    reads.slow.store(true, Ordering::Relaxed);
-    let (sender, mut receiver) = mpsc::unbounded_channel();
-    for key in &keys {
-        let (sender, key) = (sender.clone(), key.clone());
-        store.read_then(name(&key), true, move |holds| sender.send((key, holds)).unwrap());
+}
+
+#[tokio::test]
+async fn what_is_read_at_once_is_compared_with_its_sum() {
+    let bed = Bed::new().await;
+    bed.reads.cached_below.store(u64::MAX, Ordering::Relaxed);
+    // Wherever a key stands: it would not be found.
+    bed.disk.edit("heads.redb", |bytes| {
+        for block in bytes.chunks_mut(4096) {
+            if let Some(at) = block.windows(4).position(|found| found == b"k123") {
+                block[at] ^= 1;
+            }
+        }
+    });
+    let (here, elsewhere) = bed.read_all(read_one).await;
+    assert!(here == 0 && elsewhere > 0, "{here} reads here, {elsewhere} elsewhere");
+    assert!(bed.store.stats().integrity_errors > 0);
+}
+
+/// The system tells of a failed write once.
+#[tokio::test]
+async fn a_checkpoint_of_which_a_part_has_not_reached_the_disk_keeps_the_log() {
+    let (env, _, reads) = slow_env();
+    let options = StoreOptions {
+        checkpoint_log_bytes: 1 << 30,
+        checkpoint_quiet: Duration::from_secs(600),
+        ..options()
+    };
+    // Some 80 MB of pages: less is not sent in parts.
+    let keys: Vec<String> = (0..16_000).map(|number| format!("k{number}")).collect();
+    let store = Store::open(&env, options.clone()).await.unwrap();
+    for keys in keys.chunks(500) {
+        let answers = store.apply_all(keys.iter().map(|key| accept(key, ballot(1, 1))).collect()).await;
+        assert!(answers.iter().all(Result::is_ok));
     }
-    drop(sender);
-    let mut answers = 0;
-    while let Some((key, holds)) = receiver.recv().await {
-        assert_eq!(holds.unwrap(), Some((ballot(1, 1), record(&name(&key), ballot(1, 1)))), "{key}");
-        answers += 1;
+    reads.write_back_fails.store(true, Ordering::Relaxed);
+    assert!(store.close().await.unwrap_err().to_string().contains("refused a block"));
+    let store = Store::open(&env, options).await.unwrap();
+    keys.iter().for_each(|key| assert_holds(&store, key, ballot(1, 1)));
+}
+
+fn slow_env() -> (Env, SimDisk, Arc<Reads>) {
+    let (disk, reads) = (new_disk(1), Reads::quick());
+    let env = env(&disk, 1, Blocking::Threads);
+    (Env { disk: Arc::new(Slow { disk: env.disk.clone(), reads: reads.clone() }), ..env }, disk, reads)
+}
+
+fn read_one(store: &Store, key: &str, on_done: OnDone) {
+    store.read_then(name(key), true, on_done);
+}
+
+fn read_much(store: &Store, key: &str, on_done: OnDone) {
+    let name = name(key);
+    store.aside(move |store| on_done(store.read(&name, true)));
+}
+
+/// A store that has none of its records in memory, on a slow disk.
+struct Bed {
+    store: Store,
+    disk: SimDisk,
+    reads: Arc<Reads>,
+}
+
+fn keys() -> impl Iterator<Item = String> {
+    (0..KEYS).map(|number| format!("k{number}"))
+}
+
+impl Bed {
+    async fn new() -> Self {
+        let (env, disk, reads) = slow_env();
+        let store = Store::open(&env, options()).await.unwrap();
+        for key in keys() {
+            stored(&store, accept(&key, ballot(1, 1))).await;
+        }
+        store.close().await.unwrap();
+        let store = Store::open(&env, options()).await.unwrap();
+        reads.slow.store(true, Ordering::Relaxed);
+        Self { store, disk, reads }
     }
-    assert_eq!(answers, KEYS);
-    (reads.here.load(Ordering::Relaxed), reads.elsewhere.load(Ordering::Relaxed))
+
+    /// How many reads of the disk that took in place, and how many elsewhere.
+    async fn read_all(&self, read: fn(&Store, &str, OnDone)) -> (usize, usize) {
+        let (sender, mut receiver) = mpsc::unbounded_channel();
+        for key in keys() {
+            let (sender, told) = (sender.clone(), key.clone());
+            read(&self.store, &key, Box::new(move |holds| sender.send((told, holds)).unwrap()));
+        }
+        drop(sender);
+        let mut answers = 0;
+        while let Some((key, holds)) = receiver.recv().await {
+            assert_eq!(holds.unwrap(), Some((ballot(1, 1), record(&name(&key), ballot(1, 1)))), "{key}");
+            answers += 1;
+        }
+        assert_eq!(answers, KEYS);
+        (self.reads.here.load(Ordering::Relaxed), self.reads.elsewhere.load(Ordering::Relaxed))
+    }
 }

@@ -100,6 +100,10 @@ pub trait DiskFile: Send + Sync + 'static {
         self.read_at(offset, &mut buffer)?;
         Ok(buffer)
     }
+    /// Fills `buffer` from `offset` if the system has all of that in memory. Whether it has; who cannot tell says no.
+    fn read_at_once(&self, _offset: u64, _buffer: &mut [u8]) -> bool {
+        false
+    }
     /// Writes all of `data` at `offset`, growing the file where needed.
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()>;
     /// Where the next byte is, at `offset` or after it, that was ever written; `None`: there is none. What lies between
@@ -118,6 +122,11 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Has the system write what is there to the device, and keep it in memory no longer than that takes: a sync has less
     /// to wait for then, and who reads it next asks the device. Only a hint.
     fn let_go(&self, _offset: u64, _bytes: u64) {}
+    /// Waits until the device has what was written, as the system may have it do at any time: nothing is promised by
+    /// that. Errors as [`Self::sync_data`], which may not tell of the same failure again.
+    fn write_back(&self) -> io::Result<()> {
+        Ok(())
+    }
     /// Makes what was written durable (fdatasync, with the length). After an error the file must not be used again.
     fn sync_data(&self) -> io::Result<()>;
 }

@@ -1,8 +1,9 @@
 //! Reads that may have to wait for the disk, kept away from those whom many wait for.
 //!
 //! From memory, or from the system's cache, a read takes less time than changing the thread. From a disk that must be
-//! asked it takes milliseconds, and a peer's stream that carries out many of them would look as if its node hung. So
-//! reads are carried out in place until one was slow; for a while after it they go to threads that may block.
+//! asked it takes milliseconds, and a peer's stream that carries out many of them would look as if its node hung. So a
+//! record is read in place as far as that needs no waiting ([`super::at_once`]), and else on a thread that may block.
+//! Work that reads much is carried out in place until a read was slow; for a while after it, it goes there too.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,9 +13,10 @@ use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Record;
 use holdfast_core::term::Ballot;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, oneshot};
 use tokio::time::{Instant, timeout};
 
+use super::format::storage_key;
 use super::{Store, StoreError};
 use crate::env::{Blocking, real, tasks};
 
@@ -27,7 +29,7 @@ const QUICK: Duration = Duration::from_millis(1);
 const SLOW_FOR: Duration = Duration::from_millis(500);
 /// Reads that wait for the disk at a time; more wait for their turn. Half of the runtime's threads for such work:
 /// others need some too.
-const ASIDE_MAX: usize = 8;
+const ASIDE_MAX: usize = 32;
 
 /// Whether reads are quick, and where they go when they are not.
 pub(super) struct Aside {
@@ -101,29 +103,36 @@ impl Store {
     /// As [`Self::read`], without keeping the caller waiting for a slow disk. `on_done` is called exactly once,
     /// possibly before this returns; it must not block.
     pub fn read_then(&self, name: ObjectName, with_body: bool, on_done: impl FnOnce(Holds) + Send + 'static) {
-        let place = self.aside.place();
-        if place.is_some() || self.shared.is_in_memory(&name, with_body) {
-            return on_done(self.aside.watch(|| self.read(&name, with_body)));
+        match self.read_here(&name, with_body) {
+            Some(holds) => on_done(holds),
+            None => self.elsewhere(move |store| on_done(store.aside.watch(|| store.read(&name, with_body)))),
         }
-        self.aside(move |store| on_done(store.aside.watch(|| store.read(&name, with_body))));
     }
 
     /// The same, for one who has nothing else to do. Who gives up before its turn comes leaves no read behind.
     pub async fn read_aside(&self, name: &ObjectName, with_body: bool) -> Holds {
-        let place = self.aside.place();
-        if place.is_some() || self.shared.is_in_memory(name, with_body) {
-            return self.aside.watch(|| self.read(name, with_body));
+        if let Some(holds) = self.read_here(name, with_body) {
+            return holds;
         }
         let Ok(turn) = self.aside.room.clone().acquire_owned().await else { return Err(StoreError::Closed) };
         let (sender, receiver) = oneshot::channel();
-        let (store, name) = (self.clone(), name.clone());
-        real::block(move || {
-            // Nobody waits for it any more, perhaps.
-            let _ = sender.send(store.aside.watch(|| store.read(&name, with_body)));
-            drop(turn);
-        })
-        .await;
+        let name = name.clone();
+        // Nobody waits for it any more, perhaps.
+        self.begin(turn, move |store| drop(sender.send(store.aside.watch(|| store.read(&name, with_body)))));
         receiver.await.unwrap_or(Err(StoreError::Closed))
+    }
+
+    /// `None`: it takes another thread.
+    fn read_here(&self, name: &ObjectName, with_body: bool) -> Option<Holds> {
+        if let Err(error) = self.shared.check() {
+            return Some(Err(error));
+        }
+        // An attempt may set the disk to work. One that is behind gets no more: when its queue is full, that waits too.
+        let tries_file = self.aside.room.available_permits() > 0;
+        match self.shared.record_at_once(&storage_key(name), with_body, tries_file) {
+            Some(holds) => Some(self.told(name, holds)),
+            None => (self.aside.blocking == Blocking::InPlace).then(|| self.read(name, with_body)),
+        }
     }
 
     /// As [`Self::aside`], with an answer. Errors with [`StoreError::Closed`] where the work panicked.
@@ -143,15 +152,9 @@ impl Store {
         if self.aside.blocking == Blocking::InPlace {
             return work(self);
         }
-        let (Ok(runtime), Ok(turn)) = (Handle::try_current(), self.aside.room.clone().try_acquire_owned())
-        else {
-            return;
-        };
-        let store = self.clone();
-        real::begin_block(&runtime, move || {
-            work(&store);
-            drop(turn);
-        });
+        if let (Ok(_), Ok(turn)) = (Handle::try_current(), self.aside.room.clone().try_acquire_owned()) {
+            self.begin(turn, work);
+        }
     }
 
     /// Has work that reads much carried out: in place while reads are quick, else where it may block.
@@ -159,7 +162,7 @@ impl Store {
         if let Some(_place) = self.aside.place() {
             return self.aside.watch(|| work(self));
         }
-        tasks::spawn(self.clone().elsewhere(work));
+        self.elsewhere(work);
     }
 
     /// Has work carried out that takes long even where reads are quick.
@@ -170,11 +173,26 @@ impl Store {
         let store = self.clone();
         tasks::spawn(async move {
             let _turn = store.aside.long.acquire().await;
-            store.clone().elsewhere(work).await;
+            store.clone().in_turn(work).await;
         });
     }
 
-    async fn elsewhere(self, work: impl FnOnce(&Self) + Send + 'static) {
+    fn elsewhere(&self, work: impl FnOnce(&Self) + Send + 'static) {
+        match self.aside.room.clone().try_acquire_owned() {
+            Ok(turn) => self.begin(turn, work),
+            Err(_) => drop(tasks::spawn(self.clone().in_turn(work))),
+        }
+    }
+
+    fn begin(&self, turn: OwnedSemaphorePermit, work: impl FnOnce(&Self) + Send + 'static) {
+        let store = self.clone();
+        real::begin_block(&Handle::current(), move || {
+            work(&store);
+            drop(turn);
+        });
+    }
+
+    async fn in_turn(self, work: impl FnOnce(&Self) + Send + 'static) {
         let Ok(permit) = self.aside.room.clone().acquire_owned().await else { return };
         real::block(move || {
             work(&self);

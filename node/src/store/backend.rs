@@ -12,10 +12,11 @@ use redb::StorageBackend;
 
 use crate::env::{Disk, DiskFile};
 
-use super::StoreOptions;
 use super::error::OpenError;
 use super::shared::count;
 use super::sums::{BLOCK_BYTES, Sums, is_unreadable};
+use super::write_back::WriteBack;
+use super::{StoreOptions, at_once};
 
 /// Blocks that are compared in one go: nobody writes meanwhile.
 const CHECKED_MAX: usize = 64;
@@ -31,6 +32,7 @@ pub(super) struct Backend {
     /// Shared by those who read and write blocks, who never meet in one: redb writes only what nobody reads. Were a block
     /// written under it alone, that would wait for all reads from the disk, and the next reads for that.
     state: Arc<RwLock<State>>,
+    write_back: Arc<WriteBack>,
 }
 
 struct State {
@@ -75,7 +77,7 @@ impl Backend {
             State { sums, writing: Mutex::new(()), seen: Mutex::default(), first, first_waits: false };
         let state = Arc::new(RwLock::new(state));
         let integrity_errors = Arc::clone(&options.integrity_errors);
-        Ok(Self { file, fsync, accept_unreadable, integrity_errors, state })
+        Ok(Self { file, fsync, accept_unreadable, integrity_errors, state, write_back: Arc::default() })
     }
 
     /// Compares what lies on the disk of the blocks that redb has seen, some from `from` on. Answers where to go on, and
@@ -118,6 +120,22 @@ impl Backend {
             self.file.write_at(0, &state.first[..there])?;
         }
         Ok(())
+    }
+
+    /// Reads whole blocks if they and their sums are at hand, and sound. Whether it has.
+    fn read_at_once(&self, offset: u64, blocks: &mut [u8]) -> bool {
+        let (first, skip) = block_of(offset);
+        // Who has it alone may be waiting for the disk.
+        let Some(state) = self.state.try_read() else { return false };
+        let is_read = first > 0
+            && skip == 0
+            && blocks.len().is_multiple_of(BLOCK_BYTES)
+            && self.file.read_at_once(offset, blocks)
+            && state.sums.are_sound_at_once(first, blocks);
+        if is_read {
+            state.seen.lock().note(first, blocks.len());
+        }
+        is_read
     }
 
     /// Reads consecutive blocks. One that the disk cannot read is a damaged one, where that was accepted.
@@ -228,6 +246,9 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        if at_once::is_wanted() {
+            return if self.read_at_once(offset, out) { Ok(()) } else { at_once::give_up() };
+        }
         let state = self.state.read();
         let (first, skip) = block_of(offset);
         if first == 0 {
@@ -264,6 +285,7 @@ impl StorageBackend for Backend {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.write_back.end()?;
         // Readers are not held up by the syncs. There is only one writer, who waits for this.
         let sums = {
             let state = self.state.read();
@@ -290,9 +312,17 @@ impl StorageBackend for Backend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        if at_once::is_wanted() {
+            // A reader is to make room in redb's cache. redb keeps the page then, and does not mind the error.
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
         let (first, skip) = block_of(offset);
         if first > 0 {
-            return self.write_blocks(&self.state.read(), offset, data);
+            self.write_blocks(&self.state.read(), offset, data)?;
+            if self.fsync {
+                self.write_back.on_written(&*self.file, offset);
+            }
+            return Ok(());
         }
         let state = &mut *self.state.write();
         let (within, behind) = data.split_at(data.len().min(BLOCK_BYTES - skip));

@@ -6,6 +6,7 @@
 //! in `docs/decisions/0002-write-ahead-log.md`.
 
 mod aside;
+mod at_once;
 mod backend;
 mod base;
 mod base_files;
@@ -39,6 +40,7 @@ mod tally;
 mod unmended;
 mod wal;
 mod witnessed;
+mod write_back;
 mod writer;
 
 use std::io;
@@ -48,9 +50,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use holdfast_core::background::Amount;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, Partition, UploadId};
 use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::record::Record;
 use holdfast_core::register::{Digest, Lost, Purge};
-use holdfast_core::term::{Ballot, Term};
+use holdfast_core::term::Term;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -197,12 +198,13 @@ impl Store {
     }
 
     /// What is durably accepted for a key; the body only when it is asked for. Does not wait for the writer.
-    pub fn read(&self, name: &ObjectName, with_body: bool) -> Result<Option<(Ballot, Record)>, StoreError> {
+    pub fn read(&self, name: &ObjectName, with_body: bool) -> Holds {
         self.shared.check()?;
-        let key = storage_key(name);
-        let holds = self.shared.record(&key, with_body)?;
-        witnessed::told(&self.shared, name, holds.as_ref().map(|(ballot, _)| *ballot));
-        Ok(holds)
+        self.told(name, self.shared.record(&storage_key(name), with_body))
+    }
+
+    fn told(&self, name: &ObjectName, holds: Holds) -> Holds {
+        holds.inspect(|holds| witnessed::told(&self.shared, name, holds.as_ref().map(|(ballot, _)| *ballot)))
     }
 
     /// The heads of a bucket in key order, from `start`, those with `prefix`: at most `limit` (and never more than

@@ -6,11 +6,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use holdfast_core::ids::{NodeId, ObjectName, Partition, UploadId};
-use holdfast_core::record::Record;
+use holdfast_core::ids::{NodeId, Partition, UploadId};
 use holdfast_core::register::{Digest, Lost, Purge};
 use holdfast_core::sometimes;
-use holdfast_core::term::{Ballot, Term};
+use holdfast_core::term::Term;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -19,7 +18,6 @@ use tokio_util::sync::CancellationToken;
 use crate::env::witness::Witness;
 use crate::env::{Disk, Env};
 
-use super::StoreOptions;
 use super::error::StoreError;
 use super::format;
 use super::memtable::{Entry, Held, Memtable};
@@ -27,7 +25,7 @@ use super::read_ahead::Expected;
 use super::room::Room;
 use super::snapshot::Snapshot;
 use super::tally::Tally;
-use super::unmended;
+use super::{Holds, StoreOptions, at_once, unmended};
 use crate::pulse::Pulse;
 
 /// The durable state, for readers.
@@ -242,23 +240,31 @@ impl Shared {
     }
 
     /// A key's record, durably.
-    pub(super) fn record(&self, key: &[u8], with_body: bool) -> Result<Option<(Ballot, Record)>, StoreError> {
+    pub(super) fn record(&self, key: &[u8], with_body: bool) -> Holds {
         let (entry, base, lost) = self.look_up(key)?;
         match entry {
-            Some(None) => Ok(None),
-            Some(Some(entry)) => {
-                let record = self.counted(format::decode_entry(key, &entry, with_body))?;
-                Ok(Some((entry.ballot, record)))
-            }
+            Some(held) => self.decoded(key, held, with_body),
             None => found_or_lost(key, lost, self.read_base(&base, |base| base.record(key, with_body))?),
         }
     }
 
-    /// Whether a key's record can be had without the file.
-    pub(super) fn is_in_memory(&self, name: &ObjectName, with_body: bool) -> bool {
-        let key = format::storage_key(name);
-        let published = self.published.read();
-        published.memtable.find(&key).is_some() || published.base.is_cached(&key, with_body)
+    /// The same, if it can be had without waiting for the disk. `tries_file`: from the system's cache, too.
+    pub(super) fn record_at_once(&self, key: &[u8], with_body: bool, tries_file: bool) -> Option<Holds> {
+        let (entry, base, lost) = match self.look_up(key) {
+            Ok(looked_up) => looked_up,
+            Err(error) => return Some(Err(error)),
+        };
+        let found = match entry {
+            Some(held) => return Some(self.decoded(key, held, with_body)),
+            None if tries_file => at_once::attempt(|| base.record(key, with_body))?,
+            None => Some(base.cached(key, with_body)?),
+        };
+        Some(found_or_lost(key, lost, found))
+    }
+
+    fn decoded(&self, key: &[u8], held: Held, with_body: bool) -> Holds {
+        let Some(entry) = held else { return Ok(None) };
+        Ok(Some((entry.ballot, self.counted(format::decode_entry(key, &entry, with_body))?)))
     }
 
     /// Reads from a snapshot, and again from its successor as often as redb's file was opened anew meanwhile: after

@@ -66,7 +66,7 @@ impl Snapshot {
 
     /// A key's record, its checksums verified when it was read from the file; the body only when it is asked for.
     pub(super) fn record(&self, key: &[u8], with_body: bool) -> Result<Option<(Ballot, Record)>, StoreError> {
-        if let Some(cached) = self.records.get(key, with_body) {
+        if let Some(cached) = self.cached(key, with_body) {
             return Ok(Some(cached));
         }
         let Some(entry) = self.find(key, with_body)? else { return Ok(None) };
@@ -76,9 +76,9 @@ impl Snapshot {
         Ok(Some((entry.ballot, record)))
     }
 
-    /// Whether [`Self::record`] needs no file.
-    pub(super) fn is_cached(&self, key: &[u8], with_body: bool) -> bool {
-        self.records.get(key, with_body).is_some()
+    /// The same, where that needs no file.
+    pub(super) fn cached(&self, key: &[u8], with_body: bool) -> Option<(Ballot, Record)> {
+        self.records.get(key, with_body)
     }
 
     /// A key's entry, its checksum verified; the body only when it is asked for.

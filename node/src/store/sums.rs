@@ -216,20 +216,9 @@ impl Sums {
     /// which blocks that were, and whether any is damaged for good.
     pub(super) fn correct(&self, first: u64, blocks: &mut [u8]) -> io::Result<(Vec<u64>, bool)> {
         let count = blocks.len().div_ceil(BLOCK_BYTES);
-        // Before the file: what is not pending any more is there.
-        let pending: BTreeMap<u64, u64> = self
-            .pending
-            .lock()
-            .range(first..first + count as u64)
-            .map(|(number, sum)| (*number, *sum))
-            .collect();
-        let stored = self.stored(first, count)?;
+        let sums = self.expected(first, count, || self.stored(first, count))?;
         let (mut corrected, mut is_damaged) = (Vec::new(), false);
-        for ((number, block), stored) in
-            (first..).zip(blocks.chunks_mut(BLOCK_BYTES)).zip(stored.chunks_exact(SUM_BYTES))
-        {
-            let stored = u64::from_le_bytes(stored.try_into().expect("chunks of 8 bytes"));
-            let sum = pending.get(&number).copied().unwrap_or(stored);
+        for ((number, block), sum) in (first..).zip(blocks.chunks_mut(BLOCK_BYTES)).zip(sums) {
             let is_sound = match sum {
                 0 => block.iter().all(|byte| *byte == 0),
                 // Or it is the sum that has changed.
@@ -249,6 +238,37 @@ impl Sums {
             is_damaged = true;
         }
         Ok((corrected, is_damaged))
+    }
+
+    /// Whether consecutive blocks are exactly what was written, as far as that can be told without waiting for the disk.
+    pub(super) fn are_sound_at_once(&self, first: u64, blocks: &[u8]) -> bool {
+        let count = blocks.len().div_ceil(BLOCK_BYTES);
+        let sums = self.expected(first, count, || {
+            let mut stored = vec![0; count * SUM_BYTES];
+            self.file.read_at_once(sum_offset(first), &mut stored).then_some(stored).ok_or(())
+        });
+        let found = (first..).zip(blocks.chunks(BLOCK_BYTES)).map(|(number, block)| block_sum(number, block));
+        sums.is_ok_and(|sums| found.eq(sums))
+    }
+
+    /// The sums of consecutive blocks. `stored`: reads what the file has for them.
+    fn expected<E>(
+        &self,
+        first: u64,
+        count: usize,
+        stored: impl FnOnce() -> Result<Vec<u8>, E>,
+    ) -> Result<Vec<u64>, E> {
+        // Before the file: what is not pending any more is there.
+        let pending: BTreeMap<u64, u64> = self
+            .pending
+            .lock()
+            .range(first..first + count as u64)
+            .map(|(number, sum)| (*number, *sum))
+            .collect();
+        let sum = |(number, stored): (u64, &[u8; SUM_BYTES])| {
+            pending.get(&number).copied().unwrap_or(u64::from_le_bytes(*stored))
+        };
+        Ok((first..).zip(stored()?.as_chunks().0).map(sum).collect())
     }
 
     /// What the file has for consecutive blocks. Behind its end stand the sums of blocks that were never written.

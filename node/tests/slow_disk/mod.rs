@@ -4,13 +4,13 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use node::env::{Disk, DiskFile};
 
-/// Of redb's file each read takes 5 ms, while it is slow. Counts those on one thread.
+/// Of redb's file and its sums each read takes 5 ms, while it is slow. Counts those on one thread.
 pub struct Slow {
     pub disk: Arc<dyn Disk>,
     pub reads: Arc<Reads>,
@@ -18,6 +18,10 @@ pub struct Slow {
 
 pub struct Reads {
     pub slow: AtomicBool,
+    /// The system has what lies below this offset in memory.
+    pub cached_below: AtomicU64,
+    /// The next write-back fails, and no sync tells of it again.
+    pub write_back_fails: AtomicBool,
     thread: ThreadId,
     pub here: AtomicUsize,
     pub elsewhere: AtomicUsize,
@@ -27,7 +31,16 @@ impl Reads {
     /// Quick ones. This thread is where those are counted that are made in place.
     pub fn quick() -> Arc<Self> {
         let (here, elsewhere) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Arc::new(Self { slow: AtomicBool::new(false), thread: thread::current().id(), here, elsewhere })
+        let (slow, cached_below) = (AtomicBool::new(false), AtomicU64::new(0));
+        let write_back_fails = AtomicBool::new(false);
+        Arc::new(Self {
+            slow,
+            cached_below,
+            write_back_fails,
+            thread: thread::current().id(),
+            here,
+            elsewhere,
+        })
     }
 }
 
@@ -44,6 +57,10 @@ impl DiskFile for SlowFile {
         self.0.read_at(offset, buffer)
     }
 
+    fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        offset < self.1.cached_below.load(Ordering::Relaxed) && self.0.read_at(offset, buffer).is_ok()
+    }
+
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.0.write_at(offset, data)
     }
@@ -56,6 +73,13 @@ impl DiskFile for SlowFile {
         self.0.set_len(len)
     }
 
+    fn write_back(&self) -> io::Result<()> {
+        match self.1.write_back_fails.swap(false, Ordering::Relaxed) {
+            true => Err(io::Error::other("the disk has refused a block")),
+            false => Ok(()),
+        }
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.0.sync_data()
     }
@@ -64,7 +88,7 @@ impl DiskFile for SlowFile {
 impl Disk for Slow {
     fn open(&self, path: &str, create: bool) -> io::Result<Box<dyn DiskFile>> {
         let file = self.disk.open(path, create)?;
-        Ok(if path == "heads.redb" { Box::new(SlowFile(file, self.reads.clone())) } else { file })
+        Ok(if path.starts_with("heads.") { Box::new(SlowFile(file, self.reads.clone())) } else { file })
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {

@@ -133,6 +133,13 @@ impl DiskFile for RealFile {
         Ok(buffer)
     }
 
+    /// Not every file system can, and since Linux 6.12 the read of what is missing begins with this.
+    #[cfg(target_os = "linux")]
+    fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        let (bytes, flags) = (buffer.len(), rustix::io::ReadWriteFlags::NOWAIT);
+        rustix::io::preadv2(&self.0, &mut [io::IoSliceMut::new(buffer)], offset, flags) == Ok(bytes)
+    }
+
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.0.write_all_at(data, offset)
     }
@@ -162,6 +169,23 @@ impl DiskFile for RealFile {
     fn let_go(&self, offset: u64, bytes: u64) {
         // What is not on the disk yet cannot be forgotten: Linux writes it then, and does not wait for that.
         let _ = rustix::fs::fadvise(&self.0, offset, NonZeroU64::new(bytes), Advice::DontNeed);
+    }
+
+    /// No sync: that would have the device empty its own cache each time, which takes some of them milliseconds.
+    #[cfg(target_os = "linux")]
+    #[allow(unsafe_code, reason = "neither rustix nor nix has this call")]
+    fn write_back(&self) -> io::Result<()> {
+        use std::os::fd::AsRawFd as _;
+
+        // SAFETY: it is given no memory, and the file is open. A length of 0 means up to the end.
+        let succeeds = |flags| unsafe { libc::sync_file_range(self.0.as_raw_fd(), 0, 0, flags) } == 0;
+        let waits = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+        if succeeds(waits | libc::SYNC_FILE_RANGE_WRITE) {
+            return Ok(());
+        }
+        let error = io::Error::last_os_error();
+        // Without flags it does nothing: where that fails too, a sandbox does not know the call or does not allow it.
+        if succeeds(0) { Err(error) } else { Ok(()) }
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -202,6 +226,18 @@ mod tests {
         disk.remove("a/b/e").unwrap();
         assert_eq!(disk.remove("a/b/e").unwrap_err().kind(), io::ErrorKind::NotFound);
         assert_eq!(disk.list("no/such").unwrap(), [""; 0]);
+    }
+
+    #[test]
+    fn a_read_at_once_gives_all_or_says_no() {
+        let (_folder, disk) = disk();
+        let file = disk.open("f", true).unwrap();
+        file.write_at(0, b"abcdef").unwrap();
+        file.write_back().unwrap();
+        let mut read = [0; 4];
+        // Whether it can depends on the file system.
+        assert!(!file.read_at_once(2, &mut read) || &read == b"cdef");
+        assert!(!file.read_at_once(3, &mut read));
     }
 
     #[test]
