@@ -72,14 +72,24 @@ async fn files_become(cluster: &Cluster, count: usize) {
     until(&format!("{count} files in all"), PATIENCE, || async { files(cluster).len() == count }).await;
 }
 
+/// Until each node has the first chunk of the first upload. A write promises a majority only, and a node that has just
+/// started may have no line to the third yet. Not sent again at once: a late copy would touch files that a test looks at.
+async fn begin_everywhere(cluster: &Cluster) {
+    until("each node has the first chunk", PATIENCE, || async {
+        connect(cluster).await.write(chunk(1, 0)).await.unwrap();
+        let all_have = tokio::time::timeout(PATIENCE / 10, files_become(cluster, 3));
+        all_have.await.is_ok()
+    })
+    .await;
+}
+
 #[test]
 fn bad_parts_are_refused_and_the_upload_goes_on() {
     let cluster = three_nodes(RegistryKind::Embedded);
     play(async {
         let mut raw = connect(&cluster).await;
-        raw.write(chunk(1, 0)).await.unwrap();
+        begin_everywhere(&cluster).await;
         raw.write(chunk(1, 2)).await.unwrap();
-        files_become(&cluster, 3).await;
         let wrong_hash = WriteChunkRequest { hash: vec![0; 32].into(), ..chunk(1, 1) };
         assert_refused(raw.write(wrong_hash).await, &Code::ChecksumMismatch, "send it again");
         assert!(counted_by_all(&cluster, "wrong_chunks") >= 2);
@@ -177,8 +187,7 @@ fn disks_that_fill_up_in_mid_upload_say_so_and_keep_nothing_of_it() {
     let mut cluster = three_nodes(RegistryKind::Embedded);
     play(async {
         client_of(&cluster).put(BUCKET, "film", "the old one", PutOptions::default()).await.unwrap();
-        connect(&cluster).await.write(chunk(1, 0)).await.unwrap();
-        files_become(&cluster, 3).await;
+        begin_everywhere(&cluster).await;
     });
     // The disk of a test is not filled up: nodes are told to keep more of it free than there is.
     restart_with(&mut cluster, &["--reserve", "8000Ti"]);
@@ -196,8 +205,7 @@ fn disks_that_fill_up_in_mid_upload_say_so_and_keep_nothing_of_it() {
 fn what_a_client_has_left_goes_though_nodes_are_started_more_often() {
     let mut cluster = three_nodes(RegistryKind::Embedded);
     play(async {
-        connect(&cluster).await.write(chunk(1, 0)).await.unwrap();
-        files_become(&cluster, 3).await;
+        begin_everywhere(&cluster).await;
         let old = files(&cluster);
         connect(&cluster).await.write(chunk(2, 0)).await.unwrap();
         files_become(&cluster, 6).await;
