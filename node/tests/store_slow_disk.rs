@@ -8,13 +8,12 @@ mod store_fixture;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use crash_disk::{SimDisk, env, new_disk};
 use node::env::{Blocking, Env};
-use node::store::{Holds, Store, StoreOptions};
+use node::store::{Holds, Store};
 use slow_disk::{Reads, Slow};
-use store_fixture::{accept, assert_holds, ballot, name, options, record, stored};
+use store_fixture::{accept, ballot, name, options, record, stored};
 use tokio::sync::mpsc;
 
 const KEYS: usize = 200;
@@ -69,34 +68,6 @@ async fn what_is_read_at_once_is_compared_with_its_sum() {
     assert!(bed.store.stats().integrity_errors > 0);
 }
 
-/// The system tells of a failed write once.
-#[tokio::test]
-async fn a_checkpoint_of_which_a_part_has_not_reached_the_disk_keeps_the_log() {
-    let (env, _, reads) = slow_env();
-    let options = StoreOptions {
-        checkpoint_log_bytes: 1 << 30,
-        checkpoint_quiet: Duration::from_secs(600),
-        ..options()
-    };
-    // Some 80 MB of pages: less is not sent in parts.
-    let keys: Vec<String> = (0..16_000).map(|number| format!("k{number}")).collect();
-    let store = Store::open(&env, options.clone()).await.unwrap();
-    for keys in keys.chunks(500) {
-        let answers = store.apply_all(keys.iter().map(|key| accept(key, ballot(1, 1))).collect()).await;
-        assert!(answers.iter().all(Result::is_ok));
-    }
-    reads.write_back_fails.store(true, Ordering::Relaxed);
-    assert!(store.close().await.unwrap_err().to_string().contains("refused a block"));
-    let store = Store::open(&env, options).await.unwrap();
-    keys.iter().for_each(|key| assert_holds(&store, key, ballot(1, 1)));
-}
-
-fn slow_env() -> (Env, SimDisk, Arc<Reads>) {
-    let (disk, reads) = (new_disk(1), Reads::quick());
-    let env = env(&disk, 1, Blocking::Threads);
-    (Env { disk: Arc::new(Slow { disk: env.disk.clone(), reads: reads.clone() }), ..env }, disk, reads)
-}
-
 fn read_one(store: &Store, key: &str, on_done: OnDone) {
     store.read_then(name(key), true, on_done);
 }
@@ -119,7 +90,9 @@ fn keys() -> impl Iterator<Item = String> {
 
 impl Bed {
     async fn new() -> Self {
-        let (env, disk, reads) = slow_env();
+        let (disk, reads) = (new_disk(1), Reads::quick());
+        let env = env(&disk, 1, Blocking::Threads);
+        let env = Env { disk: Arc::new(Slow { disk: env.disk.clone(), reads: reads.clone() }), ..env };
         let store = Store::open(&env, options()).await.unwrap();
         for key in keys() {
             stored(&store, accept(&key, ballot(1, 1))).await;

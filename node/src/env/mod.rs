@@ -122,11 +122,6 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Has the system write what is there to the device, and keep it in memory no longer than that takes: a sync has less
     /// to wait for then, and who reads it next asks the device. Only a hint.
     fn let_go(&self, _offset: u64, _bytes: u64) {}
-    /// Waits until the device has what was written, as the system may have it do at any time: nothing is promised by
-    /// that. Errors as [`Self::sync_data`], which may not tell of the same failure again.
-    fn write_back(&self) -> io::Result<()> {
-        Ok(())
-    }
     /// Makes what was written durable (fdatasync, with the length). After an error the file must not be used again.
     fn sync_data(&self) -> io::Result<()>;
 }

@@ -15,7 +15,6 @@ use crate::env::{Disk, DiskFile};
 use super::error::OpenError;
 use super::shared::count;
 use super::sums::{BLOCK_BYTES, Sums, is_unreadable};
-use super::write_back::WriteBack;
 use super::{StoreOptions, at_once};
 
 /// Blocks that are compared in one go: nobody writes meanwhile.
@@ -32,7 +31,6 @@ pub(super) struct Backend {
     /// Shared by those who read and write blocks, who never meet in one: redb writes only what nobody reads. Were a block
     /// written under it alone, that would wait for all reads from the disk, and the next reads for that.
     state: Arc<RwLock<State>>,
-    write_back: Arc<WriteBack>,
 }
 
 struct State {
@@ -77,7 +75,7 @@ impl Backend {
             State { sums, writing: Mutex::new(()), seen: Mutex::default(), first, first_waits: false };
         let state = Arc::new(RwLock::new(state));
         let integrity_errors = Arc::clone(&options.integrity_errors);
-        Ok(Self { file, fsync, accept_unreadable, integrity_errors, state, write_back: Arc::default() })
+        Ok(Self { file, fsync, accept_unreadable, integrity_errors, state })
     }
 
     /// Compares what lies on the disk of the blocks that redb has seen, some from `from` on. Answers where to go on, and
@@ -285,7 +283,6 @@ impl StorageBackend for Backend {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.write_back.end()?;
         // Readers are not held up by the syncs. There is only one writer, who waits for this.
         let sums = {
             let state = self.state.read();
@@ -318,11 +315,7 @@ impl StorageBackend for Backend {
         }
         let (first, skip) = block_of(offset);
         if first > 0 {
-            self.write_blocks(&self.state.read(), offset, data)?;
-            if self.fsync {
-                self.write_back.on_written(&*self.file, offset);
-            }
-            return Ok(());
+            return self.write_blocks(&self.state.read(), offset, data);
         }
         let state = &mut *self.state.write();
         let (within, behind) = data.split_at(data.len().min(BLOCK_BYTES - skip));

@@ -40,7 +40,6 @@ mod tally;
 mod unmended;
 mod wal;
 mod witnessed;
-mod write_back;
 mod writer;
 
 use std::io;

@@ -20,8 +20,6 @@ pub struct Reads {
     pub slow: AtomicBool,
     /// The system has what lies below this offset in memory.
     pub cached_below: AtomicU64,
-    /// The next write-back fails, and no sync tells of it again.
-    pub write_back_fails: AtomicBool,
     thread: ThreadId,
     pub here: AtomicUsize,
     pub elsewhere: AtomicUsize,
@@ -32,15 +30,7 @@ impl Reads {
     pub fn quick() -> Arc<Self> {
         let (here, elsewhere) = (AtomicUsize::new(0), AtomicUsize::new(0));
         let (slow, cached_below) = (AtomicBool::new(false), AtomicU64::new(0));
-        let write_back_fails = AtomicBool::new(false);
-        Arc::new(Self {
-            slow,
-            cached_below,
-            write_back_fails,
-            thread: thread::current().id(),
-            here,
-            elsewhere,
-        })
+        Arc::new(Self { slow, cached_below, thread: thread::current().id(), here, elsewhere })
     }
 }
 
@@ -71,13 +61,6 @@ impl DiskFile for SlowFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.0.set_len(len)
-    }
-
-    fn write_back(&self) -> io::Result<()> {
-        match self.1.write_back_fails.swap(false, Ordering::Relaxed) {
-            true => Err(io::Error::other("the disk has refused a block")),
-            false => Ok(()),
-        }
     }
 
     fn sync_data(&self) -> io::Result<()> {

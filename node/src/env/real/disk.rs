@@ -171,23 +171,6 @@ impl DiskFile for RealFile {
         let _ = rustix::fs::fadvise(&self.0, offset, NonZeroU64::new(bytes), Advice::DontNeed);
     }
 
-    /// No sync: that would have the device empty its own cache each time, which takes some of them milliseconds.
-    #[cfg(target_os = "linux")]
-    #[allow(unsafe_code, reason = "neither rustix nor nix has this call")]
-    fn write_back(&self) -> io::Result<()> {
-        use std::os::fd::AsRawFd as _;
-
-        // SAFETY: it is given no memory, and the file is open. A length of 0 means up to the end.
-        let succeeds = |flags| unsafe { libc::sync_file_range(self.0.as_raw_fd(), 0, 0, flags) } == 0;
-        let waits = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
-        if succeeds(waits | libc::SYNC_FILE_RANGE_WRITE) {
-            return Ok(());
-        }
-        let error = io::Error::last_os_error();
-        // Without flags it does nothing: where that fails too, a sandbox does not know the call or does not allow it.
-        if succeeds(0) { Err(error) } else { Ok(()) }
-    }
-
     fn sync_data(&self) -> io::Result<()> {
         self.0.sync_data()
     }
@@ -233,7 +216,6 @@ mod tests {
         let (_folder, disk) = disk();
         let file = disk.open("f", true).unwrap();
         file.write_at(0, b"abcdef").unwrap();
-        file.write_back().unwrap();
         let mut read = [0; 4];
         // Whether it can depends on the file system.
         assert!(!file.read_at_once(2, &mut read) || &read == b"cdef");
