@@ -219,6 +219,19 @@ async fn partitions_move_to_a_new_node_and_away_from_a_drained_one() {
         let read = members[key as usize % 4].engine.get(name(key), soon()).await.unwrap();
         assert_eq!(read.object().unwrap().body.as_deref(), Some(wanted.as_bytes()), "{key}");
     }
+    // Also the node that keeps nothing tells who leads.
+    let leads = async |engine: &Engine| -> Vec<u32> {
+        engine.status(false).await.nodes.iter().map(|node| node.leads).collect()
+    };
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let is_shared = |leads: Vec<u32>| {
+        leads.iter().zip(&shares).all(|(leads, held)| (*leads == 0) == (*held == 0))
+            && leads.iter().sum::<u32>() == 1024
+    };
+    while !is_shared(leads(&members[1].engine).await) {
+        assert!(Instant::now() < deadline, "{:?}", leads(&members[1].engine).await);
+        sleep(Duration::from_millis(100)).await;
+    }
 }
 
 /// What a node said before it stopped is old news when it is back: `node cluster wait` would return too early, and the

@@ -220,6 +220,7 @@ fn state_text(status: &ClusterStatus, node: &NodeStatus) -> &'static str {
         (true, true, true) => "up",
         (true, false, true) => "up, not registered",
         (true, _, false) => "up, not in the layout",
+        (false, false, true) if node.leaving == "drained" && node.replica_of == 0 => "drained and stopped",
         (false, true, _) => "not reached",
         (false, false, _) => "down",
     }

@@ -72,6 +72,7 @@ impl Inner {
             copy_rate_max: self.copying.bytes_per_s_max(),
             operations: strain.operations,
             slow_operations: strain.slow,
+            leads: Some(Partition::all().map(|partition| u32::from(self.is_leader(partition))).sum()),
         };
         let each = amounts.iter().filter(|_| asked.by_partition);
         let (records, bytes) = each.map(|amount| (amount.records, amount.bytes)).unzip();

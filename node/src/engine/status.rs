@@ -88,6 +88,12 @@ impl Inner {
             })
     }
 
+    /// Whether this node keeps a partition, and knows of no later term there than one of its own.
+    pub(super) fn is_leader(&self, partition: Partition) -> bool {
+        self.leadership(partition).highest.node == self.me
+            && self.view().is_some_and(|view| view.quorum(partition).voters().contains(&self.me))
+    }
+
     /// Which process is the node now, as far as is known; 0: not.
     pub(super) fn life_of(&self, node: NodeId) -> u64 {
         if node == self.me {
@@ -143,7 +149,11 @@ impl Inner {
         let mut counts =
             v1::PartitionCounts { total: u32::from(Partition::COUNT), ..v1::PartitionCounts::default() };
         let part = |id| (id, Part { reachable: self.is_reachable(id), replica_of: 0, leads: 0 });
-        let mut known: BTreeMap<NodeId, Part> = known_nodes(&view).into_iter().map(part).collect();
+        // One that has left the layout and was stopped is not down: nobody waits for it.
+        let is_there = |(id, part): &(NodeId, Part)| {
+            part.reachable || view.layout.nodes.contains_key(id) || view.registered.contains(id)
+        };
+        let mut known: BTreeMap<_, _> = known_nodes(&view).into_iter().map(part).filter(is_there).collect();
         let census = self.census.lock();
         let complete = self.complete_on(&census);
         for partition in Partition::all() {
@@ -177,7 +187,7 @@ impl Inner {
         }
         let reports = self.reports.lock();
         let nodes = known.into_iter().map(|(id, Part { reachable, replica_of, leads })| {
-            let entry = view.nodes.get(&id);
+            let (entry, report) = (view.nodes.get(&id), reports.of(id).filter(|_| reachable));
             v1::NodeStatus {
                 node_id: id.to_string(),
                 client_url: entry.map(|entry| entry.client_url.clone()).unwrap_or_default(),
@@ -188,11 +198,12 @@ impl Inner {
                 leaving: leaving(&view.layout, id).to_owned(),
                 software_version: entry.map(|entry| entry.software_version.clone()).unwrap_or_default(),
                 replica_of,
-                leads,
+                // This node hears of terms only in the partitions that it keeps.
+                leads: report.and_then(|report| report.leads).unwrap_or(leads),
                 started_unix_ms: entry.map_or(0, |entry| entry.started_unix_ms),
                 capacity: entry.map_or(0, |entry| entry.capacity),
                 full: entry.is_some_and(|entry| entry.full),
-                report: reports.of(id).filter(|_| reachable),
+                report,
             }
         });
         status.nodes = nodes.collect();
