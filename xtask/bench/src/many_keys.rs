@@ -13,7 +13,7 @@ use holdfast::{Client, GetOptions, ListOptions, PutItem, PutOptions};
 use holdfast_tests::http;
 use holdfast_tests::node::{Node, NodeOptions, Registry};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 
 use crate::bars::Bar;
 use crate::large::median;
@@ -54,6 +54,9 @@ pub(crate) struct ManyKeysArguments {
     /// Rounds, each of which measures a node with few objects, and then the one with many
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
+    /// Operations begun in a second, on both nodes alike. Without it each follows the one before at once
+    #[arg(long, value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
+    rate: Option<u32>,
     /// Leaves the objects on the disk: the next run with as many need not store them again
     #[arg(long)]
     keep: bool,
@@ -70,6 +73,8 @@ struct Filled {
     node: Node,
     client: Client,
     keys: u32,
+    /// From the start of one operation to that of the next. `None`: as fast as they go.
+    interval: Option<Duration>,
     /// 99 of 100 operations took at most so long, in ms.
     put_p99: Vec<f64>,
     /// While the node still checkpoints those puts, and when it has.
@@ -78,11 +83,12 @@ struct Filled {
 }
 
 async fn measure(arguments: &ManyKeysArguments) -> Result<(), Failure> {
-    let ManyKeysArguments { node_binary, data, keys, rounds, keep } = arguments;
+    let ManyKeysArguments { node_binary, data, keys, rounds, rate, keep } = arguments;
+    let interval = rate.map(|rate| Duration::from_secs(1) / rate);
     let folders = [FEW, *keys].map(|keys| data.join(format!("keys-{keys}")));
     let measured = async {
-        let few = Filled::start(node_binary, &folders[0], FEW).await?;
-        let many = Filled::start(node_binary, &folders[1], *keys).await?;
+        let few = Filled::start(node_binary, &folders[0], FEW, interval).await?;
+        let many = Filled::start(node_binary, &folders[1], *keys, interval).await?;
         compare(few, many, *rounds).await
     };
     let measured = measured.await;
@@ -134,7 +140,12 @@ async fn compare(mut few: Filled, mut many: Filled, rounds: u32) -> Result<[Bar;
 }
 
 impl Filled {
-    async fn start(binary: &Path, folder: &Path, keys: u32) -> Result<Self, Failure> {
+    async fn start(
+        binary: &Path,
+        folder: &Path,
+        keys: u32,
+        interval: Option<Duration>,
+    ) -> Result<Self, Failure> {
         let registry = Registry::Embedded(folder.join("registry"));
         let mut node = Node::start(NodeOptions::new(binary, folder, "n1", registry))?;
         node.wait_ready(PATIENCE)?;
@@ -149,7 +160,7 @@ impl Filled {
             fs::write(done, [])?;
         }
         let [put_p99, busy_get_p99, get_p99] = Default::default();
-        let filled = Self { node, client, keys, put_p99, busy_get_p99, get_p99 };
+        let filled = Self { node, client, keys, interval, put_p99, busy_get_p99, get_p99 };
         filled.rest().await?;
         Ok(filled)
     }
@@ -186,11 +197,11 @@ impl Filled {
     {
         let (mut loops, began, cpu) = (JoinSet::new(), Instant::now(), usage::cpu(&[self.node.id()]));
         for first in 0..IN_FLIGHT {
-            let client = self.client.clone();
+            let (client, interval) = (self.client.clone(), self.interval);
             loops.spawn(async move {
                 let mut took = Histogram::<u64>::new(3)?;
                 for number in (first..OPERATIONS).step_by(IN_FLIGHT as usize) {
-                    let began = Instant::now();
+                    let began = turn(interval.map(|interval| began + interval * number)).await;
                     operation(client.clone(), number.wrapping_add(from).wrapping_mul(0x85eb_ca6b)).await?;
                     took.record(u64::try_from(began.elapsed().as_micros())?)?;
                 }
@@ -236,6 +247,16 @@ impl Filled {
         Client::connect([self.node.url()])?.get(BUCKET, &key(0), GetOptions::default()).await?;
         Ok(began.elapsed())
     }
+}
+
+/// Waits until an operation is due. Answers from when it counts: one that is late has waited for the node, too.
+async fn turn(due: Option<Instant>) -> Instant {
+    match due {
+        Some(due) if due <= Instant::now() => return due,
+        Some(due) => sleep_until(due.into()).await,
+        None => {}
+    }
+    Instant::now()
 }
 
 /// Neighbours by number are none by name, as with names that people or programs give.
