@@ -123,7 +123,7 @@ fn work(name: Name, full: bool) -> Result<Counts, String> {
             let mut docs = cargo(["doc", "--quiet", "--workspace", "--no-deps", "--document-private-items"]);
             done(build::run(docs.env("RUSTDOCFLAGS", "-D warnings")))
         }
-        Name::Crates => run_tests(&mut crate_tests(&["--workspace", "--exclude", "holdfast-tests"])),
+        Name::Crates => run_tests(&mut rust_tests(Name::Crates)),
         // There need not be any example: only a failure counts.
         Name::Doctests => done(build::run(&mut cargo(["test", "--quiet", "--workspace", "--doc"]))),
         Name::Typescript => {
@@ -132,7 +132,7 @@ fn work(name: Name, full: bool) -> Result<Counts, String> {
         }
         Name::Node => done(node_binary().map(|binary| println!("{}", binary.display()))),
         Name::E2e => {
-            let mut tests = crate_tests(&["--package", "holdfast-tests"]);
+            let mut tests = rust_tests(Name::E2e);
             if full {
                 tests.env("HOLDFAST_FULL", "1");
             }
@@ -167,23 +167,28 @@ fn clippy() -> Result<(), String> {
 }
 
 /// cargo nextest where it is installed, else cargo test. The end-to-end tests measure gaps: one at a time.
-fn crate_tests(packages: &[&str]) -> Command {
-    let alone = packages.contains(&"--package");
-    let mut command = if install::is_there("cargo-nextest") {
-        let mut command = cargo(["nextest", "run", "--no-fail-fast"]);
-        command.args(packages);
-        if alone {
+fn rust_tests(step: Name) -> Command {
+    let crates = ["--workspace", "--exclude", "holdfast-tests"];
+    let nextest = ["nextest", "run", "--no-fail-fast"];
+    let test = ["test", "--no-fail-fast", "--lib", "--bins", "--tests"];
+    let mut command = cargo([]);
+    match (install::is_there("cargo-nextest"), step == Name::E2e) {
+        (true, false) => command.args(nextest).args(crates),
+        // For one package alone cargo chooses other features, and compiles most crates anew.
+        (true, true) => command
+            .args(nextest)
+            .args(["--workspace", "--filterset", "package(holdfast-tests)"])
             // What the tests measured is printed too.
-            command.args(["--test-threads", "1", "--success-output", "immediate"]);
-        }
-        command
-    } else {
-        let mut command = cargo(["test", "--no-fail-fast", "--lib", "--bins", "--tests"]);
-        command.args(packages);
-        if alone {
-            command.args(["--", "--test-threads", "1", "--nocapture"]);
-        }
-        command
+            .args(["--test-threads", "1", "--success-output", "immediate"]),
+        (false, false) => command.args(test).args(crates),
+        (false, true) => command.args(test).args([
+            "--package",
+            "holdfast-tests",
+            "--",
+            "--test-threads",
+            "1",
+            "--nocapture",
+        ]),
     };
     command.env("RUST_BACKTRACE", "1");
     command
