@@ -6,14 +6,16 @@ mod crash_disk;
 mod slow_disk;
 mod store_fixture;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use crash_disk::{SimDisk, env, new_disk};
 use node::env::{Blocking, Env};
-use node::store::{Holds, Store};
+use node::store::{Holds, ReplicaOp, Store, StoreError, StoreOptions};
 use slow_disk::{Reads, Slow};
-use store_fixture::{accept, ballot, name, options, record, stored};
+use store_fixture::{accept, ballot, name, object, options, record, stored};
 use tokio::sync::mpsc;
 
 const KEYS: usize = 200;
@@ -68,6 +70,64 @@ async fn what_is_read_at_once_is_compared_with_its_sum() {
     assert!(bed.store.stats().integrity_errors > 0);
 }
 
+#[tokio::test]
+async fn a_disk_that_hangs_keeps_only_so_many_reads_waiting() {
+    const READS: usize = 40_000;
+    let bed = Bed::new().await;
+    let (sender, mut receiver) = mpsc::unbounded_channel();
+    let refused = {
+        let _hang = bed.reads.hang.write();
+        for key in keys().cycle().take(READS) {
+            let sender = sender.clone();
+            read_one(&bed.store, &key, Box::new(move |holds| sender.send(holds.err()).unwrap()));
+        }
+        let answers: Vec<_> = std::iter::from_fn(|| receiver.try_recv().ok()).collect();
+        assert!(answers.iter().all(|error| *error == Some(StoreError::Overloaded)));
+        bed.reads.slow.store(false, Ordering::Relaxed);
+        answers.len()
+    };
+    assert!((7_000..8_000).contains(&refused), "{refused}");
+    for _ in refused..READS {
+        assert_eq!(receiver.recv().await, Some(None));
+    }
+}
+
+/// In one transaction redb wrote each of them twice, and the disk got all of them with the sync.
+#[tokio::test]
+async fn a_checkpoint_of_scattered_keys_writes_each_page_once_and_sends_it_on_its_way() {
+    let (env, _, reads) = slow_env();
+    let options = StoreOptions { checkpoint_log_bytes: 1 << 30, cache_bytes: 4 << 20, ..options() };
+    let options = StoreOptions { checkpoint_quiet: Duration::from_secs(600), ..options };
+    let write = async |every: usize, ballot| {
+        let store = Store::open(&env, options.clone()).await.unwrap();
+        let accepts = (0..12_000).step_by(every).map(|number| ReplicaOp::Accept {
+            name: name(&format!("k{number:05}")),
+            ballot,
+            record: Arc::new(object(ballot, vec![7; 1024])),
+        });
+        for some in accepts.collect::<Vec<_>>().chunks(1000) {
+            assert!(store.apply_all(some.to_vec()).await.iter().all(Result::is_ok));
+        }
+        store.close().await.unwrap();
+        std::mem::take(&mut *reads.written.lock())
+    };
+    // New keys in a row are not parted: their pages lie together then.
+    assert!(!write(1, ballot(1, 1)).await.contains(&None));
+    let written = write(4, ballot(1, 2)).await;
+    let writes = written.iter().flatten().count();
+    let pages = written.iter().flatten().collect::<BTreeSet<_>>().len();
+    assert!(pages > 3_000 && writes < pages * 5 / 4, "{writes} writes of {pages} pages");
+    // The last ones are those that were still in redb's cache.
+    let at_once = written.split(Option::is_none).map(<[_]>::len).max().unwrap();
+    assert!(at_once < pages / 4, "{at_once} of {pages} pages at once");
+}
+
+fn slow_env() -> (Env, SimDisk, Arc<Reads>) {
+    let (disk, reads) = (new_disk(1), Reads::quick());
+    let env = env(&disk, 1, Blocking::Threads);
+    (Env { disk: Arc::new(Slow { disk: env.disk.clone(), reads: reads.clone() }), ..env }, disk, reads)
+}
+
 fn read_one(store: &Store, key: &str, on_done: OnDone) {
     store.read_then(name(key), true, on_done);
 }
@@ -84,15 +144,13 @@ struct Bed {
     reads: Arc<Reads>,
 }
 
-fn keys() -> impl Iterator<Item = String> {
+fn keys() -> impl Iterator<Item = String> + Clone {
     (0..KEYS).map(|number| format!("k{number}"))
 }
 
 impl Bed {
     async fn new() -> Self {
-        let (disk, reads) = (new_disk(1), Reads::quick());
-        let env = env(&disk, 1, Blocking::Threads);
-        let env = Env { disk: Arc::new(Slow { disk: env.disk.clone(), reads: reads.clone() }), ..env };
+        let (env, disk, reads) = slow_env();
         let store = Store::open(&env, options()).await.unwrap();
         for key in keys() {
             stored(&store, accept(&key, ballot(1, 1))).await;

@@ -122,6 +122,9 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Has the system write what is there to the device, and keep it in memory no longer than that takes: a sync has less
     /// to wait for then, and who reads it next asks the device. Only a hint.
     fn let_go(&self, _offset: u64, _bytes: u64) {}
+    /// Has the system begin to write what is there to the device, as it may at any time. Only a hint: a failure is told by
+    /// the next sync.
+    fn write_back(&self) {}
     /// Makes what was written durable (fdatasync, with the length). After an error the file must not be used again.
     fn sync_data(&self) -> io::Result<()>;
 }

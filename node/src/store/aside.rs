@@ -30,6 +30,9 @@ const SLOW_FOR: Duration = Duration::from_millis(500);
 /// Reads that wait for the disk at a time; more wait for their turn. Half of the runtime's threads for such work:
 /// others need some too.
 const ASIDE_MAX: usize = 32;
+/// Reads of records that may wait for their turn after their askers have gone; more are refused. Peers would add to
+/// them for as long as the disk hangs. Twice what one peer may have under way.
+const WAITING_MAX: usize = 32_768;
 
 /// Whether reads are quick, and where they go when they are not.
 pub(super) struct Aside {
@@ -42,6 +45,7 @@ pub(super) struct Aside {
     /// When the oldest read in place began, and 1; 0: there is none.
     reading_since: AtomicU64,
     room: Arc<Semaphore>,
+    waiting: Arc<Semaphore>,
     /// Work that takes long has one of those places at a time: clients need the others.
     long: Semaphore,
 }
@@ -61,6 +65,7 @@ impl Aside {
             slow_until,
             reading_since,
             room,
+            waiting: Arc::new(Semaphore::new(WAITING_MAX)),
             long: Semaphore::new(1),
         }
     }
@@ -101,12 +106,18 @@ impl Aside {
 
 impl Store {
     /// As [`Self::read`], without keeping the caller waiting for a slow disk. `on_done` is called exactly once,
-    /// possibly before this returns; it must not block.
+    /// possibly before this returns; it must not block. [`StoreError::Overloaded`]: thousands wait for the disk already.
     pub fn read_then(&self, name: ObjectName, with_body: bool, on_done: impl FnOnce(Holds) + Send + 'static) {
-        match self.read_here(&name, with_body) {
-            Some(holds) => on_done(holds),
-            None => self.elsewhere(move |store| on_done(store.aside.watch(|| store.read(&name, with_body)))),
+        if let Some(holds) = self.read_here(&name, with_body) {
+            return on_done(holds);
         }
+        let Ok(place) = self.aside.waiting.clone().try_acquire_owned() else {
+            return on_done(Err(StoreError::Overloaded));
+        };
+        self.elsewhere(move |store| {
+            drop(place);
+            on_done(store.aside.watch(|| store.read(&name, with_body)));
+        });
     }
 
     /// The same, for one who has nothing else to do. Who gives up before its turn comes leaves no read behind.

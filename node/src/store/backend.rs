@@ -1,6 +1,7 @@
 //! redb's storage on a [`DiskFile`], so that it runs unchanged on the simulated disk; every block that it reads is
 //! compared with its checksum ([`super::sums`]).
 
+use std::cell::Cell;
 use std::fmt;
 use std::io;
 use std::ops::Range;
@@ -20,6 +21,19 @@ use super::{StoreOptions, at_once};
 /// Blocks that are compared in one go: nobody writes meanwhile.
 const CHECKED_MAX: usize = 64;
 
+thread_local! {
+    static IS_READER: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs a read, which must not unwind. redb has readers write pages of a checkpoint's parts, to make room in its cache:
+/// they are refused, and it keeps the page then. So no write of theirs is late when the file is opened anew.
+pub(super) fn as_reader<T>(read: impl FnOnce() -> T) -> T {
+    IS_READER.set(true);
+    let done = read();
+    IS_READER.set(false);
+    done
+}
+
 /// One file for redb. Clones are the same file.
 #[derive(Clone)]
 pub(super) struct Backend {
@@ -35,8 +49,7 @@ pub(super) struct Backend {
 
 struct State {
     sums: Sums,
-    /// Held by who changes blocks or sums, or reads blocks that redb has not asked for. Readers write, too: redb has
-    /// them make room in its cache.
+    /// Held by who changes blocks or sums, or reads blocks that redb has not asked for.
     writing: Mutex<()>,
     /// redb may have these in memory, and not read them again.
     seen: Mutex<Seen>,
@@ -44,6 +57,8 @@ struct State {
     first: Vec<u8>,
     /// It was written and not synced yet: its sum must be on the disk before it.
     first_waits: bool,
+    /// Nothing is changed any more.
+    is_sealed: bool,
 }
 
 impl Backend {
@@ -71,11 +86,29 @@ impl Backend {
             // While what lies below is still one of the two that the sums allow.
             sync_first(&*file, &first[..there])?;
         }
-        let state =
-            State { sums, writing: Mutex::new(()), seen: Mutex::default(), first, first_waits: false };
+        let state = State {
+            sums,
+            writing: Mutex::new(()),
+            seen: Mutex::default(),
+            first,
+            first_waits: false,
+            is_sealed: false,
+        };
         let state = Arc::new(RwLock::new(state));
         let integrity_errors = Arc::clone(&options.integrity_errors);
         Ok(Self { file, fsync, accept_unreadable, integrity_errors, state })
+    }
+
+    /// Refuses all of redb's changes from now on: the file stays as after a crash.
+    pub(super) fn seal(&self) {
+        self.state.write().is_sealed = true;
+    }
+
+    /// Sends what was written on its way. Nothing refers to a block before the first one does, which waits for the sync.
+    pub(super) fn write_back(&self) {
+        if self.fsync {
+            self.file.write_back();
+        }
     }
 
     /// Compares what lies on the disk of the blocks that redb has seen, some from `from` on. Answers where to go on, and
@@ -278,6 +311,9 @@ impl StorageBackend for Backend {
     fn set_len(&self, len: u64) -> io::Result<()> {
         // Sums of blocks that are cut stay: whoever writes there again gives them new ones.
         let state = &mut *self.state.write();
+        if state.is_sealed {
+            return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+        }
         state.seen.get_mut().forget(len.div_ceil(BLOCK_BYTES as u64), usize::MAX);
         self.file.set_len(len)
     }
@@ -309,9 +345,8 @@ impl StorageBackend for Backend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        if at_once::is_wanted() {
-            // A reader is to make room in redb's cache. redb keeps the page then, and does not mind the error.
-            return Err(io::ErrorKind::WouldBlock.into());
+        if IS_READER.get() || self.state.read().is_sealed {
+            return Err(io::ErrorKind::ReadOnlyFilesystem.into());
         }
         let (first, skip) = block_of(offset);
         if first > 0 {

@@ -1,6 +1,6 @@
 //! The checkpointed store: redb, written only by checkpoints, read through one long-lived snapshot.
 //!
-//! Every commit here is rare and large. It runs with quick repair, so that an unclean stop costs no walk of the file.
+//! Every durable commit here is rare and large. It runs with quick repair, so that an unclean stop costs no walk of the file.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -12,22 +12,23 @@ use std::sync::Arc;
 
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::register::Purge;
+use holdfast_core::sometimes;
 use holdfast_core::term::Term;
 use redb::{AccessGuard, Database, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _};
-use redb::{StorageError, Table, TableDefinition, TableError};
+use redb::{Durability, StorageError, Table, TableDefinition, TableError, WriteTransaction};
 
 use crate::env::Disk;
 
 use super::StoreOptions;
 use super::backend::Backend;
 use super::base_files::{BASE_FILE, BaseFiles};
-use super::change::{Change, write_part};
+use super::change::{Change, write_column};
 use super::error::{OpenError, StoreError, is_disk_full};
 use super::format::{self, Place};
 use super::memtable::Generation;
 use super::snapshot::Snapshot;
 use super::tally::{Counted, Tally};
-use super::{ranges, tails};
+use super::{parts, ranges, tails};
 
 pub(super) const HEADS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("heads");
 pub(super) const BODIES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("bodies");
@@ -49,7 +50,7 @@ const META_DIGESTS_AT: &str = "digests_at";
 /// Bytes that are free within the file, about.
 const META_GIVEN_BACK: &str = "given_back";
 
-/// Why a checkpoint did not happen. The log still has everything.
+/// Why a checkpoint did not happen. The log still has everything; the file can be read, and not written any more.
 #[derive(Debug)]
 pub(super) enum CommitError {
     /// No room. The file must be opened again before it is used.
@@ -60,7 +61,7 @@ pub(super) enum CommitError {
     Failed(String),
 }
 
-/// When a commit does what can wait.
+/// When a commit does what can wait: splits and counts ranges of keys. Only such a one has parts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Upkeep {
     Now,
@@ -209,78 +210,44 @@ impl Base {
         guarded(open).map_err(OpenError::Damaged)?.map_err(open_error)
     }
 
-    /// Writes a generation in one durable transaction. From then on the log before `wal_first` is not needed; `None`:
-    /// it is a part of one, and the log stays in force. Gives the bytes that are free within the file after it, where
-    /// `given_back` were before. `upkeep`: whether ranges of keys are split and counted, too.
+    /// Writes a generation, durably. From then on the log before `wal_first` is not needed; `None`: it is a piece of one,
+    /// and the log stays in force. Gives the bytes that are free within the file after it, where `given_back` were before.
+    /// `on_part` is told before each of its [`parts`] how many records are written with that one.
     pub(super) fn commit(
         &self,
         generation: &Generation,
         wal_first: Option<u64>,
         mut given_back: u64,
         upkeep: Upkeep,
+        mut on_part: impl FnMut(usize),
     ) -> Result<u64, CommitError> {
-        let written = guarded(|| {
-            self.write(|transaction| {
-                let mut changes: Vec<_> = generation.records.iter().map(Change::new).collect();
-                // One table after the other: heads that follow each other lie together, and are listed with few reads.
-                write_part(
-                    transaction,
-                    HEADS,
-                    &mut changes,
-                    |change| change.head,
-                    |change, old| {
-                        change.old = Counted::of(change.key, old);
-                        format::says_body(old, Place::Beside)
-                    },
-                )?;
-                write_part(
-                    transaction,
-                    BODIES,
-                    &mut changes,
-                    |change| change.body,
-                    |change, old| tails::may_be_apart(change.key.len(), old.len()),
-                )?;
-                write_part(transaction, TAILS, &mut changes, |change| change.tail, |_, _| false)?;
-                let (mut rows, heads) = (transaction.open_table(RANGES)?, transaction.open_table(HEADS)?);
-                let keys_max = (upkeep == Upkeep::Now).then(|| self.options.range_keys_max());
-                ranges::follow(&mut rows, &heads, &changes, keys_max)?;
-                let mut tallies: BTreeMap<Partition, Tally> = BTreeMap::new();
-                let mut stored = transaction.open_table(DIGESTS)?;
-                for Change { key, head, body, tail, old, freed, .. } in changes {
-                    let partition = Partition::of_name(key);
-                    let tally = match tallies.entry(partition) {
-                        Entry::Occupied(entry) => entry.into_mut(),
-                        Entry::Vacant(entry) => {
-                            let stored = stored.get(partition.number())?;
-                            entry.insert(
-                                stored.map_or(Ok(Tally::default()), |value| Tally::decode(value.value()))?,
-                            )
-                        }
-                    };
-                    tally.replace(key, old, Counted::of(key, head));
-                    given_back =
-                        (given_back + freed).saturating_sub((head.len() + body.len() + tail.len()) as u64);
+        let keys_max = (upkeep == Upkeep::Now).then(|| self.options.range_keys_max());
+        let usual = if upkeep == Upkeep::Now { self.options.part_records() } else { usize::MAX };
+        let written = guarded(|| -> Result<(), redb::Error> {
+            let mut changes: Vec<_> = generation.records.iter().map(Change::new).collect();
+            let mut rest = &mut changes[..];
+            loop {
+                let mut transaction = self.database.begin_write()?;
+                let len = parts::next_len(&transaction.open_table(HEADS)?, rest, usual)?;
+                let part;
+                (part, rest) = rest.split_at_mut(len);
+                on_part(generation.records.len() - rest.len());
+                write_changes(&transaction, part, keys_max, &mut given_back)?;
+                if rest.is_empty() {
+                    write_the_rest(&transaction, generation, wal_first, keys_max, given_back)?;
+                    return commit_durably(transaction);
                 }
-                let mut promised = transaction.open_table(PROMISED)?;
-                for (partition, term) in &generation.promises {
-                    let mut bytes = Vec::with_capacity(format::TERM_BYTES);
-                    format::push_term(&mut bytes, *term);
-                    promised.insert(partition.number(), bytes.as_slice())?;
-                }
-                let mut purged = transaction.open_table(PURGED)?;
-                for (partition, purge) in &generation.purges {
-                    let mut bytes = Vec::with_capacity(format::PURGE_BYTES);
-                    format::push_purge(&mut bytes, *purge);
-                    purged.insert(partition.number(), bytes.as_slice())?;
-                }
-                for (partition, tally) in tallies {
-                    stored.insert(partition.number(), tally.encode().as_slice())?;
-                }
-                let mut meta = transaction.open_table(META)?;
-                meta.insert(META_GIVEN_BACK, given_back.to_le_bytes().as_slice())?;
-                wal_first.map_or(Ok(()), |wal_first| insert_wal_first(&mut meta, wal_first))
-            })
+                sometimes!("a checkpoint of scattered keys is written in parts");
+                transaction.set_durability(Durability::None)?;
+                transaction.commit()?;
+                self.backend.write_back();
+            }
         });
+        if !matches!(written, Ok(Ok(()))) {
+            // redb would make the parts durable when it is closed, and after a panic so that the next start reads all pages
+            // first: one that is damaged would cost the whole file then.
+            self.backend.seal();
+        }
         match written {
             Ok(Ok(())) => Ok(given_back),
             Ok(Err(redb::Error::Io(error))) if is_disk_full(&error) => Err(CommitError::Full),
@@ -316,14 +283,92 @@ impl Base {
 
     fn write(
         &self,
-        fill: impl FnOnce(&redb::WriteTransaction) -> Result<(), redb::Error>,
+        fill: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
     ) -> Result<(), redb::Error> {
-        let mut transaction = self.database.begin_write()?;
-        transaction.set_quick_repair(true);
+        let transaction = self.database.begin_write()?;
         fill(&transaction)?;
-        transaction.commit()?;
-        Ok(())
+        commit_durably(transaction)
     }
+}
+
+fn commit_durably(mut transaction: WriteTransaction) -> Result<(), redb::Error> {
+    transaction.set_quick_repair(true);
+    Ok(transaction.commit()?)
+}
+
+/// Writes some records, and all that is derived from them. `keys_max`: as for [`ranges::follow`].
+fn write_changes(
+    transaction: &WriteTransaction,
+    changes: &mut [Change<'_>],
+    keys_max: Option<u64>,
+    given_back: &mut u64,
+) -> Result<(), redb::Error> {
+    // One table after the other: heads that follow each other lie together, and are listed with few reads.
+    write_column(
+        transaction,
+        HEADS,
+        changes,
+        |change| change.head,
+        |change, old| {
+            change.old = Counted::of(change.key, old);
+            format::says_body(old, Place::Beside)
+        },
+    )?;
+    write_column(
+        transaction,
+        BODIES,
+        changes,
+        |change| change.body,
+        |change, old| tails::may_be_apart(change.key.len(), old.len()),
+    )?;
+    write_column(transaction, TAILS, changes, |change| change.tail, |_, _| false)?;
+    ranges::follow(&mut transaction.open_table(RANGES)?, &transaction.open_table(HEADS)?, changes, keys_max)?;
+    let mut tallies: BTreeMap<Partition, Tally> = BTreeMap::new();
+    let mut stored = transaction.open_table(DIGESTS)?;
+    for &mut Change { key, head, body, tail, old, freed, .. } in changes {
+        let partition = Partition::of_name(key);
+        let tally = match tallies.entry(partition) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                let stored = stored.get(partition.number())?;
+                entry.insert(stored.map_or(Ok(Tally::default()), |value| Tally::decode(value.value()))?)
+            }
+        };
+        tally.replace(key, old, Counted::of(key, head));
+        *given_back = (*given_back + freed).saturating_sub((head.len() + body.len() + tail.len()) as u64);
+    }
+    for (partition, tally) in tallies {
+        stored.insert(partition.number(), tally.encode().as_slice())?;
+    }
+    Ok(())
+}
+
+/// Writes what a commit has besides records.
+fn write_the_rest(
+    transaction: &WriteTransaction,
+    generation: &Generation,
+    wal_first: Option<u64>,
+    keys_max: Option<u64>,
+    given_back: u64,
+) -> Result<(), redb::Error> {
+    if let Some(keys_max) = keys_max {
+        ranges::count_on(&mut transaction.open_table(RANGES)?, &transaction.open_table(HEADS)?, keys_max)?;
+    }
+    let mut promised = transaction.open_table(PROMISED)?;
+    for (partition, term) in &generation.promises {
+        let mut bytes = Vec::with_capacity(format::TERM_BYTES);
+        format::push_term(&mut bytes, *term);
+        promised.insert(partition.number(), bytes.as_slice())?;
+    }
+    let mut purged = transaction.open_table(PURGED)?;
+    for (partition, purge) in &generation.purges {
+        let mut bytes = Vec::with_capacity(format::PURGE_BYTES);
+        format::push_purge(&mut bytes, *purge);
+        purged.insert(partition.number(), bytes.as_slice())?;
+    }
+    let mut meta = transaction.open_table(META)?;
+    meta.insert(META_GIVEN_BACK, given_back.to_le_bytes().as_slice())?;
+    wal_first.map_or(Ok(()), |wal_first| insert_wal_first(&mut meta, wal_first))
 }
 
 fn insert_wal_first(

@@ -8,7 +8,7 @@ use super::memtable::Held;
 use super::tails;
 use super::tally::Counted;
 
-/// Parts that are empty are removed.
+/// What is empty is removed.
 pub(super) struct Change<'a> {
     pub(super) key: &'a [u8],
     pub(super) head: &'a [u8],
@@ -31,17 +31,17 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Writes one part of each change, whose keys ascend. `on_old` is given what that replaces, and answers whether more of
+/// Writes what one table has of each change, whose keys ascend. `on_old` is given what that replaces, and answers whether more of
 /// it may be in the next table.
-pub(super) fn write_part<'a>(
+pub(super) fn write_column<'a>(
     transaction: &WriteTransaction,
     table: TableDefinition<'_, &'static [u8], &'static [u8]>,
     changes: &mut [Change<'a>],
-    part: impl Fn(&Change<'a>) -> &'a [u8],
+    column: impl Fn(&Change<'a>) -> &'a [u8],
     on_old: impl Fn(&mut Change<'a>, &[u8]) -> bool,
 ) -> Result<(), redb::Error> {
     let rows = changes.iter_mut().filter_map(|change| {
-        let (value, may_be_there) = (part(change), std::mem::take(&mut change.goes_on));
+        let (value, may_be_there) = (column(change), std::mem::take(&mut change.goes_on));
         (may_be_there || !value.is_empty()).then_some(Row { key: change.key, value, of: change })
     });
     write_in_order(&mut transaction.open_table(table)?, &mut rows.collect::<Vec<_>>(), |change, old| {

@@ -11,11 +11,13 @@ use bytes::Bytes;
 use holdfast_core::sometimes;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use crate::env::{Blocking, Disk, real, settle, tasks};
 
 use super::base::{Base, CommitError, Upkeep};
 use super::memtable::Generation;
+use super::parts::Progress;
 use super::shared::{CheckpointPhase, Shared, count};
 use super::wal::Wal;
 
@@ -39,6 +41,17 @@ impl CheckpointPolicy {
     /// Whether the writer must wait for the running checkpoint before it takes more.
     pub(super) fn must_wait(&self, active_log_bytes: u64) -> bool {
         active_log_bytes >= self.log_bytes_max
+    }
+
+    /// How long a batch that has added so many bytes to the log should take at least, for the log's room to last while
+    /// the running checkpoint needs the time `left`: many batches wait a little, instead of one for all that time. Not while the log
+    /// is short: a checkpoint's first moments tell little of its speed.
+    pub(super) fn delay(&self, added_bytes: u64, active_log_bytes: u64, left: Duration) -> Duration {
+        if added_bytes == 0 || active_log_bytes < self.log_bytes / 4 {
+            return Duration::ZERO;
+        }
+        let room = self.log_bytes_max.saturating_sub(active_log_bytes);
+        left.mul_f64(added_bytes as f64 / (added_bytes + room) as f64)
     }
 }
 
@@ -139,6 +152,7 @@ impl Checkpointer {
             }
             settle(&*self.disk).await;
         }
+        *self.shared.progress.lock() = None;
         self.shared.set_phase(phase);
     }
 
@@ -224,7 +238,9 @@ impl Checkpointer {
         let given_back = &self.shared.given_back;
         let is_at_ease = self.pieces.is_none() && self.on_damage == OnDamage::Fail;
         let upkeep = if is_at_ease { Upkeep::Now } else { Upkeep::Later };
-        let after = self.base.commit(some, wal_first, given_back.load(Ordering::Relaxed), upkeep)?;
+        let (began, all) = (Instant::now(), some.records.len());
+        let on_part = |done| *self.shared.progress.lock() = Some(Progress { began, done, all });
+        let after = self.base.commit(some, wal_first, given_back.load(Ordering::Relaxed), upkeep, on_part)?;
         given_back.store(after, Ordering::Relaxed);
         Ok(())
     }
@@ -298,6 +314,22 @@ mod tests {
             .map(|(log_bytes, quiet)| policy.is_due(log_bytes, quiet));
         assert_eq!(due, [false, false, true, false, true]);
         assert_eq!([199, 200].map(|log_bytes| policy.must_wait(log_bytes)), [false, true]);
+    }
+
+    #[test]
+    fn a_writer_that_is_faster_than_the_checkpoint_is_slowed_evenly_and_never_stopped() {
+        let policy = CheckpointPolicy { log_bytes: 1000, log_bytes_max: 2000, quiet: Duration::MAX };
+        let (mut left, mut active, mut longest) = (Duration::from_secs(10), 0, Duration::ZERO);
+        while !left.is_zero() {
+            assert!(!policy.must_wait(active), "{left:?} are left");
+            active += 10;
+            let took = policy.delay(10, active, left).max(Duration::from_millis(1));
+            (left, longest) = (left.saturating_sub(took), longest.max(took));
+        }
+        // It has used all the room there is.
+        assert_eq!(active, 2000);
+        assert!(longest < Duration::from_millis(60), "{longest:?}");
+        assert_eq!(policy.delay(0, 2000, Duration::from_secs(10)), Duration::ZERO);
     }
 
     #[test]

@@ -238,7 +238,7 @@ impl Mending {
     }
 
     fn write(&mut self) -> Result<(), CommitError> {
-        self.to.commit(&std::mem::take(&mut self.some), Some(self.wal_first), 0, Upkeep::Now).map(drop)
+        self.to.commit(&std::mem::take(&mut self.some), Some(self.wal_first), 0, Upkeep::Now, drop).map(drop)
     }
 }
 

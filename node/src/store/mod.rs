@@ -26,6 +26,7 @@ mod mend;
 mod open;
 mod operation;
 mod options;
+mod parts;
 mod ranges;
 mod read_ahead;
 mod record_cache;

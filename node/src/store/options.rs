@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use super::parts::PART_RECORDS;
 use super::ranges::RANGE_KEYS_MAX;
 
 /// Log bytes that begin a checkpoint where nothing else is asked: a replay of it takes well below a second.
@@ -21,7 +22,8 @@ pub struct StoreOptions {
     pub fsync: bool,
     /// Memory for redb's pages.
     pub cache_bytes: usize,
-    /// Log bytes that begin a checkpoint. At twice as many the writer waits for the checkpoint before.
+    /// Log bytes that begin a checkpoint. The writer slows down so as not to have twice as many before that one has
+    /// ended, and waits if it has.
     pub checkpoint_log_bytes: u64,
     /// How long after the last write the rest is checkpointed.
     pub checkpoint_quiet: Duration,
@@ -59,5 +61,10 @@ impl StoreOptions {
     /// Keys of a range that has its own digests. Fewer where checkpoints are small: one that splits a range reads it.
     pub(super) fn range_keys_max(&self) -> u64 {
         (self.checkpoint_log_bytes >> 10).clamp(2, RANGE_KEYS_MAX)
+    }
+
+    /// Records in a part of a checkpoint. Fewer where checkpoints are small, so that those of tests have parts too.
+    pub(super) fn part_records(&self) -> usize {
+        usize::try_from(self.checkpoint_log_bytes >> 13).unwrap_or(usize::MAX).clamp(2, PART_RECORDS)
     }
 }

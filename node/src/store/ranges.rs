@@ -45,7 +45,7 @@ pub struct RangePage {
 }
 
 /// Has `rows` follow the changes, which ascend and are in `heads` already. Ranges of more than `keys_max` keys are
-/// split, and some of what is not counted is. `None`: neither, which would take room, and read what is not changed.
+/// split. `None`: they are not, which would take room, and read what is not changed.
 pub(super) fn follow(
     rows: &mut Rows<'_>,
     heads: &Rows<'_>,
@@ -73,10 +73,13 @@ pub(super) fn follow(
             rows.insert(&after[..], &encode(&held)[..])?;
         }
     }
-    match (range_below(rows, Bound::Unbounded)?, keys_max) {
-        ((after, None), Some(keys_max)) => {
-            count(rows, heads, (after, None), keys_max, COUNTED_MAX * keys_max)
-        }
+    Ok(())
+}
+
+/// Counts some more of what is not counted yet, in ranges of at most `keys_max` keys.
+pub(super) fn count_on(rows: &mut Rows<'_>, heads: &Rows<'_>, keys_max: u64) -> Result<(), StorageError> {
+    match range_below(rows, Bound::Unbounded)? {
+        (after, None) => count(rows, heads, (after, None), keys_max, COUNTED_MAX * keys_max),
         _ => Ok(()),
     }
 }

@@ -21,6 +21,7 @@ use crate::env::{Disk, Env};
 use super::error::StoreError;
 use super::format;
 use super::memtable::{Entry, Held, Memtable};
+use super::parts::Progress;
 use super::read_ahead::Expected;
 use super::room::Room;
 use super::snapshot::Snapshot;
@@ -134,6 +135,8 @@ pub(super) struct Shared {
     failed: CancellationToken,
     closed: AtomicBool,
     phase: watch::Sender<CheckpointPhase>,
+    /// Of the running checkpoint.
+    pub(super) progress: Mutex<Option<Progress>>,
     /// Held while redb's file is written, and perhaps opened again.
     pub(super) base_writing: Mutex<()>,
     /// Is told what has become durable.
@@ -175,6 +178,7 @@ impl Shared {
             failed: CancellationToken::new(),
             closed: AtomicBool::new(false),
             phase: watch::Sender::new(CheckpointPhase::Idle),
+            progress: Mutex::new(None),
             base_writing: Mutex::new(()),
             witness: Arc::clone(&env.witness),
             claim: Mutex::new(Some(claim)),

@@ -10,7 +10,7 @@ use holdfast_core::sometimes;
 use holdfast_core::term::Ballot;
 use redb::{AccessGuard, ReadOnlyTable, ReadTransaction, StorageError, TableError};
 
-use super::backend::Backend;
+use super::backend::{Backend, as_reader};
 use super::base::{BODIES, CommitError, HEADS, RANGES, TAILS, guarded};
 use super::base_files::BASE_FILE;
 use super::error::StoreError;
@@ -161,7 +161,7 @@ impl Snapshot {
 
 /// Runs a read. redb trusts its file and may panic where that was altered: an error here, never a dead node.
 fn read<T>(work: impl FnOnce() -> Result<T, StorageError>) -> Result<T, StoreError> {
-    match guarded(work) {
+    match as_reader(|| guarded(work)) {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(StorageError::Corrupted(what))) | Err(what) => Err(StoreError::Integrity(what)),
         // Something has panicked there before.

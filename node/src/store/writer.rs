@@ -9,7 +9,7 @@ use std::time::Duration;
 use holdfast_core::sometimes;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::env::{Blocking, Env, real, settle, tasks};
 
@@ -24,6 +24,8 @@ use super::wal::{Wal, WalError};
 const BATCH_BYTES: usize = 4 << 20;
 /// Or from this many submissions on.
 const BATCH_SUBMISSIONS: usize = 1024;
+/// A writer that waits longer for a checkpoint looks again how far that has come.
+const PACE_AGAIN: Duration = Duration::from_millis(20);
 
 /// What the writer is told.
 pub(super) enum Command {
@@ -122,10 +124,30 @@ impl Writer {
             }
         }
         if !batch.is_empty() {
+            let (began, before) = (Instant::now(), self.active_log_bytes());
             self.on_batch(batch, log_bytes).await;
+            self.keep_pace(began, before).await;
             self.checkpoint_if_due(Duration::ZERO).await;
         }
         closed
+    }
+
+    /// Waits after a batch where more like it would fill the log before the running checkpoint ends. `before`: the log's
+    /// bytes when the batch `began`.
+    async fn keep_pace(&self, began: Instant, before: u64) {
+        loop {
+            let Some(progress) = *self.shared.progress.lock() else { return };
+            let (now, active) = (Instant::now(), self.active_log_bytes());
+            let until = began + self.policy.delay(active.saturating_sub(before), active, progress.left(now));
+            if until <= now {
+                return;
+            }
+            sometimes!("the writer slows down for a checkpoint");
+            let ended = self.shared.wait_while(|phase| phase == CheckpointPhase::Running);
+            if timeout_at(until.min(now + PACE_AGAIN), ended).await.is_ok() || until <= now + PACE_AGAIN {
+                return;
+            }
+        }
     }
 
     async fn on_batch(&mut self, batch: Vec<Submission>, log_bytes: usize) {

@@ -9,6 +9,7 @@ use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use node::env::{Disk, DiskFile};
+use parking_lot::{Mutex, RwLock};
 
 /// Of redb's file and its sums each read takes 5 ms, while it is slow. Counts those on one thread.
 pub struct Slow {
@@ -20,9 +21,13 @@ pub struct Reads {
     pub slow: AtomicBool,
     /// The system has what lies below this offset in memory.
     pub cached_below: AtomicU64,
+    /// Slow reads wait while this is locked.
+    pub hang: RwLock<()>,
     thread: ThreadId,
     pub here: AtomicUsize,
     pub elsewhere: AtomicUsize,
+    /// Where whole pages were written, in order; `None`: all before was sent on its way to the disk.
+    pub written: Mutex<Vec<Option<u64>>>,
 }
 
 impl Reads {
@@ -30,7 +35,8 @@ impl Reads {
     pub fn quick() -> Arc<Self> {
         let (here, elsewhere) = (AtomicUsize::new(0), AtomicUsize::new(0));
         let (slow, cached_below) = (AtomicBool::new(false), AtomicU64::new(0));
-        Arc::new(Self { slow, cached_below, thread: thread::current().id(), here, elsewhere })
+        let (hang, written) = Default::default();
+        Arc::new(Self { slow, cached_below, hang, thread: thread::current().id(), here, elsewhere, written })
     }
 }
 
@@ -42,6 +48,7 @@ impl DiskFile for SlowFile {
             let here = thread::current().id() == self.1.thread;
             let count = if here { &self.1.here } else { &self.1.elsewhere };
             count.fetch_add(1, Ordering::Relaxed);
+            drop(self.1.hang.read());
             thread::sleep(Duration::from_millis(5));
         }
         self.0.read_at(offset, buffer)
@@ -52,7 +59,14 @@ impl DiskFile for SlowFile {
     }
 
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        if data.len() == 4096 {
+            self.1.written.lock().push(Some(offset));
+        }
         self.0.write_at(offset, data)
+    }
+
+    fn write_back(&self) {
+        self.1.written.lock().push(None);
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -171,6 +171,16 @@ impl DiskFile for RealFile {
         let _ = rustix::fs::fadvise(&self.0, offset, NonZeroU64::new(bytes), Advice::DontNeed);
     }
 
+    /// Without the flags that wait: with those the system would tell of a failure here, and not again.
+    #[cfg(target_os = "linux")]
+    #[allow(unsafe_code, reason = "neither rustix nor nix has this call")]
+    fn write_back(&self) {
+        use std::os::fd::AsRawFd as _;
+
+        // SAFETY: it is given no memory, and the file is open. A length of 0 means up to the end.
+        unsafe { libc::sync_file_range(self.0.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.0.sync_data()
     }
@@ -216,6 +226,7 @@ mod tests {
         let (_folder, disk) = disk();
         let file = disk.open("f", true).unwrap();
         file.write_at(0, b"abcdef").unwrap();
+        file.write_back();
         let mut read = [0; 4];
         // Whether it can depends on the file system.
         assert!(!file.read_at_once(2, &mut read) || &read == b"cdef");
