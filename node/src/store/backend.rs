@@ -363,14 +363,22 @@ impl StorageBackend for Backend {
     }
 }
 
-/// Makes of a page whose bytes are wrong one that redb itself calls corrupted wherever it meets it: an inner node whose
-/// only child is a page that cannot be. An error of the read would end the use of the whole file, of which all other
-/// pages are sound.
+/// Makes of a page whose bytes are wrong one that redb itself calls corrupted wherever it meets it: an inner node with an
+/// empty key between two children that cannot be. An error of the read would end the use of the whole file, of which all
+/// other pages are sound.
+///
+/// When a leaf runs empty redb takes its neighbour for a leaf unseen, and joins the two. As a leaf this has one value of
+/// 4 GiB, which redb leaves alone; with no key it would be an empty one, and its records gone without a trace.
 fn poison(page: &mut [u8]) {
-    const INNER_NODE: [u8; 8] = [2, 0, 0, 0, 0, 0, 0, 0];
+    /// The kind, a byte that is unused, and the number of keys.
+    const INNER_NODE: [u8; 4] = [2, 0, 1, 0];
+    /// Where the key's end is told: after a header of 8 bytes, and 24 for each child. It begins right behind.
+    const KEY_END: Range<usize> = 56..60;
     page.fill(u8::MAX);
-    let node = INNER_NODE.len().min(page.len());
-    page[..node].copy_from_slice(&INNER_NODE[..node]);
+    if let Some(start) = page.get_mut(..KEY_END.end) {
+        start[..INNER_NODE.len()].copy_from_slice(&INNER_NODE);
+        start[KEY_END].copy_from_slice(&(KEY_END.end as u32).to_le_bytes());
+    }
 }
 
 /// The number of a block, and the place in it.

@@ -146,3 +146,17 @@ fn a_checkpoint_that_panics_after_some_parts_leaves_a_damaged_file_as_it_was() {
     assert_eq!(base.meta().unwrap().unwrap().wal_first, 2);
     assert_eq!(unreadable(&base), lost);
 }
+
+/// redb joins a leaf that is nearly empty with the next one, and does not look whether that is a leaf.
+#[test]
+fn what_a_damaged_page_held_is_not_forgotten_with_its_neighbours() {
+    let folder = filled();
+    ruin(&folder, b"bucket\x00200");
+    let base = open(&folder);
+    let lost = unreadable(&base);
+    assert!((1..50).contains(&lost.len()), "{lost:?}");
+    let records = keys().take(300).filter(|key| !lost.contains(key)).map(|key| (key, None)).collect();
+    base.commit(&Generation { records, ..Generation::default() }, Some(3), 0, Upkeep::Now, drop).unwrap();
+    let snapshot = base.snapshot().unwrap();
+    assert!(lost.iter().all(|key| snapshot.record(key, true).is_err()));
+}
