@@ -363,8 +363,8 @@ impl StorageBackend for Backend {
     }
 }
 
-/// Makes of a page whose bytes are wrong one that redb itself calls corrupted wherever it meets it: an inner node with an
-/// empty key between two children that cannot be. An error of the read would end the use of the whole file, of which all
+/// Makes of a page whose bytes are wrong one that redb itself calls corrupted wherever it meets it: an inner node with a
+/// key of zeros between two children that cannot be. An error of the read would end the use of the whole file, of which all
 /// other pages are sound.
 ///
 /// When a leaf runs empty redb takes its neighbour for a leaf unseen, and joins the two. As a leaf this has one value of
@@ -372,12 +372,14 @@ impl StorageBackend for Backend {
 fn poison(page: &mut [u8]) {
     /// The kind, a byte that is unused, and the number of keys.
     const INNER_NODE: [u8; 4] = [2, 0, 1, 0];
-    /// Where the key's end is told: after a header of 8 bytes, and 24 for each child. It begins right behind.
-    const KEY_END: Range<usize> = 56..60;
+    /// After a header of 8 bytes, and 24 for each child: where the key ends, and the key. Where keys have one length
+    /// those four bytes are its beginning, and some of redb's own must begin with a small one.
+    const KEY: Range<usize> = 56..256;
     page.fill(u8::MAX);
-    if let Some(start) = page.get_mut(..KEY_END.end) {
+    if let Some(start) = page.get_mut(..KEY.end) {
         start[..INNER_NODE.len()].copy_from_slice(&INNER_NODE);
-        start[KEY_END].copy_from_slice(&(KEY_END.end as u32).to_le_bytes());
+        start[KEY].fill(0);
+        start[KEY][..size_of::<u32>()].copy_from_slice(&(KEY.end as u32).to_le_bytes());
     }
 }
 
