@@ -53,7 +53,9 @@ export class ClusterPanel {
   }
 
   #show(status: ClusterStatus): void {
-    const nodes = status.nodes.filter((node) => node.member || node.registered);
+    // One that was drained and then stopped is no trouble.
+    const hasLeft = (node: NodeStatus): boolean => node.leaving === "drained" && node.replicaOf === 0 && !node.reachable;
+    const nodes = status.nodes.filter((node) => node.registered || (node.member && !hasLeft(node)));
     nodes.sort((a, b) => a.url.localeCompare(b.url, "en", { numeric: true }) || a.id.localeCompare(b.id));
     const isUp = (node: NodeStatus): boolean => node.id === status.nodeId || node.reachable;
     const up = nodes.filter(isUp).length;
