@@ -4,7 +4,7 @@
 //! * `lead`: drives the partitions' leaders ([`holdfast_core::register::Leader`]): performs their effects.
 //! * `write`: finds the leader of a key, here or on a peer, and takes over when there is none.
 //! * `forward`: operations passed on between nodes, as messages.
-//! * `read`: quorum reads, which any replica coordinates.
+//! * `read`: quorum reads, which any replica coordinates. `read_repair`: for replicas that they find to lag behind.
 //! * `list`: listings, merged from several nodes.
 //! * `chunks`, `uploads`: the bytes of large objects, as any node is asked for them, and as a replica keeps them.
 //! * `peers`: what other nodes ask.
@@ -39,6 +39,7 @@ mod progress;
 mod purge;
 mod ranges;
 mod read;
+mod read_repair;
 mod refill;
 mod reports;
 mod scrub;

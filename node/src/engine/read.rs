@@ -19,8 +19,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::write::{Done, Operation, no_layout};
 use super::{Inner, forward};
-use crate::env::tasks;
-use crate::store::{ReplicaOp, StoreError};
+use crate::store::StoreError;
 
 /// A replica that takes longer is not waited for alone: the next one is asked too.
 const HEDGE_AFTER: Duration = Duration::from_millis(25);
@@ -233,7 +232,7 @@ impl Inner {
         })
     }
 
-    /// The chosen record out of the copies, or fetched; copies that lag behind are mended on the way.
+    /// The chosen record out of the copies, or fetched; copies that lag behind are repaired later.
     /// `chosen`: with one who holds it, and the last purge of tombstones that was known before.
     async fn take(
         self: &Arc<Self>,
@@ -271,34 +270,8 @@ impl Inner {
                 }
             }
         };
-        for node in &lagging {
-            sometimes!(*node == self.me, "a read finds that the own replica lags behind");
-            sometimes!(*node != self.me, "a read finds that another replica lags behind");
-            if record.is_whole() {
-                self.mend(*node, name, ballot, &record, known);
-            }
-        }
-        if !lagging.is_empty() && !record.is_whole() {
-            self.mend_later(lagging, name, ballot, known);
-        }
+        self.repair(lagging, name, ballot, known);
         Found::Chosen(Some((ballot, record)))
-    }
-
-    /// Gives replicas that lag behind the record that was chosen under `ballot`, of which only the head is at hand.
-    /// Best effort, bounded as [`Self::mend`] is.
-    fn mend_later(self: &Arc<Self>, lagging: Vec<NodeId>, name: &ObjectName, ballot: Ballot, known: Term) {
-        let Ok(permit) = self.repairs.clone().try_acquire_owned() else { return };
-        let (inner, name) = (self.clone(), name.clone());
-        tasks::spawn(async move {
-            let whole = inner.fetch(&name, ballot, Instant::now() + FORWARD_PATIENCE).await;
-            drop(permit);
-            sometimes!(whole.is_some(), "a whole record is fetched for replicas that lag behind its head");
-            if let Some(record) = whole {
-                for node in lagging {
-                    inner.mend(node, &name, ballot, &record, known);
-                }
-            }
-        });
     }
 
     /// The whole record that was chosen under `ballot`, from any replica that has it; `None` when it is not found,
@@ -343,7 +316,7 @@ impl Inner {
         copy.ok()?.filter(|(held, record)| *held == ballot && record.is_whole()).map(|(_, record)| record)
     }
 
-    fn ask_copy(
+    pub(super) fn ask_copy(
         self: &Arc<Self>,
         node: NodeId,
         quorum: &Quorum,
@@ -377,25 +350,6 @@ impl Inner {
             };
             drop(sender.try_send((node, copy)));
         });
-    }
-
-    /// Gives a replica that lags behind the chosen record. Best effort, bounded.
-    fn mend(self: &Arc<Self>, node: NodeId, name: &ObjectName, ballot: Ballot, record: &Record, known: Term) {
-        let Ok(permit) = self.repairs.clone().try_acquire_owned() else { return };
-        if node == self.me {
-            let op =
-                ReplicaOp::Install { name: name.clone(), ballot, record: Arc::new(record.clone()), known };
-            self.submit_record(op, move |_| drop(permit));
-        } else if let Some(link) = self.links.get(node) {
-            let install = v1::Install {
-                bucket: name.bucket.as_str().to_owned(),
-                key: name.key.as_str().to_owned(),
-                ballot: Some(ballot.into()),
-                record: Some(record.into()),
-                known: Some(known.into()),
-            };
-            link.send(Ask::Install(install), move |_| drop(permit));
-        }
     }
 
     async fn read_elsewhere(

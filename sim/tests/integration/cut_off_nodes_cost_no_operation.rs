@@ -77,6 +77,24 @@ scenario!(nodes_cut_off_from_each_other_but_not_from_clients, two_clients(), |wo
     all_read_everywhere(world, keys);
 });
 
+// It used to be sent the body once more, by whoever read the key first.
+scenario!(a_replica_that_is_about_to_get_a_write_is_not_repaired, WorldOptions::default(), |world| {
+    world.wait_whole();
+    world.slow_down("n0", "n1", Duration::from_millis(20));
+    let copied = world.call("c0", |client| async move {
+        for number in 0..30 {
+            let key = format!("key-{number}");
+            client.put(&key, Condition::Always, 1000).await.unwrap();
+            client.get_through(&client.only("n1"), &key).await.unwrap().unwrap();
+        }
+        sleep(2 * S).await;
+        let nodes = client.status_of("n2").await.unwrap().nodes;
+        nodes.iter().map(|node| node.report.unwrap().copied_bytes).collect::<Vec<_>>()
+    });
+    assert_eq!(copied, [0; 3]);
+    assert!(sim::reach::reached().contains("a replica that lagged behind has got the record by itself"));
+});
+
 scenario!(a_lagging_replica_catches_up_on_read, WorldOptions::default(), |world| {
     world.wait_whole();
     world.call("c0", |client| async move {
