@@ -68,6 +68,7 @@ mod outcome;
 mod pace;
 mod progress;
 mod put;
+mod scrub;
 mod status;
 pub mod tasks;
 #[cfg(feature = "tcp")]
@@ -96,6 +97,7 @@ pub use many::{GetItem, PutItem};
 pub use object::ObjectInfo;
 pub use outcome::Outcome;
 pub use put::PutOptions;
+pub use scrub::{NodeScrub, Scrub, ScrubStage, ScrubStatus};
 pub use status::{ClusterStatus, NodeReport, NodeStatus, PartitionCounts};
 #[cfg(feature = "tcp")]
 pub use tcp::Tcp;

@@ -164,6 +164,7 @@ impl<'p> Run<'p> {
         self.at_rest()?;
         self.replicas_are_equal()?;
         self.gives_space_back()?;
+        self.scrub_ends()?;
         self.check()
     }
 
@@ -508,6 +509,28 @@ impl<'p> Run<'p> {
             self.world.run_for(Duration::from_secs(1));
         }
         self.world.lacking_bytes().map_or(Ok(()), |why| Err(Failure::new("lacking bytes", why)))
+    }
+
+    /// Whatever a whole cluster has been through, a scrub comes to its verdict. Last, since it would mend what the other
+    /// checks look for.
+    fn scrub_ends(&mut self) -> Result<(), Failure> {
+        let is_sound = self.world.sound_nodes() == self.world.nodes();
+        if !is_sound || !self.random.fork("scrub").one_in(4) || self.world.who_says_whole().is_none() {
+            return Ok(());
+        }
+        let told = self.world.call("c0", async |client| {
+            let (scrub, limit) = (client.raw().scrub(), Instant::now() + EQUAL_WITHIN);
+            loop {
+                match scrub.ask().await {
+                    Ok(status) if status.is_sound => return Ok(()),
+                    told if Instant::now() > limit => return Err(format!("{told:?}")),
+                    _ => tokio::time::sleep(Duration::from_millis(500)).await,
+                }
+            }
+        });
+        told.map_err(|told| {
+            Failure::new("liveness", format!("a scrub of the healed cluster does not end: {told}"))
+        })
     }
 
     /// What follows on a violation may take long, and tells nothing.

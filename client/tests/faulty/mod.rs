@@ -454,6 +454,10 @@ impl Objects for Peer {
 
 #[tonic::async_trait]
 impl Cluster for Peer {
+    async fn scrub(&self, _: Request<v1::ScrubRequest>) -> Result<Response<v1::ScrubResponse>, Status> {
+        Err(Status::unimplemented("these peers have no disks"))
+    }
+
     async fn change_layout(
         &self,
         _: Request<v1::ChangeLayoutRequest>,

@@ -20,6 +20,7 @@ mod output;
 mod progress;
 mod put;
 mod rm;
+mod scrub;
 mod stat;
 mod target;
 
@@ -89,6 +90,11 @@ pub enum ClusterCommand {
     /// Fails when that takes longer than --timeout.
     #[command(after_help = EXIT_CODES)]
     Wait(cluster::Wait),
+    /// Have every node read all that it holds now, and wait until all is found right or is mended
+    ///
+    /// `status` knows only of damage that somebody has met. This looks, and takes up to half of each disk's time for it.
+    #[command(after_help = EXIT_CODES)]
+    Scrub(scrub::Scrub),
     /// Show what would move if the layout followed the nodes that are there
     #[command(after_help = EXIT_CODES)]
     Plan(layout::Apply),
@@ -158,6 +164,7 @@ pub async fn run(command: ClientCommand) -> ExitCode {
         ClientCommand::Outcome(settle) => settle.run().await,
         ClientCommand::Cluster(ClusterCommand::Status(status)) => status.run().await,
         ClientCommand::Cluster(ClusterCommand::Wait(wait)) => wait.run().await,
+        ClientCommand::Cluster(ClusterCommand::Scrub(scrub)) => scrub.run().await,
         ClientCommand::Cluster(ClusterCommand::Plan(apply)) => apply.run(true).await,
         ClientCommand::Cluster(ClusterCommand::Apply(apply)) => apply.run(false).await,
         ClientCommand::Cluster(ClusterCommand::Drain(drain)) => drain.run(true).await,

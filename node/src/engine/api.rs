@@ -304,6 +304,15 @@ impl Engine {
         self.inner.status_now(with_places)
     }
 
+    /// What `Cluster.Scrub` answers. Errors: a request without an id; and until there is a layout.
+    pub async fn scrub(&self, request: u64) -> Result<v1::ScrubResponse, Error> {
+        if request == 0 {
+            return Err(Error::new(Code::Invalid, "a scrub needs an id: draw one at random, and keep it"));
+        }
+        let ((), told) = join(self.inner.ask_silent(), self.inner.ask_scrubs(request)).await;
+        self.inner.scrub_now(&told).ok_or_else(no_layout)
+    }
+
     /// What `Cluster.ChangeLayout` answers. Errors: unknown nodes, a change that cannot be, a plan for an older layout;
     /// and when the registry is away.
     pub async fn change_layout(

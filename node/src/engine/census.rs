@@ -54,6 +54,25 @@ pub(super) struct Census {
     pub(super) cut_off: BTreeSet<NodeId>,
     /// When this node compared its digests last.
     pub(super) ended: Option<Instant>,
+    /// The partitions of which looks that began after that time have found it to hold everything. Unlike `complete`,
+    /// this has no verdict that was merely kept.
+    confirmed: Option<(Instant, PartitionSet)>,
+}
+
+impl Census {
+    /// From now on: see [`Inner::is_confirmed`].
+    pub(super) fn begin_confirming(&mut self) {
+        self.confirmed = Some((Instant::now(), PartitionSet::default()));
+    }
+
+    /// A look that `began` then has found nothing to be lacking of these.
+    fn confirm(&mut self, began: Instant, partitions: &PartitionSet) {
+        if let Some((since, confirmed)) = &mut self.confirmed
+            && began >= *since
+        {
+            *confirmed = &*confirmed | partitions;
+        }
+    }
 }
 
 /// What only the rounds themselves need.
@@ -103,7 +122,7 @@ impl Inner {
     async fn compare_once(self: &Arc<Self>, rounds: &mut Rounds) -> bool {
         let Some(view) = self.view() else { return false };
         self.store.mend_if_due();
-        let own = self.store.digests();
+        let (began, own) = (Instant::now(), self.store.digests());
         let all = rounds.all_asked.is_none_or(|at| at.elapsed() >= EVERY);
         if all {
             rounds.all_asked = Some(Instant::now());
@@ -124,7 +143,7 @@ impl Inner {
         rounds.different.retain(|partition, _| unsure.contains(*partition));
         rounds.in_vain.retain(|partition, _| unsure.contains(*partition));
         let mut doubtful = BTreeMap::new();
-        let mut mine = &held - &unsure;
+        let (mut mine, mut kept) = (&held - &unsure, nothing.clone());
         for partition in unsure.iter() {
             let replicas = &view.layout.partition(partition).replicas;
             let count = |is_one: &dyn Fn(&Compared) -> bool| {
@@ -148,9 +167,11 @@ impl Inner {
                 is_verdict_kept = rounds.own.get(partition.index()) != Some(&own[partition.index()]);
             }
             if is_verdict_kept && self.census.lock().complete.contains(partition) {
-                mine.insert(partition);
+                kept.insert(partition);
             }
         }
+        self.census.lock().confirm(began, &mine);
+        mine = &mine | &kept;
         let lacks_there = answers.iter().any(|(node, told)| {
             told.life != self.life_of(*node) || !(&view.held_by(*node) - &told.complete).is_empty()
         });
@@ -204,6 +225,7 @@ impl Inner {
         let ms = began.elapsed().as_millis();
         tracing::debug!(complete = complete.len(), pages, ms, "keys were compared with other replicas");
         rounds.refusals.on_fetched(is_refused);
+        self.census.lock().confirm(began, &complete.iter().copied().collect());
         for partition in complete {
             rounds.different.remove(&partition);
             let digest = self.store.digest(partition);
@@ -274,6 +296,12 @@ impl Inner {
             cut_off: view
                 .is_some_and(|view| !view.registered.is_empty() && !self.hears_most(&view.registered)),
         }
+    }
+
+    /// Whether each partition here was found to lack nothing since [`Census::begin_confirming`].
+    pub(super) fn is_confirmed(&self) -> bool {
+        let Some(held) = self.view().map(|view| view.held_by(self.me)) else { return false };
+        self.census.lock().confirmed.as_ref().is_some_and(|(_, confirmed)| (&held - confirmed).is_empty())
     }
 
     /// The partitions of which each node held everything when it looked last, in the life that it is in now.

@@ -108,7 +108,7 @@ impl Inner {
             strains: BTreeMap::new(),
         });
         if now >= spell.looked_at + LOOK_EVERY {
-            self.refresh_reports(Duration::ZERO, v1::Report { copying: true, by_partition: false }).await;
+            self.refresh_reports(Duration::ZERO, v1::Report { copying: true, ..v1::Report::default() }).await;
             let strains = self.reports.lock().strains();
             let since = |(node, strain): (&NodeId, &Strain)| Some(strain.since(*spell.strains.get(node)?));
             let strain = strains.iter().filter_map(since).fold(Strain::default(), |all, one| all + one);

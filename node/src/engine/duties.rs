@@ -48,6 +48,7 @@ impl Inner {
             tasks::spawn(census::compare_replicas(Arc::downgrade(self))),
             tasks::spawn(controller::control(Arc::downgrade(self), patience)),
             tasks::spawn(scrub::scrub(Arc::downgrade(self))),
+            tasks::spawn(scrub::scrub_on_demand(Arc::downgrade(self))),
             tasks::spawn(refill::refill(Arc::downgrade(self))),
             tasks::spawn(purge::purge_tombstones(Arc::downgrade(self), tombstone_expiry)),
         ];

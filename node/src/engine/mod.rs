@@ -13,7 +13,7 @@
 //! * `controller`, `presence`: plan layouts, where this node is the one to do it. `operator`: what people want of them.
 //! * `catch_up`, `left_behind`: copy partitions that move here, and give up those that have moved away.
 //! * `census`, `ranges`: compare what replicas hold. `fetch`: gets what this one lacks.
-//! * `scrub`: reads again what this one holds.
+//! * `scrub`: reads again what this one holds, from time to time and when it is asked to.
 //! * `copying`: has what is copied give way to clients. `reports`: what nodes tell of themselves.
 //! * `witnessed`: what a witness is told of it.
 //! * `duties`: what a node does by itself: first layout, taking its share of leaderships, ticks.

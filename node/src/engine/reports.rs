@@ -76,7 +76,8 @@ impl Inner {
         };
         let each = amounts.iter().filter(|_| asked.by_partition);
         let (records, bytes) = each.map(|amount| (amount.records, amount.bytes)).unzip();
-        v1::ReportReply { report: Some(report), records, bytes }
+        let scrub = (asked.scrub != 0).then(|| self.on_scrub(asked.scrub));
+        v1::ReportReply { report: Some(report), records, bytes, scrub }
     }
 
     /// Asks for the reports that are older than this, of the nodes that can be expected to answer.
@@ -102,13 +103,23 @@ impl Inner {
         nodes: impl Iterator<Item = NodeId>,
     ) -> BTreeMap<NodeId, Holdings> {
         let asked = nodes.map(async |node| {
-            let v1::ReportReply { report, records, bytes } =
-                self.ask_report(node, v1::Report { by_partition: true, copying: false }).await?;
+            let v1::ReportReply { report, records, bytes, .. } =
+                self.ask_report(node, v1::Report { by_partition: true, ..v1::Report::default() }).await?;
             let amounts: Vec<_> =
                 records.into_iter().zip(bytes).map(|(records, bytes)| Amount { records, bytes }).collect();
             let copy_rate_max = report?.copy_rate_max;
             (amounts.len() == usize::from(Partition::COUNT))
                 .then_some((node, Holdings { amounts, copy_rate_max }))
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// Has all nodes scrub for this request, unless they do already. Answers how far those are that tell.
+    pub(super) async fn ask_scrubs(&self, request: u64) -> BTreeMap<NodeId, v1::ScrubProgress> {
+        let nodes = self.view().map(|view| super::duties::known_nodes(&view)).unwrap_or_default();
+        let asked = nodes.into_iter().map(async |node| {
+            let reply = self.ask_report(node, v1::Report { scrub: request, ..v1::Report::default() }).await?;
+            Some((node, reply.scrub?))
         });
         join_all(asked).await.into_iter().flatten().collect()
     }

@@ -1,5 +1,6 @@
 //! Reads again what nobody asks for, so that damage is found while other replicas still have what mends it.
 
+mod on_demand;
 mod place;
 
 use std::sync::{Arc, Weak};
@@ -11,6 +12,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Inner;
 use crate::store::Checked;
+use crate::uploads::UploadError;
+use on_demand::OnDemand;
+pub(super) use on_demand::scrub_on_demand;
 use place::Place;
 
 /// A node that has just started has other things to do. What could not be read is tried again so soon.
@@ -24,6 +28,9 @@ pub(super) struct Scrub {
     /// before the next.
     every: Duration,
     place: Mutex<Place>,
+    on_demand: OnDemand,
+    /// Held while what is in memory is compared with the disk: the store keeps the findings of one look.
+    looking: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// How far it is, for people.
@@ -38,7 +45,7 @@ pub(super) struct ScrubStatus {
 
 impl Scrub {
     pub(super) fn new(every: Duration) -> Self {
-        Self { every, place: Mutex::default() }
+        Self { every, place: Mutex::default(), on_demand: OnDemand::default(), looking: Arc::default() }
     }
 }
 
@@ -56,7 +63,9 @@ pub(super) async fn scrub(inner: Weak<Inner>) {
             return;
         }
         // Nothing counts as whole while something cannot be read.
-        while let Some(true) = look_at_seen(&inner, every / SPARE_PART).await {
+        while look_at_seen(&inner, every / SPARE_PART).await.is_some()
+            && inner.upgrade().is_some_and(|inner| inner.store.is_unreadable())
+        {
             let next_look = Instant::now() + FIRST_AFTER;
             if next_look >= next_round {
                 break;
@@ -81,7 +90,10 @@ async fn round(inner: &Weak<Inner>, due: Instant) -> Option<()> {
         // By the records that name them: a file that is gone is missed too.
         for body in bodies {
             for index in 0..body.shape().chunks() {
-                let Some(took) = inner.upgrade()?.check_chunk(&body, index).await else { break };
+                let (took, read) = inner.upgrade()?.check_chunk(&body, index).await;
+                if read == Err(UploadError::Absent) {
+                    break;
+                }
                 let bytes = body.shape().bytes_of(index);
                 let rest = inner.upgrade()?.on_scrubbed(Amount::chunk(bytes.end - bytes.start), took, due);
                 sleep(rest).await;
@@ -92,30 +104,38 @@ async fn round(inner: &Weak<Inner>, due: Instant) -> Option<()> {
     }
 }
 
-/// Compares what the store has in memory with the disk. Answers whether the disk cannot read some of it; `None`: the
-/// engine has ended.
+/// Compares what the store has in memory with the disk. Answers whether it came to the end, which damage keeps it from;
+/// `None`: the engine has ended.
 async fn look_at_seen(inner: &Weak<Inner>, within: Duration) -> Option<bool> {
+    let looking = inner.upgrade()?.scrub.looking.clone();
+    let _alone = looking.lock().await;
     let (mut from, due) = (0, Instant::now() + within);
     loop {
         let (began, store) = (Instant::now(), inner.upgrade()?.store.clone());
-        let Ok(Ok(Some(next))) = store.ask_aside(move |store| store.check_seen(from)).await else {
-            return Some(store.is_unreadable());
+        from = match store.ask_aside(move |store| store.check_seen(from)).await {
+            Ok(Ok(Some(next))) => next,
+            ended => return Some(matches!(ended, Ok(Ok(None)))),
         };
         drop(store);
-        from = next;
+        // An operator may be waiting for this look to end.
+        let due = if inner.upgrade()?.scrub.on_demand.is_reading() { began } else { due };
         sleep(scrub_rest(began.elapsed(), 1, 0, due.saturating_duration_since(Instant::now()))).await;
     }
+}
+
+/// Of a scrub that has not ended.
+fn percent(cost_done: u64, cost_of_all: u64) -> u32 {
+    u32::try_from(cost_done / (cost_of_all / 100).max(1)).unwrap_or(u32::MAX).min(99)
 }
 
 impl Inner {
     pub(super) fn scrub_status(&self) -> ScrubStatus {
         let (now, all) = (self.env.ambient.unix_ms(), self.cost_of_all());
         let place = self.scrub.place.lock();
-        let percent = u32::try_from(place.cost_done / (all / 100).max(1)).unwrap_or(u32::MAX);
         let is_late = |began: u64| Duration::from_millis(now.saturating_sub(began)) > self.scrub.every;
         ScrubStatus {
             ended_ms_ago: place.ended_unix_ms.map(|ended| now.saturating_sub(ended)),
-            percent: place.began_unix_ms.map(|_| percent.min(99)),
+            percent: place.began_unix_ms.map(|_| percent(place.cost_done, all)),
             is_late: place.began_unix_ms.is_some_and(is_late),
         }
     }

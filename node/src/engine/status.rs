@@ -8,6 +8,7 @@ use holdfast_core::client::check_url;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::placement::{Layout, Leaving};
 use holdfast_proto::v1;
+use holdfast_proto::v1::scrub_progress::Stage;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -128,6 +129,20 @@ impl Inner {
             placement,
             unix_ms: self.env.ambient.unix_ms(),
         })
+    }
+
+    /// The verdict on a scrub, by what the nodes have told of it.
+    pub(super) fn scrub_now(&self, told: &BTreeMap<NodeId, v1::ScrubProgress>) -> Option<v1::ScrubResponse> {
+        let status = self.status_now(false);
+        let not_whole = status.partitions.map(|counts| counts.total - counts.whole)?;
+        let holders = status.nodes.into_iter().filter(|node| node.replica_of > 0);
+        let scrub = |v1::NodeStatus { node_id, client_url, .. }| {
+            let progress = node_id.parse().ok().and_then(|id: NodeId| told.get(&id).copied());
+            v1::NodeScrub { node_id, client_url, progress }
+        };
+        let nodes: Vec<_> = holders.map(scrub).collect();
+        let is_sound = |node: &v1::NodeScrub| node.progress.is_some_and(|told| told.stage() == Stage::Sound);
+        Some(v1::ScrubResponse { sound: not_whole == 0 && nodes.iter().all(is_sound), not_whole, nodes })
     }
 
     pub(super) fn status_now(&self, with_places: bool) -> v1::StatusResponse {

@@ -120,7 +120,7 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Cuts or grows (with zeros) the file.
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// Has the system write what is there to the device, and keep it in memory no longer than that takes: a sync has less
-    /// to wait for then, and who reads it next asks the device. Only a hint.
+    /// to wait for then, and who reads it next asks the device. 0 bytes: all up to the end. Only a hint.
     fn let_go(&self, _offset: u64, _bytes: u64) {}
     /// Has the system begin to write what is there to the device, as it may at any time. Only a hint: a failure is told by
     /// the next sync.

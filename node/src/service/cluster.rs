@@ -44,11 +44,22 @@ impl<O: Operations> v1::cluster_server::Cluster for ClusterService<O> {
         &self,
         request: Request<v1::ChangeLayoutRequest>,
     ) -> Result<Response<v1::ChangeLayoutResponse>, Status> {
-        // Browsers name the page that asks. Any page that is open where this port can be reached might.
-        if request.metadata().contains_key("origin") {
-            return Err(Status::permission_denied("a page may not change the cluster: use `node cluster`"));
-        }
+        refuse_pages(&request)?;
         let changed = self.operations.change_layout(request.into_inner()).await;
         changed.map(Response::new).map_err(|error| to_status(&error))
     }
+
+    async fn scrub(&self, request: Request<v1::ScrubRequest>) -> Result<Response<v1::ScrubResponse>, Status> {
+        refuse_pages(&request)?;
+        let told = self.operations.scrub(request.get_ref().id).await;
+        told.map(Response::new).map_err(|error| to_status(&error))
+    }
+}
+
+/// Browsers name the page that asks. Any page that is open where this port can be reached might.
+fn refuse_pages<T>(request: &Request<T>) -> Result<(), Status> {
+    if request.metadata().contains_key("origin") {
+        return Err(Status::permission_denied("a page may not operate the cluster: use `node cluster`"));
+    }
+    Ok(())
 }

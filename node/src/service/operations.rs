@@ -94,6 +94,9 @@ pub trait Operations: Clone + Send + Sync + 'static {
     /// See [`Engine::status`].
     fn status(&self, with_places: bool) -> impl Future<Output = v1::StatusResponse> + Send;
 
+    /// See [`Engine::scrub`].
+    fn scrub(&self, request: u64) -> impl Future<Output = Result<v1::ScrubResponse, Error>> + Send;
+
     /// See [`Engine::change_layout`].
     fn change_layout(
         &self,
@@ -180,6 +183,10 @@ impl Operations for Engine {
 
     async fn status(&self, with_places: bool) -> v1::StatusResponse {
         Self::status(self, with_places).await
+    }
+
+    async fn scrub(&self, request: u64) -> Result<v1::ScrubResponse, Error> {
+        Self::scrub(self, request).await
     }
 
     async fn change_layout(

@@ -173,6 +173,7 @@ impl Checkpointer {
                         Some(pieces) => pieces.shrink(),
                         none => *none = Some(Pieces::new()),
                     }
+                    count(&self.shared.counters.reopenings, 1);
                     self.base
                         .reopen()
                         .map_err(|error| format!("opening it after a full disk failed: {error}"))?;

@@ -104,6 +104,8 @@ pub struct StoreStats {
     pub integrity_errors: u64,
     /// Writes that found no room.
     pub disk_full: u64,
+    /// How often the file of records was opened anew, after a checkpoint that found none.
+    pub reopenings: u64,
     /// Log bytes that are not checkpointed yet: what is in memory, and what a start would replay.
     pub pending_log_bytes: u64,
 }
@@ -358,6 +360,11 @@ impl Store {
         self.shared.has_damage()
     }
 
+    /// The same, without what is merely [unreadable](Self::is_unreadable): only mending ends this.
+    pub fn has_damaged_records(&self) -> bool {
+        self.shared.has_damaged_records()
+    }
+
     /// Until more such damage is met. For one caller.
     pub async fn until_damage(&self) {
         self.shared.damage_met.notified().await;
@@ -463,6 +470,11 @@ impl Store {
         self.shared.look_for_room()
     }
 
+    /// Has the log checkpointed within a moment, unless a checkpoint is under way then.
+    pub fn checkpoint_soon(&self) {
+        self.shared.wants_checkpoint.store(true, Ordering::Relaxed);
+    }
+
     /// Counts damaged bytes that were found in files beside the store's own.
     pub fn count_damage(&self) {
         count(&self.shared.counters.integrity_errors, 1);
@@ -484,6 +496,7 @@ impl Store {
             checkpoints: load(&counters.checkpoints),
             integrity_errors: load(&counters.integrity_errors),
             disk_full: load(&counters.disk_full),
+            reopenings: load(&counters.reopenings),
             pending_log_bytes,
         }
     }

@@ -70,6 +70,7 @@ pub(super) struct Counters {
     pub(super) checkpoints: AtomicU64,
     pub(super) integrity_errors: Arc<AtomicU64>,
     pub(super) disk_full: AtomicU64,
+    pub(super) reopenings: AtomicU64,
 }
 
 /// Uploads that no record names any more, until somebody takes them.
@@ -128,6 +129,8 @@ pub(super) struct Shared {
     is_unreadable: AtomicBool,
     /// The same, in the look that goes on.
     meets_unreadable: AtomicBool,
+    /// The log is to be checkpointed at the next tick, however short it is.
+    pub(super) wants_checkpoint: AtomicBool,
     /// Damage has ended the use of this store.
     damaged: AtomicBool,
     failure: OnceLock<String>,
@@ -172,6 +175,7 @@ impl Shared {
             damage_met: Notify::new(),
             is_unreadable: AtomicBool::new(false),
             meets_unreadable: AtomicBool::new(false),
+            wants_checkpoint: AtomicBool::new(false),
             damaged: AtomicBool::new(false),
             pending: Pulse::new(TICK),
             failure: OnceLock::new(),
@@ -347,7 +351,11 @@ impl Shared {
 
     /// Whether some record cannot be read, and is not known to be lost yet.
     pub(super) fn has_damage(&self) -> bool {
-        self.has_damage.load(Ordering::Acquire) || self.is_unreadable()
+        self.has_damaged_records() || self.is_unreadable()
+    }
+
+    pub(super) fn has_damaged_records(&self) -> bool {
+        self.has_damage.load(Ordering::Acquire)
     }
 
     /// Whether it has failed because of damage that the next opening can mend.

@@ -4,6 +4,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_core::sometimes;
@@ -245,6 +246,9 @@ impl Writer {
         self.shared.look_for_room();
         if self.shared.phase() == CheckpointPhase::Full {
             self.retry_checkpoint();
+        }
+        if self.shared.wants_checkpoint.swap(false, Ordering::Relaxed) {
+            self.checkpoint_if_due(self.policy.quiet).await;
         }
         let log_bytes = self.active_log_bytes();
         match self.quiet {

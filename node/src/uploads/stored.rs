@@ -23,6 +23,10 @@ pub(super) fn read_proved(
     }
     let (file, place) = (disk.open(&path(body.upload), false)?, shape.bytes_of(index));
     let let_go = || file.let_go(place.start, place.end - place.start);
+    if checksums.is_none() && index == 0 {
+        // Also the hash tree and what follows it, and the page that they share with the last chunk.
+        file.let_go(0, 0);
+    }
     checksums.is_none().then(let_go);
     let bytes = read_range(&*file, place.clone())?;
     checksums.is_none().then(let_go);

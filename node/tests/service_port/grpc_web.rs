@@ -177,4 +177,7 @@ async fn a_page_cannot_change_the_cluster() {
     let path = "/holdfast.v1.Cluster/ChangeLayout";
     let response = bed.http(web(path, "application/grpc-web+proto", change)).await;
     assert_eq!(response.headers()["grpc-status"], "7");
+    let scrub = message(&v1::ScrubRequest { id: 1 });
+    let response = bed.http(web("/holdfast.v1.Cluster/Scrub", "application/grpc-web+proto", scrub)).await;
+    assert_eq!(response.headers()["grpc-status"], "7");
 }

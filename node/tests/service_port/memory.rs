@@ -245,6 +245,10 @@ impl Operations for Memory {
         v1::StatusResponse { cluster: "memory".to_owned(), ..v1::StatusResponse::default() }
     }
 
+    async fn scrub(&self, _request: u64) -> Result<v1::ScrubResponse, Error> {
+        Err(Error::new(Code::Unavailable, "no layout yet"))
+    }
+
     async fn change_layout(
         &self,
         _change: v1::ChangeLayoutRequest,

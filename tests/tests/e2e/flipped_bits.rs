@@ -85,6 +85,46 @@ fn flipped_bits_are_never_served_and_all_are_mended() {
     }
 }
 
+/// Nobody reads them, and the nodes' own round is days away.
+#[test]
+fn a_scrub_that_is_asked_for_finds_and_mends_what_the_status_cannot_know() {
+    let mut cluster = Cluster::start(3, RegistryKind::Embedded, &["--stop-grace-s", "1"]).unwrap();
+    let scrub = |node: &Node, flags: &[&str]| {
+        let mut scrub = Command::new(&node.options().binary);
+        let ended = scrub.args(["cluster", "scrub", "--endpoint", &node.url()]).args(flags).output();
+        let ended = ended.unwrap();
+        (ended.status.code(), String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap())
+    };
+    let small = "small ".repeat(400).into_bytes();
+    for (key, body) in [("small", &small), ("large", &vec![7; LARGE_BYTES])] {
+        let url = format!("{}/o/flips/{key}", cluster.nodes[0].url());
+        assert_eq!(request("PUT", &url, &[], body, PATIENCE).unwrap().status, 200);
+    }
+    let (code, said) = scrub(&cluster.nodes[0], &["--timeout", "60s"]);
+    assert!(code == Some(0) && said.matches("sound").count() == 3, "{said}");
+
+    // That has had every record checkpointed. The node that is asked starts again to mend its own.
+    let data = cluster.nodes[1].options().data.clone();
+    let (records, file) = (data.join("heads.redb"), files(&data.join("uploads")).remove(0));
+    let whole = fs::read(&file).unwrap();
+    flip_at(&file, 2 << 20, 1);
+    let at = fs::read(&records).unwrap().windows(60).position(|there| small.starts_with(there)).unwrap();
+    flip_at(&records, at as u64, 3);
+    let (code, said) = scrub(&cluster.nodes[1], &["--timeout", "90s"]);
+    assert_eq!(code, Some(0), "{said}");
+    assert!(fs::read(&file).unwrap() == whole && !data.join("lost.json").exists());
+    let found = said.lines().find(|line| line.contains(&cluster.nodes[1].url())).unwrap();
+    assert!(found.split(' ').next_back().unwrap().parse::<u64>().unwrap() >= 2, "{said}");
+
+    cluster.nodes[2].kill().unwrap();
+    let (code, said) = scrub(&cluster.nodes[0], &["--timeout", "2s"]);
+    assert!(code == Some(1) && said.contains("a node does not answer"), "{said}");
+    cluster.nodes[2].restart().unwrap();
+    let resume = said.split_whitespace().next_back().unwrap();
+    let (code, said) = scrub(&cluster.nodes[0], &["--timeout", "60s", "--resume", resume]);
+    assert_eq!(code, Some(0), "{said}");
+}
+
 /// Chance hardly ever hits a manifest, and of many flips in a file one that is found mends the others too. Here each
 /// file has one at a time, in each of its parts in turn, and is read through the node that has the damage. So has one
 /// head on each node.

@@ -100,43 +100,46 @@ pub(in crate::engine) async fn mend_damage(inner: Weak<Inner>) {
 }
 
 impl Inner {
-    /// Reads a chunk that nobody asks for, and mends it if it is damaged. Answers how long the disk took; `None`: the
-    /// file was not there.
+    /// Reads a chunk that nobody asks for, and mends it if it is damaged. Answers how long the disk took, and what it
+    /// gave before anything was mended.
     pub(in crate::engine) async fn check_chunk(
         self: &Arc<Self>,
         body: &LargeBody,
         index: u64,
-    ) -> Option<Duration> {
+    ) -> (Duration, Result<(), UploadError>) {
         let began = Instant::now();
-        let read = self.bodies.files.read_from_disk(body, index).await;
+        let read = self.bodies.files.read_from_disk(body, index).await.map(drop);
         let took = began.elapsed();
-        let Err(error) = read else { return Some(took) };
-        let is_there = error != UploadError::Absent;
-        match error {
-            UploadError::Absent | UploadError::Damaged(_) => {
+        match &read {
+            Ok(()) => {}
+            Err(error @ (UploadError::Absent | UploadError::Damaged(_))) => {
                 if self.names(body).await {
                     sometimes!("a scrub finds damaged bytes");
-                    self.note_damage(body, index, &error);
+                    self.note_damage(body, index, error);
                     if !self.mend_chunk(body, index, false).await {
                         self.bodies.damage.remains.notify_one();
                     }
                 }
             }
-            error => drop(self.judged(error)),
+            Err(error) => drop(self.judged(error.clone())),
         }
-        is_there.then_some(took)
+        (took, read)
     }
 
-    /// The same for what the file says of its owner.
-    pub(in crate::engine) async fn check_end(&self, body: &LargeBody) {
+    /// The same for what the file says of its owner. Answers whether that is known to be right now.
+    pub(in crate::engine) async fn check_end(&self, body: &LargeBody) -> bool {
         let _claim = self.bodies.claim_of(body.upload).write_owned().await;
         if !self.names(body).await {
-            return;
+            return false;
         }
-        match self.bodies.files.mend_end(body).await {
-            Ok(is_mended) => sometimes!(is_mended, "a scrub mends what says whose an upload's bytes are"),
-            Err(error) => drop(self.judged(error)),
-        }
+        let checked = self.bodies.files.mend_end(body).await.map_err(|error| self.judged(error));
+        sometimes!(matches!(checked, Ok(true)), "a scrub mends what says whose an upload's bytes are");
+        checked.is_ok()
+    }
+
+    /// Whether the own replica's record is known to name other bytes by now, or none.
+    pub(in crate::engine) async fn is_replaced(&self, body: &LargeBody) -> bool {
+        self.body_of(&body.name).await.is_ok_and(|named| named.as_ref() != Some(body))
     }
 
     /// Somebody has asked for a chunk that is damaged here.

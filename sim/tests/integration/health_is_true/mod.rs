@@ -10,15 +10,16 @@
 //! * Within a minute of the last repair, every node says that all is whole.
 //!
 //! `HOLDFAST_SIM_SEEDS=0..250 cargo test -p sim --test integration nobody_says_whole -- --nocapture`: 10,000 harms.
+//! [`on_demand`] does the same to a scrub that is asked for.
 
 mod harm;
+mod on_demand;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast::{Condition, Version};
 use sim::random::Random;
-use sim::trace::Trace;
 use sim::{World, WorldOptions, isolate, scenario};
 
 /// Some are kept within their heads, some beside them.
@@ -54,12 +55,17 @@ fn options() -> WorldOptions {
 #[test]
 fn nobody_says_whole_while_something_is_missing() {
     let test = concat!(module_path!(), "::nobody_says_whole_while_something_is_missing");
-    let seeds = isolate::sweep(test, 0..1, 0, seed);
+    let seeds = isolate::sweep(test, 0..1, 0, |seed, trace| {
+        harm_and_watch(World::new(seed, &options(), trace), watch)
+    });
     println!("{} harms", seeds * HARMS as u64);
 }
 
-fn seed(seed: u64, trace: Trace) {
-    let mut world = World::new(seed, &options(), trace);
+/// `watch`: as [`watch`].
+fn harm_and_watch(
+    mut world: World,
+    watch: fn(&mut World, &str, Duration, &BTreeMap<String, Version>) -> bool,
+) {
     world.wait_whole();
     let mut versions = write(&mut world, (0..KEYS).collect());
     world.run_for(CHECKPOINTED);
