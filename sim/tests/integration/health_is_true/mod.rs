@@ -56,7 +56,7 @@ fn options() -> WorldOptions {
 fn nobody_says_whole_while_something_is_missing() {
     let test = concat!(module_path!(), "::nobody_says_whole_while_something_is_missing");
     let seeds = isolate::sweep(test, 0..1, 0, |seed, trace| {
-        harm_and_watch(World::new(seed, &options(), trace), watch)
+        harm_and_watch(World::new(seed, &options(), trace), watch);
     });
     println!("{} harms", seeds * HARMS as u64);
 }
