@@ -255,11 +255,14 @@ impl Inner {
         }
     }
 
-    /// Whether the record of another object names the bytes that are here under this id.
+    /// Whether the record of another object names the bytes that are here under this id. One that damage has taken does
+    /// not count against a majority that has sealed them as this body: two objects whose files are swapped would each
+    /// wait for the other's record to come back.
     async fn is_anothers(&self, body: &LargeBody) -> bool {
         let footer = self.bodies.files.footer(body.upload).await.ok().flatten();
-        let footer = footer.filter(|footer| footer.owner != body.name);
-        self.is_named(body.upload, footer.as_ref()).await
+        let Some(footer) = footer.filter(|footer| footer.owner != body.name) else { return false };
+        let is_lost = matches!(self.store.read_aside(&footer.owner, false).await, Err(StoreError::Lost));
+        !is_lost && self.is_named(body.upload, Some(&footer)).await
     }
 
     /// Makes an upload durable. What is missing comes from others.

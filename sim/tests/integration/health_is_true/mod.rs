@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use holdfast::{Condition, Version};
 use sim::random::Random;
+use sim::trace::Trace;
 use sim::{World, WorldOptions, isolate, scenario};
 
 /// Some are kept within their heads, some beside them.
@@ -55,10 +56,19 @@ fn options() -> WorldOptions {
 #[test]
 fn nobody_says_whole_while_something_is_missing() {
     let test = concat!(module_path!(), "::nobody_says_whole_while_something_is_missing");
-    let seeds = isolate::sweep(test, 0..1, 0, |seed, trace| {
-        harm_and_watch(World::new(seed, &options(), trace), watch);
-    });
+    let seeds = isolate::sweep(test, 0..1, 0, seed);
     println!("{} harms", seeds * HARMS as u64);
+}
+
+// Each of the two files says that it is the other object's, and no record is there to tell.
+#[test]
+fn lost_records_come_back_though_their_files_are_swapped() {
+    let test = concat!(module_path!(), "::lost_records_come_back_though_their_files_are_swapped");
+    isolate::sweep(test, 127..128, 0, seed);
+}
+
+fn seed(seed: u64, trace: Trace) {
+    harm_and_watch(World::new(seed, &options(), trace), watch);
 }
 
 /// `watch`: as [`watch`].
