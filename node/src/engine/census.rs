@@ -85,6 +85,8 @@ struct Rounds {
     /// How often the keys of a partition were compared with nothing found to fetch, while it had this digest here.
     in_vain: BTreeMap<Partition, (Digest, u8)>,
     rests_until: Option<Instant>,
+    /// The last comparison of keys has completed no partition: the next is in no hurry.
+    is_stuck: bool,
     refusals: Refusals,
     /// When all nodes were asked last, also those that share no partition with this one.
     all_asked: Option<Instant>,
@@ -107,7 +109,7 @@ pub(super) async fn compare_replicas(inner: Weak<Inner>) {
         if lacking {
             // What waits for the rest to end need not wait for another pause.
             let rest = rounds.rests_until.and_then(|until| until.checked_duration_since(Instant::now()));
-            sleep(rest.map_or(soon, |rest| rest.clamp(SOON, soon))).await;
+            sleep(rest.filter(|_| !rounds.is_stuck).map_or(soon, |rest| rest.clamp(SOON, soon))).await;
             soon = (2 * soon).min(SOON_MAX);
         } else if timeout(pause, wanted.notified()).await.is_ok() {
             soon = SOON;
@@ -225,6 +227,7 @@ impl Inner {
         let ms = began.elapsed().as_millis();
         tracing::debug!(complete = complete.len(), pages, ms, "keys were compared with other replicas");
         rounds.refusals.on_fetched(is_refused);
+        rounds.is_stuck = complete.is_empty();
         self.census.lock().confirm(began, &complete.iter().copied().collect());
         for partition in complete {
             rounds.different.remove(&partition);

@@ -261,8 +261,10 @@ impl Inner {
     async fn is_anothers(&self, body: &LargeBody) -> bool {
         let footer = self.bodies.files.footer(body.upload).await.ok().flatten();
         let Some(footer) = footer.filter(|footer| footer.owner != body.name) else { return false };
-        let is_lost = matches!(self.store.read_aside(&footer.owner, false).await, Err(StoreError::Lost));
-        !is_lost && self.is_named(body.upload, Some(&footer)).await
+        match self.body_of(&footer.owner).await {
+            Ok(named) => named.is_some_and(|named| named.upload == body.upload),
+            Err(error) => error != StoreError::Lost,
+        }
     }
 
     /// Makes an upload durable. What is missing comes from others.

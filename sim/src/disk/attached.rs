@@ -239,6 +239,13 @@ impl DiskFile for Handle {
         Ok(state.contents[self.at].now.len() as u64)
     }
 
+    fn let_go(&self, offset: u64, bytes: u64) {
+        let end = if bytes == 0 { Ok(usize::MAX) } else { place(offset + bytes) };
+        if let (Ok(offset), Ok(end)) = (place(offset), end) {
+            self.disk.0.lock().contents[self.at].let_go(offset..end);
+        }
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         let mut state = self.disk.0.lock();
         let number = state.begin_change(self.life, &format!("sets length {len}"), &self.path, &[])?;

@@ -1,5 +1,6 @@
 //! One file's bytes: those that are on the platter, those that are read back, and the way from the one to the other.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::Random;
@@ -57,6 +58,8 @@ pub(super) struct Content {
     /// What is read back.
     pub(super) now: Paged,
     pub(super) unsynced: Vec<Change>,
+    /// Bytes that have changed on the platter alone: reads show that once the cache has let go of them.
+    pub(super) rotten: Vec<usize>,
     /// How often it was changed, read and synced: keys of draws.
     pub(super) changes: u64,
     pub(super) reads: u64,
@@ -148,6 +151,16 @@ impl Content {
             }
         }
         (lost, astray)
+    }
+
+    /// The cache forgets these bytes, unless some are still to be written.
+    pub(super) fn let_go(&mut self, bytes: Range<usize>) {
+        for at in self.rotten.extract_if(.., |at| self.unsynced.is_empty() && bytes.contains(at)) {
+            let mut byte = [0];
+            if self.platter.read(at, &mut byte).is_some() {
+                self.now.write(at, &byte);
+            }
+        }
     }
 
     /// A sync failed: the kernel takes the pages for clean, so that no later sync writes them.

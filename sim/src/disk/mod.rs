@@ -322,6 +322,16 @@ impl SimDisk {
         content.unsynced.clear();
     }
 
+    /// Flips a bit on the platter, of which the page cache keeps what it was. The byte is there, and synced.
+    pub fn rot_behind_cache(&self, path: &str, offset: usize) {
+        let state = &mut *self.0.lock();
+        let content = &mut state.contents[state.names.find(path).expect("the file is there")];
+        let mut byte = [0];
+        content.platter.read(offset, &mut byte).expect("the byte is there");
+        content.platter.write(offset, &[byte[0] ^ 1]);
+        content.rotten.push(offset);
+    }
+
     /// No read of the file that has this name now succeeds from now on where it touches this byte.
     pub fn make_unreadable(&self, path: &str, offset: usize) {
         let state = &mut *self.0.lock();

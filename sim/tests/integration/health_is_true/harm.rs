@@ -50,9 +50,7 @@ pub(super) fn to_records(disk: &SimDisk, earlier: &[u8], random: &mut Random) {
 
 /// So many times a bit of a large object's file flips, or the file is cut short, swapped with another, or gone.
 pub(super) fn to_files(disk: &SimDisk, count: usize, random: &mut Random) {
-    let mut files = disk.files();
-    files.retain(|file| file.starts_with("uploads/"));
-    let mut done = 0;
+    let (mut files, mut done) = (files(disk), 0);
     while done < count {
         let (file, other) = (random.pick(&files), random.pick(&files));
         match random.below(4) {
@@ -61,11 +59,7 @@ pub(super) fn to_files(disk: &SimDisk, count: usize, random: &mut Random) {
                 files.retain(|left| *left != file);
             }
             1 => disk.edit(&file, |bytes| bytes.truncate(bytes.len() / 2)),
-            2 if file != other => {
-                let [one, two] = [&file, &other].map(|file| disk.durable(file).unwrap());
-                disk.edit(&file, |bytes| *bytes = two);
-                disk.edit(&other, |bytes| *bytes = one);
-            }
+            2 if file != other => swap(disk, &file, &other),
             3 => disk.edit(&file, |bytes| {
                 let at = random.index(bytes.len());
                 bytes[at] ^= 1 << random.below(8);
@@ -74,4 +68,15 @@ pub(super) fn to_files(disk: &SimDisk, count: usize, random: &mut Random) {
         }
         done += 1;
     }
+}
+
+/// Those of large objects.
+pub(super) fn files(disk: &SimDisk) -> Vec<String> {
+    disk.files().into_iter().filter(|file| file.starts_with("uploads/")).collect()
+}
+
+pub(super) fn swap(disk: &SimDisk, file: &str, other: &str) {
+    let [one, two] = [file, other].map(|file| disk.durable(file).unwrap());
+    disk.edit(file, |bytes| *bytes = two);
+    disk.edit(other, |bytes| *bytes = one);
 }

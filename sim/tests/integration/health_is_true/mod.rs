@@ -20,7 +20,6 @@ use std::time::Duration;
 
 use holdfast::{Condition, Version};
 use sim::random::Random;
-use sim::trace::Trace;
 use sim::{World, WorldOptions, isolate, scenario};
 
 /// Some are kept within their heads, some beside them.
@@ -56,19 +55,10 @@ fn options() -> WorldOptions {
 #[test]
 fn nobody_says_whole_while_something_is_missing() {
     let test = concat!(module_path!(), "::nobody_says_whole_while_something_is_missing");
-    let seeds = isolate::sweep(test, 0..1, 0, seed);
+    let seeds = isolate::sweep(test, 0..1, 0, |seed, trace| {
+        harm_and_watch(World::new(seed, &options(), trace), watch);
+    });
     println!("{} harms", seeds * HARMS as u64);
-}
-
-// Each of the two files says that it is the other object's, and no record is there to tell.
-#[test]
-fn lost_records_come_back_though_their_files_are_swapped() {
-    let test = concat!(module_path!(), "::lost_records_come_back_though_their_files_are_swapped");
-    isolate::sweep(test, 127..128, 0, seed);
-}
-
-fn seed(seed: u64, trace: Trace) {
-    harm_and_watch(World::new(seed, &options(), trace), watch);
 }
 
 /// `watch`: as [`watch`].
@@ -250,4 +240,46 @@ scenario!(a_node_that_is_back_looks_for_what_it_missed_only_where_it_is, options
     let reached = sim::reach::reached();
     assert!(reached.contains("the digests of ranges tell where replicas differ"));
     assert!(!reached.contains("the digests of ranges leave all keys to be compared"));
+});
+
+/// Stores these keys, and kills a node whose file of records is gone then.
+fn lose_records(world: &mut World, node: &str, numbers: Vec<usize>) -> BTreeMap<String, Version> {
+    world.wait_whole();
+    let versions = write(world, numbers);
+    world.run_for(2 * CHECKPOINTED);
+    world.kill(node);
+    world.expect_misreading(node);
+    world.disk(node).edit(harm::RECORDS, |bytes| bytes.fill(1));
+    versions
+}
+
+// Each of the two files says that it is the other object's, and no record is there to tell.
+scenario!(lost_records_come_back_though_their_files_are_swapped, on_demand::options(), |world| {
+    let versions = lose_records(world, "n1", vec![0, LARGE_ONE_IN]);
+    let disk = world.disk("n1");
+    let files = harm::files(&disk);
+    harm::swap(&disk, &files[0], &files[1]);
+    world.restart("n1");
+    world.wait_whole();
+    assert_eq!(lacking_record(world, "n1", &versions).or_else(|| world.lacking_bytes()), None);
+});
+
+// Lost records come back only once both other replicas are there, which may take hours.
+scenario!(keys_are_seldom_compared_while_nothing_comes_of_it, options(), |world| {
+    let versions = lose_records(world, "n1", (1..LARGE_ONE_IN).collect());
+    world.kill("n2");
+    world.restart("n1");
+    world.run_for(Duration::from_secs(40));
+    let is_compared = |_: &u32| {
+        holdfast_core::sometimes::forget();
+        world.run_for(Duration::from_millis(200));
+        sim::reach::reached()
+            .contains("replicas hold different things for long, so that their keys are compared")
+    };
+    // By two nodes, every five seconds.
+    let times = (0..50).filter(is_compared).count();
+    assert!((1..=4).contains(&times), "{times} times in ten seconds");
+    world.restart("n2");
+    world.wait_whole();
+    assert_eq!(lacking_record(world, "n1", &versions), None);
 });

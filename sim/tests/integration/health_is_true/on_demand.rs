@@ -10,9 +10,9 @@ use holdfast::{Condition, Scrub, ScrubStage, ScrubStatus, Version};
 use sim::{World, WorldOptions, isolate, scenario};
 
 use super::{ASK_EVERY, HARMS, KEYS, LARGE_BYTES, MENDS_EVERY, REPAIRED_WITHIN, UNMENDED, WHOLE_WITHIN};
-use super::{harm_and_watch, lacking_record, write};
+use super::{harm, harm_and_watch, lacking_record, write};
 
-fn options() -> WorldOptions {
+pub(super) fn options() -> WorldOptions {
     WorldOptions { upload_expiry: Duration::from_secs(3600), ..WorldOptions::default() }
 }
 
@@ -85,7 +85,7 @@ fn put_large(world: &mut World) -> String {
     world.wait_whole();
     world.call("c0", async |client| client.put("large", Condition::Always, LARGE_BYTES).await.unwrap());
     world.run_for(Duration::from_secs(1));
-    world.disk("n0").files().into_iter().find(|file| file.starts_with("uploads/")).unwrap()
+    harm::files(&world.disk("n0")).remove(0)
 }
 
 fn flip(world: &mut World, node: &str, file: &str) {
@@ -138,7 +138,7 @@ scenario!(a_scrub_reads_the_file_of_a_record_that_it_has_had_to_fetch, options()
         world.spawn("c0", async |client| client.put("large", Condition::Always, LARGE_BYTES).await.unwrap());
     let disk = world.disk("n1");
     let file = loop {
-        match disk.files().into_iter().find(|file| file.starts_with("uploads/")) {
+        match harm::files(&disk).pop() {
             Some(file) => break file,
             None => world.step(),
         }
@@ -153,4 +153,17 @@ scenario!(a_scrub_reads_the_file_of_a_record_that_it_has_had_to_fetch, options()
     world.rejoin("n1");
     assert!(verdict(world, &scrub, |_| {}).is_sound);
     assert_eq!(world.lacking_bytes(), None);
+});
+
+// Readers are given what the system has in memory, and notice nothing.
+scenario!(a_scrub_reads_the_disk_and_not_the_page_cache, options(), |world| {
+    let (file, disk) = (put_large(world), world.disk("n1"));
+    let sound = disk.durable(&file).unwrap();
+    // In each chunk, in the hash of each, in the root, and in what says whose they are.
+    for at in [0, LARGE_BYTES - 1, LARGE_BYTES, LARGE_BYTES + 32, LARGE_BYTES + 64, sound.len() - 1] {
+        disk.rot_behind_cache(&file, at);
+        let scrub = begin(world);
+        assert!(verdict(world, &scrub, |_| {}).is_sound);
+        assert!(disk.durable(&file).unwrap() == sound, "byte {at} of {} is still wrong", sound.len());
+    }
 });
