@@ -22,6 +22,11 @@ export async function checkPage(browser, url, shots) {
   const nodes = await page.locator("#nodes li").count();
   await page.locator("#nodes li", { hasText: /holds .+, .+ free/ }).first().waitFor();
   await page.getByText(/of 1024 partitions are whole\. Copies were compared at most/).waitFor();
+  // Something is drawn on the ring.
+  await page.waitForFunction(() => {
+    const ring = document.querySelector("#ring");
+    return !ring.hidden && ring.getContext("2d").getImageData(0, 0, ring.width, ring.height).data.some((byte) => byte > 0);
+  });
 
   await page.setInputFiles("#pick", [{ name, mimeType: "image/png", buffer: PNG }]);
   const card = page.locator("#files li").filter({ has: page.locator(".name", { hasText: name }) });

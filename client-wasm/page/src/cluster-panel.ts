@@ -155,7 +155,7 @@ function troubleInWords(down: number, degraded: number, unavailable: number, reg
     return `${down === 1 ? "A node is" : `${down} nodes are`} down. Every file can still be read and changed: the others take over.`;
   }
   if (degraded > 0) {
-    return "A node has just come back and is being caught up with.";
+    return "Some copies are missing, or still being made. Every file can be read and changed.";
   }
   return registry ? "" : "The registry does not answer. The nodes go on with what they know.";
 }

@@ -35,7 +35,8 @@ impl Progress {
     pub(super) fn told(&self, now: Instant) -> (u32, u64) {
         let Some((began, last)) = self.times.filter(|_| self.moved > 0) else { return (self.moved, 0) };
         let all = (last - began).mul_f64(f64::from(self.moving) / f64::from(self.moved));
-        let left = all.saturating_sub(now - last).max(Duration::from_secs(1));
+        // What is overdue is taken to need as long again: a move that is stuck must not seem about to end.
+        let left = all.abs_diff(now - last).max(Duration::from_secs(1));
         (self.moved, u64::try_from(left.as_millis()).unwrap_or(u64::MAX))
     }
 }
@@ -78,10 +79,11 @@ mod tests {
         progress.on_layout(&layout(6, false), at(10));
         assert_eq!(progress.told(at(10)), (2, 30_000));
         assert_eq!(progress.told(at(14)), (2, 26_000));
-        assert_eq!(progress.told(at(99)), (2, 1_000));
+        assert_eq!(progress.told(at(40)), (2, 1_000));
+        assert_eq!(progress.told(at(99)), (2, 59_000));
         // More is to move by now.
         progress.on_layout(&layout(7, false), at(100));
-        assert_eq!(progress.told(at(100)), (2, 1_000));
+        assert_eq!(progress.told(at(100)), (2, 55_000));
         progress.on_layout(&layout(5, false), at(100));
         assert_eq!(progress.told(at(100)), (4, 125_000));
     }
