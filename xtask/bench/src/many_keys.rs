@@ -1,8 +1,11 @@
 //! Many small objects on one node: what they cost when there are a thousand times as many, how fast they are listed,
 //! and how soon a killed node serves them again.
 
+use std::fs::File;
 use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, process};
 
@@ -12,7 +15,7 @@ use hdrhistogram::Histogram;
 use holdfast::{Client, GetOptions, ListOptions, PutItem, PutOptions};
 use holdfast_tests::http;
 use holdfast_tests::node::{Node, NodeOptions, Registry};
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, sleep_until};
 
 use crate::bars::Bar;
@@ -33,6 +36,8 @@ const BATCHES: usize = 8;
 const PAGE: u32 = 10_000;
 /// Thousands are under way at a time, and the machine may be busy: what it takes to fill is no figure of its own.
 const FILLED_WITHIN: Duration = Duration::from_secs(60);
+/// What the disk reads at a time.
+const BLOCK_BYTES: usize = 4096;
 const P99_GROWTH_MAX: f64 = 1.5;
 const RESTART_MAX: Duration = Duration::from_secs(5);
 const LISTED_PER_S_MIN: f64 = 200_000.0;
@@ -82,6 +87,21 @@ struct Filled {
     get_p99: Vec<f64>,
 }
 
+/// The many's file of records. An operation among the few that also reads one block of it, anywhere, shows what the machine
+/// allows a store that needs no more than that: the limit beside the bars.
+#[derive(Clone)]
+struct Records(Arc<File>);
+
+impl Records {
+    async fn read_a_block(self, number: u32) -> Result<(), Failure> {
+        let read = move || {
+            let blocks = self.0.metadata()?.len() / BLOCK_BYTES as u64;
+            self.0.read_exact_at(&mut [0; BLOCK_BYTES], u64::from(number) % blocks * BLOCK_BYTES as u64)
+        };
+        Ok(spawn_blocking(read).await??)
+    }
+}
+
 async fn measure(arguments: &ManyKeysArguments) -> Result<(), Failure> {
     let ManyKeysArguments { node_binary, data, keys, rounds, rate, keep } = arguments;
     let interval = rate.map(|rate| Duration::from_secs(1) / rate);
@@ -99,10 +119,16 @@ async fn measure(arguments: &ManyKeysArguments) -> Result<(), Failure> {
 
 /// In turns: the machine's speed may be another one after the minutes that it takes to store the many.
 async fn compare(mut few: Filled, mut many: Filled, rounds: u32) -> Result<[Bar; 5], Failure> {
+    let records = Records(Arc::new(File::open(many.node.options().data.join("heads.redb"))?));
+    let (mut put_limit, mut get_limit) = (Vec::new(), Vec::new());
     for round in 0..rounds {
         // Other objects in each round and each run: the system would have them in its cache.
         let first = process::id().wrapping_mul(100).wrapping_add(round).wrapping_mul(2 * OPERATIONS);
         few.round(first).await?;
+        put_limit.push(few.times("puts and a block", first, put, Some(&records)).await?);
+        few.rest().await?;
+        get_limit
+            .push(few.times("gets and a block", first.wrapping_add(OPERATIONS), get, Some(&records)).await?);
         many.round(first).await?;
     }
     let keys = many.keys;
@@ -115,17 +141,26 @@ async fn compare(mut few: Filled, mut many: Filled, rounds: u32) -> Result<[Bar;
     let memory = usage::resident(many.node.id()).map_or(0, |(_, peak)| peak >> 20);
     println!("memory of the node: at most {memory} MiB");
     let restart = many.restart().await?;
-    let growth = |what: &str, few: f64, many: f64| Bar {
+    let growth = |what: &str, few: f64, many: f64, limit: f64| Bar {
         asked: format!(
             "p99 of a {what} among {keys} objects: at most {P99_GROWTH_MAX} times that among {FEW}, {few:.1} ms"
         ),
-        measured: format!("{many:.1} ms, {:.2} times", many / few),
+        measured: format!(
+            "{many:.1} ms, {:.2} times (the few with a block of that file: {:.2})",
+            many / few,
+            limit / few
+        ),
         met: many <= few * P99_GROWTH_MAX,
     };
     Ok([
-        growth("put", median(&few.put_p99), median(&many.put_p99)),
-        growth("get just after puts", median(&few.busy_get_p99), median(&many.busy_get_p99)),
-        growth("get", median(&few.get_p99), median(&many.get_p99)),
+        growth("put", median(&few.put_p99), median(&many.put_p99), median(&put_limit)),
+        growth(
+            "get just after puts",
+            median(&few.busy_get_p99),
+            median(&many.busy_get_p99),
+            median(&get_limit),
+        ),
+        growth("get", median(&few.get_p99), median(&many.get_p99), median(&get_limit)),
         Bar {
             asked: format!("killed, until it serves again: at most {} s", RESTART_MAX.as_secs()),
             measured: format!("{:.2} s", restart.as_secs_f64()),
@@ -167,20 +202,10 @@ impl Filled {
 
     /// Puts, gets while the node still checkpoints those, and gets at rest. By the numbers from `first` on.
     async fn round(&mut self, first: u32) -> Result<(), Failure> {
-        let keys = self.keys;
-        let put = move |client: Client, number| async move {
-            client.put(BUCKET, &key(number % keys), body(number, BODY_BYTES), PutOptions::default()).await?;
-            Ok(())
-        };
-        // Others than were put a moment ago.
-        let get = move |client: Client, number: u32| async move {
-            client.get(BUCKET, &key((number ^ 0x5555_5555) % keys), GetOptions::default()).await?;
-            Ok(())
-        };
-        self.put_p99.push(self.times("puts", first, put).await?);
-        self.busy_get_p99.push(self.times("gets after puts", first, get).await?);
+        self.put_p99.push(self.times("puts", first, put, None).await?);
+        self.busy_get_p99.push(self.times("gets after puts", first, get, None).await?);
         self.rest().await?;
-        self.get_p99.push(self.times("gets", first.wrapping_add(OPERATIONS), get).await?);
+        self.get_p99.push(self.times("gets", first.wrapping_add(OPERATIONS), get, None).await?);
         Ok(())
     }
 
@@ -190,19 +215,25 @@ impl Filled {
         &self,
         what: &str,
         from: u32,
-        operation: impl Fn(Client, u32) -> F + Copy + Send + 'static,
+        operation: fn(Client, u32, u32) -> F,
+        also: Option<&Records>,
     ) -> Result<f64, Failure>
     where
-        F: Future<Output = Result<(), Failure>> + Send,
+        F: Future<Output = Result<(), Failure>> + Send + 'static,
     {
         let (mut loops, began, cpu) = (JoinSet::new(), Instant::now(), usage::cpu(&[self.node.id()]));
         for first in 0..IN_FLIGHT {
-            let (client, interval) = (self.client.clone(), self.interval);
+            let (client, keys, interval, also) =
+                (self.client.clone(), self.keys, self.interval, also.cloned());
             loops.spawn(async move {
                 let mut took = Histogram::<u64>::new(3)?;
                 for number in (first..OPERATIONS).step_by(IN_FLIGHT as usize) {
                     let began = turn(interval.map(|interval| began + interval * number)).await;
-                    operation(client.clone(), number.wrapping_add(from).wrapping_mul(0x85eb_ca6b)).await?;
+                    let number = number.wrapping_add(from).wrapping_mul(0x85eb_ca6b);
+                    if let Some(records) = also.clone() {
+                        records.read_a_block(number).await?;
+                    }
+                    operation(client.clone(), number, keys).await?;
                     took.record(u64::try_from(began.elapsed().as_micros())?)?;
                 }
                 Ok::<_, Failure>(took)
@@ -214,7 +245,7 @@ impl Filled {
         }
         let [p50, p99, most] = [0.5, 0.99, 1.0].map(|part| all.value_at_quantile(part) as f64 / 1e3);
         println!(
-            "{what:>15} among {:>8}: {:>6.0} a second, p50 {p50:>5.2} ms, p99 {p99:>5.2} ms, the slowest \
+            "{what:>16} among {:>8}: {:>6.0} a second, p50 {p50:>5.2} ms, p99 {p99:>5.2} ms, the slowest \
              {most:>4.0} ms, {:>3} µs of the node's CPU each",
             self.keys,
             f64::from(OPERATIONS) / began.elapsed().as_secs_f64(),
@@ -247,6 +278,17 @@ impl Filled {
         Client::connect([self.node.url()])?.get(BUCKET, &key(0), GetOptions::default()).await?;
         Ok(began.elapsed())
     }
+}
+
+async fn put(client: Client, number: u32, keys: u32) -> Result<(), Failure> {
+    client.put(BUCKET, &key(number % keys), body(number, BODY_BYTES), PutOptions::default()).await?;
+    Ok(())
+}
+
+/// Of another object than was put by that number.
+async fn get(client: Client, number: u32, keys: u32) -> Result<(), Failure> {
+    client.get(BUCKET, &key((number ^ 0x5555_5555) % keys), GetOptions::default()).await?;
+    Ok(())
 }
 
 /// Waits until an operation is due. Answers from when it counts: one that is late has waited for the node, too.
