@@ -1,6 +1,6 @@
 //! A cluster grows from three to six nodes, keeps more copies for a while, loses a disk and shrinks again, while 16
-//! workers write and read. The leader of its three etcds is killed as partitions move. Nothing fails, and nothing that
-//! was acknowledged is lost.
+//! workers write and read. The node that plans and the leader of three etcds are killed as partitions move. Nothing
+//! fails, and nothing that was acknowledged is lost.
 
 use std::time::Duration;
 
@@ -44,13 +44,16 @@ fn grows_loses_a_disk_and_shrinks_under_load() {
 
         cluster.add().unwrap();
         cluster.add().unwrap();
-        // In the middle of it, perhaps.
-        tokio::time::sleep(Duration::from_millis(1_500)).await;
-        cluster.nodes[3].kill().unwrap();
-        cluster.nodes[3].restart().unwrap();
+        until("partitions move", MOVED_WITHIN, async || is_moving(&client).await).await;
+        // The member with the least id plans.
+        let status = client.cluster_status().await.unwrap();
+        let planner = status.nodes.iter().filter(|node| node.member).min_by_key(|node| node.node_id).unwrap();
+        let planner = cluster.nodes.iter_mut().find(|node| node.url() == planner.client_url).unwrap();
+        planner.kill().unwrap();
+        planner.restart().unwrap();
         let etcd = cluster.etcd.as_mut().unwrap();
         tokio::task::block_in_place(|| etcd.kill_leader()).unwrap();
-        settled(&client, "four nodes become six, one is killed meanwhile, and an etcd", 6).await;
+        settled(&client, "four nodes become six, the planner is killed meanwhile, and an etcd", 6).await;
         tokio::task::block_in_place(|| etcd.start()).unwrap();
         calm(6).await;
 
@@ -94,9 +97,7 @@ fn a_node_that_never_comes_back_is_done_without() {
         put_still(&client).await;
         let load = Load::start(&client, WORKERS, "gone");
         cluster.add().unwrap();
-        let is_moving =
-            async || client.cluster_status().await.is_ok_and(|status| status.partitions.moving > 0);
-        until("partitions move", MOVED_WITHIN, is_moving).await;
+        until("partitions move", MOVED_WITHIN, async || is_moving(&client).await).await;
         cluster.nodes[1].kill().unwrap();
         settled(&client, "the other three hold everything", 3).await;
         let seen = load.finish().await;
@@ -132,6 +133,10 @@ async fn assert_still_there(client: &Client) {
         let found = client.get(BUCKET, &format!("still/{number}"), GetOptions::default()).await.unwrap();
         assert!(found.body == still_body(number), "still/{number} is another");
     }
+}
+
+async fn is_moving(client: &Client) -> bool {
+    client.cluster_status().await.is_ok_and(|status| status.partitions.moving > 0)
 }
 
 /// Waits until the node that answers knows that layout: it tells of the one before until then.
