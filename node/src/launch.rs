@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use indicatif::DecimalBytes;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -48,14 +49,34 @@ async fn run(settings: &Settings) -> Result<(), String> {
     let folder = settings.data_dir.display();
     let env = real::env(settings.data_dir.clone())
         .map_err(|error| format!("the data folder {folder} cannot be made: {error}"))?;
+    let capacity = capacity(settings)?;
     let registry = registry_store(settings, &env)?;
-    let capacity = match settings.capacity {
-        Some(capacity) => capacity,
-        None => disk_bytes(&settings.data_dir).map_err(|error| {
-            format!("the size of the disk with {folder} is not known ({error}): give --capacity")
-        })?,
-    };
     serve(env, registry, settings, capacity, stop).await.map_err(|error| error.to_string())
+}
+
+/// The bytes that this node offers. With more than it has it would be given others' shares, until it is full.
+fn capacity(settings: &Settings) -> Result<u64, String> {
+    let folder = settings.data_dir.display();
+    match (settings.capacity, disk_bytes(&settings.data_dir)) {
+        // A file system has somewhat less than the label of its disk says, and some do not tell how much.
+        (Some(capacity), Ok(disk @ 1..)) if capacity > disk.saturating_add(disk / 8) => {
+            let refusal = format!(
+                "capacity is {}, and the disk with {folder} has {}: give less, or none for the whole disk",
+                DecimalBytes(capacity),
+                DecimalBytes(disk)
+            );
+            if !settings.data_dir.join(crate::store::IDENTITY_FILE).exists() {
+                return Err(refusal);
+            }
+            // A file system may shrink, as one of ZFS does when its neighbours grow: what is there must still be served.
+            tracing::warn!("{refusal}. The disk's size counts until then");
+            Ok(disk)
+        }
+        (Some(capacity), _) | (None, Ok(capacity)) => Ok(capacity),
+        (None, Err(error)) => {
+            Err(format!("the size of the disk with {folder} is not known ({error}): give --capacity"))
+        }
+    }
 }
 
 /// Every connection is an open file, and processes begin with a soft limit of a thousand: it is raised as far as it may

@@ -75,7 +75,7 @@ pub enum ServeError {
     StoreFailed(String),
 }
 
-/// Serves until `stop`, then hands over and ends. `capacity`: what the node offers, where the settings do not say.
+/// Serves until `stop`, then hands over and ends. `capacity`: the bytes that the node offers.
 pub async fn serve(
     env: Env,
     registry_store: Arc<dyn RegistryStore>,
@@ -171,7 +171,7 @@ async fn serve_once(
         client_url: addresses.client_url,
         peer_address: addresses.peer_address,
         zone: settings.zone.clone().unwrap_or_else(|| me.to_string()),
-        capacity: settings.capacity.unwrap_or(capacity).max(1),
+        capacity: capacity.max(1),
         software_version: env!("CARGO_PKG_VERSION").to_owned(),
         started_unix_ms,
         full: store.is_full(),

@@ -48,6 +48,9 @@ pub struct Drain {
     /// Only show what would move
     #[arg(long)]
     dry_run: bool,
+    /// The layout that was planned for: nothing happens when there is another one by now
+    #[arg(long, value_name = "VERSION")]
+    layout: Option<u64>,
     /// Also where that leaves fewer zones than copies
     #[arg(long)]
     share_zones: bool,
@@ -112,8 +115,9 @@ impl Drain {
         let client = self.connection.client()?;
         let nodes = named(&client, &self.nodes).await?;
         let (drain, undrain) = if drain { (nodes, Vec::new()) } else { (Vec::new(), nodes) };
-        let Self { dry_run, share_zones, .. } = *self;
-        let change = LayoutChange { drain, undrain, share_zones, dry_run, ..LayoutChange::default() };
+        let Self { dry_run, layout: layout_version, share_zones, .. } = *self;
+        let change =
+            LayoutChange { drain, undrain, layout_version, share_zones, dry_run, ..LayoutChange::default() };
         show(&client, &change, self.json).await
     }
 }
@@ -216,10 +220,16 @@ fn plan_text(plan: &LayoutPlan, change: &LayoutChange) -> String {
     for line in table.lines() {
         writeln!(text, "{}", line.trim_end()).expect("writing to a String cannot fail");
     }
-    if change.dry_run && plan.moving > 0 && change.drain.is_empty() && change.undrain.is_empty() {
-        let copies = change.replication.map(|copies| format!(" --replication {copies}")).unwrap_or_default();
+    if change.dry_run && plan.moving > 0 {
+        let ids = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
+        let command = match (&change.drain[..], &change.undrain[..], change.replication) {
+            ([], [], None) => "apply".to_owned(),
+            ([], [], Some(copies)) => format!("apply --replication {copies}"),
+            ([], nodes, _) => format!("undrain {}", ids(nodes)),
+            (nodes, ..) => format!("drain {}", ids(nodes)),
+        };
         let zones = if change.share_zones { " --share-zones" } else { "" };
-        writeln!(text, "to have it so: node cluster apply{copies}{zones} --layout {version}")
+        writeln!(text, "to have it so: node cluster {command}{zones} --layout {version}")
             .expect("writing to a String cannot fail");
     }
     text

@@ -170,7 +170,7 @@ impl Settings {
             )));
         }
         if input.capacity == Some(ByteCount(0)) {
-            return Err(wrong("capacity is 0: a node must offer something"));
+            return Err(wrong("capacity is 0: give a size such as 500G, or none for the whole disk"));
         }
         let copy_rate = input.copy_rate.map(|count| count.0);
         if copy_rate.is_some_and(|rate| rate < COPY_RATE_MIN) {

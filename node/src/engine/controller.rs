@@ -20,6 +20,7 @@ use holdfast_proto::v1::peer_request::Body as Ask;
 use tokio::time::timeout;
 
 use super::Inner;
+use super::members::{follow, keep_zones_apart, new_member};
 use super::presence::Presence;
 use crate::registry::{HeldLayout, LayoutWrite, NodeEntry, RegistryView, Revision};
 
@@ -32,8 +33,6 @@ const LOOK_ANYWAY: Duration = Duration::from_secs(5);
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// No move is given up for nodes that have been silent for a shorter time: a node that has just started hears nobody.
 const SILENT_FOR: Duration = Duration::from_millis(500);
-/// A node's capacity counts anew when it differs by more than one part in so many: file systems' sizes vary a little.
-const CAPACITY_STEP: u64 = 20;
 
 /// How patient the planning is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -109,7 +108,12 @@ impl Inner {
             again = again.min(Some(LOOK_EVERY));
         }
         let known = self.view().map(|view| view.nodes.clone()).unwrap_or_default();
-        let nodes = members(layout, (seen, &there), &known, presence, patience, &mut again);
+        let mut nodes = members(layout, (seen, &there), &known, presence, patience, &mut again);
+        let refusal = keep_zones_apart(layout, &mut nodes, layout.replication);
+        if let Some(why) = refusal.as_ref().filter(|_| refusal != presence.refused_zones) {
+            tracing::warn!("{why}");
+        }
+        presence.refused_zones = refusal;
         // A move whose old replicas are gone must not keep the others from their end.
         let mut arrived = self.arrived(layout).await;
         arrived =
@@ -307,10 +311,7 @@ fn members(
     for (id, member) in &layout.nodes {
         let mut member = member.clone();
         if let Some(entry) = seen.nodes.get(id) {
-            member.zone.clone_from(&entry.zone);
-            if member.capacity.abs_diff(entry.capacity) > member.capacity / CAPACITY_STEP {
-                member.capacity = entry.capacity;
-            }
+            follow(&mut member, entry);
         } else if member.leaving.is_some()
             && !layout.partitions.iter().any(|place| place.counts_on(*id))
             && (successors.contains_key(id) || presence.is_so_for(*id, false, patience.out_after, due))
@@ -343,10 +344,6 @@ fn members(
         }
     }
     members
-}
-
-pub(super) fn new_member(entry: &NodeEntry) -> Member {
-    Member { zone: entry.zone.clone(), capacity: entry.capacity, leaving: None }
 }
 
 /// What the registry says, but for nodes at whose address another one answers: a registration outlives its node by

@@ -10,11 +10,12 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::placement::{Layout, Member, PlanError, first_layout};
+use holdfast_core::placement::{Layout, PlanError, first_layout};
 use holdfast_core::sometimes;
 use tokio::time::{sleep, timeout};
 
 use super::layouts::{is_forked, is_outdated};
+use super::members::new_member;
 use super::{ClusterView, Inner, Patience, catch_up, census, controller, purge, refill, scrub, uploads};
 use crate::env::tasks;
 use crate::peer::link::IDLE_PROBE_EVERY;
@@ -293,9 +294,7 @@ impl Inner {
 }
 
 fn plan_first(nodes: &BTreeMap<NodeId, NodeEntry>, replication: u8) -> Result<Layout, PlanError> {
-    let member =
-        |entry: &NodeEntry| Member { zone: entry.zone.clone(), capacity: entry.capacity, leaving: None };
-    let members = nodes.iter().map(|(id, entry)| (*id, member(entry))).collect();
+    let members = nodes.iter().map(|(id, entry)| (*id, new_member(entry))).collect();
     first_layout(&members, replication)
 }
 

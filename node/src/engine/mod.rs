@@ -32,6 +32,7 @@ mod layouts;
 mod lead;
 mod left_behind;
 mod list;
+mod members;
 mod operator;
 mod peers;
 mod presence;

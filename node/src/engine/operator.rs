@@ -9,7 +9,8 @@ use holdfast_core::placement::{Layout, Leaving, Loss, Member, PlanError, next_la
 use holdfast_proto::v1;
 
 use super::Inner;
-use super::controller::{LOOK_EVERY, new_member};
+use super::controller::LOOK_EVERY;
+use super::members::{follow, keep_zones_apart, new_member, zones, zones_lacking};
 use super::reports::Holdings;
 use super::status::in_ms;
 use super::write::no_layout;
@@ -76,6 +77,9 @@ impl Inner {
     fn planned(&self, layout: &Layout, change: &v1::ChangeLayoutRequest) -> Result<Layout, Invalid> {
         let seen = self.registry.view().borrow().clone();
         let mut nodes = with_registered(layout, &seen);
+        for (id, entry) in &seen.nodes {
+            nodes.entry(*id).and_modify(|member| follow(member, entry));
+        }
         for (ids, leaving) in [(&change.drain, Some(Leaving::Drained)), (&change.undrain, None)] {
             for id in ids {
                 let id = id.parse::<NodeId>()?;
@@ -86,6 +90,14 @@ impl Inner {
             0 => layout.replication,
             copies => u8::try_from(copies).unwrap_or(u8::MAX),
         };
+        // A drain goes on with the old zones: a failing disk must not wait for another node's settings.
+        if !change.share_zones
+            && let Some(refusal) = keep_zones_apart(layout, &mut nodes, replication)
+            && change.drain.is_empty()
+            && change.undrain.is_empty()
+        {
+            return Err(Invalid::owned(refusal));
+        }
         let answering = self.nodes_answering(layout, &seen);
         let is_there = |node| answering.contains(&node);
         let full = self.full_nodes(&seen);
@@ -105,12 +117,12 @@ impl Inner {
             next => next.map_err(|error| Invalid::owned(error.to_string()))?,
         };
         // What is so already is not this change's doing.
-        let lacking = |layout: &Layout| usize::from(layout.replication).saturating_sub(zones(layout));
+        let lacking = |layout: &Layout| zones_lacking(&layout.nodes, layout.replication);
         if !change.share_zones && lacking(&next) > lacking(layout) {
             return Err(Invalid::owned(format!(
                 "{replication} copies would lie in {} zones, so that the loss of one zone takes several: start nodes \
                  in {} more, choose fewer copies, or add --share-zones",
-                zones(&next),
+                zones(&next.nodes),
                 lacking(&next)
             )));
         }
@@ -172,12 +184,6 @@ fn with_registered(layout: &Layout, seen: &RegistryView) -> BTreeMap<NodeId, Mem
         nodes.entry(*id).or_insert_with(|| new_member(entry));
     }
     nodes
-}
-
-/// Those that have a node which is to hold something.
-fn zones(layout: &Layout) -> usize {
-    let staying = layout.nodes.values().filter(|member| member.leaving.is_none());
-    staying.map(|member| &member.zone).collect::<BTreeSet<_>>().len()
 }
 
 fn no_such_node(id: NodeId) -> Invalid {

@@ -23,6 +23,8 @@ pub(super) struct Presence {
     layout: Option<(u64, Option<Instant>)>,
     /// What was last said about a plan that cannot be made.
     pub(super) complaint: String,
+    /// And about zones that the layout does not follow.
+    pub(super) refused_zones: Option<String>,
     /// The layout that is as it should be, while the first nodes are there and the others' disks are full.
     pub(super) settled: Option<(u64, BTreeSet<NodeId>, BTreeSet<NodeId>)>,
 }

@@ -14,7 +14,7 @@ use super::error::OpenError;
 use super::format::FORMAT;
 use super::sums::flip_back;
 
-const IDENTITY_FILE: &str = "identity";
+pub(crate) const IDENTITY_FILE: &str = "identity";
 const IDENTITY_FILE_NEW: &str = "identity.new";
 /// Far more than a cluster's name and an id need.
 const IDENTITY_BYTES_MAX: u64 = 4096;

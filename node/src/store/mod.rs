@@ -62,6 +62,7 @@ pub use aside::Holds;
 pub use base::is_guarded;
 pub use error::{OpenError, StoreError};
 pub use format::{BODY_INSIDE_BYTES_MAX, FORMAT};
+pub(crate) use identity::IDENTITY_FILE;
 pub use operation::{ReplicaAnswer, ReplicaOp};
 pub use options::{CHECKPOINT_LOG_BYTES, CHECKPOINT_QUIET_S, StoreOptions};
 pub use ranges::RangePage;

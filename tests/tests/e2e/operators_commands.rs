@@ -1,7 +1,8 @@
 //! The runbook's commands, as an operator types them: what they say before anything moves, and what they refuse.
 
-use std::process::Command;
-use std::time::Duration;
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use holdfast_tests::cluster::{Cluster, RegistryKind};
 use holdfast_tests::http::request;
@@ -29,10 +30,30 @@ impl Operator {
         Self(node.options().clone(), node.url())
     }
 
-    fn run(&self, words: &str) -> Result<String, String> {
+    fn command(&self, words: &str) -> Command {
         let mut command = Command::new(&self.0.binary);
-        let output =
-            command.arg("cluster").args(words.split(' ')).env("HOLDFAST_ENDPOINT", &self.1).output().unwrap();
+        command.arg("cluster").args(words.split(' ')).env("HOLDFAST_ENDPOINT", &self.1);
+        command
+    }
+
+    /// The command that a plan ends with.
+    fn planned(&self, words: &str) -> String {
+        self.run(words).unwrap().trim_end().split_once("to have it so: node cluster ").unwrap().1.to_owned()
+    }
+
+    /// Until `status --watch` has printed a line with these words.
+    fn watch_for(&self, words: &str) {
+        let mut watch = self.command("status --watch").stdout(Stdio::piped()).spawn().unwrap();
+        let (lines, began) = (BufReader::new(watch.stdout.take().unwrap()).lines(), Instant::now());
+        let is_said =
+            lines.take_while(|_| began.elapsed() < PATIENCE).any(|line| line.unwrap().contains(words));
+        watch.kill().unwrap();
+        watch.wait().unwrap();
+        assert!(is_said, "it never says {words}");
+    }
+
+    fn run(&self, words: &str) -> Result<String, String> {
+        let output = self.command(words).output().unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
         if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
     }
@@ -107,11 +128,14 @@ fn a_plan_tells_what_is_copied_then() {
     // Three seconds, and one for each of the seven waves that are queued.
     assert!(text.contains("MiB in 300 records to be copied: about 10s"), "{text}");
 
+    let outdated = operator.planned(&format!("drain {first} --dry-run"));
     operator.run("pause").unwrap();
-    operator.run(&format!("drain {first}")).unwrap();
+    operator.is_refused(&outdated, "plan again");
+    operator.run(&operator.planned(&format!("drain {first} --dry-run"))).unwrap();
     operator.until_status("1024 wait for `node cluster resume`", 1);
     assert_eq!(counted(&cluster.nodes[3], "copied_bytes"), 0);
     operator.run("resume").unwrap();
+    operator.watch_for("s left");
     operator.until_status("drained: can be stopped", 1);
     assert_eq!(counted(&cluster.nodes[3], "copied_bytes"), BODY_BYTES);
     operator.until_status(" 0 B ", 1);
@@ -134,13 +158,60 @@ fn what_cannot_be_is_refused_before_anything_changes() {
     operator.is_refused("apply --replication 0", "1..");
     operator.is_refused("drain nobody", "no node's id begins with nobody");
 
-    let planned = operator.run("plan --replication 4 --share-zones").unwrap();
-    let (_, command) = planned.trim_end().split_once("to have it so: node cluster ").unwrap();
+    let outdated = operator.planned("plan --replication 4 --share-zones");
     operator.run("pause").unwrap();
-    operator.is_refused(command, "plan again");
-    let planned = operator.run("plan --replication 4 --share-zones").unwrap();
-    operator.run(planned.trim_end().split_once("to have it so: node cluster ").unwrap().1).unwrap();
+    operator.is_refused(&outdated, "plan again");
+    operator.run(&operator.planned("plan --replication 4 --share-zones")).unwrap();
     operator.run("resume").unwrap();
     operator.until_status("1024 whole, 0 degraded, 0 unavailable; 0 are moving", 1);
     operator.until_status("copies of each object: 4", 1);
+}
+
+/// Stops a node, and starts it with other settings.
+fn start_again(cluster: &mut Cluster, at: usize, change: impl FnOnce(&mut NodeOptions)) {
+    let mut options = cluster.nodes[at].options().clone();
+    change(&mut options);
+    cluster.nodes[at].stop(PATIENCE).unwrap();
+    cluster.nodes[at] = Node::start(options).unwrap();
+    cluster.wait_ready().unwrap();
+}
+
+#[test]
+fn another_zone_or_capacity_is_planned_and_refused_as_any_change_is() {
+    let (mut cluster, operator) = three_and_one();
+    let zones = [1, 2].map(|at| cluster.nodes[at].options().zone.clone());
+    let version = operator.json("plan")["layout_version"].clone();
+    start_again(&mut cluster, 2, |options| options.zone.clone_from(&zones[0]));
+    let refusal = format!("has left zone {} for {}, so that more of the 3 copies", zones[1], zones[0]);
+    let is_logged = async || cluster.nodes.iter().any(|node| node.output().contains(&refusal));
+    play(until("the planner warns", PATIENCE, is_logged));
+    let is_refused = async || operator.run("plan").is_err_and(|why| why.contains(&refusal));
+    play(until("it is refused", PATIENCE, is_refused));
+    assert!(operator.run("apply").unwrap_err().contains(&refusal));
+    assert_eq!(operator.json("plan --share-zones")["layout_version"], version);
+    start_again(&mut cluster, 2, |options| options.zone.clone_from(&zones[1]));
+
+    let fourth = operator.id_of(&cluster.nodes[3]);
+    let until_planned = |share: u64| {
+        let has_share = |node: &Value| node["node_id"] == fourth && node["will_hold"] == share;
+        let is_so = |text: String| {
+            serde_json::from_str::<Value>(&text).unwrap()["nodes"].as_array().unwrap().iter().any(has_share)
+        };
+        play(until("its share is planned", PATIENCE, async || operator.run("plan --json").is_ok_and(is_so)));
+    };
+    until_planned(512);
+    operator.run("apply").unwrap();
+    operator.until_status("1024 whole, 0 degraded, 0 unavailable; 0 are moving", 1);
+    operator.run("pause").unwrap();
+    // Next to nothing of what its zone offers.
+    start_again(&mut cluster, 3, |options| options.extra.extend(["--capacity".to_owned(), "1M".to_owned()]));
+    until_planned(0);
+    operator.run("resume").unwrap();
+    operator.until_status(" 0 B ", 1);
+
+    let mut options =
+        NodeOptions::new(&operator.0.binary, &cluster.folder(), "n5", operator.0.registry.clone());
+    options.extra = ["--capacity", "900000T"].map(String::from).into();
+    let (_, said) = options.refused(PATIENCE).unwrap();
+    assert!(said.contains("give less, or none for the whole disk"), "{said}");
 }
