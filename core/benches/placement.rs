@@ -7,7 +7,7 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 
 use holdfast_core::ids::NodeId;
-use holdfast_core::placement::{Member, first_layout, next_layout};
+use holdfast_core::placement::{Leaving, Member, WAVE_DEFAULT, first_layout, next_layout};
 
 /// What the planner promises for 1,000 nodes.
 const LIMIT_MS: u32 = 1_000;
@@ -68,5 +68,11 @@ fn main() {
         ] {
             measure(name, || next_layout(&layout, &nodes, replication, |_| true).expect("there are enough"));
         }
+        let moving = next_layout(&layout, &nodes(count + count.div_ceil(10), zones), 3, |_| true)
+            .expect("there are enough");
+        let moving = moving.in_waves(&layout, WAVE_DEFAULT, |_| true, |_| false);
+        let mut fewer = moving.nodes.clone();
+        fewer.values_mut().take(1).for_each(|member| member.leaving = Some(Leaving::Drained));
+        measure("a drain in a move", || next_layout(&moving, &fewer, 3, |_| true).expect("there are enough"));
     }
 }

@@ -23,8 +23,8 @@ const FLAGS: [&str; 4] = ["--join-delay-s", "86400", "--worker-threads", "1"];
 /// Each client writes so many keys of its own over and over, with bodies of so many bytes.
 const CLIENT_KEYS: u32 = 8;
 const CLIENT_BYTES: usize = 1024;
-/// Before each step, to compare with.
-const CALM: Duration = Duration::from_secs(8);
+/// Before each step, to compare with. Of a shorter time the percentile differs by half from run to run on a shared machine.
+const CALM: Duration = Duration::from_secs(30);
 /// Before that: what the step before has left to be checkpointed and given up is no part of it.
 const REST: Duration = Duration::from_secs(6);
 const ASK_EVERY: Duration = Duration::from_millis(250);
