@@ -26,7 +26,7 @@ pub struct LayoutChange {
     pub paused: Option<bool>,
     /// The layout that this was planned for, refused when there is another one by now.
     pub layout_version: Option<u64>,
-    /// Also where it leaves fewer zones than copies, so that some copies share a zone. Else that is refused.
+    /// Also where more copies would share a zone than before. Else that is refused.
     pub share_zones: bool,
     /// Only tell what would move.
     pub dry_run: bool,

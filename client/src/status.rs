@@ -51,6 +51,8 @@ pub struct NodeStatus {
     pub client_url: String,
     /// Where it stands.
     pub zone: String,
+    /// The zone that the layout counts it in, where that is another one: it was refused, or is not planned yet.
+    pub layout_zone: Option<String>,
     /// In the registry now.
     pub registered: bool,
     /// The answering node has heard from it within the last second.
@@ -134,6 +136,7 @@ fn from_wire(status: v1::StatusResponse) -> Result<ClusterStatus, Error> {
             node_id: node.node_id.parse()?,
             client_url: node.client_url,
             zone: node.zone,
+            layout_zone: Some(node.layout_zone).filter(|zone| !zone.is_empty()),
             registered: node.registered,
             reachable: node.reachable,
             member: node.member,

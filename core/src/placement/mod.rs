@@ -3,7 +3,7 @@
 //! Planning goes in steps, each in its file: how many replicas every node should hold (`targets`), which ones
 //! (`assign`), and who leads each partition (`leaders`). Only `targets` looks at capacity and zones. The first layout
 //! (`plan`) is made from nothing; a change of one (`change`) copies at most 1.1 times the least that its targets
-//! allow (`fewest`, `reroute`), and is carried out in `waves`.
+//! allow (`fewest`, `reroute`), and is carried out in `waves`. `zones` tells which changes bring copies together.
 //! Where the registry has forgotten a layout and holds another one instead, `fork` makes
 //! one that follows both. Where most copies of something are gone for good, `loss` goes on with those that are left.
 
@@ -19,9 +19,11 @@ mod rendezvous;
 mod reroute;
 mod targets;
 mod waves;
+mod zones;
 
 pub use change::{has_majority, next_layout, next_layout_sparing};
 pub use layout::{Layout, Leaving, Member, PartitionLayout};
 pub use loss::Loss;
 pub use plan::{PlanError, REPLICATION_MAX, first_layout};
 pub use waves::WAVE_DEFAULT;
+pub use zones::{Crowding, keep_zones_apart};

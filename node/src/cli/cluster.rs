@@ -176,10 +176,19 @@ fn status_text(status: &ClusterStatus) -> String {
         status.operations,
         status.repairs,
     );
-    for line in table.lines() {
+    for line in table.lines().chain(status.nodes.iter().filter_map(zone_text)) {
         writeln!(text, "{}", line.trim_end()).expect("writing to a String cannot fail");
     }
     text
+}
+
+fn zone_text(node: &NodeStatus) -> Option<String> {
+    Some(format!(
+        "the layout has node {} in zone {}, not {}: `node cluster plan` says why, or what would move",
+        node.node_id,
+        node.layout_zone.as_ref()?,
+        node.zone
+    ))
 }
 
 /// How far the moves have come, and when they will be over if they go on like this.
@@ -232,6 +241,7 @@ fn status_json(status: &ClusterStatus) -> Value {
             "node_id": node.node_id.to_string(),
             "client_url": node.client_url,
             "zone": node.zone,
+            "layout_zone": node.layout_zone,
             "up": is_up(status, node),
             "registered": node.registered,
             "reachable": node.reachable,

@@ -29,7 +29,7 @@ pub struct Apply {
     /// The layout that was planned for: nothing happens when there is another one by now
     #[arg(long, value_name = "VERSION")]
     layout: Option<u64>,
-    /// Also where that leaves fewer zones than copies
+    /// Also where more copies would share a zone than before
     #[arg(long)]
     share_zones: bool,
     /// Print JSON
@@ -51,7 +51,7 @@ pub struct Drain {
     /// The layout that was planned for: nothing happens when there is another one by now
     #[arg(long, value_name = "VERSION")]
     layout: Option<u64>,
-    /// Also where that leaves fewer zones than copies
+    /// Also where more copies would share a zone than before
     #[arg(long)]
     share_zones: bool,
     /// Print JSON

@@ -20,7 +20,7 @@ use holdfast_proto::v1::peer_request::Body as Ask;
 use tokio::time::timeout;
 
 use super::Inner;
-use super::members::{follow, keep_zones_apart, new_member};
+use super::members::{follow, new_member, refuse_zones};
 use super::presence::Presence;
 use crate::registry::{HeldLayout, LayoutWrite, NodeEntry, RegistryView, Revision};
 
@@ -109,7 +109,7 @@ impl Inner {
         }
         let known = self.view().map(|view| view.nodes.clone()).unwrap_or_default();
         let mut nodes = members(layout, (seen, &there), &known, presence, patience, &mut again);
-        let refusal = keep_zones_apart(layout, &mut nodes, layout.replication);
+        let refusal = refuse_zones(layout, &mut nodes, layout.replication);
         if let Some(why) = refusal.as_ref().filter(|_| refusal != presence.refused_zones) {
             tracing::warn!("{why}");
         }

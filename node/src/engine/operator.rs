@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_core::background::{Amount, copy_time};
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::placement::{Layout, Leaving, Loss, Member, PlanError, next_layout_sparing};
+use holdfast_core::placement::{Crowding, Layout, Leaving, Loss, Member, PlanError, next_layout_sparing};
 use holdfast_proto::v1;
 
 use super::Inner;
 use super::controller::LOOK_EVERY;
-use super::members::{follow, keep_zones_apart, new_member, zones, zones_lacking};
+use super::members::{follow, new_member, refuse_zones};
 use super::reports::Holdings;
 use super::status::in_ms;
 use super::write::no_layout;
@@ -90,11 +90,11 @@ impl Inner {
             0 => layout.replication,
             copies => u8::try_from(copies).unwrap_or(u8::MAX),
         };
+        let refused = if change.share_zones { None } else { refuse_zones(layout, &mut nodes, replication) };
         // A drain goes on with the old zones: a failing disk must not wait for another node's settings.
-        if !change.share_zones
-            && let Some(refusal) = keep_zones_apart(layout, &mut nodes, replication)
-            && change.drain.is_empty()
+        if change.drain.is_empty()
             && change.undrain.is_empty()
+            && let Some(refusal) = refused
         {
             return Err(Invalid::owned(refusal));
         }
@@ -117,14 +117,11 @@ impl Inner {
             next => next.map_err(|error| Invalid::owned(error.to_string()))?,
         };
         // What is so already is not this change's doing.
-        let lacking = |layout: &Layout| zones_lacking(&layout.nodes, layout.replication);
-        if !change.share_zones && lacking(&next) > lacking(layout) {
-            return Err(Invalid::owned(format!(
-                "{replication} copies would lie in {} zones, so that the loss of one zone takes several: start nodes \
-                 in {} more, choose fewer copies, or add --share-zones",
-                zones(&next.nodes),
-                lacking(&next)
-            )));
+        let (before, after) = (Crowding::of(layout), Crowding::of(&next));
+        if !change.share_zones && after.is_worse_than(before) {
+            // That word would count for them too.
+            let besides = refused.map(|refusal| format!(". Before you do: {refusal}")).unwrap_or_default();
+            return Err(Invalid::owned(crowded(replication, before, after) + &besides));
         }
         Ok(next.in_waves(layout, self.wave, is_there, |node| !is_there(node) || full.contains(&node)))
     }
@@ -186,6 +183,21 @@ fn with_registered(layout: &Layout, seen: &RegistryView) -> BTreeMap<NodeId, Mem
     nodes
 }
 
+/// Why a change that brings copies together is refused, and what to do instead.
+fn crowded(replication: u8, before: Crowding, after: Crowding) -> String {
+    let zones = usize::from(replication) - after.zones_lacking;
+    let instead = match after.zones_lacking.saturating_sub(before.zones_lacking) {
+        0 => "start a node in one of the smaller zones".to_owned(),
+        more => format!("start nodes in {more} more"),
+    };
+    format!(
+        "{replication} copies would lie in {zones} zone{}, so that the loss of one takes {} copies: {instead}, choose \
+         fewer copies, or add --share-zones",
+        if zones == 1 { "" } else { "s" },
+        after.most_in_a_zone
+    )
+}
+
 fn no_such_node(id: NodeId) -> Invalid {
     Invalid::owned(format!("the cluster has no node {id}: `node cluster status` shows its nodes"))
 }
@@ -242,5 +254,25 @@ fn away(error: RegistryError) -> Error {
     match error {
         RegistryError::Invalid(invalid) => invalid.into(),
         error => Error::owned(Code::Unavailable, error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_asks_for_no_more_zones_than_there_were() {
+        let crowding = |zones_lacking, most_in_a_zone| Crowding { zones_lacking, most_in_a_zone };
+        let said = crowded(5, crowding(2, 2), crowding(2, 3));
+        assert!(
+            said.contains("3 zones, so that the loss of one takes 3 copies: start a node in one"),
+            "{said}"
+        );
+        let said = crowded(5, crowding(2, 2), crowding(3, 3));
+        assert!(
+            said.contains("2 zones, so that the loss of one takes 3 copies: start nodes in 1 more"),
+            "{said}"
+        );
     }
 }

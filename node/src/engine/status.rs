@@ -203,10 +203,13 @@ impl Inner {
         let reports = self.reports.lock();
         let nodes = known.into_iter().map(|(id, Part { reachable, replica_of, leads })| {
             let (entry, report) = (view.nodes.get(&id), reports.of(id).filter(|_| reachable));
+            let zones = view.layout.nodes.get(&id).zip(entry).filter(|_| view.registered.contains(&id));
+            let not_followed = zones.filter(|(member, entry)| member.zone != entry.zone);
             v1::NodeStatus {
                 node_id: id.to_string(),
                 client_url: entry.map(|entry| entry.client_url.clone()).unwrap_or_default(),
                 zone: entry.map(|entry| entry.zone.clone()).unwrap_or_default(),
+                layout_zone: not_followed.map(|(member, _)| member.zone.clone()).unwrap_or_default(),
                 registered: view.registered.contains(&id),
                 reachable,
                 member: view.layout.nodes.contains_key(&id),

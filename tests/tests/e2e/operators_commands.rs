@@ -189,9 +189,14 @@ fn another_zone_or_capacity_is_planned_and_refused_as_any_change_is() {
     play(until("it is refused", PATIENCE, is_refused));
     assert!(operator.run("apply").unwrap_err().contains(&refusal));
     assert_eq!(operator.json("plan --share-zones")["layout_version"], version);
+    let not_followed = format!("in zone {}, not {}: `node cluster plan` says why", zones[1], zones[0]);
+    operator.until_status(&not_followed, 1);
+    // A failing disk does not wait for that. By the new zones this would leave two of them.
+    let [first, fourth] = [0, 3].map(|at| operator.id_of(&cluster.nodes[at]));
+    operator.run(&format!("drain --dry-run {first}")).unwrap();
     start_again(&mut cluster, 2, |options| options.zone.clone_from(&zones[1]));
+    operator.until_status(&not_followed, 0);
 
-    let fourth = operator.id_of(&cluster.nodes[3]);
     let until_planned = |share: u64| {
         let has_share = |node: &Value| node["node_id"] == fourth && node["will_hold"] == share;
         let is_so = |text: String| {
@@ -214,4 +219,7 @@ fn another_zone_or_capacity_is_planned_and_refused_as_any_change_is() {
     options.extra = ["--capacity", "900000T"].map(String::from).into();
     let (_, said) = options.refused(PATIENCE).unwrap();
     assert!(said.contains("give less, or none for the whole disk"), "{said}");
+    // Who holds something already goes on serving it.
+    start_again(&mut cluster, 1, |again| again.extra.extend(options.extra));
+    assert!(cluster.nodes[1].output().contains("The disk's size counts until then"));
 }
