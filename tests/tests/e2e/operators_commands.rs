@@ -194,6 +194,13 @@ fn another_zone_or_capacity_is_planned_and_refused_as_any_change_is() {
     // A failing disk does not wait for that. By the new zones this would leave two of them.
     let [first, fourth] = [0, 3].map(|at| operator.id_of(&cluster.nodes[at]));
     operator.run(&format!("drain --dry-run {first}")).unwrap();
+    // The word that lets a drain bring copies together counts for a new zone too: its refusal tells of both.
+    let zone_of_two = cluster.nodes[0].options().zone.clone();
+    start_again(&mut cluster, 2, |options| options.zone.clone_from(&zone_of_two));
+    let drain = format!("drain --dry-run {}", operator.id_of(&cluster.nodes[1]));
+    let both = ["3 copies would lie in 2 zones", &format!("has left zone {} for {zone_of_two}", zones[1])];
+    let tells_both = |why: String| both.iter().all(|part| why.contains(part));
+    play(until("both are told", PATIENCE, async || operator.run(&drain).is_err_and(tells_both)));
     start_again(&mut cluster, 2, |options| options.zone.clone_from(&zones[1]));
     operator.until_status(&not_followed, 0);
 
