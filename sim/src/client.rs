@@ -351,9 +351,19 @@ impl SimClient {
         tokio::time::timeout(patience, asked).await.unwrap_or(None)
     }
 
-    /// Deletes.
+    /// Deletes, half of the time under an op id of its own choice. That is a repetition to the real client, which then
+    /// takes no fresh id: it errors where the id is fenced, or older than what the key remembers.
     pub async fn delete(&self, key: &str, condition: Condition) -> Result<bool, Error> {
-        let (op, result) = self.send_delete(key, condition).await;
+        self.delete_once(key, condition, true).await
+    }
+
+    /// Deletes as applications do, leaving op ids to the real client.
+    pub async fn delete_plainly(&self, key: &str, condition: Condition) -> Result<bool, Error> {
+        self.delete_once(key, condition, false).await
+    }
+
+    async fn delete_once(&self, key: &str, condition: Condition, may_choose_id: bool) -> Result<bool, Error> {
+        let (op, result) = self.send_delete(key, condition, may_choose_id).await;
         if let Err(error) = &result {
             self.history.end(op, self.refused(key, error));
         }
@@ -367,7 +377,7 @@ impl SimClient {
         condition: Condition,
         patience: Duration,
     ) -> Result<bool, Error> {
-        let (op, result) = self.send_delete(key, condition).await;
+        let (op, result) = self.send_delete(key, condition, true).await;
         if let Err(error) = &result
             && let Some(version) = self.settled(op, key, error, patience).await
         {
@@ -378,10 +388,15 @@ impl SimClient {
     }
 
     /// An error's end is not in the history yet.
-    async fn send_delete(&self, key: &str, condition: Condition) -> (OpNumber, Result<bool, Error>) {
+    async fn send_delete(
+        &self,
+        key: &str,
+        condition: Condition,
+        may_choose_id: bool,
+    ) -> (OpNumber, Result<bool, Error>) {
         let op = self.history.begin(&self.name, key, Action::Delete(condition));
         // Under an id of its own choice, now and then: then it knows of which operation an answer speaks.
-        let known = self.random.fork(&format!("delete {op:?}")).one_in(2);
+        let known = may_choose_id && self.random.fork(&format!("delete {op:?}")).one_in(2);
         let op_id = known.then(|| self.client.fresh_op_id()).filter(|_| self.browser.is_none());
         let options = DeleteOptions { condition, op_id, ..DeleteOptions::default() };
         let result = match &self.browser {

@@ -82,13 +82,7 @@ async fn contend(client: &SimClient, random: &mut Random) {
     match random.below(8) {
         0..3 => drop(client.put(key, Condition::Always, 200).await.expect("no put fails")),
         3..5 => drop(client.get(key).await.expect("no get fails")),
-        5 => {
-            while let Err(error) = client.delete(key, Condition::Always).await {
-                // Of half of its deletes the simulated client chooses the op id, and so has to do itself what the real
-                // one does unasked: begin anew where a second attempt has fenced the first.
-                assert_eq!(*error.code(), Code::Fenced, "a delete fails: {error}");
-            }
-        }
+        5 => drop(client.delete_plainly(key, Condition::Always).await.expect("no delete fails")),
         _ => {
             let seen = client.head(key).await.expect("no head fails");
             let put = client.put(key, seen.map_or(Condition::IfAbsent, Condition::IfVersion), 200).await;
