@@ -222,8 +222,8 @@ const PARTITION_COUNTS: [(u32, &str); 5] =
 
 /// A NodeStatus.
 fn node(message: &[u8]) -> Result<String, Stop> {
-    const TEXTS: [(u32, &str); 5] =
-        [(1, "id"), (2, "url"), (3, "zone"), (7, "softwareVersion"), (12, "leaving")];
+    const TEXTS: [(u32, &str); 6] =
+        [(1, "id"), (2, "url"), (3, "zone"), (7, "softwareVersion"), (12, "leaving"), (15, "layoutZone")];
     const NUMBERS: [(u32, &str); 7] = [
         (4, "registered"),
         (5, "reachable"),

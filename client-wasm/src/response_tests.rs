@@ -83,6 +83,7 @@ fn status() {
         replica_of: 1024,
         full: true,
         leaving: "drained".into(),
+        layout_zone: "east".into(),
         report: Some(v1::NodeReport { bytes: 5, census_ms_ago: Some(0), ..Default::default() }),
         ..Default::default()
     };
@@ -111,7 +112,7 @@ fn status() {
         r#""replicaOf":1024"#,
         r#""id":"0a""#,
         r#""full":1"#,
-        r#""leaving":"drained""#,
+        r#""leaving":"drained","layoutZone":"east""#,
         r#""report":{"bytes":5,"freeBytes":0,"censusMsAgo":0}"#,
         r#""report":{"bytes":0,"freeBytes":0}"#,
         r#""movesLeftMs":9"#,

@@ -172,6 +172,8 @@ export interface NodeStatus {
   readonly id: string;
   readonly url: string;
   readonly zone: string;
+  /** The zone that the layout counts it in, where that is not `zone`; else empty. `node cluster plan` says why. */
+  readonly layoutZone: string;
   /** In the registry now. */
   readonly registered: boolean;
   /** Heard from within the last second. */

@@ -122,12 +122,13 @@ function letterOf(at: number): string {
 function nodeItem(node: NodeStatus, letter: string, up: boolean): HTMLElement {
   const address = node.url.replace(/^https?:\/\//, "");
   const detail = up ? `leads ${node.leads} of ${node.replicaOf} partitions` : node.registered ? "not answering" : "gone";
+  const zone = node.layoutZone ? `zone ${node.zone}, but ${node.layoutZone} in the layout` : node.zone && `zone ${node.zone}`;
   const space = node.report ? `holds ${sizeInWords(node.report.bytes)}, ${sizeInWords(node.report.freeBytes)} free` : "";
   return element("li", { className: !up ? "down" : node.full ? "up full" : "up", title: `Node ${node.id}` },
     element("span", { className: "letter", textContent: letter }),
     element("span", { className: "address", textContent: address }),
     element("span", { className: "state", textContent: up ? stateInWords(node) : "down" }),
-    ...[node.zone && `zone ${node.zone}`, detail, space].map((textContent) => element("span", { className: "fine", textContent })));
+    ...[zone, detail, space].map((textContent) => element("span", { className: "fine", textContent })));
 }
 
 /** Of a node that is up. */
