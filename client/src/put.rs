@@ -31,9 +31,9 @@ pub struct PutOptions {
     /// How long it may take; `None`: the client's usual.
     pub timeout: Option<Duration>,
     /// To repeat a mutation whose outcome is unknown, under its op id: it takes effect at most once in all. Errors
-    /// with `Fenced` when its outcome was settled meanwhile: it did not happen. Errors with `OutcomeUnknown` when the
-    /// key has had 16 mutations with later ids, also if this one was never sent: on a hot key, a clock that is behind
-    /// makes such ids. `None`: a fresh one, and another where that is too old.
+    /// with `Fenced` when its outcome was settled meanwhile: it did not happen. May end as `OutcomeUnknown` when the
+    /// id is older than the 16 that its key remembers, also if it was never sent: on a hot key, a clock that is behind
+    /// makes such ids. `None`: a fresh one, and another where that is too old and had no effect.
     pub op_id: Option<OpId>,
     /// Names the upload that brings an object of more than 1 MiB. Another try of the same bytes, to the same key and
     /// under the same id, sends only what is missing; an upload that nobody goes on with is kept for a day. `None`: a
