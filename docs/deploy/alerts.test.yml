@@ -7,6 +7,7 @@ tests:
       - { series: 'holdfast_partitions{state="unavailable"}', values: '0x90' }
       - { series: 'holdfast_partitions{state="degraded"}', values: '0x90' }
       - { series: 'holdfast_registry_connected', values: '1x90' }
+      - { series: 'holdfast_registry_writable', values: '1x90' }
       - { series: 'holdfast_moves_paused', values: '0x90' }
       - { series: 'holdfast_store_integrity_errors_total', values: '3x90' }
       - { series: 'holdfast_store_disk_full_total', values: '3x90' }
@@ -36,6 +37,64 @@ tests:
         eval_time: 90m
         exp_samples:
           - { labels: '{alertname="HoldfastNoCensus"}', value: 1 }
+  - name: corruption found at start, before the first scrape
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_store_integrity_errors_total', values: '_x10 2x90' }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HoldfastDamagedBytes", alertstate="firing"})
+        eval_time: 11m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="HoldfastDamagedBytes", alertstate="firing"})
+        eval_time: 75m
+        exp_samples: []
+  - name: corruption found at a restart, with the same count as before
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_store_integrity_errors_total', values: '1x200' }
+      - { series: 'holdfast_store_commits_total', values: '0+10x99 0+10x100' }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HoldfastDamagedBytes", alertstate="firing"})
+        eval_time: 99m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HoldfastDamagedBytes", alertstate="firing"})
+        eval_time: 101m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="HoldfastDamagedBytes", alertstate="firing"})
+        eval_time: 165m
+        exp_samples: []
+  - name: a restart that finds no corruption
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_store_integrity_errors_total', values: '1x99 0x100' }
+      - { series: 'holdfast_store_commits_total', values: '0+10x99 0+10x100' }
+    promql_expr_test:
+      - expr: count(last_over_time(ALERTS{alertname="HoldfastDamagedBytes", alertstate="firing"}[2h]))
+        eval_time: 200m
+        exp_samples: []
+  - name: missed scrapes do not report old corruption again
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_store_integrity_errors_total', values: '1x99 stale _x3 1x100' }
+    promql_expr_test:
+      - expr: count(last_over_time(ALERTS{alertname="HoldfastDamagedBytes", alertstate="firing"}[2h]))
+        eval_time: 200m
+        exp_samples: []
+  - name: etcd is over its space quota, then recovers
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_registry_writable{instance="a"}', values: '1x9 0x9 1x9' }
+      - { series: 'holdfast_registry_writable{instance="b"}', values: '1x29' }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HoldfastRegistryReadOnly", alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HoldfastRegistryReadOnly", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="HoldfastRegistryReadOnly", alertstate="firing"})
+        eval_time: 21m
+        exp_samples: []
   - name: everything else at once
     interval: 1m
     input_series:

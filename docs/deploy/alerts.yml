@@ -24,6 +24,13 @@ groups:
         annotations:
           summary: A node does not reach the registry. Objects are served, but nodes that come or go are not noticed
           do: Look at etcd.
+      - alert: HoldfastRegistryReadOnly
+        expr: min(holdfast_registry_writable) == 0
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: etcd is over its space quota and refuses writes. Objects are served, but nodes cannot register and the layout cannot change
+          do: Follow "etcd is over its space quota" in docs/operations.md.
       - alert: HoldfastMovesPaused
         expr: max(holdfast_moves_paused) == 1
         for: 1d
@@ -32,7 +39,12 @@ groups:
           summary: Moves have been paused for a day. Lost nodes are not replaced meanwhile
           do: "`node cluster resume`"
       - alert: HoldfastDamagedBytes
-        expr: increase(holdfast_store_integrity_errors_total[1h]) > 0
+        # increase() misses corruption found at start, before the first scrape. The second clause covers a series that
+        # begins above 0. The third covers a restart that reaches the previous count again, which only another counter shows.
+        expr: >-
+          increase(holdfast_store_integrity_errors_total[1h]) > 0
+          or (holdfast_store_integrity_errors_total > 0 unless last_over_time(holdfast_store_integrity_errors_total[10m] offset 1h))
+          or (holdfast_store_integrity_errors_total > 0 and resets(holdfast_store_commits_total[1h]) > 0)
         labels: { severity: ticket }
         annotations:
           summary: A node has read bytes that have changed on its disk

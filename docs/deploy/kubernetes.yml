@@ -50,7 +50,13 @@ spec:
     spec:
       # More than preStop and stop-grace-s together.
       terminationGracePeriodSeconds: 45
-      securityContext: { runAsNonRoot: true, runAsUser: 7070, runAsGroup: 7070, fsGroup: 7070 }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 7070
+        runAsGroup: 7070
+        fsGroup: 7070
+        # The default changes the ownership of every file at every mount.
+        fsGroupChangePolicy: OnRootMismatch
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -61,15 +67,18 @@ spec:
         - name: node
           image: holdfast
           env:
-            - { name: HOLDFAST_ETCD, value: "http://etcd:2379" }
+            # Qualified names resolve in every namespace. Replace cluster.local if your cluster has another domain.
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - { name: HOLDFAST_ETCD, value: "http://etcd.$(NAMESPACE).svc.cluster.local:2379" }
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             # The machine: no two copies of an object are on one.
             - name: HOLDFAST_ZONE
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
-            - { name: HOLDFAST_PEER_ADVERTISE, value: "$(POD).holdfast-nodes:7071" }
+            - { name: HOLDFAST_PEER_ADVERTISE, value: "$(POD).holdfast-nodes.$(NAMESPACE).svc.cluster.local:7071" }
             # What clients are told. Browsers outside need a name here that they can reach.
-            - { name: HOLDFAST_CLIENT_ADVERTISE, value: "http://$(POD).holdfast-nodes:7070" }
+            - { name: HOLDFAST_CLIENT_ADVERTISE, value: "http://$(POD).holdfast-nodes.$(NAMESPACE).svc.cluster.local:7070" }
           ports:
             - { name: client, containerPort: 7070 }
             - { name: peer, containerPort: 7071 }

@@ -1,0 +1,59 @@
+// Checks the files in docs/deploy; needs promtool. browser/proxy.mjs runs nginx.conf.
+//
+// usage: node tests/deploy.mjs
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+
+const FOLDER = new URL("../docs/deploy/", import.meta.url);
+
+const read = (name) => readFileSync(new URL(name, FOLDER), "utf8");
+
+test("the alerts pass their promtool cases", () => {
+  const result = spawnSync("promtool", ["test", "rules", "alerts.test.yml"], { cwd: FOLDER, encoding: "utf8" });
+  assert(!result.error, `cannot run promtool (in Debian's package promtool or prometheus): ${result.error}`);
+  assert.equal(result.status, 0, result.stdout + result.stderr);
+});
+
+test("every alert has a case", () => {
+  const cases = read("alerts.test.yml");
+  for (const name of read("alerts.yml").match(/(?<=- alert: )\w+/g)) {
+    assert(cases.includes(`alertname="${name}"`), `${name} has no case`);
+  }
+});
+
+test("the runbook sections that alerts name exist", () => {
+  const runbook = read("../operations.md");
+  for (const heading of read("alerts.yml").match(/(?<=")[^"\n]+(?=" in docs\/operations\.md)/g)) {
+    assert(runbook.includes(`# ${heading}\n`), `docs/operations.md has no section "${heading}"`);
+  }
+});
+
+test("pods advertise names that resolve in every namespace", () => {
+  const environment = podEnvironment({ "metadata.name": "holdfast-0", "metadata.namespace": "storage" });
+  const host = "holdfast-0.holdfast-nodes.storage.svc.cluster.local";
+  assert.equal(environment.HOLDFAST_PEER_ADVERTISE, `${host}:7071`);
+  assert.equal(environment.HOLDFAST_CLIENT_ADVERTISE, `http://${host}:7070`);
+});
+
+test("mounting a volume does not change the ownership of every file", () => {
+  assert.match(read("kubernetes.yml"), /^ {6}securityContext:\n( {8}.*\n)* {8}fsGroupChangePolicy: OnRootMismatch$/m);
+});
+
+test("systemd restarts a node that SIGHUP ended", () => {
+  assert.match(read("holdfast.service"), /^RestartForceExitStatus=SIGHUP$/m);
+});
+
+/** Expands the manifest's variables as Kubernetes does: `$(NAME)` can refer only to an earlier one. */
+function podEnvironment(fields) {
+  const environment = {};
+  const entry = /name: ([A-Z_]+)(?:, value: "(.*)"|\s+valueFrom: .*fieldPath: (\S+))/g;
+  for (const [, name, value, field] of read("kubernetes.yml").matchAll(entry)) {
+    environment[name] = field
+      ? fields[field]
+      : value.replace(/\$\((\w+)\)/g, (text, other) => environment[other] ?? text);
+  }
+  return environment;
+}
