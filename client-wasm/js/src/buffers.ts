@@ -6,8 +6,10 @@
 
 /** A chunk of 1 MiB, and what a reply has around it. */
 const BUFFER_BYTES = (1 << 20) + (16 << 10);
+/** Above the 16 requests that the core admits at once. */
+const SPARE_MAX = 20;
 
-/** Of one transfer: as many as it had under way at once. */
+/** A pool with as many buffers as were in use at once. */
 export class Buffers {
   readonly #spare: ArrayBuffer[] = [];
 
@@ -18,10 +20,40 @@ export class Buffers {
 
   /** Nobody looks at these bytes any more, nor at others of their buffer. Those that were not taken here are let be. */
   giveBack({ buffer }: Uint8Array<ArrayBuffer>): void {
-    if (buffer.byteLength === BUFFER_BYTES) {
+    if (buffer.byteLength === BUFFER_BYTES && this.#spare.length < SPARE_MAX) {
       this.#spare.push(buffer);
     }
   }
+}
+
+/** One pool for concurrent transfers, so that a queued one holds no memory. It is freed when the last one ends. */
+export class SharedBuffers {
+  #buffers = new Buffers();
+  #users = 0;
+
+  /** Lends the pool until `transfer` settles. */
+  async use<T>(transfer: (buffers: Buffers) => Promise<T>): Promise<T> {
+    this.#users += 1;
+    try {
+      return await transfer(this.#buffers);
+    } finally {
+      this.#users -= 1;
+      if (this.#users === 0) {
+        this.#buffers = new Buffers();
+      }
+    }
+  }
+}
+
+/** Copies the pieces into one array. */
+export function concatenated(pieces: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
+  const whole = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.byteLength, 0));
+  let at = 0;
+  for (const piece of pieces) {
+    whole.set(piece, at);
+    at += piece.byteLength;
+  }
+  return whole;
 }
 
 /** Readers that are waited for. Else Chromium collects the stream of a file, and its read never ends. */

@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { run } from "./call.js";
-import { Client, now } from "./client.js";
+import { Client } from "./client.js";
 import { coreFromBase64 } from "./core-from-base64.js";
 import { Core, CoreHandle } from "./core-host.js";
 import { Hasher } from "./hasher.js";
+import { limitsOf } from "./limits.js";
 import { PeerDouble } from "./peer-double.js";
 import { PlatformTransport } from "./platform-transport.js";
+import { run } from "./run.js";
 
 test("a node is never waited for longer than nodes work on one request", async (context) => {
   const cluster = await PeerDouble.start(1);
@@ -19,6 +20,6 @@ test("a node is never waited for longer than nodes work on one request", async (
     path: "holdfast.v1.Cluster/Status", bucket: "b", key: "", workMs: 1e9,
     encode: () => new Uint8Array(), read: () => "done",
   };
-  assert.equal(await run(client, operation, { deadline: now() + 5_000, signal: undefined }), "done");
+  assert.equal(await run(client, operation, limitsOf(5_000)), "done");
   assert.equal(begin.mock.calls[0]?.arguments[5], 60_000);
 });

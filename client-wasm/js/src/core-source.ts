@@ -1,5 +1,7 @@
 /** Compiles the core from whatever it comes in. */
 
+import { isArrayBuffer } from "./realm.js";
+
 /** Where the core may be loaded from. */
 export type PreloadSource = string | URL | Response | ArrayBuffer | WebAssembly.Module;
 
@@ -8,7 +10,7 @@ export async function moduleOf(source: PreloadSource): Promise<WebAssembly.Modul
   if (source instanceof WebAssembly.Module) {
     return source;
   }
-  if (source instanceof ArrayBuffer) {
+  if (isArrayBuffer(source)) {
     return WebAssembly.compile(source);
   }
   const response = source instanceof Response ? source : await fetch(source);

@@ -3,23 +3,18 @@
  * that, and where a signal outlives many calls, something stays of each.
  */
 
+import { onAbort } from "./abort.js";
+
 /** Does `action`; if one of `signals` is aborted before it settles, so is `end`, for the same reason. */
 export async function endedBy<T>(
   end: AbortController,
   signals: readonly (AbortSignal | undefined)[],
   action: () => Promise<T>,
 ): Promise<T> {
-  const followed = signals.filter((signal) => signal !== undefined)
-    .map((signal) => ({ signal, abort: () => end.abort(signal.reason) }));
-  for (const { signal, abort } of followed) {
-    if (signal.aborted) {
-      abort();
-    }
-    signal.addEventListener("abort", abort);
-  }
+  const followed = signals.map((signal) => onAbort(signal, () => end.abort(signal?.reason)));
   try {
     return await action();
   } finally {
-    followed.forEach(({ signal, abort }) => signal.removeEventListener("abort", abort));
+    followed.forEach((unlisten) => unlisten());
   }
 }

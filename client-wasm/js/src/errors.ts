@@ -38,6 +38,7 @@ export interface ErrorContext {
   readonly attempts?: number;
   readonly operation?: string | undefined;
   readonly hint?: string | undefined;
+  readonly status?: number | undefined;
   readonly cause?: unknown;
 }
 
@@ -61,10 +62,13 @@ export class StoreError extends Error {
   readonly operation: string | undefined;
   /** What to look at, where the cause cannot be known. */
   readonly hint: string | undefined;
+  /** The HTTP status with which a proxy refused the request, such as 401 or 413. */
+  readonly status: number | undefined;
 
   /** Made by the package only. */
   constructor(fault: Fault, context: ErrorContext = {}) {
-    super(fault.message, context.cause === undefined ? undefined : { cause: context.cause });
+    const message = context.key ? `${fault.message} (key ${JSON.stringify(context.key)})` : fault.message;
+    super(message, context.cause === undefined ? undefined : { cause: context.cause });
     this.name = new.target.name;
     this.code = fault.code;
     this.retryable = RETRYABLE.includes(fault.code);
@@ -73,6 +77,7 @@ export class StoreError extends Error {
     this.attempts = context.attempts ?? 0;
     this.operation = context.operation;
     this.hint = context.hint;
+    this.status = context.status;
   }
 }
 
@@ -95,7 +100,7 @@ export class InvalidError extends StoreError {}
 
 /** The body is over the limit. */
 export class TooLargeError extends StoreError {
-  /** The limit in bytes. */
+  /** The limit in bytes; 0 if it is a proxy's. */
   readonly limit: number;
 
   constructor(fault: Fault, context?: ErrorContext) {
@@ -124,6 +129,14 @@ export class IntegrityError extends StoreError {}
 
 /** A defect of Holdfast's. */
 export class InternalError extends StoreError {}
+
+// Minifiers rename classes, in the application's build too, but leave property names alone.
+for (const [name, errorClass] of Object.entries({
+  StoreError, NotFoundError, ConditionFailedError, InvalidError, TooLargeError, UnavailableError, NetworkError, TimeoutError,
+  OutcomeUnknownError, IntegrityError, InternalError,
+})) {
+  Object.defineProperty(errorClass, "name", { value: name });
+}
 
 type ErrorClass = new (fault: Fault, context?: ErrorContext) => StoreError;
 

@@ -1,6 +1,7 @@
 /** Requests by fetch: everywhere, but with no word on how much was sent. */
 
-import { readInto } from "./buffers.js";
+import { concatenated, readInto } from "./buffers.js";
+import { isGrpcWeb } from "./grpc-web.js";
 import { isOffline, NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
 
 /** Carries requests by fetch. */
@@ -12,7 +13,7 @@ export class FetchTransport implements Transport {
   }
 
   async send(request: TransportRequest): Promise<TransportReply> {
-    const { url, headers, body, signal, onReply, room } = request;
+    const { url, headers, body, signal, room } = request;
     const wasOffline = isOffline(url);
     // A browser's own refuses to be called as a method of anything else.
     const send = this.#fetch;
@@ -22,6 +23,7 @@ export class FetchTransport implements Transport {
       const response = await send(url, {
         method: "POST", headers, body, signal, credentials: "omit", redirect: "manual",
       });
+      const onReply = isGrpcWeb(response.headers.get("content-type")) ? request.onReply : undefined;
       const bytes = room !== undefined && response.body !== null
         ? await readInto(response.body, room(), onReply)
         : await (onReply === undefined ? bytesOf(response) : bytesInPieces(response, onReply));
@@ -51,13 +53,7 @@ async function bytesInPieces(response: Response, onPiece: () => void): Promise<U
   if (pieces.length === 1 && first !== undefined && ownsBuffer(first)) {
     return first;
   }
-  const whole = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.byteLength, 0));
-  let at = 0;
-  for (const piece of pieces) {
-    whole.set(piece, at);
-    at += piece.byteLength;
-  }
-  return whole;
+  return concatenated(pieces);
 }
 
 /** Pieces may share a buffer, as they do in Node: that one must not be handed to a worker. */
@@ -65,9 +61,15 @@ function ownsBuffer(piece: Uint8Array): boolean {
   return piece.byteLength === piece.buffer.byteLength;
 }
 
-/** Node says why a fetch failed. */
+/** Node.js names the system call that failed. The code alone is not enough: an open connection can get EHOSTUNREACH too. */
 function neverConnected(error: unknown): boolean {
-  const cause: unknown = error instanceof Error ? error.cause : undefined;
-  const code: unknown = cause instanceof Error && "code" in cause ? cause.code : undefined;
-  return code === "ECONNREFUSED" || code === "ENOTFOUND" || code === "EHOSTUNREACH" || code === "ENETUNREACH";
+  const { cause, errors, syscall, code }: Record<string, unknown> = Object(error);
+  if (Array.isArray(errors)) {
+    // One for each address of the host.
+    return errors.length > 0 && errors.every(neverConnected);
+  }
+  if (syscall !== undefined) {
+    return syscall === "connect" || syscall === "getaddrinfo";
+  }
+  return code === "UND_ERR_CONNECT_TIMEOUT" || (cause !== undefined && neverConnected(cause));
 }

@@ -14,10 +14,14 @@ function trailers(text: string): number[] {
   return [0x80, 0, 0, 0, bytes.length, ...bytes];
 }
 
-test("a request is framed without joining its parts", async () => {
-  const blob = frame([new Uint8Array([1, 2]), new Uint8Array([3])]);
-  assert.deepEqual([...new Uint8Array(await blob.arrayBuffer())], [0, 0, 0, 0, 3, 1, 2, 3]);
-  assert.equal(blob.type, "");
+test("a request is framed, and any prefix of it can be split off", async () => {
+  const framed = [0, 0, 0, 0, 3, 1, 200, 3];
+  for (const length of framed.keys()) {
+    const { prefix, body } = frame([new Uint8Array([1, 200]), new Uint8Array([3])], () => length);
+    assert.deepEqual([...Buffer.from(prefix, "base64")], framed.slice(0, length));
+    assert.deepEqual([...new Uint8Array(await body.arrayBuffer())], framed.slice(length));
+    assert.equal(body.type, "");
+  }
 });
 
 test("a message and its trailers", () => {

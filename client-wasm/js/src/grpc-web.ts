@@ -4,9 +4,11 @@
  * A frame is one byte of flags (0x80: trailers; 0x01: compressed), four of length (big-endian), and that many bytes.
  */
 
+import { concatenated } from "./buffers.js";
 import type { TransportReply } from "./transport.js";
 
-const FRAME_HEADER_BYTES = 5;
+/** The flags and the length. */
+export const FRAME_HEADER_BYTES = 5;
 const TRAILERS_FLAG = 0x80;
 
 /** Exactly this: with a parameter behind it a node answers 400 on HTTP/1.1, and other servers worse. */
@@ -25,14 +27,30 @@ export interface GrpcReply {
 }
 
 /** What came is not a gRPC reply: cut off, or from something that does not speak grpc-web. */
-export class NotAReplyError extends Error {}
+export class NotAReplyError extends Error {
+  override readonly name = "NotAReplyError";
+}
 
-/** A request's body: the frame's header, the message's own bytes, and the file's, without copying the file. */
-export function frame(parts: readonly Uint8Array<ArrayBuffer>[]): Blob {
+/** Frames a message. Its first `prefixBytes(framed size)` bytes are returned as base64, the rest as the body. */
+export function frame(parts: readonly Uint8Array[], prefixBytes: (framedBytes: number) => number): { prefix: string; body: Blob } {
   const length = parts.reduce((sum, part) => sum + part.byteLength, 0);
-  const header = new DataView(new ArrayBuffer(FRAME_HEADER_BYTES));
-  header.setUint32(1, length);
-  return new Blob([header, ...parts]);
+  const header = new Uint8Array(FRAME_HEADER_BYTES);
+  new DataView(header.buffer).setUint32(1, length);
+  const wanted = prefixBytes(FRAME_HEADER_BYTES + length);
+  let prefix = "";
+  const rest = [header, ...parts].map((part) => {
+    const taken = part.subarray(0, wanted - prefix.length);
+    prefix += String.fromCharCode(...taken);
+    // Parts are the core's output or copies of the caller's bytes, never shared memory.
+    return part.subarray(taken.byteLength) as Uint8Array<ArrayBuffer>;
+  }).filter((part) => part.byteLength > 0);
+  // Node.js writes each part of a Blob to the socket separately, and a batch has hundreds.
+  return { prefix: btoa(prefix), body: new Blob(parts.length > 2 ? [concatenated(rest)] : rest) };
+}
+
+/** Whether a response with this content type can be a node's. */
+export function isGrpcWeb(contentType: string | null): boolean {
+  return /^application\/grpc-web(?!-text)/.test(contentType ?? "");
 }
 
 /** Takes a reply apart. Throws {@link NotAReplyError}. */
@@ -41,7 +59,7 @@ export function parseReply(reply: TransportReply): GrpcReply {
     throw new NotAReplyError(`HTTP status ${reply.status} instead of a gRPC reply`);
   }
   const contentType = reply.header("content-type") ?? "";
-  if (!contentType.startsWith("application/grpc-web") || contentType.startsWith("application/grpc-web-text")) {
+  if (!isGrpcWeb(contentType)) {
     throw new NotAReplyError(`content type ${JSON.stringify(contentType)} instead of ${CONTENT_TYPE}`);
   }
   // An error without a message comes as headers only.

@@ -1,15 +1,18 @@
 /** The bytes of objects of more than 1 MiB: a stream of chunks, each compared with the object's hash before it is handed over. */
 
 import type { Buffers } from "./buffers.js";
-import { bytesOf, type Operation, run } from "./call.js";
 import type { Client } from "./client.js";
 import { parse } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
+import { bytesOf } from "./hex.js";
+import type { Limits } from "./limits.js";
 import type { WireGot } from "./messages.js";
+import type { Operation } from "./operation.js";
 import { patiently } from "./patience.js";
 import { PIECE_BYTES } from "./pieces.js";
+import { run } from "./run.js";
 
-/** Chunks that are asked for before they are read. */
+/** Chunks that are asked for before they are read. This bounds memory; the queue decides how many are in flight. */
 const AHEAD = 4;
 
 /** Where the bytes are. */
@@ -18,9 +21,8 @@ export interface LargeBody {
   readonly bucket: string;
   readonly key: string;
   readonly got: WireGot;
-  /** How long each chunk may take, in ms. */
-  readonly stepMs: number;
-  readonly signal: AbortSignal | undefined;
+  /** Those of the get: a timeout applies to each chunk anew. */
+  readonly limits: Limits;
   /** Where whoever reads gives each chunk back, if it does. */
   readonly buffers: Buffers | undefined;
 }
@@ -32,7 +34,7 @@ export function streamOf(body: LargeBody, start: number, end: number): ReadableS
   let next = Math.floor(start / PIECE_BYTES);
   return new ReadableStream({
     async pull(controller) {
-      body.signal?.throwIfAborted();
+      body.limits.signal?.throwIfAborted();
       while (ahead.length < AHEAD && next * PIECE_BYTES < end) {
         const index = next;
         const from = index * PIECE_BYTES;
@@ -67,6 +69,7 @@ function readChunk(body: LargeBody, index: number, stop: AbortSignal): Promise<U
     bucket,
     key,
     chunk: index,
+    downloadBytes: Math.min(PIECE_BYTES, info.size - index * PIECE_BYTES),
     encode: (core) => core.readChunkRequest(bucket, key, id, info.size, hash, index),
     room: buffers && (() => buffers.take()),
     read: async (message) => {
@@ -76,6 +79,6 @@ function readChunk(body: LargeBody, index: number, stop: AbortSignal): Promise<U
     },
   };
   const end = new AbortController();
-  const patience = { stepMs: body.stepMs, signal: end.signal };
-  return endedBy(end, [stop, body.signal], () => patiently(patience, (limits) => run(client, operation, limits)));
+  return endedBy(end, [stop, body.limits.signal], () =>
+    patiently({ ...body.limits, signal: end.signal }, (limits) => run(client, operation, limits)));
 }

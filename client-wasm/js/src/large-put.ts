@@ -3,29 +3,28 @@
  * object. A file that is picked again after the page was closed goes on where it was: its upload has the same name.
  */
 
-import { Buffers } from "./buffers.js";
-import { freshOpId, type Operation, run } from "./call.js";
-import { type Client, type Limits, now } from "./client.js";
+import { unless } from "./abort.js";
+import { type Buffers, concatenated } from "./buffers.js";
+import type { Client } from "./client.js";
+import { holds } from "./conditions.js";
 import { Method } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { type ErrorCode, errorOf, NotFoundError, StoreError } from "./errors.js";
+import type { Ticket } from "./flow-queue.js";
+import { atLeast, type Limits, limitsOf } from "./limits.js";
 import { infoOf, readWhole, type WireInfo } from "./messages.js";
-import { patiently } from "./patience.js";
-import { type Pieces, piecesOf, unless } from "./pieces.js";
-import { conditionOf } from "./put.js";
-import type { ObjectInfo, PutItem, PutOptions } from "./types.js";
-import type { UploadControl } from "./upload-control.js";
+import { Mutation } from "./mutation.js";
+import type { Operation } from "./operation.js";
+import { patiently, throughOutage } from "./patience.js";
+import { PIECE_BYTES, type Pieces, piecesOf } from "./pieces.js";
+import { PLACEHOLDER_HASH, type PutHead } from "./put-head.js";
+import { isFile } from "./realm.js";
+import { admit, DRY_RUN, run } from "./run.js";
+import type { ObjectInfo, PutBody, PutOptions } from "./types.js";
 import { type UploadNote, UploadNotes } from "./upload-notes.js";
-import { metadataOf, text } from "./words.js";
 
 /** As `holdfast_core::upload` has it. */
 const OBJECT_BYTES_MAX = 100 * 2 ** 30;
-/** Chunks under way at once: at first, and at most. Browsers open six connections to a node over HTTP/1.1. */
-const WIDTH_FIRST = 2;
-const WIDTH_MAX = 6;
-/** A chunk that took less, in ms, lets more of them go at once; one that took longer, fewer. */
-const QUICK_MS = 500;
-const SLOW_MS = 4_000;
 /** Progress is told so often, in ms, also while no byte moves: a page can show a speed, and that the put is alive. */
 const PROGRESS_EVERY_MS = 125;
 /** It takes long to make much durable, in ms. */
@@ -41,18 +40,23 @@ const OUTDATED: readonly ErrorCode[] = ["invalid"];
 /** One put. */
 export interface LargePut {
   readonly client: Client;
-  readonly bucket: string;
-  readonly put: PutItem;
+  readonly head: PutHead;
+  readonly body: PutBody;
   readonly onProgress: PutOptions["onProgress"];
-  readonly control: UploadControl;
-  /** How long each step may take, in ms. */
-  readonly stepMs: number;
+  /** A timeout applies to each step anew. */
+  readonly limits: Limits;
 }
 
 /** Sends the pieces, and makes them an object. */
 export async function putLarge(large: LargePut, pieces: Pieces): Promise<ObjectInfo> {
-  const { body, key } = large.put;
-  const name = fileName(large.bucket, key, body);
+  const { client, head, head: { bucket, key }, body } = large;
+  if ((pieces.size ?? 0) > OBJECT_BYTES_MAX) {
+    throw errorOf({ code: "too-large", message: "an object has 100 GiB at most", limit: OBJECT_BYTES_MAX });
+  }
+  // The cluster's feature level decides how chunks are framed, and whether it can store the put's headers.
+  await throughOutage(client, limitsOf(undefined, large.limits.signal), (limits) => client.discovery.ready(limits));
+  client.handle.use((core) => head.encode(core, DRY_RUN, PLACEHOLDER_HASH, 0));
+  const name = fileName(bucket, key, body);
   if (name === undefined) {
     return send(large, pieces, name);
   }
@@ -68,7 +72,7 @@ export function abortUpload(client: Client, bucket: string, key: string, id: Uin
   return run(client, about("Abort", bucket, key, id, () => undefined), limits);
 }
 
-/** Goes on with `next` after a refusal with one of these codes. What has a cause is the page's: its file cannot be read. */
+/** Goes on with `next` after a refusal with one of these codes. An error with a cause is a proxy's or the file's. */
 function onRefused<T>(codes: readonly ErrorCode[], next: () => Promise<T>): (error: unknown) => Promise<T> {
   return async (error) => {
     if (error instanceof StoreError && codes.includes(error.code) && error.cause === undefined) {
@@ -86,19 +90,15 @@ async function send(
   kept: readonly ErrorCode[] = [],
 ): Promise<ObjectInfo> {
   const stop = new AbortController();
-  return endedBy(stop, [large.control.signal], async () => {
-    const upload = new LargeUpload(large, pieces.size, name, stop);
+  return endedBy(stop, [large.limits.signal], () => large.client.uploadBuffers.use(async (buffers) => {
+    const upload = new LargeUpload(large, pieces, buffers, name, stop);
     // Where it does not hold, what an earlier try has brought stays: the user may choose to replace the object.
     await upload.checkCondition();
     upload.begin();
     let canGoOn = false;
-    const ticks = large.onProgress && setInterval(() => large.control.isPaused || upload.report(), PROGRESS_EVERY_MS);
+    const ticks = large.onProgress && setInterval(() => large.limits.gate?.isPaused || upload.report(), PROGRESS_EVERY_MS);
     try {
-      // A stream may say nothing for long: a chunk that has failed is told at once.
-      const next = (): ReturnType<Pieces["next"]> => unless(stop.signal, pieces.next(upload.buffers));
-      for (let piece = await next(); piece !== undefined; piece = await next()) {
-        await upload.add(piece);
-      }
+      await upload.sendChunks();
       return await upload.complete();
     } catch (error) {
       canGoOn = upload.stop(error, kept);
@@ -107,55 +107,48 @@ async function send(
       clearInterval(ticks);
       await upload.end(canGoOn);
     }
-  });
+  }));
+}
+
+interface Chunk {
+  readonly hash: Uint8Array;
+  readonly piece: Uint8Array<ArrayBuffer>;
 }
 
 class LargeUpload {
   /** Where chunks go back to once they are sent. */
-  readonly buffers = new Buffers();
+  readonly #buffers: Buffers;
   readonly #large: LargePut;
-  readonly #total: number | undefined;
+  readonly #pieces: Pieces;
   /** Ends what is under way: a chunk has failed, or the put is ended. */
   readonly #stop: AbortController;
   readonly #key: string;
-  readonly #contentType: string;
-  readonly #metadata: string[];
-  readonly #condition: string;
   readonly #id: Uint8Array<ArrayBuffer>;
   /** The id is made of the file: another try finds what is there. */
   readonly #isNamed: boolean;
   #note: UploadNote | undefined;
-  #there: Promise<Set<number>> | undefined;
   readonly #hashes: Uint8Array[] = [];
   readonly #underWay = new Map<number, { loaded: number; sent: Promise<void> }>();
-  #width = WIDTH_FIRST;
   #size = 0;
   #done = 0;
 
-  constructor(large: LargePut, total: number | undefined, name: string | undefined, stop: AbortController) {
-    const { client, put } = large;
+  constructor(large: LargePut, pieces: Pieces, buffers: Buffers, name: string | undefined, stop: AbortController) {
+    const { client, head } = large;
     this.#large = large;
-    this.#total = total;
+    this.#pieces = pieces;
+    this.#buffers = buffers;
     this.#stop = stop;
-    this.#key = text(put.key, "the key");
-    this.#contentType = text(put.contentType ?? (put.body instanceof Blob ? put.body.type : ""), "the content type");
-    this.#metadata = metadataOf(put.metadata);
-    this.#condition = conditionOf(put);
+    this.#key = head.key;
     this.#isNamed = name !== undefined;
     this.#id = name === undefined
       ? crypto.getRandomValues(new Uint8Array(16))
       : new Uint8Array(client.handle.use((core) => core.hash(client.handle.fill(core, new TextEncoder().encode(name))))).slice(0, 16);
-    // What breaks a rule is refused before anything is sent.
-    if (total !== undefined && total > OBJECT_BYTES_MAX) {
-      throw errorOf({ code: "too-large", message: "an object has 100 GiB at most", limit: OBJECT_BYTES_MAX }, { key: this.#key });
-    }
-    client.handle.use((core) => this.#encode(core, freshOpId(core), false, "", 1, new Uint8Array(32)));
   }
 
   /** A condition that is false now is told before gigabytes are sent. What decides is the one at the end. */
   async checkCondition(): Promise<void> {
-    const { client, bucket, put: { ifMatch, ifNoneMatch } } = this.#large;
-    if (ifMatch === undefined && ifNoneMatch === undefined) {
+    const { client, head: { bucket, condition } } = this.#large;
+    if (condition === "") {
       return;
     }
     const head: Operation<string> = {
@@ -163,23 +156,22 @@ class LargeUpload {
       encode: (core) => core.headRequest(bucket, this.#key),
       read: (message) => readWhole<{ info: WireInfo }>(client.handle, Method.Head, message).info.version,
     };
-    const currentVersion = await run(client, head, this.#limits()).catch((error: unknown) => {
+    const currentVersion = await throughOutage(client, this.#limits(), (limits) => run(client, head, limits)).catch((error: unknown) => {
       if (error instanceof NotFoundError) {
         return null;
       }
       throw error;
     });
-    const holds = ifNoneMatch !== undefined ? currentVersion === null : ifMatch === "*" ? currentVersion !== null : ifMatch === currentVersion;
-    if (!holds) {
+    if (!holds(condition, currentVersion)) {
       throw errorOf({ code: "condition-failed", message: "the condition does not hold: nothing was sent", currentVersion }, { key: this.#key });
     }
   }
 
   /** Its first chunk comes next. */
   begin(): void {
-    const { client, bucket, put: { body } } = this.#large;
-    if (this.#isNamed && body instanceof File) {
-      this.#note = new UploadNotes(client.endpoints, bucket).begin(this.#key, body, this.#id);
+    const { client, head: { bucket }, body } = this.#large;
+    if (this.#isNamed && isFile(body)) {
+      this.#note = new UploadNotes(client.handle.endpoints, bucket).begin(this.#key, body, this.#id);
     }
     this.report();
   }
@@ -189,60 +181,58 @@ class LargeUpload {
     await this.#note?.end(canGoOn);
   }
 
-  /** Takes the next chunk, and returns when the one after it may come. */
-  async add(given: Uint8Array<ArrayBuffer>): Promise<void> {
-    const { handle, hasher } = this.#large.client;
-    const index = this.#hashes.length;
-    const { result: hash, bytes: piece } = await unless(this.#stop.signal, hasher.run(handle, { kind: "chunk", index }, given));
-    while (this.#underWay.size >= this.#width) {
-      await Promise.race(Array.from(this.#underWay.values(), ({ sent }) => sent));
+  /** Reads, hashes and sends all chunks, as fast as the queue admits them. */
+  async sendChunks(): Promise<void> {
+    const there = this.#isNamed ? await this.#uploaded() : new Set();
+    const { size } = this.#pieces;
+    for (let index = 0; this.#size < (size ?? Infinity); index += 1) {
+      // A queued file takes no memory. A stream is read first, because a silent one must not hold a ticket.
+      const early = size === undefined || there.has(index) ? undefined : await this.#admit(Math.min(size - this.#size, PIECE_BYTES));
+      const chunk = await this.#read(index).catch((error: unknown) => {
+        early?.release();
+        throw error;
+      });
+      if (chunk === undefined) {
+        break;
+      }
+      if (there.has(index)) {
+        this.#sent(chunk.piece);
+      } else {
+        const sent = this.#send(index, chunk, early ?? await this.#admit(chunk.piece.byteLength));
+        sent.catch((error: unknown) => this.#stop.abort(error));
+        this.#underWay.set(index, { loaded: 0, sent });
+      }
     }
-    await unless(this.#stop.signal, this.#large.control.ready());
-    // One that failed while nobody waited for it.
-    this.#stop.signal.throwIfAborted();
-    this.#hashes.push(hash);
-    this.#size += piece.byteLength;
-    if (this.#isNamed && (await (this.#there ??= this.#uploaded())).has(index)) {
-      this.#sent(piece);
-      return;
-    }
-    const sent = this.#send(index, hash, piece).finally(() => this.#underWay.delete(index));
-    sent.catch((error: unknown) => this.#stop.abort(error));
-    this.#underWay.set(index, { loaded: 0, sent });
+    await Promise.all(Array.from(this.#underWay.values(), ({ sent }) => sent));
   }
 
   /** Makes it an object, once all chunks are there. */
   async complete(): Promise<ObjectInfo> {
-    await Promise.all(Array.from(this.#underWay.values(), ({ sent }) => sent));
-    this.#stop.signal.throwIfAborted();
-    const { client, bucket, control } = this.#large;
-    await control.ready();
+    const { client, head, limits: { gate } } = this.#large;
+    await gate?.ready();
     const { handle } = client;
-    const hashes = new Uint8Array(this.#hashes.length * 32);
-    this.#hashes.forEach((hash, index) => hashes.set(hash, index * 32));
+    const hashes = concatenated(this.#hashes);
     const { result: root } = await unless(this.#stop.signal, client.hasher.run(handle, { kind: "root", size: this.#size }, hashes));
     const workMs = this.#size / SEALED_BYTES_PER_MS;
     const operation: Operation<ObjectInfo> = {
       path: "holdfast.v1.Chunks/Complete",
-      bucket,
+      bucket: head.bucket,
       key: this.#key,
-      op: handle.use((core) => freshOpId(core)),
+      mutation: new Mutation(),
       workMs,
-      encode: (core, op, retry, url, attempt) => this.#encode(core, op, retry, url, attempt, root),
+      encode: (core, envelope) => core.completeRequest(head.encode(core, envelope, root, 0), this.#id, this.#size),
       read: (message) => infoOf(readWhole<{ info: WireInfo }>(handle, Method.Put, message).info),
     };
-    const limits = this.#limits();
-    return run(client, operation, { ...limits, deadline: Math.max(limits.deadline, now() + COMPLETE_MS + 2 * workMs) });
+    return throughOutage(client, atLeast(this.#limits(), COMPLETE_MS + 2 * workMs), (limits) => run(client, operation, limits));
   }
 
   /** Tells the page how far it is. */
   report(): void {
     const loaded = Array.from(this.#underWay.values()).reduce((sum, chunk) => sum + chunk.loaded, this.#done);
-    const progress = { loaded, total: this.#total ?? this.#size };
+    const progress = { loaded, total: this.#pieces.size ?? this.#size };
     // Of a stream nothing may be known yet, and 0 of 0 reads as done.
     if (progress.total > 0) {
-      // What it throws is the caller's, not the put's.
-      queueMicrotask(() => this.#large.onProgress?.(progress));
+      this.#large.onProgress?.(progress);
     }
   }
 
@@ -256,25 +246,37 @@ class LargeUpload {
     if (mayHaveHappened || canGoOn) {
       return true;
     }
-    const { client, bucket, stepMs } = this.#large;
-    abortUpload(client, bucket, this.#key, this.#id, { deadline: now() + stepMs, signal: undefined }).catch(() => undefined);
+    const { client, head: { bucket }, limits } = this.#large;
+    abortUpload(client, bucket, this.#key, this.#id, limitsOf(limits.timeoutMs)).catch(() => undefined);
     return false;
   }
 
-  #encode(core: Parameters<Operation<ObjectInfo>["encode"]>[0], op: Uint8Array, retry: boolean, url: string, attempt: number, root: Uint8Array): Uint8Array {
-    const put = core.putRequest(
-      this.#large.bucket, this.#key, op, this.#condition, retry, url, attempt, this.#contentType, this.#metadata, root, 0, false,
-    );
-    return core.completeRequest(put, this.#id, this.#size);
+  /** A chunk's timeout starts when it has its ticket. */
+  async #admit(bytes: number): Promise<Ticket> {
+    const { client, limits: { gate } } = this.#large;
+    return (await admit(client, { download: false, bytes }, limitsOf(undefined, this.#stop.signal, gate))).ticket;
+  }
+
+  /** Undefined at the end of a stream. Rejects as soon as another chunk fails. */
+  async #read(index: number): Promise<Chunk | undefined> {
+    const { handle, hasher } = this.#large.client;
+    const given = await unless(this.#stop.signal, this.#pieces.next(this.#buffers));
+    if (given === undefined) {
+      return undefined;
+    }
+    const { result: hash, bytes: piece } = await unless(this.#stop.signal, hasher.run(handle, { kind: "chunk", index }, given));
+    this.#hashes.push(hash);
+    this.#size += piece.byteLength;
+    return { hash, piece };
   }
 
   /** The chunks that an earlier try has brought. A node may have to hash them first. */
   async #uploaded(): Promise<Set<number>> {
-    const { client, bucket } = this.#large;
+    const { client, head: { bucket } } = this.#large;
     const { handle } = client;
     const list = about("List", bucket, this.#key, this.#id, (message) =>
       handle.use((core) => core.uploadedChunks(handle.fill(core, message))));
-    const ranges = await this.#patiently((limits) => run(client, list, limits));
+    const ranges = await patiently(this.#limits(), (limits) => run(client, list, limits));
     const there = new Set<number>();
     for (let at = 0; at + 1 < ranges.length; at += 2) {
       const [first = 0, count = 0] = ranges.subarray(at, at + 2);
@@ -285,24 +287,20 @@ class LargeUpload {
     return there;
   }
 
-  /** Sends a chunk. */
-  async #send(index: number, hash: Uint8Array, piece: Uint8Array<ArrayBuffer>): Promise<void> {
-    const { client, bucket } = this.#large;
+  /** The first try uses and releases the ticket; later ones queue again. */
+  async #send(index: number, { hash, piece }: Chunk, ticket: Ticket): Promise<void> {
+    const { client, head: { bucket } } = this.#large;
     const operation: Operation<void> = {
       path: "holdfast.v1.Chunks/Write",
       bucket,
       key: this.#key,
       chunk: index,
-      body: piece,
-      encode: (core) => core.writeChunkRequest(bucket, this.#key, this.#id, index, hash, piece.byteLength),
+      uploadBytes: piece.byteLength,
+      encode: (core) => [core.writeChunkRequest(bucket, this.#key, this.#id, index, hash, piece.byteLength), piece],
       read: () => undefined,
-      onProgress: ({ loaded }) => this.#moved(index, loaded),
+      onUpload: (loaded) => this.#moved(index, loaded),
     };
-    await this.#patiently(async (limits) => {
-      const began = now();
-      await run(client, operation, limits);
-      this.#adapt(now() - began);
-    });
+    await patiently(this.#limits(), (limits) => run(client, operation, limits, ticket));
     this.#underWay.delete(index);
     this.#sent(piece);
   }
@@ -310,16 +308,8 @@ class LargeUpload {
   #sent(piece: Uint8Array<ArrayBuffer>): void {
     this.#done += piece.byteLength;
     this.#note?.onTaken(this.#done);
-    this.buffers.giveBack(piece);
+    this.#buffers.giveBack(piece);
     this.report();
-  }
-
-  #adapt(tookMs: number): void {
-    if (tookMs < QUICK_MS) {
-      this.#width = Math.min(this.#width + 1, WIDTH_MAX);
-    } else if (tookMs > SLOW_MS) {
-      this.#width = Math.max(this.#width - 1, 1);
-    }
   }
 
   #moved(index: number, loaded: number): void {
@@ -330,14 +320,9 @@ class LargeUpload {
     }
   }
 
-  /** Again and again where the line is down for a while, but not while the put is paused. */
-  #patiently<T>(step: (limits: Limits) => Promise<T>): Promise<T> {
-    const { control, stepMs } = this.#large;
-    return patiently({ stepMs, signal: this.#stop.signal, ready: () => control.ready() }, step);
-  }
-
   #limits(): Limits {
-    return { deadline: now() + this.#large.stepMs, signal: this.#stop.signal };
+    const { timeoutMs, gate } = this.#large.limits;
+    return limitsOf(timeoutMs, this.#stop.signal, gate);
   }
 }
 
@@ -347,7 +332,7 @@ function about<T>(method: "List" | "Abort", bucket: string, key: string, id: Uin
 
 /** What tells a file on its way to an object from others, also when it is picked again; undefined: it is none. */
 function fileName(bucket: string, key: string, body: unknown): string | undefined {
-  if (typeof File !== "function" || !(body instanceof File)) {
+  if (!isFile(body)) {
     return undefined;
   }
   return JSON.stringify([bucket, key, body.name, body.size, body.lastModified, body.type]);

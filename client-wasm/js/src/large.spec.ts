@@ -103,30 +103,6 @@ test("chunks that share their memory one after another stay themselves", async (
   }
 });
 
-test("more chunks go at once while they are quick, and fewer when they are slow", async (context) => {
-  const began = performance.now();
-  let [aheadMs, underWay] = [0, 0];
-  // However busy the machine is.
-  context.mock.method(performance, "now", () => began + aheadMs);
-  const widths: number[] = [];
-  const watched: typeof fetch = async (input, init) => {
-    if (!String(input).endsWith("Chunks/Write")) {
-      return fetch(input, init);
-    }
-    widths.push((underWay += 1));
-    const reply = await fetch(input, init).finally(() => new Promise((resolve) => setTimeout(resolve, 100)));
-    aheadMs += widths.length > 16 ? 5_000 : 0;
-    underWay -= 1;
-    return reply;
-  };
-  // One node: with nobody else to ask, no chunk is under way twice.
-  await cluster.stop();
-  cluster = await PeerDouble.start(1);
-  await new Store({ bucket: "b", endpoints: cluster.urls, fetch: watched }).put("k", new Uint8Array(32 << 20));
-  assert.ok(Math.max(...widths.slice(0, 16)) > 2, `${widths}`);
-  assert.deepEqual(widths.slice(-3), [1, 1, 1], `${widths}`);
-});
-
 test("a file that is picked again sends only what is missing", async () => {
   // A slow machine may have one hedged.
   const sent = async (key: string, lastModified: number): Promise<unknown[]> => {

@@ -1,69 +1,63 @@
-/** Steps of large puts and gets, done again where the line is down for a while: the user may be in a tunnel. */
+/** Repeats the steps of puts and gets while the link is down: the user may be in a tunnel. */
 
-import { type Limits, now } from "./client.js";
+import { unless } from "./abort.js";
+import type { Client } from "./client.js";
 import { StoreError } from "./errors.js";
-import { PIECE_MS_MIN } from "./pieces.js";
+import { isOutage } from "./failure.js";
+import { atLeast, type Limits, limitsOf, now } from "./limits.js";
+import { isOffline } from "./transport.js";
 
-/** How long a line may be down before it is given up, in ms, and how long to wait between tries. */
-const PATIENCE_MS = 300_000;
-const PAUSE_MS = [1_000, 15_000] as const;
+/** How long a step is repeated after its first failure. */
+const OUTAGE_MS_MAX = 300_000;
+/** The pause between tries. The core backs off within each. */
+const PAUSE_MS = 1_000;
+/** A try of a chunk gets at least this long, whatever the timeout: 1 MiB at 70 kbit/s. */
+const CHUNK_MS_MIN = 120_000;
 /**
- * What ends so much later than it was to, in ms, did not take that long: the page was frozen, or the put paused. Timers of
- * a hidden page are up to a minute late.
+ * A try that ends this much later than planned was not failing all that time: it was moving, paused, or its page was
+ * frozen. Timers of a hidden page are up to a minute late.
  */
 const ASLEEP_MS = 90_000;
 
-/** How a step is done. */
-export interface Patience {
-  /** How long each try may take, in ms, if that is more than {@link PIECE_MS_MIN}. */
-  readonly stepMs: number;
-  readonly signal: AbortSignal;
-  /** Waits while nothing may be sent. */
-  readonly ready?: () => Promise<void>;
+type Step<T> = (limits: Limits) => Promise<T>;
+
+/** Repeats a step of a chunked transfer after any transient error. A caller's timeout applies to each try. */
+export function patiently<T>({ timeoutMs, signal, gate }: Limits, step: Step<T>): Promise<T> {
+  const isTransient = (error: unknown): boolean => error instanceof StoreError && error.retryable && error.code !== "disk-full";
+  return repeat(() => atLeast(limitsOf(timeoutMs, signal, gate), CHUNK_MS_MIN), isTransient, step);
 }
 
-/** Does `step` until it succeeds, another try would not help, or the line was down for too long. */
-export async function patiently<T>(patience: Patience, step: (limits: Limits) => Promise<T>): Promise<T> {
-  const { stepMs, signal, ready } = patience;
-  /** Counted from the first failure, and from the next one after the page has slept. */
-  let until: number | undefined;
-  for (let pause: number = PAUSE_MS[0]; ; pause = Math.min(2 * pause, PAUSE_MS[1])) {
-    const deadline = now() + Math.max(stepMs, PIECE_MS_MIN);
+/** Repeats a step while no node answers, unless the caller gave a timeout. */
+export function throughOutage<T>(client: Client, limits: Limits, step: Step<T>): Promise<T> {
+  let failures = 0;
+  const isTransient = (error: unknown): boolean => {
+    failures += 1;
+    // Endpoints that have never answered are probably wrong: they get one more try, unless the browser is offline.
+    return isOutage(error) && (failures === 1 || client.discovery.isReady || client.handle.endpoints.every(isOffline));
+  };
+  return limits.timeoutMs === undefined ? repeat(() => limits, isTransient, step) : step(limits);
+}
+
+async function repeat<T>(nextLimits: () => Limits, isTransient: (error: unknown) => boolean, step: Step<T>): Promise<T> {
+  for (let until: number | undefined; ;) {
+    const limits = nextLimits();
+    const plannedEnd = limits.timeoutMs === undefined ? now() + Math.max(limits.stallMs, CHUNK_MS_MIN) : limits.deadline;
     try {
-      return await step({ deadline, signal });
+      return await step(limits);
     } catch (error) {
-      signal.throwIfAborted();
+      limits.signal?.throwIfAborted();
       const failedAt = now();
-      if (until === undefined || failedAt > deadline + ASLEEP_MS) {
-        until = failedAt + PATIENCE_MS;
+      if (until === undefined || failedAt > plannedEnd + ASLEEP_MS) {
+        until = failedAt + OUTAGE_MS_MAX;
       }
-      if (!isMended(error) || failedAt + pause > until) {
+      if (!isTransient(error) || failedAt + PAUSE_MS > until) {
         throw error;
       }
-      await sleep(pause, signal);
-      await ready?.();
-      if (now() > failedAt + pause + ASLEEP_MS) {
+      await unless(limits.signal, new Promise((resolve) => setTimeout(resolve, PAUSE_MS)));
+      await limits.gate?.ready();
+      if (now() > failedAt + PAUSE_MS + ASLEEP_MS) {
         until = undefined;
       }
     }
   }
-}
-
-/** Whether time alone may mend it. Full disks take longer. */
-function isMended(error: unknown): boolean {
-  return error instanceof StoreError && error.retryable && error.code !== "disk-full";
-}
-
-function sleep(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => {
-      signal.removeEventListener("abort", abort);
-      resolve();
-    }, ms);
-    const abort = (): void => {
-      clearTimeout(timer);
-      reject(signal.reason);
-    };
-    signal.addEventListener("abort", abort, { once: true });
-  });
 }

@@ -37,6 +37,12 @@ export interface Seen {
 
 type Fields = Map<number, (Uint8Array | number)[]>;
 
+/** The puts in a Put or PutMany request. */
+export function putsIn({ method, fields }: Seen): { key: string; op: Uint8Array; retry: boolean }[] {
+  const items = method === "PutMany" ? (fields.get(1) ?? []).map((item) => decode(item as Uint8Array)) : method === "Put" ? [fields] : [];
+  return items.map((item) => ({ key: text(item, 2), op: item.get(3)?.[0] as Uint8Array, retry: item.get(8)?.[0] === 1 }));
+}
+
 /** A cluster of nodes on loopback. */
 export class PeerDouble {
   readonly nodes: NodeDouble[] = [];

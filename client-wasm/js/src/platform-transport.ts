@@ -5,7 +5,7 @@ import type { Transport, TransportReply, TransportRequest } from "./transport.js
 import { XhrTransport } from "./xhr-transport.js";
 
 /** Above this many bytes an upload's progress is worth having: it shows that a slow line is alive. */
-const UPLOAD_WATCHED_BYTES_MIN = 128 * 1024;
+const UPLOAD_WATCHED_BYTES_MIN = 32 * 1024;
 
 /** Fetch, but XMLHttpRequest where there is one and progress matters: fetch cannot tell how much it has sent. */
 export class PlatformTransport implements Transport {

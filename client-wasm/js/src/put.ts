@@ -1,62 +1,107 @@
-/** A put, made ready: what its attempts send, whether alone or in a batch. */
+/** Routes a put by its size: into a batch, as one request, or in chunks. */
 
-import { freshOpId, type Operation } from "./call.js";
+import type { BatchItem, BatchKind } from "./batch.js";
+import { Batcher } from "./batcher.js";
+import { REQUEST_BYTES_MAX } from "./channel.js";
 import type { Client } from "./client.js";
 import { type Core, Method } from "./core-host.js";
-import { InvalidError } from "./errors.js";
-import { infoOf, readWhole, type WireInfo } from "./messages.js";
-import type { ConditionOptions, ObjectInfo, PutItem } from "./types.js";
-import { metadataOf, text } from "./words.js";
+import { attributed } from "./failure.js";
+import { FRAME_HEADER_BYTES } from "./grpc-web.js";
+import { putLarge } from "./large-put.js";
+import type { Limits } from "./limits.js";
+import { infoOf, readPutMany, readWhole, type WireInfo } from "./messages.js";
+import { Mutation } from "./mutation.js";
+import type { Envelope } from "./operation.js";
+import { throughOutage } from "./patience.js";
+import { type Pieces, type SmallBody, smallOrLarge } from "./pieces.js";
+import { PLACEHOLDER_HASH, PutHead } from "./put-head.js";
+import { DRY_RUN, run } from "./run.js";
+import type { ObjectInfo, PutItem, PutOptions } from "./types.js";
 
-/** What is to be sent. */
-export interface PreparedPut extends Operation<ObjectInfo> {
-  readonly body: Uint8Array<ArrayBuffer>;
-  /** The put as an element of a batch to the node at `url`, but for the body's bytes. Its op id is made now. */
-  item(core: Core, url: string): Uint8Array;
+/** The largest body that joins a batch, and the largest batch. */
+interface BatchSizes {
+  readonly bodyBytesMax: number;
+  readonly bytesMax: number;
 }
 
-/** Checks a put and hashes its bytes. The core is loaded. */
-export function preparePut(client: Client, bucket: string, put: PutItem, body: Uint8Array<ArrayBuffer>): PreparedPut {
-  const { handle } = client;
-  const key = text(put.key, "the key");
-  const contentType = text(put.contentType ?? (put.body instanceof Blob ? put.body.type : ""), "the content type");
-  const metadata = metadataOf(put.metadata);
-  const condition = conditionOf(put);
-  const hash = handle.use((core) => core.hash(handle.fill(core, body)));
-  let first = handle.use((core) => freshOpId(core));
-  const encode = (core: Core, op: Uint8Array, retry: boolean, url: string, attempt: number, item = false): Uint8Array =>
-    core.putRequest(bucket, key, op, condition, retry, url, attempt, contentType, metadata, hash, body.byteLength, item);
-  return {
-    path: "holdfast.v1.Objects/Put",
-    bucket,
-    key,
-    get op() {
-      return first;
-    },
-    body,
-    encode,
-    read: (message) => infoOf(readWhole<{ info: WireInfo }>(handle, Method.Put, message).info),
-    // Attempt 0 is the batch: those of the item alone count from 1.
-    item(core, url) {
-      // Nodes take an old one for that of a copy, and batches may wait for each other.
-      first = freshOpId(core);
-      return encode(core, first, false, url, 0, true);
-    },
-  };
-}
+/** Independent calls wait for each other in a batch, so these take about a second at 2 Mbit/s. */
+export const COALESCED_PUTS: BatchSizes = { bodyBytesMax: 16 << 10, bytesMax: 256 << 10 };
+/** The items of `putMany` finish together anyway. */
+export const BULK_PUTS: BatchSizes = { bodyBytesMax: 500 << 10, bytesMax: REQUEST_BYTES_MAX - FRAME_HEADER_BYTES };
+/** A quarter of a node's limit, so that several batches are in flight at once. */
+const BATCH_ITEMS_MAX = 250;
+/** Room for the varints that a dry run underestimates: the node's incarnation, the attempt, the item's length. */
+const ENVELOPE_BYTES_MAX = 24;
 
-/** A condition as the core takes it. */
-export function conditionOf(options: ConditionOptions): string {
-  const { ifMatch, ifNoneMatch } = options;
-  if (ifMatch !== undefined && ifNoneMatch !== undefined) {
-    throw new InvalidError({ code: "invalid", message: "give ifMatch or ifNoneMatch, not both" });
+/** Writes objects to one bucket. */
+export class Writer {
+  readonly #client: Client;
+  readonly #bucket: string;
+  readonly #bodyBytesMax: number;
+  readonly #batcher: Batcher<ObjectInfo>;
+
+  constructor(client: Client, bucket: string, { bodyBytesMax, bytesMax }: BatchSizes) {
+    const read: BatchKind<ObjectInfo>["read"] = (message) =>
+      readPutMany(client.handle, message).map((result) => ("error" in result ? result : { value: infoOf(result.info) }));
+    this.#client = client;
+    this.#bucket = bucket;
+    this.#bodyBytesMax = bodyBytesMax;
+    this.#batcher = new Batcher(client, { path: "holdfast.v1.Objects/PutMany", download: false, itemsMax: BATCH_ITEMS_MAX, bytesMax, read });
   }
-  if (ifNoneMatch !== undefined) {
-    return "absent";
+
+  /** Stores `pieces`, the body of `put`. Calls `startClock` after a stream's first MiB, which may be as slow as it likes. */
+  async put(put: PutItem, pieces: Pieces, startClock: () => Limits, onProgress?: PutOptions["onProgress"]): Promise<ObjectInfo> {
+    const client = this.#client;
+    const head = new PutHead(this.#bucket, put);
+    const body = await smallOrLarge(pieces);
+    const limits = startClock();
+    try {
+      await client.load(limits);
+      if (client.discovery.isReady) {
+        // Before validation, which depends on the cluster's feature level.
+        client.discovery.refreshSoon();
+      } else {
+        // An invalid put fails without waiting for a node.
+        client.handle.use((core) => head.encode(core, DRY_RUN, PLACEHOLDER_HASH, 0));
+      }
+      if ("large" in body) {
+        return await putLarge({ client, head, body: put.body, limits, onProgress }, body.large);
+      }
+      const mutation = new Mutation();
+      return await throughOutage(client, limits, async () => {
+        await client.discovery.ready(limits);
+        const item = this.#item(head, body.small, mutation, onProgress);
+        return body.small.size <= this.#bodyBytesMax ? this.#batcher.submit(item, limits) : run(client, item.operation, limits);
+      }).catch((error: unknown) => Promise.reject(attributed(error, head.key, mutation)));
+    } catch (error) {
+      limits.signal?.throwIfAborted();
+      throw attributed(error, head.key);
+    }
   }
-  // An empty version would mean "always" to the core: never let a lost version become that.
-  if (ifMatch === "" || ifMatch === "absent" || ifMatch === "present") {
-    throw new InvalidError({ code: "invalid", message: "ifMatch is a version as it was given to you, or *" });
+
+  /** One try. A file is in memory only from its admission to the end of the try. */
+  #item(head: PutHead, { size, read }: SmallBody, mutation: Mutation, onProgress: PutOptions["onProgress"]): BatchItem<ObjectInfo> {
+    const { handle } = this.#client;
+    let bytes = new Uint8Array();
+    let hash = PLACEHOLDER_HASH;
+    const encode = (core: Core, envelope: Envelope, asItem: boolean): Uint8Array => head.encode(core, envelope, hash, size, asItem);
+    return {
+      bytes: handle.use((core) => encode(core, DRY_RUN, true)).byteLength + ENVELOPE_BYTES_MAX + size,
+      encode: (core, envelope) => [encode(core, envelope, true), bytes],
+      operation: {
+        path: "holdfast.v1.Objects/Put",
+        bucket: head.bucket,
+        key: head.key,
+        mutation,
+        uploadBytes: size,
+        async prepare() {
+          bytes = await read();
+          hash = handle.use((core) => core.hash(handle.fill(core, bytes)));
+        },
+        encode: (core, envelope) => [encode(core, envelope, false), bytes],
+        read: (message) => infoOf(readWhole<{ info: WireInfo }>(handle, Method.Put, message).info),
+        onUpload: onProgress && ((loaded) => onProgress({ loaded, total: size })),
+      },
+    };
   }
-  return ifMatch === "*" ? "present" : text(ifMatch ?? "", "ifMatch");
 }

@@ -5,7 +5,7 @@ import {
   ConditionFailedError, InternalError, InvalidError, NetworkError, NotFoundError, OutcomeUnknownError, Store, type StoreError,
   TimeoutError,
 } from "./inline.js";
-import { type NodeDouble, PeerDouble } from "./peer-double.js";
+import { type NodeDouble, PeerDouble, putsIn } from "./peer-double.js";
 
 let cluster: PeerDouble;
 let store: Store;
@@ -258,16 +258,13 @@ test("many files are read when their turn comes, and a changed one is not stored
   assert.ok(readBeforeFirst !== undefined && readBeforeFirst < 20, `${readBeforeFirst} were read before the first was sent`);
 });
 
-test("a batch that was lost is settled one by one, under the same op ids", async () => {
+test("a batch that was lost goes to another node, under the same op ids", async () => {
   node(0).mode = "acts-then-breaks-off";
   const puts = await store.putMany([{ key: "a", body: "1" }, { key: "b", body: "2" }]);
   assert.deepEqual(puts.map((put) => put.ok), [true, true]);
-  const batch = node(0).seen.find((seen) => seen.method === "PutMany");
-  const alone = cluster.nodes.flatMap((each) => each.seen).filter((seen) => seen.method === "Put");
-  assert.ok(batch && alone.length >= 2);
-  for (const seen of alone) {
-    assert.equal(seen.fields.get(8)?.[0], 1, "must say that an earlier message may still take effect");
-  }
+  const lost = node(0).seen.flatMap(putsIn);
+  assert.equal(lost.length, 2);
+  assert.deepEqual([1, 2].flatMap((index) => node(index).seen).flatMap(putsIn).slice(0, 2), lost.map((put) => ({ ...put, retry: true })));
 });
 
 for (const mode of ["breaks-off", "truncated", "no-trailers", "not-grpc", "redirects", "unavailable"] as const) {
@@ -350,7 +347,7 @@ test("where no node can be reached at all, a put certainly did not happen", asyn
 test("nodes that wait for others say so", async () => {
   cluster.nodes.forEach((node) => (node.mode = "knows-nobody"));
   const waiting = new Store({ bucket: "b", endpoints: cluster.urls, timeout: 200 });
-  await assert.rejects(waiting.put("k", "1"), { code: "unavailable", message: "this node has no layout yet: nothing was changed" });
+  await assert.rejects(waiting.put("k", "1"), { code: "unavailable", message: /^this node has no layout yet: nothing was changed/ });
 });
 
 test("a cluster that is down is asked less and less often", async () => {

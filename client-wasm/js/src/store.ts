@@ -1,46 +1,60 @@
 /** The store: what applications use. */
 
 import { Buffers } from "./buffers.js";
-import { bytesOf, freshOpId, type Operation, run } from "./call.js";
-import { Client, type Limits, now } from "./client.js";
-import { CoreHandle, type CoreSource, Method, parse } from "./core-host.js";
+import { Client } from "./client.js";
+import { conditionOf, versionOf } from "./conditions.js";
+import { CoreHandle, type CoreSource, Method } from "./core-host.js";
+import { REFRESH_TIMEOUT_MS } from "./discovery.js";
+import { endpointsOf, objectUrl } from "./endpoints.js";
 import { errorOf, NotFoundError } from "./errors.js";
+import { BULK_GETS, COALESCED_GETS, Reader } from "./get.js";
 import { Hasher } from "./hasher.js";
-import { streamOf } from "./large-get.js";
-import { abortUpload, putLarge } from "./large-put.js";
+import { bytesOf } from "./hex.js";
+import { abortUpload } from "./large-put.js";
+import { atLeast, type Gate, type Limits, limitsOf } from "./limits.js";
 import { getMany, putMany } from "./many.js";
-import { infoOf, readList, readWhole, type WireGot, type WireInfo, type WireList } from "./messages.js";
-import { piecesOf, wholeOf } from "./pieces.js";
+import { infoOf, readList, readWhole, type WireInfo, type WireList } from "./messages.js";
+import { Mutation } from "./mutation.js";
+import type { Operation } from "./operation.js";
+import { warnOfUnknown } from "./option-names.js";
+import { piecesOf } from "./pieces.js";
 import { PlatformTransport } from "./platform-transport.js";
-import { conditionOf, preparePut } from "./put.js";
+import { monotonic } from "./progress.js";
+import { BULK_PUTS, COALESCED_PUTS, Writer } from "./put.js";
+import { run } from "./run.js";
 import type {
-  ByteRange, CallOptions, ClusterOptions, ClusterStatus, CopyOptions, DeleteOptions, GetOptions, Listing, ListOptions, ListPage,
+  CallOptions, ClusterOptions, ClusterStatus, CopyOptions, DeleteOptions, GetOptions, Listing, ListOptions, ListPage,
   ManyResult, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody, PutItem, PutOptions, StoreOptions,
-  UnfinishedUpload, Upload,
+  UnfinishedUpload, Upload, UrlOptions,
 } from "./types.js";
 import { UploadControl } from "./upload-control.js";
 import { UploadNotes } from "./upload-notes.js";
 import { text } from "./words.js";
 
-const TIMEOUT_DEFAULT_MS = 30_000;
 /** Nodes copy at least so fast. */
 const COPIED_BYTES_PER_MS = 8_192;
-/** A day: timers know no "never". */
-const TIMEOUT_MAX_MS = 86_400_000;
+const UNPROXIED = Symbol("unproxied");
 
 /** One bucket of a cluster. Cheap to make; keep one per bucket, since it learns which nodes are well. */
 export class BaseStore {
   /** The bucket that its keys belong to. */
   readonly bucket: string;
   readonly #client: Client;
-  readonly #timeoutMs: number;
+  readonly #writer: Writer;
+  readonly #reader: Reader;
+  readonly #timeoutMs: number | undefined;
+  /** In a public method `this` may be a Proxy, as under Vue's `ref()`, and a Proxy has no private fields. */
+  private readonly [UNPROXIED] = (): BaseStore => this;
 
   /** @internal */
   constructor(options: StoreOptions, source: CoreSource, hasher = new Hasher()) {
-    const endpoints = endpointsOf(options.endpoints);
+    warnOfUnknown("Store", options);
+    const handle = new CoreHandle(endpointsOf(options.endpoints), options.endpointsOnly);
     this.bucket = text(options.bucket, "the bucket");
-    this.#timeoutMs = options.timeout ?? TIMEOUT_DEFAULT_MS;
-    this.#client = new Client(source, new CoreHandle(endpoints), hasher, new PlatformTransport(options.fetch));
+    this.#timeoutMs = options.timeout ?? undefined;
+    this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options.headers);
+    this.#writer = new Writer(this.#client, this.bucket, COALESCED_PUTS);
+    this.#reader = new Reader(this.#client, this.bucket, COALESCED_GETS);
   }
 
   /**
@@ -48,25 +62,19 @@ export class BaseStore {
    * before, and not to its end, goes on where it was: also after the page was closed.
    */
   put(key: string, body: PutBody, options: PutOptions = {}): Upload {
+    warnOfUnknown("put", options);
     const control = new UploadControl();
-    return control.of(options.signal, () => this.#put(key, body, options, control));
+    return control.of(options.signal, () => this[UNPROXIED]().#put(key, body, options, control));
   }
 
   async #put(key: string, body: PutBody, options: PutOptions, control: UploadControl): Promise<ObjectInfo> {
     control.signal.throwIfAborted();
     const pieces = piecesOf(body, key, control.signal);
     try {
-      const read = await wholeOf(pieces);
-      // Only now: a stream may be as slow as it likes.
-      const limits = this.#limits({ ...options, signal: control.signal });
-      await this.#client.load(limits);
-      const { onProgress } = options;
-      const [client, bucket, put] = [this.#client, this.bucket, { ...options, key, body }];
-      const info = "whole" in read
-        ? await run(client, { ...preparePut(client, bucket, put, read.whole), onProgress }, limits)
-        : await putLarge({ client, bucket, put, onProgress, control, stepMs: limits.deadline - now() }, read.pieces);
-      // What the page makes of it does not undo the put.
-      queueMicrotask(() => onProgress?.({ loaded: info.size, total: info.size }));
+      const onProgress = options.onProgress && monotonic(options.onProgress);
+      const startClock = (): Limits => this.#limits({ ...options, signal: control.signal }, control);
+      const info = await this.#writer.put({ ...options, key, body }, pieces, startClock, onProgress);
+      onProgress?.({ loaded: info.size, total: info.size });
       return info;
     } finally {
       pieces.end();
@@ -78,11 +86,12 @@ export class BaseStore {
    * that a tab is sending now are left out, where the page is a secure context. Empty where there is no IndexedDB.
    */
   async unfinished(): Promise<UnfinishedUpload[]> {
-    const notes = new UploadNotes(this.#client.endpoints, this.bucket);
+    const store = this[UNPROXIED]();
+    const notes = new UploadNotes(store.#client.handle.endpoints, this.bucket);
     return (await notes.unfinished()).map((noted) => {
       const { upload, ...told } = noted;
       const discard = (options: CallOptions = {}): Promise<void> =>
-        notes.discard(noted, () => abortUpload(this.#client, this.bucket, told.key, upload, this.#limits(options)));
+        notes.discard(noted, () => abortUpload(store.#client, this.bucket, told.key, upload, store.#limits(options)));
       return { ...told, discard };
     });
   }
@@ -92,32 +101,18 @@ export class BaseStore {
    * prove: the chunks of 1 MiB that a range touches travel whole.
    */
   get(key: string, options: GetOptions = {}): Promise<ObjectResponse> {
-    return this.#get(key, options);
-  }
-
-  async #get(key: string, options: GetOptions, buffers?: Buffers): Promise<ObjectResponse> {
-    const { handle } = this.#client;
-    const wanted = text(options.ifMatch ?? "*", "ifMatch");
-    const known = text(options.ifNoneMatch ?? "", "ifNoneMatch");
-    const { got, message, url } = await this.#run({
-      path: "holdfast.v1.Objects/Get",
-      key,
-      encode: (core) => core.getRequest(this.bucket, key, rangeText(options.range), known, false),
-      read: (message, url) => ({ got: readWhole<WireGot>(handle, Method.Get, message), message, url }),
-    }, options);
-    const currentVersion = got.info.version;
-    if (wanted !== "*" && wanted !== currentVersion) {
-      const why = "the object has another version by now: read it from its start";
-      throw errorOf({ code: "condition-failed", message: why, currentVersion }, { key, endpoint: url });
-    }
-    return this.#response(key, got, message, options, this.#url(url, key), buffers);
+    warnOfUnknown("get", options);
+    const store = this[UNPROXIED]();
+    return store.#reader.get(key, options, store.#limits(options));
   }
 
   /** Writes an object into a file that the user chose (`showSaveFilePicker`), or into any stream. */
   async saveTo(key: string, target: FileSystemFileHandle | WritableStream<Uint8Array>, options: CallOptions = {}): Promise<ObjectInfo> {
+    warnOfUnknown("saveTo", options);
+    const store = this[UNPROXIED]();
     // Another stream may keep what it is given.
     const buffers = "createWritable" in target ? new Buffers() : undefined;
-    const { body, info } = await this.#get(key, options, buffers);
+    const { body, info } = await store.#reader.get(key, options, store.#limits(options), buffers);
     const stream = "createWritable" in target ? toFile(await target.createWritable(), buffers) : target;
     // A file appears once all of it has come.
     await (body ?? new Blob([]).stream()).pipeTo(stream, options.signal === undefined ? {} : { signal: options.signal });
@@ -126,8 +121,9 @@ export class BaseStore {
 
   /** What is known of an object without its bytes; null if there is none. */
   async head(key: string, options: CallOptions = {}): Promise<ObjectHead | null> {
+    warnOfUnknown("head", options);
     try {
-      return await this.#head(key, options);
+      return await this[UNPROXIED]().#head(key, options);
     } catch (error) {
       if (error instanceof NotFoundError) {
         return null;
@@ -151,41 +147,46 @@ export class BaseStore {
 
   /** Deletes an object. False if there was none. */
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
-    await this.#client.load(this.#limits(options));
-    const { handle } = this.#client;
+    warnOfUnknown("delete", options);
+    const store = this[UNPROXIED]();
+    const { handle } = store.#client;
     const condition = conditionOf(options);
-    return this.#run({
+    return store.#run({
       path: "holdfast.v1.Objects/Delete",
       key,
-      op: handle.use((core) => freshOpId(core)),
-      encode: (core, op, retry, url, attempt) =>
+      mutation: new Mutation(),
+      encode: (core, { op, retry, url, attempt }) =>
         core.deleteRequest(this.bucket, key, op, condition, retry, url, attempt),
       read: (message) => readWhole<{ deleted: boolean }>(handle, Method.Delete, message).deleted,
       unchanged: (deleted) => !deleted,
     }, options);
   }
 
-  /** Writes what the key `from` holds to the key `to`, with its metadata and content type. The bytes stay on the nodes. */
+  /** Writes what the key `from` holds to the key `to`, with its metadata and headers. The bytes stay on the nodes. */
   async copy(from: string, to: string, options: CopyOptions = {}): Promise<ObjectInfo> {
-    return this.#copy("Copy", await this.#head(from, options), to, options);
+    warnOfUnknown("copy", options);
+    return this[UNPROXIED]().#copy("Copy", from, to, options);
   }
 
-  async #copy(method: "Copy" | "Rename", { key: from, size }: ObjectInfo, to: string, options: CopyOptions): Promise<ObjectInfo> {
+  async #copy(method: "Copy" | "Rename", from: string, to: string, options: CopyOptions): Promise<ObjectInfo> {
+    const { size, version } = await this.#head(from, options);
+    if (options.fromVersion === null) {
+      throw errorOf({ code: "condition-failed", message: "fromVersion is null, but the object exists", currentVersion: version }, { key: from });
+    }
     const { handle } = this.#client;
-    const fromVersion = text(options.fromVersion ?? "", "fromVersion");
+    const fromVersion = versionOf(options.fromVersion ?? (method === "Rename" ? version : ""), "fromVersion");
     const condition = conditionOf(options);
     const workMs = size / COPIED_BYTES_PER_MS;
-    const limits = this.#limits(options);
     return run(this.#client, {
       path: `holdfast.v1.Objects/${method}`,
       bucket: this.bucket,
       key: to,
-      op: handle.use((core) => freshOpId(core)),
+      mutation: new Mutation(),
       workMs,
-      encode: (core, op, retry, url, attempt) =>
+      encode: (core, { op, retry, url, attempt }) =>
         core.copyRequest(this.bucket, from, fromVersion, to, op, condition, retry, url, attempt),
       read: (message) => infoOf(readWhole<{ info: WireInfo }>(handle, Method.Put, message).info),
-    }, { ...limits, deadline: Math.max(limits.deadline, now() + 4 * workMs) });
+    }, atLeast(this.#limits(options), 4 * workMs));
   }
 
   /**
@@ -193,13 +194,14 @@ export class BaseStore {
    * neither. What somebody else writes to the old key meanwhile stays. After `outcome-unknown` or an abort both may be there.
    */
   async rename(from: string, to: string, options: CopyOptions = {}): Promise<ObjectInfo> {
-    const source = await this.#head(from, options);
-    return this.#copy("Rename", source, to, { ...options, fromVersion: options.fromVersion ?? source.version });
+    warnOfUnknown("rename", options);
+    return this[UNPROXIED]().#copy("Rename", from, to, options);
   }
 
   /** Lists the objects whose keys begin with `prefix`. */
   list(prefix = "", options: ListOptions = {}): Listing {
-    const pages = (): AsyncGenerator<ListPage, void, undefined> => this.#pages(prefix, options);
+    warnOfUnknown("list", options);
+    const pages = (): AsyncGenerator<ListPage, void, undefined> => this[UNPROXIED]().#pages(prefix, options);
     return {
       pages,
       async *[Symbol.asyncIterator]() {
@@ -212,9 +214,11 @@ export class BaseStore {
 
   /** Settles a mutation that ended as `outcome-unknown`: `operation` is the error's. */
   async outcome(key: string, operation: string, options: CallOptions = {}): Promise<Outcome> {
-    const { handle } = this.#client;
+    warnOfUnknown("outcome", options);
+    const store = this[UNPROXIED]();
+    const { handle } = store.#client;
     const id = bytesOf(text(operation, "the operation"));
-    return this.#run({
+    return store.#run({
       path: "holdfast.v1.Objects/Outcome",
       key,
       encode: (core) => core.outcomeRequest(this.bucket, key, id),
@@ -227,22 +231,27 @@ export class BaseStore {
 
   /** Many puts in few round trips. Each is on its own; the results come in the order of the items. */
   async putMany(items: readonly PutItem[], options: CallOptions = {}): Promise<ManyResult<ObjectInfo>[]> {
+    warnOfUnknown("putMany", options);
+    const store = this[UNPROXIED]();
     options.signal?.throwIfAborted();
-    return putMany(this.#client, this.bucket, items, this.#limits(options));
+    return putMany(store.#client, new Writer(store.#client, this.bucket, BULK_PUTS), items, store.#limits(options));
   }
 
   /** Many gets in few round trips. The results come in the order of the keys. */
   async getMany(keys: readonly string[], options: CallOptions = {}): Promise<ManyResult<ObjectResponse>[]> {
+    warnOfUnknown("getMany", options);
+    const store = this[UNPROXIED]();
     options.signal?.throwIfAborted();
-    return getMany(this.#client, this.bucket, keys, this.#limits(options), (key, got, message, url) =>
-      this.#response(key, got, message, options, this.#url(url, key)));
+    return getMany(store.#client, new Reader(store.#client, this.bucket, BULK_GETS), keys, store.#limits(options));
   }
 
   /** The cluster, as the node that answers sees it. */
   cluster(options: ClusterOptions = {}): Promise<ClusterStatus> {
+    warnOfUnknown("cluster", options);
+    const store = this[UNPROXIED]();
     type Wire = Omit<ClusterStatus, "nodes"> & { nodes: { [name: string]: unknown }[] };
-    const { handle } = this.#client;
-    return this.#run({
+    const { handle } = store.#client;
+    return store.#run({
       path: "holdfast.v1.Cluster/Status",
       key: "",
       // StatusRequest has one field: `bool with_places = 1`.
@@ -258,15 +267,23 @@ export class BaseStore {
   }
 
   /**
-   * Where an object can be fetched by plain HTTP, for `<img src>` and links: at a node that holds it and seems well now,
-   * or the first endpoint.
+   * Where an object can be fetched by plain HTTP, for `<img src>` and links: at the best address that has answered this
+   * store, or else at the first endpoint.
    */
-  async url(key: string): Promise<string> {
+  async url(key: string, options: UrlOptions = {}): Promise<string> {
+    warnOfUnknown("url", options);
+    const store = this[UNPROXIED]();
     text(key, "the key");
-    await this.#client.load(this.#limits({}));
-    this.#client.refreshSoon();
-    const best = this.#client.handle.use((core) => core.leaderUrl(this.bucket, key));
-    return this.#url(best || (this.#client.endpoints[0] ?? ""), key);
+    const given = options.version ?? undefined;
+    const version = given === undefined ? undefined : versionOf(given, "the version");
+    const { handle, discovery } = store.#client;
+    await store.#client.load(store.#limits({}));
+    discovery.refreshSoon();
+    const answered = (): string => handle.use((core) => core.answeredUrl(this.bucket, key));
+    if (answered() === "" && handle.endpoints.length > 1) {
+      await discovery.ready(limitsOf(Math.min(store.#timeoutMs ?? Infinity, REFRESH_TIMEOUT_MS))).catch(() => undefined);
+    }
+    return objectUrl(answered() || (handle.endpoints[0] ?? ""), this.bucket, key, version);
   }
 
   async *#pages(prefix: string, options: ListOptions): AsyncGenerator<ListPage, void, undefined> {
@@ -285,52 +302,13 @@ export class BaseStore {
     } while (token !== "");
   }
 
-  #response(
-    key: string, got: WireGot, message: Uint8Array<ArrayBuffer>, options: GetOptions, url: string, buffers?: Buffers,
-  ): ObjectResponse {
-    const info = infoOf(got.info);
-    const headers = new Headers({
-      "content-type": info.contentType,
-      etag: `"${info.version}"`,
-      "last-modified": info.modified.toUTCString(),
-      "accept-ranges": "bytes",
-    });
-    let body: BodyInit | null = null;
-    if (!got.notModified) {
-      const wanted = this.#client.handle.use((core) => core.bytesWanted(rangeText(options.range), info.size));
-      const { start, end } = parse<{ start: number; end: number }>(wanted);
-      headers.set("content-length", String(end - start));
-      if (options.range !== undefined) {
-        headers.set("content-range", `bytes ${start}-${end - 1}/${info.size}`);
-      }
-      const stepMs = options.timeout ?? this.#timeoutMs;
-      body = got.upload === ""
-        ? message.subarray(got.bodyAt + start, got.bodyAt + end)
-        : streamOf({ client: this.#client, bucket: this.bucket, key, got, stepMs, signal: options.signal, buffers }, start, end);
-    }
-    const status = got.notModified ? 304 : options.range === undefined ? 200 : 206;
-    const response = new Response(body, { status, headers });
-    return Object.defineProperties(response, { info: { value: info }, url: { value: url } }) as ObjectResponse;
-  }
-
   #run<T>(operation: Omit<Operation<T>, "bucket">, options: CallOptions): Promise<T> {
     return run(this.#client, { ...operation, bucket: this.bucket }, this.#limits(options));
   }
 
-  #limits(options: CallOptions): Limits {
-    return { deadline: now() + Math.min(options.timeout ?? this.#timeoutMs, TIMEOUT_MAX_MS), signal: options.signal };
+  #limits(options: CallOptions, gate?: Gate): Limits {
+    return limitsOf(options.timeout ?? this.#timeoutMs, options.signal ?? undefined, gate);
   }
-
-  #url(endpoint: string, key: string): string {
-    const path = key.split("/").map(encodeURIComponent).join("/");
-    return `${endpoint}/o/${encodeURIComponent(this.bucket)}/${path}`;
-  }
-}
-
-function endpointsOf(endpoints: string | readonly string[] | undefined): readonly string[] {
-  const here = typeof location === "object" && location.origin.startsWith("http") ? [location.origin] : [];
-  const list = endpoints === undefined ? here : typeof endpoints === "string" ? [endpoints] : endpoints;
-  return list.map((endpoint) => endpoint.replace(/\/+$/, ""));
 }
 
 /** Writes into a file, and keeps nothing of what was written. */
@@ -343,15 +321,4 @@ function toFile(file: FileSystemWritableFileStream, buffers: Buffers | undefined
     close: () => file.close(),
     abort: (reason) => file.abort(reason),
   });
-}
-
-/** As in HTTP, without the unit; empty: all. */
-function rangeText(range: ByteRange | undefined): string {
-  if (range === undefined) {
-    return "";
-  }
-  if ("suffix" in range) {
-    return `-${range.suffix}`;
-  }
-  return `${range.start}-${range.end === undefined ? "" : range.end - 1}`;
 }

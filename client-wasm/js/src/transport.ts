@@ -12,7 +12,7 @@ export interface TransportRequest {
   readonly signal: AbortSignal;
   /** Bytes of the body that left so far. Called only by transports that can tell. */
   readonly onUpload?: (bytes: number) => void;
-  /** Called as pieces of the reply come. */
+  /** Called as pieces of a gRPC reply come. A proxy's error page is no progress. */
   readonly onReply?: () => void;
   /** Gives memory that the reply may be read into. What does not fit is cut off then. */
   readonly room?: (() => Uint8Array<ArrayBuffer>) | undefined;
@@ -41,6 +41,7 @@ export function isOffline(url: string): boolean {
 
 /** No reply came. */
 export class NoReplyError extends Error {
+  override readonly name = "NoReplyError";
   /** False only where the request certainly never reached anybody. */
   readonly sent: boolean;
 

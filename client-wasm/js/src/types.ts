@@ -6,35 +6,64 @@ import type { StoreError } from "./errors.js";
 export interface StoreOptions {
   /** The bucket that the store's keys belong to. */
   readonly bucket: string;
-  /** Addresses of any nodes of the cluster; the others are learnt from them. Default: where the page came from. */
-  readonly endpoints?: string | readonly string[];
-  /** How long a call may take unless it says otherwise, in ms. Default 30,000. */
+  /** Addresses of any nodes or proxies, which may have a path; other nodes are learnt from them. Default: the page's origin. */
+  readonly endpoints?: string | URL | readonly (string | URL)[];
+  /** Use only `endpoints`, never the addresses that nodes advertise. */
+  readonly endpointsOnly?: boolean;
+  /**
+   * Added to every request, such as a proxy's credentials. A function is called for each request; if it throws, the call
+   * fails. Advertised addresses receive them too, unless `endpointsOnly` is set.
+   */
+  readonly headers?: RequestHeaders | (() => RequestHeaders | Promise<RequestHeaders>);
+  /** The default of {@link CallOptions.timeout}. */
   readonly timeout?: number;
   /** Instead of the platform's. Uploads then progress by whole chunks. The buffers of its answers are taken over. */
   readonly fetch?: typeof fetch;
 }
+
+/** HTTP request headers. */
+export type RequestHeaders = Readonly<Record<string, string>> | Headers;
 
 /** Options of every call. */
 export interface CallOptions {
   /** Aborts the call: it rejects with the signal's reason. A mutation may have happened all the same. */
   readonly signal?: AbortSignal;
   /**
-   * How long the whole call may take, with all its retries, in ms, but for the wait for a stream's first MiB. Of more
-   * than 1 MiB, each step of it: a chunk has two minutes at least, and is tried again for five while the line is down.
+   * How long the whole call may take, in ms, including retries and time in the queue, but not the wait for a stream's first
+   * MiB. Above 1 MiB it applies to each step: a chunk has at least two minutes, and is retried for five while the link is down.
+   *
+   * Without a timeout a call fails only after 30 s without progress; puts and gets then retry for five minutes while no
+   * node answers.
    */
   readonly timeout?: number;
 }
 
 /** What must hold for a mutation to take effect: at most one of the two. */
 export interface ConditionOptions {
-  /** The version that the object must have; `*`: any, so long as it is there. */
-  readonly ifMatch?: string;
+  /** The version or ETag that the object must have; `*`: any, so long as it is there; null: there must be no object. */
+  readonly ifMatch?: string | null;
   /** `*`: there must be no object. */
   readonly ifNoneMatch?: "*";
 }
 
+/** HTTP headers that are stored with an object and served with it: visible ASCII, at most 1,024 bytes together. */
+export interface StoredHeaders {
+  readonly cacheControl?: string;
+  readonly contentDisposition?: string;
+  /** How the stored bytes are encoded. The package neither encodes nor decodes them. */
+  readonly contentEncoding?: string;
+  readonly contentLanguage?: string;
+  /** An HTTP date. */
+  readonly expires?: string;
+}
+
+/** {@link StoredHeaders} as a put takes them. */
+export interface StoredHeaderOptions extends Omit<StoredHeaders, "expires"> {
+  readonly expires?: string | Date;
+}
+
 /** An object, without its bytes. */
-export interface ObjectInfo {
+export interface ObjectInfo extends StoredHeaders {
   readonly key: string;
   /** Changes with every write; what `ifMatch` compares; the ETag. */
   readonly version: string;
@@ -58,9 +87,9 @@ export interface ObjectHead extends ObjectInfo {
 export type PutBody =
   | Blob | ArrayBuffer | ArrayBufferView | string | ReadableStream<Uint8Array> | AsyncIterable<Uint8Array>;
 
-/** A put under way: await it. What follows matters for bodies of more than 1 MiB. */
+/** A put under way: await it. */
 export interface Upload<T = ObjectInfo> extends Promise<T> {
-  /** Sends nothing more until {@link resume}. */
+  /** Holds back queued requests until {@link resume}; those under way finish. The timeout restarts on resume. */
   pause(): void;
   resume(): void;
   /** Ends it, and gives back what has come: it rejects with `reason`. */
@@ -88,14 +117,14 @@ export interface Progress {
 }
 
 /** Options of a put. */
-export interface PutOptions extends CallOptions, ConditionOptions {
-  /** Default: a Blob's own type. */
+export interface PutOptions extends CallOptions, ConditionOptions, StoredHeaderOptions {
+  /** Default: a Blob's own type, else a guess from the key's extension. Guessed text types get `; charset=utf-8`. */
   readonly contentType?: string;
   /** Names of a-z, 0-9, `-`, `_` and `.`; at most 2,048 bytes in all. */
   readonly metadata?: Readonly<Record<string, string>>;
   /**
    * Called as bytes leave (byte by byte in windows and workers, elsewhere by chunks), and once at the end. Of more than 1 MiB
-   * also eight times a second while nodes are waited for. It goes back to 0 if what came before of a file was of no use.
+   * also eight times a second while nodes are waited for. `loaded` never decreases.
    */
   readonly onProgress?: (progress: Progress) => void;
 }
@@ -105,8 +134,8 @@ export interface DeleteOptions extends CallOptions, ConditionOptions {}
 
 /** Options of a copy; the condition is about the new key. */
 export interface CopyOptions extends CallOptions, ConditionOptions {
-  /** The version that the old key must have. */
-  readonly fromVersion?: string;
+  /** The version or ETag that the old key must have. Null means absent, so it never holds. */
+  readonly fromVersion?: string | null;
 }
 
 /** Bytes of an object: from `start` up to, but not with, `end` (to its end by default), or the last `suffix`. */
@@ -115,10 +144,16 @@ export type ByteRange = { readonly start: number; readonly end?: number } | { re
 /** Options of a get. */
 export interface GetOptions extends CallOptions {
   readonly range?: ByteRange;
-  /** The version that the object must still have: with a range, a read goes on where it broke off. */
-  readonly ifMatch?: string;
-  /** A version: the answer has status 304 and no body if the object still has it. */
-  readonly ifNoneMatch?: string;
+  /** The version or ETag that the object must still have, to resume a read with a range. Null means absent. */
+  readonly ifMatch?: string | null;
+  /** A version or ETag: the answer has status 304 and no body if the object still has it. */
+  readonly ifNoneMatch?: string | null;
+}
+
+/** Options of `url`. */
+export interface UrlOptions {
+  /** A version or ETag. The address can be cached as immutable, and answers 404 once the object has another version. */
+  readonly version?: string | null;
 }
 
 /** A Response with status 200, 206 (part of the bytes) or 304 (`ifNoneMatch` held). Its body is verified. */
@@ -147,7 +182,7 @@ export interface Listing extends AsyncIterable<ObjectInfo> {
 }
 
 /** One of many puts. */
-export interface PutItem extends ConditionOptions {
+export interface PutItem extends ConditionOptions, StoredHeaderOptions {
   readonly key: string;
   readonly body: PutBody;
   readonly contentType?: string;

@@ -1,5 +1,6 @@
 /** Requests by XMLHttpRequest: in windows and their workers, and the only way to see how much was sent. */
 
+import { isGrpcWeb } from "./grpc-web.js";
 import { isOffline, NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
 
 /** Carries requests by XMLHttpRequest. */
@@ -21,7 +22,7 @@ export class XhrTransport implements Transport {
         xhr.upload.onprogress = (event) => onUpload(event.loaded);
       }
       if (onReply !== undefined) {
-        xhr.onprogress = onReply;
+        xhr.onprogress = () => isGrpcWeb(xhr.getResponseHeader("content-type")) && onReply();
       }
       xhr.onload = () => {
         const reply: unknown = xhr.response;

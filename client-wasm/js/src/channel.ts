@@ -1,0 +1,84 @@
+/** One grpc-web exchange with one node: headers, framing, and telling a node's answer from anything else. No retries. */
+
+import { unless } from "./abort.js";
+import { type CoreHandle, parse } from "./core-host.js";
+import type { Fault } from "./errors.js";
+import { CONTENT_TYPE, frame, NotAReplyError, parseReply } from "./grpc-web.js";
+import { grpcRefusal, httpRefusal, Refusal } from "./refusal.js";
+import type { Transport, TransportRequest } from "./transport.js";
+import type { StoreOptions } from "./types.js";
+
+/** The default `client_max_body_size` of nginx. */
+export const REQUEST_BYTES_MAX = 1 << 20;
+/** Nodes of this feature level accept the start of a request body in a header. */
+const PREFIX_FEATURE_LEVEL = 2;
+/** As base64 this fits nginx's default header line of 8 KiB. */
+const PREFIX_BYTES_MAX = 6_000;
+
+/** A message for a node. */
+export interface Request extends Omit<TransportRequest, "headers" | "body"> {
+  /** Such as `holdfast.v1.Objects/Put`; appended to `url`. */
+  readonly path: string;
+  readonly parts: readonly Uint8Array[];
+  readonly timeoutMs: number;
+}
+
+/** A node's answer. */
+export type Reply = { readonly message: Uint8Array<ArrayBuffer> } | { readonly fault: Fault };
+
+/** One per store. */
+export class Channel {
+  readonly #handle: CoreHandle;
+  readonly #transport: Transport;
+  readonly #headers: StoreOptions["headers"];
+
+  constructor(handle: CoreHandle, transport: Transport, headers?: StoreOptions["headers"]) {
+    this.#handle = handle;
+    this.#transport = transport;
+    this.#headers = headers;
+  }
+
+  /** Rejects with a {@link Refusal}, a {@link NotAReplyError}, or the transport's error. */
+  async send({ url, path, parts, timeoutMs, ...request }: Request): Promise<Reply> {
+    const { prefix, body } = frame(parts, (bytes) => this.#prefixBytes(bytes));
+    const headers = {
+      ...(this.#headers && await unless(request.signal, this.#callerHeaders())),
+      "content-type": CONTENT_TYPE,
+      "x-grpc-web": "1",
+      // At most 8 digits.
+      "grpc-timeout": `${Math.max(1, Math.min(Math.ceil(timeoutMs), 99_999_999))}m`,
+      ...(prefix !== "" && { "x-holdfast-body-prefix": prefix }),
+    };
+    const response = await this.#transport.send({ ...request, url: `${url}/${path}`, headers, body });
+    const refusal = httpRefusal(url, response.status);
+    if (refusal !== undefined) {
+      throw refusal;
+    }
+    const reply = parseReply(response);
+    if (reply.status === 0 && reply.body !== undefined) {
+      return { message: reply.body };
+    }
+    const fault = this.#handle.use((core) => core.statusError(reply.details));
+    if (fault === "") {
+      throw grpcRefusal(url, reply.status, reply.message)
+        ?? new NotAReplyError(`gRPC status ${reply.status} without Holdfast's error details: ${reply.message}`);
+    }
+    return { fault: parse<Fault>(fault) };
+  }
+
+  #prefixBytes(framedBytes: number): number {
+    const excess = framedBytes - REQUEST_BYTES_MAX;
+    const fits = excess > 0 && excess <= PREFIX_BYTES_MAX;
+    return fits && this.#handle.use((core) => core.featureLevel()) >= PREFIX_FEATURE_LEVEL ? excess : 0;
+  }
+
+  async #callerHeaders(): Promise<Record<string, string>> {
+    const given = this.#headers;
+    try {
+      return Object.fromEntries(new Headers(typeof given === "function" ? await given() : given));
+    } catch (cause) {
+      // The cause may quote a credential, so it stays out of the message.
+      throw new Refusal("invalid", "the Store's headers option threw, or gave an invalid header: see the cause", { cause });
+    }
+  }
+}

@@ -1,0 +1,125 @@
+/** Fetches the topology whenever the core asks for it, and lets calls wait for the first one. */
+
+import type { Channel } from "./channel.js";
+import { type CoreHandle, parse } from "./core-host.js";
+import { errorOf, type Fault, type StoreError } from "./errors.js";
+import { asOutage, UNREACHABLE_HINT } from "./failure.js";
+import { type Limits, now, waitDeadline, within } from "./limits.js";
+import { Refusal } from "./refusal.js";
+
+/** A topology request that takes longer has failed. Equal to the core's `refresh_timeout_ms`. */
+export const REFRESH_TIMEOUT_MS = 3_000;
+/** Until the first topology, the interval between requests doubles from the first value to the second. */
+const ASK_INTERVAL_MS = [50, 500] as const;
+
+/** One per store. */
+export class Discovery {
+  readonly #handle: CoreHandle;
+  readonly #channel: Channel;
+  readonly #waiting = new Set<{ resolve(): void; reject(error: StoreError): void }>();
+  /** Endpoints that failed while calls were waiting, each with its permanent refusal, if it gave one. */
+  readonly #failed = new Map<string, Refusal | undefined>();
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  /** Why the last node that answered gave no topology. */
+  #fault: Fault | undefined;
+  /** Why the last request failed. */
+  #problem: unknown;
+
+  constructor(handle: CoreHandle, channel: Channel) {
+    this.#handle = handle;
+    this.#channel = channel;
+  }
+
+  /** Whether a topology has arrived. */
+  get isReady(): boolean {
+    return this.#handle.use((core) => core.knowsTopology());
+  }
+
+  /** Starts a topology request or a probe in the background if one is due, and returns whether it did. */
+  refreshSoon(): boolean {
+    try {
+      const due = parse<{ node: number; url: string } | null>(
+        this.#handle.use((core) => core.refreshDue(now(), Math.random() * 2 ** 53)),
+      );
+      if (due !== null) {
+        void this.#ask(due.node, due.url);
+      }
+      return due !== null;
+    } catch {
+      // The call itself reports a broken core or bad endpoints.
+      return false;
+    }
+  }
+
+  /** Waits for the first topology. Mutations do so before sending, so an unreachable cluster leaves no doubt about them. */
+  async ready(limits: Limits): Promise<void> {
+    if (this.isReady) {
+      return;
+    }
+    const waiter = { resolve: (): void => undefined, reject: (_: StoreError): void => undefined };
+    const arrived = new Promise<void>((resolve, reject) => Object.assign(waiter, { resolve, reject }));
+    if (this.#waiting.add(waiter).size === 1) {
+      this.#failed.clear();
+      this.#poll(ASK_INTERVAL_MS[0]);
+    }
+    try {
+      await within(waitDeadline(limits), limits.signal, arrived, () => this.#unreachable());
+    } finally {
+      this.#waiting.delete(waiter);
+      if (this.#waiting.size === 0) {
+        clearTimeout(this.#timer);
+      }
+    }
+  }
+
+  #poll(intervalMs: number): void {
+    const [min, max] = ASK_INTERVAL_MS;
+    this.#timer = this.refreshSoon()
+      ? setTimeout(() => this.#poll(Math.min(2 * intervalMs, max)), intervalMs)
+      : setTimeout(() => this.#poll(intervalMs), min);
+  }
+
+  #unreachable(): StoreError {
+    if (this.#fault !== undefined) {
+      return errorOf({ ...this.#fault, message: `${this.#fault.message}: nothing was changed` });
+    }
+    const why = this.#problem instanceof Error ? ` (${this.#problem.message})` : "";
+    const message = `no node could be reached at ${this.#handle.endpoints.join(", ")}${why}: nothing was changed`;
+    return asOutage(errorOf({ code: "network", message }, { hint: UNREACHABLE_HINT, cause: this.#problem }));
+  }
+
+  /** Never rejects. */
+  async #ask(node: number, url: string): Promise<void> {
+    let message = new Uint8Array();
+    const signal = AbortSignal.timeout(REFRESH_TIMEOUT_MS);
+    try {
+      const reply = await this.#channel.send({ url, path: "holdfast.v1.Cluster/Topology", parts: [], timeoutMs: REFRESH_TIMEOUT_MS, signal });
+      this.#fault = "fault" in reply ? reply.fault : undefined;
+      this.#failed.delete(url);
+      message = "message" in reply ? reply.message : message;
+    } catch (error) {
+      this.#problem = error;
+      this.#failed.set(url, error instanceof Refusal && error.code !== "overloaded" ? error : undefined);
+    }
+    try {
+      this.#handle.use((core) => core.onRefresh(node, this.#handle.fill(core, message), now(), Date.now()));
+      this.#wake();
+    } catch {
+      // The core has noted that this answer is of no use.
+    }
+  }
+
+  /** Ends the wait if there is a topology, or if one endpoint refuses and no other works. */
+  #wake(): void {
+    const { isReady } = this;
+    const allFailed = this.#failed.size >= new Set(this.#handle.endpoints).size;
+    const [url = "", refusal] = [...this.#failed].find(([, each]) => each !== undefined) ?? [];
+    for (const { resolve, reject } of this.#waiting) {
+      if (isReady) {
+        resolve();
+      } else if (allFailed && refusal !== undefined) {
+        reject(refusal.toError(url, 0));
+      }
+    }
+  }
+}

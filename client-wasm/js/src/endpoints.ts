@@ -1,0 +1,18 @@
+/** The addresses of nodes, and of objects on them. */
+
+import type { StoreOptions } from "./types.js";
+
+/** Normalises the `endpoints` option. The core validates the result. */
+export function endpointsOf(given: StoreOptions["endpoints"]): readonly string[] {
+  const origin = typeof location === "object" && location.origin.startsWith("http") ? location.origin : undefined;
+  return [given ?? origin ?? []].flat().map(String)
+    .map((endpoint) => (origin !== undefined && endpoint.startsWith("/") ? new URL(endpoint, origin).href : endpoint))
+    .map((endpoint) => endpoint.replace(/\/+$/, ""));
+}
+
+/** The plain HTTP address of an object, or of one version of it. */
+export function objectUrl(endpoint: string, bucket: string, key: string, version?: string): string {
+  const path = key.split("/").map(encodeURIComponent).join("/");
+  const query = version === undefined ? "" : `?version=${encodeURIComponent(version)}`;
+  return `${endpoint}/o/${encodeURIComponent(bucket)}/${path}${query}`;
+}

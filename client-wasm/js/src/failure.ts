@@ -1,0 +1,51 @@
+/** Turns the failure of a request into the error of the call that it served. */
+
+import { ConditionFailedError, errorOf, type Fault, StoreError, TooLargeError } from "./errors.js";
+import { hexOf } from "./hex.js";
+import type { Mutation } from "./mutation.js";
+
+/** What to check when no node answers: a browser does not say why. */
+export const UNREACHABLE_HINT =
+  "Is a node running there? Is the browser online? A page from https:// cannot ask http:// nodes; a public page needs the "
+  + "user's permission for nodes in a local network; certificates must be trusted; and browsers hide a proxy's 401 or 413 "
+  + "from another origin unless it has CORS headers.";
+
+const outages = new WeakSet<StoreError>();
+
+/** Marks an error as caused by a stall in which no node answered. */
+export function asOutage(error: StoreError): StoreError {
+  outages.add(error);
+  return error;
+}
+
+/** Whether {@link asOutage} marked it. */
+export function isOutage(error: unknown): boolean {
+  return error instanceof StoreError && outages.has(error);
+}
+
+/** Adds the key and the op id. If an earlier request may have taken effect, any error becomes `outcome-unknown`. */
+export function attributed(error: unknown, key: string, mutation?: Mutation): unknown {
+  if (!(error instanceof StoreError)) {
+    return error;
+  }
+  const hidesDoubt = mutation?.doubtful === true && error.code !== "outcome-unknown";
+  if (error.key !== undefined && !hidesDoubt) {
+    return error;
+  }
+  const fault: Fault = hidesDoubt
+    ? { code: "outcome-unknown", message: `an earlier request may have taken effect, and its retry failed with ${error.code}` }
+    : faultOf(error);
+  const { endpoint, attempts, hint, status } = error;
+  const operation = mutation !== undefined && (attempts > 0 || mutation.doubtful) ? hexOf(mutation.op) : undefined;
+  const result = errorOf(fault, { key, operation, endpoint, attempts, hint, status, cause: hidesDoubt ? error : error.cause });
+  return isOutage(error) ? asOutage(result) : result;
+}
+
+function faultOf(error: StoreError): Fault {
+  return {
+    code: error.code,
+    message: error.message,
+    ...(error instanceof ConditionFailedError && { currentVersion: error.currentVersion }),
+    ...(error instanceof TooLargeError && { limit: error.limit }),
+  };
+}

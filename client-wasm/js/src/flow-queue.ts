@@ -1,0 +1,95 @@
+/** The core's flow control as promises: a request waits here until the core admits its ticket. */
+
+import type { CoreHandle } from "./core-host.js";
+import { errorOf } from "./errors.js";
+import { type Limits, now, within } from "./limits.js";
+
+/** The load that a request puts on the link. */
+export interface Load {
+  readonly download: boolean;
+  /** The request body's size, or a download's expected size; 0 if unknown. */
+  readonly bytes: number;
+}
+
+/** Permission to send one request. */
+export interface Ticket {
+  /** The core's number for it; 0 once it is released or the core has restarted. */
+  readonly id: number;
+  /** `bytes`: the payload moved, if a node answered. Only the first call counts. */
+  release(bytes?: number): void;
+}
+
+const FAILED = -1;
+
+/** One per store. */
+export class FlowQueue {
+  readonly #handle: CoreHandle;
+  readonly #waiting = new Map<number, { admit(): void; fail(error: Error): void }>();
+  /** The core generation that issued the waiting tickets. */
+  #generation = -1;
+
+  constructor(handle: CoreHandle) {
+    this.#handle = handle;
+  }
+
+  /** Waits for a ticket, which the caller must release. Only a deadline ends the wait: the core judges stalls. */
+  async enter(load: Load, { deadline, signal }: Limits): Promise<Ticket> {
+    signal?.throwIfAborted();
+    const ticket = this.#enqueue(load);
+    const admitted = new Promise<void>((admit, fail) => this.#waiting.set(ticket.id, { admit, fail }));
+    this.poll();
+    try {
+      if (this.#waiting.has(ticket.id)) {
+        const message = "the timeout passed while the call was queued behind others";
+        await within(deadline, signal, admitted, () => errorOf({ code: "timeout", message }));
+      }
+      return ticket;
+    } catch (error) {
+      ticket.release();
+      throw error;
+    }
+  }
+
+  /** Starts the requests that the core admits now. */
+  poll(): void {
+    this.#dropStale();
+    if (this.#waiting.size > 0) {
+      for (const id of this.#handle.use((core) => core.admitted(now()))) {
+        this.#waiting.get(id)?.admit();
+        this.#waiting.delete(id);
+      }
+    }
+  }
+
+  #enqueue({ download, bytes }: Load): Ticket {
+    this.#dropStale();
+    const [handle, generation] = [this.#handle, this.#generation];
+    const id = handle.use((core) => core.enqueue(download, bytes, now()));
+    let isReleased = false;
+    const isValid = (): boolean => !isReleased && handle.generation === generation;
+    return {
+      get id() {
+        return isValid() ? id : 0;
+      },
+      release: (moved = FAILED) => {
+        if (isValid()) {
+          isReleased = true;
+          this.#waiting.delete(id);
+          handle.use((core) => core.release(id, moved, now()));
+        }
+        this.poll();
+      },
+    };
+  }
+
+  /** A core that was restarted after a trap has forgotten its queue. */
+  #dropStale(): void {
+    if (this.#generation !== this.#handle.generation) {
+      this.#generation = this.#handle.generation;
+      for (const { fail } of this.#waiting.values()) {
+        fail(errorOf({ code: "internal", message: "the wasm core was restarted while the call was queued" }));
+      }
+      this.#waiting.clear();
+    }
+  }
+}

@@ -1,0 +1,155 @@
+/** Reads an object, alone or in a batch, and presents it as a Response. */
+
+import type { BatchKind } from "./batch.js";
+import { Batcher } from "./batcher.js";
+import type { Buffers } from "./buffers.js";
+import type { Client } from "./client.js";
+import { versionOf } from "./conditions.js";
+import { type Core, Method, parse } from "./core-host.js";
+import { objectUrl } from "./endpoints.js";
+import { errorOf } from "./errors.js";
+import { attributed } from "./failure.js";
+import { streamOf } from "./large-get.js";
+import type { Limits } from "./limits.js";
+import { infoOf, readGetMany, readWhole, type WireGot } from "./messages.js";
+import type { Operation } from "./operation.js";
+import { throughOutage } from "./patience.js";
+import { run } from "./run.js";
+import type { ByteRange, GetOptions, ObjectResponse } from "./types.js";
+import { text } from "./words.js";
+
+/** The largest body that a batch returns (larger ones are fetched alone), and the most gets in a batch. */
+interface BatchSizes {
+  readonly bodyBytesMax: number;
+  readonly itemsMax: number;
+}
+
+/** Independent calls wait for each other in a batch, so its answer must stay small. */
+export const COALESCED_GETS: BatchSizes = { bodyBytesMax: 16 << 10, itemsMax: 100 };
+/** The items of `getMany` finish together anyway. */
+export const BULK_GETS: BatchSizes = { bodyBytesMax: 1 << 20, itemsMax: 250 };
+/** Keys and conditions of one batch. */
+const BATCH_BYTES_MAX = 256 << 10;
+/** After a body too large for a batch, up to this many concurrent gets skip the batch that would probably refuse them too. */
+const UNBATCHED_MAX = 64;
+/** The assumed size of a body that a batch did not return. The core's estimate would follow the batch's short answer. */
+const LEFT_OVER_BYTES = 256 << 10;
+
+/** A node's answer; an inline body lies in `message`. */
+interface Fetched {
+  readonly got: WireGot;
+  readonly message: Uint8Array<ArrayBuffer>;
+  readonly url: string;
+}
+
+/** Reads objects from one bucket. */
+export class Reader {
+  readonly #client: Client;
+  readonly #bucket: string;
+  readonly #bodyBytesMax: number;
+  readonly #batcher: Batcher<Fetched>;
+  #lastBodyBytes = 0;
+  #pending = 0;
+
+  constructor(client: Client, bucket: string, { bodyBytesMax, itemsMax }: BatchSizes) {
+    const kind: BatchKind<Fetched> = {
+      path: "holdfast.v1.Objects/GetMany",
+      download: true,
+      itemsMax,
+      bytesMax: BATCH_BYTES_MAX,
+      trailer: (core) => core.getManyLimit(bodyBytesMax),
+      read: (message, url) => readGetMany(client.handle, message).map((got) => ("error" in got ? got : { value: { got, message, url } })),
+    };
+    this.#client = client;
+    this.#bucket = bucket;
+    this.#bodyBytesMax = bodyBytesMax;
+    this.#batcher = new Batcher(client, kind);
+  }
+
+  /** `buffers`: the pool that the body's consumer returns each chunk to, if it does. */
+  async get(key: string, options: GetOptions, limits: Limits, buffers?: Buffers): Promise<ObjectResponse> {
+    text(key, "the key");
+    const wanted = options.ifMatch === null ? null : versionOf(options.ifMatch ?? "*", "ifMatch");
+    const known = versionOf(options.ifNoneMatch ?? "", "ifNoneMatch");
+    const range = rangeText(options.range);
+    try {
+      await this.#client.load(limits);
+      const fetched = await throughOutage(this.#client, limits, () => this.#fetch(key, range, known, limits));
+      const currentVersion = fetched.got.info.version;
+      if (wanted !== "*" && wanted !== currentVersion) {
+        const message = "the object has another version by now: read it from its start";
+        throw errorOf({ code: "condition-failed", message, currentVersion }, { endpoint: fetched.url });
+      }
+      return this.#response(key, fetched, range, limits, buffers);
+    } catch (error) {
+      limits.signal?.throwIfAborted();
+      throw attributed(error, key);
+    }
+  }
+
+  async #fetch(key: string, range: string, known: string, limits: Limits): Promise<Fetched> {
+    const { handle } = this.#client;
+    const encode = (core: Core, asItem: boolean): Uint8Array => core.getRequest(this.#bucket, key, range, known, asItem);
+    const item = handle.use((core) => encode(core, true));
+    let downloadBytes = 0;
+    const encodeItem = (): Uint8Array[] => {
+      downloadBytes = LEFT_OVER_BYTES;
+      return [item];
+    };
+    const operation: Operation<Fetched> = {
+      path: "holdfast.v1.Objects/Get",
+      bucket: this.#bucket,
+      key,
+      get downloadBytes() {
+        return downloadBytes;
+      },
+      encode: (core) => encode(core, false),
+      read: (message, { url }) => ({ got: readWhole<WireGot>(handle, Method.Get, message), message, url }),
+    };
+    this.#pending += 1;
+    try {
+      const fetched = this.#lastBodyBytes > this.#bodyBytesMax && this.#pending <= UNBATCHED_MAX
+        ? await run(this.#client, operation, limits)
+        : await this.#batcher.submit({ operation, bytes: item.byteLength, encode: encodeItem }, limits);
+      this.#lastBodyBytes = fetched.got.upload === "" ? fetched.got.info.size : 0;
+      return fetched;
+    } finally {
+      this.#pending -= 1;
+    }
+  }
+
+  #response(key: string, { got, message, url }: Fetched, range: string, limits: Limits, buffers: Buffers | undefined): ObjectResponse {
+    const [client, bucket, info] = [this.#client, this.#bucket, infoOf(got.info)];
+    const headers = new Headers({
+      ...got.info.headers,
+      "content-type": info.contentType,
+      etag: `"${info.version}"`,
+      "last-modified": info.modified.toUTCString(),
+      "accept-ranges": "bytes",
+    });
+    let body: BodyInit | null = null;
+    if (!got.notModified) {
+      const { start, end } = parse<{ start: number; end: number }>(client.handle.use((core) => core.bytesWanted(range, info.size)));
+      headers.set("content-length", String(end - start));
+      if (range !== "") {
+        headers.set("content-range", `bytes ${start}-${end - 1}/${info.size}`);
+      }
+      body = got.upload === ""
+        ? message.subarray(got.bodyAt + start, got.bodyAt + end)
+        : streamOf({ client, bucket, key, got, limits, buffers }, start, end);
+    }
+    const response = new Response(body, { status: got.notModified ? 304 : range === "" ? 200 : 206, headers });
+    return Object.defineProperties(response, { info: { value: info }, url: { value: objectUrl(url, bucket, key) } }) as ObjectResponse;
+  }
+}
+
+/** As in HTTP, without the unit; empty for the whole object. */
+function rangeText(range: ByteRange | undefined): string {
+  if (range === undefined) {
+    return "";
+  }
+  if ("suffix" in range) {
+    return `-${range.suffix}`;
+  }
+  return `${range.start}-${range.end === undefined ? "" : range.end - 1}`;
+}

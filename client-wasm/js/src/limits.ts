@@ -1,0 +1,69 @@
+/** How long a call may take. A caller's timeout is a deadline; without one, only a stall ends the call. */
+
+import { onAbort } from "./abort.js";
+
+/** A call without a timeout fails when nothing of it has moved for this long. */
+export const STALL_MS = 30_000;
+/** One day: timers cannot express "never". */
+const TIMEOUT_MAX_MS = 86_400_000;
+
+/** Holds back the requests of a paused put. */
+export interface Gate {
+  readonly isPaused: boolean;
+  /** Resolves once it is not paused. */
+  ready(): Promise<void>;
+}
+
+/** The time limit of a call, and what aborts or pauses it. */
+export interface Limits {
+  /** The caller's timeout, if there is one. */
+  readonly timeoutMs: number | undefined;
+  /** By the clock of {@link now}; Infinity without a timeout. */
+  readonly deadline: number;
+  /** 0 with a timeout. */
+  readonly stallMs: number;
+  readonly signal: AbortSignal | undefined;
+  readonly gate: Gate | undefined;
+}
+
+/** Milliseconds of a monotonic clock. */
+export function now(): number {
+  return Math.floor(performance.now());
+}
+
+/** The limits of a call that starts now. */
+export function limitsOf(timeoutMs: number | undefined, signal?: AbortSignal, gate?: Gate): Limits {
+  return timeoutMs === undefined
+    ? { timeoutMs, deadline: Infinity, stallMs: STALL_MS, signal, gate }
+    : { timeoutMs, deadline: now() + Math.min(timeoutMs, TIMEOUT_MAX_MS), stallMs: 0, signal, gate };
+}
+
+/** The same limits, extended for a step that may need `ms` from now. */
+export function atLeast(limits: Limits, ms: number): Limits {
+  return limits.timeoutMs === undefined
+    ? { ...limits, stallMs: Math.max(limits.stallMs, ms) }
+    : { ...limits, deadline: Math.max(limits.deadline, now() + ms) };
+}
+
+/** When to give up a wait that starts now and cannot show progress. */
+export function waitDeadline(limits: Limits): number {
+  return limits.timeoutMs === undefined ? now() + limits.stallMs : limits.deadline;
+}
+
+/** Waits for `work`. Rejects with `late()` at the deadline, and with the signal's reason on abort. */
+export function within<T>(deadline: number, signal: AbortSignal | undefined, work: Promise<T>, late: () => Error): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = deadline === Infinity ? undefined : setTimeout(() => {
+      unlisten();
+      reject(late());
+    }, Math.max(0, deadline - now()));
+    const unlisten = onAbort(signal, () => {
+      clearTimeout(timer);
+      reject(signal?.reason);
+    });
+    void work.then(resolve, reject).then(() => {
+      clearTimeout(timer);
+      unlisten();
+    });
+  });
+}

@@ -1,0 +1,68 @@
+/** Warns about options that would be ignored. It does not throw: working programs may pass objects with extra fields. */
+
+import { STORED_HEADERS } from "./stored-headers.js";
+
+const CALL = ["signal", "timeout"];
+const CONDITION = ["ifMatch", "ifNoneMatch"];
+const OBJECT = ["contentType", "metadata", ...STORED_HEADERS.map(([option]) => option), ...CONDITION];
+const COPY = ["fromVersion", ...CONDITION, ...CALL];
+const GET = ["range", ...CONDITION, ...CALL];
+
+const KNOWN = {
+  Store: ["bucket", "endpoints", "endpointsOnly", "headers", "timeout", "fetch"],
+  put: [...OBJECT, "onProgress", ...CALL],
+  "putMany item": ["key", "body", ...OBJECT],
+  get: GET,
+  saveTo: GET,
+  delete: [...CONDITION, ...CALL],
+  copy: COPY,
+  rename: COPY,
+  list: ["delimiter", "pageSize", ...CALL],
+  cluster: ["places", ...CALL],
+  url: ["version"],
+  head: CALL,
+  outcome: CALL,
+  putMany: CALL,
+  getMany: CALL,
+};
+
+/** Names that other storage clients use for an option, in lower case. */
+const ALIASES: Readonly<Record<string, readonly string[]>> = {
+  endpoints: ["url", "baseurl", "host", "node", "server"],
+  bucket: ["bucketname"],
+  ifNoneMatch: ["upsert", "overwrite", "allowoverwrite"],
+  ifMatch: ["etag", "version", "versionid"],
+  version: ["etag", "versionid", "v"],
+  contentType: ["type", "mime", "mimetype"],
+  metadata: ["meta", "custommetadata"],
+  onProgress: ["progress", "onuploadprogress"],
+  signal: ["abortsignal", "abortcontroller"],
+  timeout: ["timeoutms"],
+  pageSize: ["limit", "maxkeys"],
+};
+
+const warned = new Set<string>();
+
+/** Warns once per call name and option. */
+export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
+  const known: readonly string[] = KNOWN[call];
+  for (const name of Object.keys(options)) {
+    if (!known.includes(name) && !warned.has(`${call} ${name}`)) {
+      warned.add(`${call} ${name}`);
+      console.warn(`holdfast: ${call} ignores the unknown option "${name}". ${advice(name, known)}`);
+    }
+  }
+}
+
+function advice(name: string, known: readonly string[]): string {
+  const meant = known.find((option) => [option, ...ALIASES[option] ?? []].map(normalised).includes(normalised(name)));
+  if (meant === undefined) {
+    return `Its options are ${known.join(", ")}.`;
+  }
+  return ALIASES.ifNoneMatch?.includes(normalised(name)) ? 'Use ifNoneMatch: "*" to keep an existing object.' : `Did you mean "${meant}"?`;
+}
+
+/** Ignores case, separators and a plural. */
+function normalised(name: string): string {
+  return name.toLowerCase().replace(/[-_]|s$/g, "");
+}

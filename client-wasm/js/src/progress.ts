@@ -1,0 +1,13 @@
+/** Delivers a put's progress to the application. */
+
+import type { Progress } from "./types.js";
+
+/** Wraps a listener so that `loaded` never decreases on a retry, and an exception in the listener cannot fail the put. */
+export function monotonic(listener: (progress: Progress) => void): (progress: Progress) => void {
+  let highest = 0;
+  return ({ loaded, total }) => {
+    highest = Math.max(highest, loaded);
+    const progress = { loaded: highest, total };
+    queueMicrotask(() => listener(progress));
+  };
+}
