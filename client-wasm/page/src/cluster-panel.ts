@@ -34,11 +34,6 @@ export class ClusterPanel {
     return this.#marks.get(id);
   }
 
-  /** Addresses of the nodes that are up. */
-  upUrls(): string[] {
-    return [...this.#marks.values()].filter((mark) => mark.up).map((mark) => mark.url);
-  }
-
   /** Asks for ever. */
   async run(): Promise<never> {
     for (;;) {

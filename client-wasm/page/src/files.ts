@@ -181,28 +181,21 @@ class Card {
 
   #thumbnail(): HTMLElement {
     const { key, contentType } = this.#object;
-    const suffix = /\.([a-z0-9]{1,5})$/i.exec(key)?.[1] ?? contentType.split("/").at(-1)?.slice(0, 5) ?? "file";
+    const suffix = /\.([a-z0-9]{1,5})$/i.exec(key)?.[1] ?? /\/([^;]{1,5})/.exec(contentType)?.[1] ?? "file";
     const label = element("span", { className: "kind", textContent: suffix.toUpperCase() });
     if (!PICTURES.test(contentType)) {
       return label;
     }
     const picture = element("img", { alt: "", loading: "lazy", decoding: "async" });
-    const tried = new Set<string>();
-    const load = async (): Promise<void> => {
-      const best = await this.#store.url(key);
-      const path = best.slice(best.indexOf("/o/"));
-      const candidates = [best, ...this.#panel.upUrls().map((url) => url + path)];
-      const next = candidates.find((url) => !tried.has(url));
-      if (next === undefined) {
-        picture.replaceWith(label);
-      } else {
-        tried.add(next);
-        // The version in the address: a replaced picture must not come from the browser's cache.
-        picture.src = `${next}?v=${this.version}`;
-      }
+    // An <img> cannot fail over to another node; the package can.
+    const loadThroughStore = async (): Promise<void> => {
+      const url = URL.createObjectURL(await (await this.#store.get(key, { ifMatch: this.version })).blob());
+      Object.assign(picture, { onerror: null, loading: "eager", src: url });
+      await picture.decode().finally(() => URL.revokeObjectURL(url));
     };
-    picture.onerror = () => void load();
-    void load();
+    const showLabel = (): void => picture.replaceWith(label);
+    picture.onerror = () => void loadThroughStore().catch(showLabel);
+    this.#store.url(key, { version: this.version }).then((url) => (picture.src = url), showLabel);
     return picture;
   }
 

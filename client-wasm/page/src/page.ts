@@ -6,8 +6,8 @@ import { ClusterPanel } from "./cluster-panel.js";
 import { Files } from "./files.js";
 import { Uploads } from "./uploads.js";
 
-// The node that served the page is the first that is asked; the others are learnt from it.
-const store = new Store({ bucket: "demo" });
+// The first endpoint is the page's own folder, which a proxy may serve under a path. Other nodes are learnt from it.
+const store = new Store({ bucket: "demo", endpoints: new URL(".", location.href) });
 const panel: ClusterPanel = new ClusterPanel(store, () => files.redrawNodes());
 const files = new Files(store, panel);
 const uploads = new Uploads(store, () => files.refresh());

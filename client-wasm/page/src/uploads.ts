@@ -5,7 +5,6 @@ import { ConditionFailedError, type Store, type UnfinishedUpload, type Upload as
 import { byId, element } from "./elements.js";
 import { errorInWords, sizeInWords, timeInWords } from "./words.js";
 
-const PARALLEL_MAX = 4;
 /** What is smaller has gone before anyone could pause it. */
 const PAUSABLE_BYTES_MIN = 8 << 20;
 /** How long a finished upload stays in view, in ms. */
@@ -15,10 +14,8 @@ const FINISHED_SHOWN_MS = 1_500;
 export class Uploads {
   readonly #store: Store;
   readonly #onStored: () => void;
-  readonly #waiting: Upload[] = [];
   /** The rows of those that broke off, by their keys. */
   readonly #unfinished = new Map<string, HTMLElement>();
-  #running = 0;
 
   constructor(store: Store, onStored: () => void) {
     this.#store = store;
@@ -71,26 +68,9 @@ export class Uploads {
     }
   }
 
+  /** The store queues puts itself. */
   #enqueue(upload: Upload): void {
-    this.#waiting.push(upload);
-    this.#next();
-  }
-
-  #next(): void {
-    while (this.#running < PARALLEL_MAX) {
-      const upload = this.#waiting.shift();
-      if (upload === undefined) {
-        return;
-      }
-      this.#running += 1;
-      void upload.run(this.#store).then((stored) => {
-        this.#running -= 1;
-        if (stored) {
-          this.#onStored();
-        }
-        this.#next();
-      });
-    }
+    void upload.run(this.#store).then((stored) => stored && this.#onStored());
   }
 }
 
