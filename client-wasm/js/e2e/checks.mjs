@@ -1,13 +1,15 @@
 // What the package must do in a browser. Each runs in the page, on its own: it gets { endpoints, run } and throws when
 // something is wrong; what it returns is reported.
 
+import { conventions } from "./conventions.mjs";
+import { flow } from "./flow.mjs";
+
 export const checks = {
   "put, get, head, delete": async ({ endpoints, run }) => {
     const store = new holdfast.Store({ bucket: "e2e", endpoints });
     const key = `${run}/plain.txt`;
     const put = await store.put(key, new Blob(["hello"], { type: "text/plain" }), { metadata: { colour: "grün", "x-n": "7" } });
     const got = await store.get(key);
-    const same = (a, b, what) => { if (JSON.stringify(a) !== JSON.stringify(b)) throw new Error(`${what}: ${JSON.stringify(a)} is not ${JSON.stringify(b)}`); };
     same(await got.text(), "hello", "body");
     same(got.headers.get("content-type"), "text/plain", "content type");
     same(got.info, put, "info");
@@ -256,4 +258,7 @@ export const checks = {
     const error = await store.put("k", "x").catch((caught) => caught);
     if (!(error instanceof holdfast.NetworkError) || !error.retryable || !error.hint) throw new Error(`put: ${error}`);
   },
+
+  ...conventions,
+  ...flow,
 };

@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 const CHUNKS = 48;
-/** Those that were under way, and perhaps as many hedged ones. */
-const SENT_AGAIN_MAX = 12;
+/** The 16 that may have been in flight, and a few hedged ones. */
+const SENT_AGAIN_MAX = 20;
 
 /** `openTab` answers with a page that has the package. */
 export async function checkClosedTab(openTab, facts) {

@@ -14,6 +14,7 @@ import puppeteer from "puppeteer-core";
 import { checks } from "./checks.mjs";
 import { checkClosedTab } from "./closed-tab.mjs";
 import { checkPage } from "./demo-page.mjs";
+import { checkPageUnderPath } from "./page-under-path.mjs";
 
 const { values } = parseArgs({
   options: {
@@ -33,9 +34,13 @@ const TYPES = { js: "text/javascript", wasm: "application/wasm", html: "text/htm
 const PAGE = `<!doctype html><meta charset="utf-8">
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; connect-src *; img-src *; media-src *">
 <input type="file"><script type="module" src="/expose.js"></script>`;
-/** `loadAnew`: the package once more, with nothing that it has kept. */
+/** `loadAnew`: the package once more, with nothing that it has kept. `same`: asserts that two values have equal JSON. */
 const EXPOSE = `import * as holdfast from "/dist/index.js";
-Object.assign(globalThis, { holdfast, loadAnew: (name) => import("/dist/index.js?" + name) });`;
+function same(actual, expected, what) {
+  const [a, b] = [JSON.stringify(actual), JSON.stringify(expected)];
+  if (a !== b) throw new Error(what + ": " + a + " is not " + b);
+}
+Object.assign(globalThis, { holdfast, same, loadAnew: (name) => import("/dist/index.js?" + name) });`;
 
 /** Serves the package and a blank page. */
 function servePackage() {
@@ -72,6 +77,7 @@ try {
       mkdirSync(values.shots, { recursive: true });
     }
     report.checks.push(await attempt("demo page", () => checkPage(browser, values.page, values.shots)));
+    report.checks.push(await attempt("demo page under /storage/", () => checkPageUnderPath(browser, values.page)));
   }
 } finally {
   await browser.close();
