@@ -92,15 +92,24 @@ test("a timeout ends only its own call, which may have happened under its own op
   await patient;
 });
 
-for (const mode of ["hangs", "silent", "breaks-off", "acts-then-breaks-off", "unavailable"] as const) {
+for (const mode of ["hangs", "silent", "breaks-off", "acts-then-breaks-off", "unavailable", "restarted"] as const) {
   test(`a node that is ${mode} fails no call of a batch`, async (context) => {
     const bed = await TestBed.start(context);
     const [writer, reader] = [await bed.warmStore(), await bed.warmStore()];
     Object.assign(bed.cluster.nodes[0] ?? {}, { mode });
     await Promise.all(times(600, (at) => writer.put(`k${at}`, "x")));
     await Promise.all(times(600, (at) => reader.get(`k${at}`)));
+    assert.ok(bed.requests.length < 60, `${bed.requests.length} requests`);
   });
 }
+
+test("nodes at feature level 1 get no body prefix, and a few gets are not coalesced for them", async (context) => {
+  const bed = await TestBed.start(context);
+  bed.cluster.featureLevel = 1;
+  const store = await bed.warmStore();
+  await Promise.all([store.put("full", new Uint8Array(1 << 20)), ...times(20, () => store.get("k"))]);
+  assert.deepEqual(bed.seen.filter(({ method, headers }) => method === "GetMany" || "x-holdfast-body-prefix" in headers), []);
+});
 
 test("a batch stays within 1 MiB, heads included", async (context) => {
   const bed = await TestBed.start(context);

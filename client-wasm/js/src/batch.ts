@@ -147,6 +147,8 @@ export class Batch<T> {
       ...(this.#kind.download ? { downloadBytes: 0 } : { uploadBytes: this.#bytes }),
       encode: (core, envelope) => this.#encode(core, envelope),
       read: (message, envelope) => this.#read(message, envelope),
+      // A restarted node answers so. One more batch is cheaper than a request for each item.
+      inconclusive: ({ results }) => results.every((result) => "error" in result && result.error.code === "outcome-unknown"),
     };
     const sentAt = now();
     const { envelope, results } = await new Call(this.#client, operation, limits, ticket).run();

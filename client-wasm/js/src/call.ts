@@ -195,7 +195,7 @@ export class Call<T> {
     if (this.#ended) {
       return "lost";
     }
-    const { read, unchanged, uploadBytes = 0, downloadBytes } = this.#operation;
+    const { read, unchanged, inconclusive, uploadBytes = 0, downloadBytes } = this.#operation;
     this.#answeredAt = now();
     attempt.movedBytes = downloadBytes !== undefined && "message" in reply ? reply.message.byteLength : uploadBytes;
     if ("fault" in reply) {
@@ -206,6 +206,9 @@ export class Call<T> {
     try {
       const value = await read(reply.message, attempt.envelope);
       attempt.result = { value };
+      if (inconclusive?.(value) === true) {
+        return "outcome-unknown";
+      }
       return unchanged?.(value) === true ? "unchanged" : "ok";
     } catch (error) {
       this.#problem = error;

@@ -14,6 +14,7 @@ import type { Limits } from "./limits.js";
 import { infoOf, readGetMany, readWhole, type WireGot } from "./messages.js";
 import type { Operation } from "./operation.js";
 import { throughOutage } from "./patience.js";
+import { PIECE_BYTES } from "./pieces.js";
 import { run } from "./run.js";
 import type { ByteRange, GetOptions, ObjectResponse } from "./types.js";
 import { text } from "./words.js";
@@ -27,10 +28,12 @@ interface BatchSizes {
 /** Independent calls wait for each other in a batch, so its answer must stay small. */
 export const COALESCED_GETS: BatchSizes = { bodyBytesMax: 16 << 10, itemsMax: 100 };
 /** The items of `getMany` finish together anyway. */
-export const BULK_GETS: BatchSizes = { bodyBytesMax: 1 << 20, itemsMax: 250 };
+export const BULK_GETS: BatchSizes = { bodyBytesMax: PIECE_BYTES, itemsMax: 250 };
 /** Keys and conditions of one batch. */
 const BATCH_BYTES_MAX = 256 << 10;
-/** After a body too large for a batch, up to this many concurrent gets skip the batch that would probably refuse them too. */
+/** Nodes below this feature level ignore the limit on bodies in a batch. */
+const LIMIT_FEATURE_LEVEL = 2;
+/** Where a batch is likely to hurt, up to this many concurrent gets go alone. */
 const UNBATCHED_MAX = 64;
 /** The assumed size of a body that a batch did not return. The core's estimate would follow the batch's short answer. */
 const LEFT_OVER_BYTES = 256 << 10;
@@ -108,7 +111,7 @@ export class Reader {
     };
     this.#pending += 1;
     try {
-      const fetched = this.#lastBodyBytes > this.#bodyBytesMax && this.#pending <= UNBATCHED_MAX
+      const fetched = this.#pending <= UNBATCHED_MAX && this.#mayBatchHurt()
         ? await run(this.#client, operation, limits)
         : await this.#batcher.submit({ operation, bytes: item.byteLength, encode: encodeItem }, limits);
       this.#lastBodyBytes = fetched.got.upload === "" ? fetched.got.info.size : 0;
@@ -116,6 +119,13 @@ export class Reader {
     } finally {
       this.#pending -= 1;
     }
+  }
+
+  /** A batch wastes a round trip on large bodies, or, at an old node, returns them all in one slow answer. */
+  #mayBatchHurt(): boolean {
+    const needsLimit = this.#bodyBytesMax < PIECE_BYTES;
+    return this.#lastBodyBytes > this.#bodyBytesMax
+      || (needsLimit && this.#client.handle.use((core) => core.featureLevel()) < LIMIT_FEATURE_LEVEL);
   }
 
   #response(key: string, { got, message, url }: Fetched, range: string, limits: Limits, buffers: Buffers | undefined): ObjectResponse {

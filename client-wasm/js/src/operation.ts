@@ -42,6 +42,8 @@ export interface Operation<T> {
   read(message: Uint8Array<ArrayBuffer>, envelope: Envelope): T | Promise<T>;
   /** Whether the answer says that nothing was changed. */
   unchanged?(value: T): boolean;
+  /** Whether the answer leaves open what happened, so that the request is repeated. */
+  inconclusive?(value: T): boolean;
   /** Payload bytes that an attempt has sent so far. */
   readonly onUpload?: ((bytes: number) => void) | undefined;
 }

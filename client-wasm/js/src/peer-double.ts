@@ -9,7 +9,7 @@ import type { AddressInfo } from "node:net";
 /** How a node answers requests for objects; one that hangs answers nothing else either. */
 export type Mode =
   | "well" | "hangs" | "truncated" | "no-trailers" | "not-grpc" | "silent" | "breaks-off" | "flips-a-bit"
-  | "unavailable" | "acts-then-breaks-off" | "slow" | "redirects" | "refused-by-proxy" | "knows-nobody";
+  | "unavailable" | "acts-then-breaks-off" | "slow" | "redirects" | "refused-by-proxy" | "knows-nobody" | "restarted";
 
 interface Stored {
   readonly version: string;
@@ -50,6 +50,7 @@ export class PeerDouble {
   /** By their ids in hex. */
   readonly uploads = new Map<string, Map<number, Chunk>>();
   writes = 0;
+  featureLevel = 2;
   /** Answers plain GETs; undefined: 404. For pages. */
   onGet: ((path: string) => { readonly type: string; readonly body: Uint8Array } | undefined) | undefined;
 
@@ -234,7 +235,7 @@ export class NodeDouble {
     const placement = Buffer.concat(Array.from({ length: 1024 }, () => Buffer.concat(replicas)));
     return Buffer.concat([
       bytes(1, "test"), number(2, 1), number(3, this.#cluster.nodes.length), number(4, 1024), ...nodes, bytes(6, placement),
-      number(7, Date.now() + this.aheadMs),
+      number(7, Date.now() + this.aheadMs), number(8, this.#cluster.featureLevel),
     ]);
   }
 
@@ -346,6 +347,9 @@ export class NodeDouble {
   }
 
   #put(fields: Fields, upload?: Uint8Array): Uint8Array | Failure {
+    if (this.mode === "restarted") {
+      return { status: 2, code: "outcome-unknown", message: "the request was meant for an earlier process" };
+    }
     const key = text(fields, 2);
     const { objects } = this.#cluster;
     const condition = fields.get(4)?.[0];
@@ -375,7 +379,7 @@ export class NodeDouble {
 
 /** What came behind the frame's header; undefined: the client has ended the request on its way. */
 async function messageOf(request: IncomingMessage): Promise<Uint8Array | undefined> {
-  const chunks: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [Buffer.from(String(request.headers["x-holdfast-body-prefix"] ?? ""), "base64")];
   try {
     for await (const chunk of request as AsyncIterable<Uint8Array>) {
       chunks.push(chunk);
