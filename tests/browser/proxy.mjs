@@ -1,7 +1,7 @@
 // Runs Chromium and the CLI against three nodes behind a real nginx and a shaped link. Each scenario in proxy/ starts
 // its own nodes, nginx and link. Exits with 1 if any fails.
 
-import { existsSync } from "node:fs";
+import { cpSync, existsSync } from "node:fs";
 import { delimiter, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
@@ -21,7 +21,7 @@ const USAGE = `usage: node proxy.mjs --node <binary> [options] [scenario...]
   --full                  also run the long scenarios, and all at full size
   --package <folder>      the npm package's dist folder (default: the working tree's)
   --chromium <binary>     default: chromium on the PATH
-  --screenshots <folder>  save a screenshot of the demo page
+  --artifacts <folder>    save nginx's access logs and a screenshot of the demo page
   --timeout <seconds>     give up on a scenario after this long (default: 420)`;
 
 /** Scenarios on a shaped link mostly wait, so several run at once, beside one of the others. */
@@ -37,7 +37,7 @@ const { values: options, positionals } = parseArgs({
     full: { type: "boolean", default: false },
     package: { type: "string", default: fileURLToPath(new URL("../../client-wasm/js/dist", import.meta.url)) },
     chromium: { type: "string" },
-    screenshots: { type: "string" },
+    artifacts: { type: "string" },
     timeout: { type: "string", default: "420" },
   },
 });
@@ -84,7 +84,7 @@ async function run(name) {
     binary: resolve(options.node),
     packageFolder: resolve(options.package),
     full: options.full,
-    screenshots: options.screenshots,
+    artifacts: options.artifacts,
     note: (text) => notes.push(text),
   };
   try {
@@ -93,6 +93,8 @@ async function run(name) {
     failed.push(name);
     notes.push(error.stack, scope.logs());
   }
+  const accessLog = join(scope.folder, "access.log");
+  if (options.artifacts && existsSync(accessLog)) cpSync(accessLog, join(options.artifacts, `${name}.log`));
   await scope.close();
   const seconds = Math.round((performance.now() - started) / 1000);
   const lines = [`${failed.includes(name) ? "FAIL" : "ok  "} ${name} (${seconds} s)`, ...notes];

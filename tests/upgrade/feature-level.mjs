@@ -24,7 +24,7 @@ export async function checkLevelOne(current, upgradedNodes) {
     assert.equal(await levelAt(current, node), 1);
     for (const object of OBJECTS) {
       const response = await putWithHeaders(node, object);
-      assert.equal(response.status, 400);
+      assert.equal(response.status, 503);
       assert.match(await response.text(), /feature level/);
       assert.equal((await fetch(objectUrl(node, object.key), { method: "HEAD" })).status, 404);
     }

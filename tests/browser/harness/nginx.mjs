@@ -29,7 +29,7 @@ export async function startNginx(scope, packageFolder, servers) {
      pid nginx.pid;
      events {}
      http {
-       log_format brief "$status $request_method $request_uri";
+       log_format brief "$status $request_method $request_uri in=$request_length out=$bytes_sent took=$request_time ended=$msec";
        access_log access.log brief;
        ${temporary.join("\n")}
        server { listen ${appAddress}; ${APP_LOCATIONS} }

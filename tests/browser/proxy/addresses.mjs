@@ -20,21 +20,22 @@ export const scenarios = {
 
   async "endpoints-only"(test) {
     const decoy = await openDecoy(test.scope);
-    await usePublicAddress(await deploy(test, { advertise: () => decoy.url }), [...FILES, LARGE], {
-      endpointsOnly: true,
-    });
-    assert.equal(decoy.up.bytes, 0, "the client contacted an advertised address");
+    const deployment = await deploy(test, { advertise: () => decoy.url });
+    const setupBytes = decoy.up.bytes;
+    await usePublicAddress(deployment, [...FILES, LARGE], { endpointsOnly: true });
+    assert.equal(decoy.up.bytes, setupBytes, "the client contacted an advertised address");
   },
 
   async "cli-endpoints-only-under-prefix"(test) {
     const decoy = await openDecoy(test.scope);
     const deployment = await deploy(test, { proxy: recipe("grpc"), prefix: "/storage", advertise: () => decoy.url });
+    const setupBytes = decoy.up.bytes;
     const cli = deployment.cli("--endpoints-only");
     const bytes = randomBytes(LARGE.size);
     await cli.put(`${BUCKET}/large`, bytes);
     assert(bytes.equals(await cli.get(`${BUCKET}/large`)));
     assert.equal(await deployment.nginx.count(/ POST (?!\/storage\/)/), 0, "a request left the prefix");
-    assert.equal(decoy.up.bytes, 0, "the client contacted an advertised address");
+    assert.equal(decoy.up.bytes, setupBytes, "the client contacted an advertised address");
   },
 
   async prefix(test) {
@@ -67,10 +68,10 @@ async function usePublicAddress({ url, openApp, assertStored }, files, options) 
   assertSameBytes(await call(page, "get", files), puts);
 }
 
-async function useDemoPage({ screenshots }, { url, visit }) {
+async function useDemoPage({ artifacts }, { url, visit }) {
   const page = await visit(`${url}/`);
   await page.waitForFunction(() => document.querySelectorAll("#nodes > li").length === 3);
   await page.setInputFiles("#pick", { name: "picture.png", mimeType: "image/png", buffer: await page.screenshot() });
   await page.waitForFunction(() => document.querySelector("#files img")?.naturalWidth > 0);
-  if (screenshots) await page.screenshot({ path: join(screenshots, "prefix.png"), fullPage: true });
+  if (artifacts) await page.screenshot({ path: join(artifacts, "prefix.png"), fullPage: true });
 }

@@ -18,7 +18,7 @@ export const scenarios = {
   "photos-node-killed": (test) => uploadAlbumWithFault(test, "SIGKILL", 20),
   // nginx keeps sending a third of the requests to a frozen node, which makes the whole album slow.
   "photos-node-frozen": (test) => uploadAlbumWithFault(test, "SIGSTOP", test.full ? 20 : 4),
-  "cli-photos": uploadFolder,
+  "cli-photos": (test) => uploadFolder(test),
 };
 
 export const fullScenarios = {
@@ -26,6 +26,8 @@ export const fullScenarios = {
   "photos-against-fetch": (test) => uploadAgainstFetch(test, proxyPass("client_max_body_size 4m;")),
   "recipe-photos-against-fetch": (test) => uploadAgainstFetch(test, recipe("http")),
   "recipe-node-killed": (test) => uploadAlbumWithFault(test, "SIGKILL", 20, { proxy: recipe("http") }),
+  "cli-node-killed": (test) => uploadFolder(test, "SIGKILL"),
+  "cli-node-frozen": (test) => uploadFolder(test, "SIGSTOP"),
   "slow-downlink": downloadAlbum,
   "200-kbit": (test) => uploadAlbum(test, {}, [{ key: "photo", size: 1_000_000 }], 200_000),
   "offline-reset": (test) => uploadAcrossOutage(test, resetConnections),
@@ -112,10 +114,14 @@ async function uploadAgainstFetch(test, proxy) {
 }
 
 async function downloadAlbum(test) {
-  const { link, openApp } = await deploy(test);
+  const { link, nodes, openApp } = await deploy(test);
   const files = album();
-  const puts = await call(await openApp(), "put", files);
-  assertNoErrors(puts);
+  const puts = [];
+  for (const { key, size } of files) {
+    const body = randomBytes(size);
+    await fetch(`${nodes[0].url}/o/${BUCKET}/${key}`, { method: "PUT", body });
+    puts.push({ key, digest: sha256(body) });
+  }
   const page = await openApp();
   link.down.bitsPerSecond = PHONE_BITS_PER_SECOND;
   const { results, overhead, seconds } = await measure(test, "get", link.down, files, () => call(page, "get", files));
@@ -124,8 +130,9 @@ async function downloadAlbum(test) {
   await compareWithFetch(test, seconds, link.down, () => call(page, "plainGet", files));
 }
 
-async function uploadFolder(test) {
-  const { link, cli, assertStored } = await deploy(test, { proxy: grpcPass() });
+/** `signal`, if given, is sent to a node halfway. */
+async function uploadFolder(test, signal) {
+  const { link, nodes, cli, assertStored } = await deploy(test, { proxy: grpcPass() });
   const folder = join(test.scope.folder, "album");
   await mkdir(folder);
   const expected = [];
@@ -135,9 +142,9 @@ async function uploadFolder(test) {
     expected.push({ key, digest: sha256(bytes) });
   }
   link.up.bitsPerSecond = PHONE_BITS_PER_SECOND;
-  const { overhead } = await measure(test, "put -r", link.up, album(), () =>
-    cli().run("put", "-r", folder, `${BUCKET}/`),
-  );
+  const injected = signal && link.up.after(payloadBytes(album()) / 2).then(() => nodes[1].signal(signal));
+  const put = () => cli().run("put", "-r", folder, `${BUCKET}/`);
+  const [{ overhead }] = await Promise.all([measure(test, "put -r", link.up, album(), put), injected]);
   await assertStored(expected);
-  assertOverhead(overhead);
+  assertOverhead(overhead, signal && Infinity);
 }
