@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use holdfast_core::client::{
-    Answer, Effect, Ending, Kind, OpClock, Operation, Policy, Router, Slot, Spec, Topology,
+    Admitted, Answer, Effect, Ending, Kind, OpClock, Operation, Policy, Router, Slot, Spec, Topology,
 };
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{ObjectName, OpId, Partition};
@@ -14,7 +14,7 @@ use crate::json::{JsonObject, array, hex};
 
 /// All that a client has under way.
 pub(crate) struct Calls {
-    router: Router,
+    pub(crate) router: Router,
     op_clock: OpClock,
     /// By number; an ended one's place is used again.
     operations: Vec<Option<Operation>>,
@@ -30,9 +30,16 @@ impl Calls {
     }
 
     /// Begins an operation: `{"call":…,"effects":[…]}`.
-    pub(crate) fn begin(&mut self, spec: Spec, now_ms: u64, random: u64) -> String {
+    pub(crate) fn begin(
+        &mut self,
+        spec: Spec,
+        admitted: Option<Admitted>,
+        now_ms: u64,
+        random: u64,
+    ) -> String {
         let mut effects = Vec::new();
-        let operation = Operation::begin(spec, &mut self.router, now_ms, random, &mut effects);
+        let operation =
+            Operation::begin_admitted(spec, admitted, &mut self.router, now_ms, random, &mut effects);
         let free = self.operations.iter().position(Option::is_none);
         let at = free.unwrap_or_else(|| {
             self.operations.push(None);
@@ -96,6 +103,7 @@ impl Calls {
         match topology {
             Some((topology, (unix_ms, own_unix_ms))) => {
                 self.router.on_topology(slot, &topology, now_ms)?;
+                let own_unix_ms = self.op_clock.steady(own_unix_ms, now_ms);
                 self.op_clock.on_time(unix_ms, own_unix_ms);
                 Ok(())
             }
@@ -122,7 +130,14 @@ impl Calls {
     }
 
     /// An op id made now, larger than `floor` (16 bytes, or none).
-    pub(crate) fn op_id(&mut self, unix_ms: u64, random: &[u8], floor: &[u8]) -> Result<OpId, Fault> {
+    pub(crate) fn op_id(
+        &mut self,
+        unix_ms: u64,
+        random: &[u8],
+        floor: &[u8],
+        now_ms: u64,
+    ) -> Result<OpId, Fault> {
+        let unix_ms = self.op_clock.steady(unix_ms, now_ms);
         let mut bits = [0; 10];
         for (to, from) in bits.iter_mut().zip(random) {
             *to = *from;
@@ -233,7 +248,7 @@ mod tests {
     fn a_lost_put_goes_to_the_other_node_and_its_answer_counts() {
         let mut calls = calls();
         let spec = spec("b", "k", true, (3, 0), 5_000, false).unwrap();
-        let begun = calls.begin(spec, 0, 0);
+        let begun = calls.begin(spec, None, 0, 0);
         assert!(begun.starts_with(
             r#"{"call":0,"effects":[{"do":"send","attempt":0,"url":"http://127.0.0.1:7070","retry":true"#
         ));
@@ -242,13 +257,13 @@ mod tests {
         assert!(calls.on_answer(0, 1, "ok", 20).contains(r#"{"do":"answer","attempt":1}"#));
         calls.end(0);
         assert_eq!(calls.on_time(0, 30), "[]");
-        assert!(calls.begin(spec, 30, 0).starts_with(r#"{"call":0,"#));
+        assert!(calls.begin(spec, None, 30, 0).starts_with(r#"{"call":0,"#));
     }
 
     #[test]
     fn a_put_that_nobody_answered_may_have_happened() {
         let mut calls = calls();
-        calls.begin(spec("b", "k", true, (3, 0), 5_000, false).unwrap(), 0, 0);
+        calls.begin(spec("b", "k", true, (3, 0), 5_000, false).unwrap(), None, 0, 0);
         let effects = calls.on_time(0, 5_000);
         assert!(effects.contains(r#"{"do":"failed","error":{"code":"outcome-unknown""#), "{effects}");
     }
@@ -267,8 +282,8 @@ mod tests {
     fn a_fresh_op_id_is_above_the_floor() {
         let floor = OpId::from_parts(1_000, [9; 10]);
         let mut calls = Calls::new(&["http://n:7070".to_owned()]).unwrap();
-        let fresh = calls.op_id(10, &[1; 10], &floor.to_bytes()).unwrap();
+        let fresh = calls.op_id(10, &[1; 10], &floor.to_bytes(), 0).unwrap();
         assert!(fresh > floor);
-        assert!(calls.op_id(10, &[1; 10], &[1]).is_err());
+        assert!(calls.op_id(10, &[1; 10], &[1], 0).is_err());
     }
 }

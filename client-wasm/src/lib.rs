@@ -13,6 +13,7 @@ mod calls;
 mod chunks;
 mod fault;
 mod fields;
+mod flow;
 mod json;
 mod request;
 mod response;
@@ -28,6 +29,8 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use holdfast_core::client::{Admitted, Ticket};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{ObjectName, OpId};
 use holdfast_core::record::BODY_BYTES_MAX;
 use wasm_bindgen::prelude::*;
@@ -95,13 +98,14 @@ impl Core {
 
     /// A new op id, 16 bytes, from 10 random ones, above `floor` (an op id, or empty).
     #[wasm_bindgen(js_name = opId)]
-    pub fn op_id(&mut self, unix_ms: f64, random: &[u8], floor: &[u8]) -> Result<Vec<u8>, String> {
-        let id = self.calls.op_id(unix_ms as u64, random, floor).map_err(thrown)?;
+    pub fn op_id(&mut self, unix_ms: f64, random: &[u8], floor: &[u8], now: f64) -> Result<Vec<u8>, String> {
+        let id = self.calls.op_id(unix_ms as u64, random, floor, now as u64).map_err(thrown)?;
         Ok(id.to_bytes().to_vec())
     }
 
     /// Begins an operation: `{"call":…,"effects":[…]}`. An empty key: any node is as good as any other. `work_ms`: how
-    /// long a node may need beside what any request takes.
+    /// long a node may need beside what any request takes. `ticket`: from [`Self::admitted`], or 0. `stall_ms`: with a
+    /// ticket, how long it may stall, in place of `deadline`; or 0.
     #[allow(clippy::too_many_arguments, reason = "a flat list is what crosses to wasm with the least code")]
     pub fn begin(
         &mut self,
@@ -115,12 +119,16 @@ impl Core {
         deadline: f64,
         now: f64,
         random: f64,
+        ticket: u32,
+        stall_ms: f64,
     ) -> Result<String, String> {
         let takes = (body_bytes as u64, work_ms as u64);
         let mut spec =
             calls::spec(bucket, key, mutation, takes, deadline as u64, doubtful).map_err(thrown)?;
         spec.chunk = chunk.map(u64::from);
-        Ok(self.calls.begin(spec, now as u64, random as u64))
+        let stall_ms = (stall_ms > 0.0).then_some(stall_ms as u64);
+        let admitted = (ticket != 0).then_some(Admitted { ticket: Ticket(ticket), stall_ms });
+        Ok(self.calls.begin(spec, admitted, now as u64, random as u64))
     }
 
     /// An attempt ended so. The effects.
@@ -181,6 +189,32 @@ impl Core {
         Ok(self.calls.leader_url(name.partition()).into())
     }
 
+    /// The best address for a link to an object, among those that have answered; empty: none has.
+    #[wasm_bindgen(js_name = answeredUrl)]
+    pub fn answered_url(&self, bucket: &str, key: &str) -> Result<String, String> {
+        let name = ObjectName::new(bucket, key).map_err(|invalid| thrown(invalid.into()))?;
+        let router = &self.calls.router;
+        Ok(router.answered(name.partition()).map_or("", |slot| router.url(slot)).into())
+    }
+
+    /// Only the given addresses are contacted, whatever the nodes advertise.
+    #[wasm_bindgen(js_name = useEndpointsOnly)]
+    pub fn use_endpoints_only(&mut self) {
+        self.calls.router.use_endpoints_only();
+    }
+
+    /// The cluster's feature level; 0: no topology came yet.
+    #[wasm_bindgen(js_name = featureLevel)]
+    pub fn feature_level(&self) -> u32 {
+        self.calls.router.feature_level().map_or(0, FeatureLevel::number)
+    }
+
+    /// Appended to a GetMany request, it has larger bodies answered as `too-large`.
+    #[wasm_bindgen(js_name = getManyLimit)]
+    pub fn get_many_limit(&self, body_bytes_max: u32) -> Vec<u8> {
+        request::get_many_limit(body_bytes_max)
+    }
+
     /// BLAKE3 of the first `bytes` of the scratch.
     pub fn hash(&self, bytes: usize) -> Result<Vec<u8>, String> {
         let body = self.scratch.get(..bytes).ok_or_else(|| thrown(malformed()))?;
@@ -206,6 +240,7 @@ impl Core {
         hash: &[u8],
         body_bytes: usize,
         item: bool,
+        headers: Vec<String>,
     ) -> Result<Vec<u8>, String> {
         let encode = || {
             let op = OpId::from_slice(op)?;
@@ -220,6 +255,8 @@ impl Core {
                 attempt,
                 content_type,
                 metadata,
+                headers,
+                level: self.calls.router.feature_level().unwrap_or(FeatureLevel::SUPPORTED),
                 hash,
                 body_bytes,
             };

@@ -5,6 +5,8 @@ use alloc::vec::Vec;
 
 use holdfast_core::byte_range::ByteRange;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::headers::check_headers;
 use holdfast_core::ids::{BucketName, KEY_BYTES_MAX, ObjectName, OpId};
 use holdfast_core::record::{
     BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, METADATA_BYTES_MAX, check_content_type, check_metadata,
@@ -42,6 +44,10 @@ pub(crate) struct PutHead<'a> {
     pub(crate) content_type: &'a str,
     /// Names and values in turn.
     pub(crate) metadata: Vec<String>,
+    /// Stored headers: names and values in turn.
+    pub(crate) headers: Vec<String>,
+    /// The cluster's.
+    pub(crate) level: FeatureLevel,
     /// BLAKE3 of the body.
     pub(crate) hash: &'a [u8],
     /// Bytes of the body.
@@ -54,26 +60,40 @@ impl PutHead<'_> {
         check_content_type(self.content_type)?;
         let metadata = pairs(&self.metadata)?;
         check_metadata(metadata.iter().copied())?;
+        let headers = pairs(&self.headers)?;
+        check_headers(headers.iter().copied(), self.level)?;
         check_body(self.body_bytes)?;
         let mut request = named(self.bucket, self.key)?;
         request.bytes(3, &self.op.to_bytes());
         write_condition(&mut request, self.condition)?;
         request.bytes(5, self.content_type.as_bytes());
-        for (name, value) in metadata {
-            let mut entry = Writer::default();
-            entry.bytes(1, name.as_bytes());
-            entry.bytes(2, value.as_bytes());
-            request.message(6, &entry.finish());
-        }
+        write_map(&mut request, 6, &metadata);
         request.bytes(7, self.hash);
         request.number(8, self.retry.into());
         request.present(9, self.to_life);
         request.number(10, self.attempt.into());
+        write_map(&mut request, 13, &headers);
         if self.body_bytes > 0 {
             request.announce(BODY_FIELD, self.body_bytes);
         }
         Ok(request.finish())
     }
+}
+
+fn write_map(request: &mut Writer, field: u32, pairs: &[(&String, &String)]) {
+    for (name, value) in pairs {
+        let mut entry = Writer::default();
+        entry.bytes(1, name.as_bytes());
+        entry.bytes(2, value.as_bytes());
+        request.message(field, &entry.finish());
+    }
+}
+
+/// The field `body_bytes_max` of GetManyRequest.
+pub(crate) fn get_many_limit(body_bytes_max: u32) -> Vec<u8> {
+    let mut field = Writer::default();
+    field.number(2, body_bytes_max.into());
+    field.finish()
 }
 
 /// Refuses a body over the limit, before anything is sent.

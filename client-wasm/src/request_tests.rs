@@ -31,6 +31,8 @@ fn head<'a>(
         attempt: 4,
         content_type: "text/plain",
         metadata,
+        headers: Vec::new(),
+        level: holdfast_core::feature_level::FeatureLevel::SUPPORTED,
         hash: &[5; 32],
         body_bytes: bytes,
     }
@@ -113,7 +115,7 @@ fn the_other_requests_are_written_as_prost_writes_them() {
     assert_eq!(request::outcome("b", "k", op()).unwrap(), outcome.encode_to_vec());
     let get = v1::GetRequest { bucket: "b".into(), key: "k".into(), ..Default::default() };
     let item = request::item(&request::get("b", "k", "", "").unwrap(), 0);
-    assert_eq!(item, v1::GetManyRequest { gets: vec![get] }.encode_to_vec());
+    assert_eq!(item, v1::GetManyRequest { body_bytes_max: 0, gets: vec![get] }.encode_to_vec());
 }
 
 #[test]
@@ -139,7 +141,7 @@ proptest! {
         let mut bytes = head(&key, "absent", retry, flat, body.len()).encode().unwrap();
         let item = request::item(&bytes, body.len());
         bytes.extend_from_slice(&body);
-        let expected = v1::PutRequest {
+        let expected = v1::PutRequest { headers: Default::default(),
             bucket: "b".into(),
             key,
             op_id: Bytes::copy_from_slice(&op().to_bytes()),

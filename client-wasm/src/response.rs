@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use holdfast_core::byte_range;
 use holdfast_core::client::{Topology, TopologyNode};
 use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
 
 use crate::fault::{self, Fault, malformed};
 use crate::fields::{Field, Stop, walk};
@@ -152,27 +153,30 @@ pub(crate) fn status(message: &[u8]) -> Result<String, Fault> {
 /// Reads TopologyResponse, checked.
 pub(crate) fn topology(message: &[u8]) -> Result<Topology, Fault> {
     let (mut cluster, mut numbers, mut placement) = ("", [0; 3], &[][..]);
-    let mut nodes = Vec::new();
+    let (mut nodes, mut level) = (Vec::new(), 0);
     walk(message, |field| {
         match field.number {
             1 => cluster = field.text()?,
             2..=4 => numbers[field.number as usize - 2] = field.number()?,
             5 => nodes.push(topology_node(field.bytes()?)?),
             6 => placement = field.bytes()?,
+            8 => level = field.number()?,
             _ => {}
         }
         Ok::<(), Fault>(())
     })?;
     let [version, replication, partitions] = numbers;
     let narrow = |number: u64| u32::try_from(number).map_err(|_| malformed());
-    Ok(Topology::from_parts(
+    let mut topology = Topology::from_parts(
         cluster.into(),
         version,
         narrow(partitions)?,
         narrow(replication)?,
         nodes,
         placement,
-    )?)
+    )?;
+    topology.feature_level = FeatureLevel::new(narrow(level)?);
+    Ok(topology)
 }
 
 /// The node's time in TopologyResponse; 0: it is none, or does not say.
@@ -377,6 +381,7 @@ struct Info<'a> {
     numbers: (u64, u64),
     hash: &'a [u8],
     metadata: String,
+    headers: Option<String>,
 }
 
 impl<'a> Info<'a> {
@@ -393,15 +398,16 @@ impl<'a> Info<'a> {
     }
 
     fn read(message: &'a [u8]) -> Result<Self, Fault> {
-        let mut info = Self { texts: ("", "", ""), numbers: (0, 0), hash: &[], metadata: String::new() };
-        let mut metadata = JsonObject::new();
+        let mut info =
+            Self { texts: ("", "", ""), numbers: (0, 0), hash: &[], metadata: String::new(), headers: None };
+        let (mut metadata, mut headers) = (JsonObject::new(), None);
         walk(message, |field| {
             match field.number {
                 1 => info.texts.0 = field.text()?,
                 2 => info.texts.1 = field.text()?,
                 3 => info.numbers.0 = field.number()?,
                 4 => info.texts.2 = field.text()?,
-                5 => {
+                5 | 8 => {
                     let (mut name, mut value) = ("", "");
                     walk(field.bytes()?, |entry| {
                         match entry.number {
@@ -411,7 +417,12 @@ impl<'a> Info<'a> {
                         }
                         Ok::<(), Stop>(())
                     })?;
-                    metadata.add_string(name, value);
+                    let map = if field.number == 5 {
+                        &mut metadata
+                    } else {
+                        headers.get_or_insert_with(JsonObject::new)
+                    };
+                    map.add_string(name, value);
                 }
                 6 => info.hash = field.bytes()?,
                 7 => info.numbers.1 = field.number()?,
@@ -420,18 +431,19 @@ impl<'a> Info<'a> {
             Ok::<(), Stop>(())
         })?;
         info.metadata = metadata.finish();
+        info.headers = headers.map(JsonObject::finish);
         if info.hash.len() == 32 { Ok(info) } else { Err(malformed()) }
     }
 
     fn json(&self) -> String {
-        JsonObject::new()
+        let json = JsonObject::new()
             .string("key", self.texts.0)
             .string("version", self.texts.1)
             .number("size", self.numbers.0)
             .string("contentType", self.texts.2)
             .json("metadata", &self.metadata)
             .string("hash", &hex(self.hash))
-            .number("modified", self.numbers.1)
-            .finish()
+            .number("modified", self.numbers.1);
+        self.headers.iter().fold(json, |json, headers| json.json("headers", headers)).finish()
     }
 }

@@ -13,6 +13,7 @@ fn info(key: &str, body: &[u8]) -> v1::ObjectInfo {
         version: "1-2-3-a".into(),
         size: body.len() as u64,
         content_type: "text/plain".into(),
+        headers: Default::default(),
         metadata: [("a".to_string(), "\"ü\"".to_string())].into(),
         hash: Bytes::copy_from_slice(blake3::hash(body).as_bytes()),
         modified_unix_ms: 1_700_000_000_000,
@@ -126,6 +127,7 @@ fn status() {
 #[test]
 fn topology() {
     let topology = v1::TopologyResponse {
+        feature_level: 0,
         cluster: "c".into(),
         layout_version: 7,
         replication: 1,

@@ -1,27 +1,30 @@
 //! The client: shared state, its options, and the clients of each node's services.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::client::{OpClock, Policy, Router, Slot, Topology};
+use holdfast_core::client::{OpClock, Policy, Router, Slot, Ticket, Topology};
 use holdfast_core::ids::OpId;
 use holdfast_proto::v1;
 use holdfast_proto::v1::chunks_client::ChunksClient;
 use holdfast_proto::v1::cluster_client::ClusterClient;
 use holdfast_proto::v1::objects_client::ObjectsClient;
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::ambient::{Ambient, SystemAmbient};
+use crate::coalesce::Backlog;
 use crate::connect::{self, Connect, NodeChannel};
-use crate::drive::spawn_refresh;
 use crate::error::Error;
+use crate::many::{GetItem, PutItem};
 use crate::progress::{Progress, watched};
+use crate::queue::Timeout;
+use crate::topology::spawn_refresh;
 
 /// Largest answer that is read: what one `GetMany` may hold, and its heads.
 const ANSWER_BYTES_MAX: usize = 32 << 20;
-/// What a call without a deadline of its own gets.
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// gRPC writes a deadline in eight digits: `Duration::MAX`, for "never", has none. Nodes answer within a minute anyway.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
 
@@ -30,7 +33,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
 pub struct ClientOptions {
     /// Addresses of nodes, such as `http://10.0.0.1:7070`. One is enough to learn the others.
     pub endpoints: Vec<String>,
-    /// How long a call may take that does not say it itself. 10 s.
+    /// The deadline of calls that have none of their own, or [`Self::WHEN_STALLED`], the default.
     pub timeout: Duration,
     /// When to hedge and retry.
     pub policy: Policy,
@@ -41,6 +44,10 @@ pub struct ClientOptions {
 }
 
 impl ClientOptions {
+    /// As [`Self::timeout`]: a call fails after 10 s in which it neither moves nor waits behind calls that do. Once the
+    /// cluster has answered, bodies of 128 KiB or more get 5 minutes. The odd nanosecond tells it from a deadline of 10 s.
+    pub const WHEN_STALLED: Duration = Duration::new(10, 1);
+
     /// With the usual defaults.
     #[cfg(feature = "tcp")]
     pub fn new(endpoints: impl IntoIterator<Item = impl Into<String>>) -> Self {
@@ -54,7 +61,7 @@ impl ClientOptions {
     ) -> Self {
         Self {
             endpoints: endpoints.into_iter().map(Into::into).collect(),
-            timeout: TIMEOUT_DEFAULT,
+            timeout: Self::WHEN_STALLED,
             policy: Policy::NEAR,
             connect,
             ambient: Arc::new(SystemAmbient),
@@ -67,10 +74,13 @@ impl ClientOptions {
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
+    /// See [`Self::with_object_headers`]. Never empty.
+    pub(crate) object_headers: Option<Arc<BTreeMap<String, String>>>,
 }
 
 struct Shared {
     state: Mutex<State>,
+    backlogs: (Backlog<PutItem>, Backlog<GetItem>),
     connect: Arc<dyn Connect>,
     ambient: Arc<dyn Ambient>,
     timeout: Duration,
@@ -83,6 +93,8 @@ struct Shared {
 pub(crate) struct State {
     pub(crate) router: Router,
     pub(crate) op_clock: OpClock,
+    /// Wakes the calls that wait for their turn.
+    pub(crate) queued: BTreeMap<Ticket, oneshot::Sender<()>>,
     /// By slot.
     nodes: Vec<Option<NodeClients>>,
 }
@@ -123,14 +135,54 @@ impl Client {
         let refresh_timeout_ms = options.policy.refresh_timeout_ms.into();
         let router = Router::new(options.endpoints.iter().map(String::as_str), options.policy)?;
         let shared = Shared {
-            state: Mutex::new(State { router, op_clock: OpClock::new(), nodes: Vec::new() }),
+            state: Mutex::new(State {
+                router,
+                op_clock: OpClock::new(),
+                queued: BTreeMap::new(),
+                nodes: Vec::new(),
+            }),
+            backlogs: Default::default(),
             connect: options.connect,
             ambient: options.ambient,
             timeout: options.timeout,
             refresh_timeout_ms,
             start: Instant::now(),
         };
-        Ok(Self { shared: Arc::new(shared) })
+        Ok(Self { shared: Arc::new(shared), object_headers: None })
+    }
+
+    /// From now on this client and its clones contact only the given endpoints, not the addresses that nodes advertise.
+    pub fn use_endpoints_only(&self) {
+        self.state().router.use_endpoints_only();
+    }
+
+    /// A clone whose puts store these HTTP headers with their objects: `cache-control`, `content-disposition`,
+    /// `content-encoding`, `content-language` or `expires`, in visible ASCII and 1024 bytes together.
+    ///
+    /// ```no_run
+    /// # async fn example(client: holdfast::Client) -> Result<(), holdfast::Error> {
+    /// let cached = client.with_object_headers([("cache-control", "max-age=3600")]);
+    /// cached.put("site", "app.css", "p {}", Default::default()).await?;
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn with_object_headers(
+        &self,
+        headers: impl IntoIterator<Item = (impl AsRef<str>, impl Into<String>)>,
+    ) -> Self {
+        let headers: BTreeMap<_, _> = headers
+            .into_iter()
+            .map(|(name, value)| (name.as_ref().to_ascii_lowercase(), value.into()))
+            .collect();
+        Self { shared: self.shared.clone(), object_headers: (!headers.is_empty()).then(|| Arc::new(headers)) }
+    }
+
+    pub(crate) fn headers_to_store(&self) -> BTreeMap<String, String> {
+        self.object_headers.as_deref().cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn backlogs(&self) -> &(Backlog<PutItem>, Backlog<GetItem>) {
+        &self.shared.backlogs
     }
 
     /// A fresh op id, for a caller that wants to note it before it mutates.
@@ -143,7 +195,9 @@ impl Client {
         let mut random = [0; 10];
         self.ambient().random(&mut random);
         let unix_ms = self.ambient().unix_ms();
-        self.state().op_clock.op_id(unix_ms, random, floor)
+        let (now_ms, clock) = (self.ms(Instant::now()), &mut self.state().op_clock);
+        let unix_ms = clock.steady(unix_ms, now_ms);
+        clock.op_id(unix_ms, random, floor)
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
@@ -154,8 +208,9 @@ impl Client {
         &*self.shared.ambient
     }
 
-    pub(crate) fn timeout_or(&self, timeout: Option<Duration>) -> Duration {
-        timeout.unwrap_or(self.shared.timeout).min(TIMEOUT_MAX)
+    pub(crate) fn timeout_or(&self, timeout: Option<Duration>) -> Timeout {
+        let time = timeout.unwrap_or(self.shared.timeout).min(TIMEOUT_MAX);
+        Timeout { time, is_stall: time == ClientOptions::WHEN_STALLED }
     }
 
     /// For one attempt, which sends so many bytes.
@@ -196,7 +251,8 @@ impl Client {
             return Ok(node.clone());
         }
         let line = self.progress(0);
-        let channel = watched(connect::open(url, &self.shared.connect, line.clone())?, line);
+        let base = url.match_indices('/').nth(2).map_or("", |(at, _)| &url[at..]);
+        let channel = watched(connect::open(url, &self.shared.connect, line.clone())?, line, base.into());
         let node = NodeClients {
             url: url.into(),
             objects: ObjectsClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),

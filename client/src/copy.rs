@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::client::Kind;
+use holdfast_core::client::{Kind, Transfer};
 use holdfast_core::condition::Condition;
 use holdfast_core::ids::{ObjectName, OpId};
 use holdfast_core::term::Version;
@@ -42,7 +42,7 @@ enum Verb {
 }
 
 impl Client {
-    /// Writes what the key `from` holds to the key `to` of the same bucket, with its metadata and content type.
+    /// Writes what the key `from` holds to the key `to` of the same bucket, with its metadata, headers and content type.
     ///
     /// Errors: `NotFound`, `ConditionFailed` (of either key), `Invalid`, and what [`Code`](crate::Code) says of all calls.
     pub async fn copy(
@@ -53,7 +53,7 @@ impl Client {
         options: CopyOptions,
     ) -> Result<ObjectInfo, Error> {
         // For how long it may take. Whether there is anything to copy is the copy's own to say.
-        let head = timeout(self.timeout_or(options.timeout), self.head(bucket, from)).await;
+        let head = timeout(self.timeout_or(options.timeout).time, self.head(bucket, from)).await;
         let size = head.ok().and_then(Result::ok).map_or(0, |head| head.info.size);
         self.copy_sized(Verb::Copy, bucket, from, to, options, size).await
     }
@@ -73,7 +73,7 @@ impl Client {
             kind: Kind::Mutation,
             partition: Some(name.partition()),
             chunk: None,
-            body_bytes: 0,
+            transfer: Transfer::Up(0),
             work_ms: work_ms.min(REQUEST_MS_MAX),
             timeout: self.timeout_or(options.timeout).max(Duration::from_millis(4 * work_ms)),
             op_id: Some(options.op_id.unwrap_or_else(|| self.fresh_op_id())),
@@ -88,7 +88,7 @@ impl Client {
             from_version: options.from_version.map(|version| version.to_text()).unwrap_or_default(),
             ..v1::CopyRequest::default()
         };
-        drive(self, call, |attempt| send(verb, attempt, message.clone())).await.result
+        drive(self, call, move |attempt| send(verb, attempt, message.clone())).await.result
     }
 
     /// Gives an object another key: a node copies it, and deletes what was copied. In between both keys are there, at no

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::client::{Answer, Kind};
+use holdfast_core::client::{Answer, Kind, Transfer};
 use holdfast_core::condition::Condition;
 use holdfast_core::ids::{ObjectName, OpId};
 use holdfast_core::term::Version;
@@ -46,7 +46,7 @@ impl Client {
             kind: Kind::Mutation,
             partition: Some(name.partition()),
             chunk: None,
-            body_bytes: 0,
+            transfer: Transfer::Up(0),
             work_ms: 0,
             timeout: self.timeout_or(options.timeout),
             op_id: Some(options.op_id.unwrap_or_else(|| self.fresh_op_id())),
@@ -62,7 +62,7 @@ impl Client {
             to_life: None,
             attempt: 0,
         };
-        drive(self, call, |attempt| send(attempt, message.clone())).await.result
+        drive(self, call, move |attempt| send(attempt, message.clone())).await.result
     }
 }
 

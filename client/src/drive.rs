@@ -1,19 +1,29 @@
 //! Performs what `core::client` decides: sends attempts, keeps their answers, sleeps, ends.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::client::{Answer, Effect, Ending, Kind, Operation, Slot, Spec};
+use holdfast_core::body_prefix::{PREFIX_BYTES_MAX, REQUEST_BYTES_MAX};
+use holdfast_core::client::{
+    Admitted, Answer, Effect, Ending, Kind, LARGE_BODY_BYTES, Operation, Slot, Spec, Transfer,
+};
 use holdfast_core::error::Code;
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{OpId, Partition};
 use tokio::time::{Instant, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::ambient::random_u64;
 use crate::attempts::Attempts;
 use crate::client::{Client, NodeClients};
 use crate::error::Error;
 use crate::progress::Progress;
+use crate::proxy::MayExceed;
+use crate::queue::{Timeout, Turn};
 use crate::tasks;
+
+/// The stall timeout of a large body: after a start a replica hashes what it has first, and a link may be down for a
+/// while. Browsers wait as long.
+pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// One operation, as its verb describes it.
 #[derive(Clone, Copy)]
@@ -22,10 +32,10 @@ pub(crate) struct Call {
     pub(crate) partition: Option<Partition>,
     /// See [`Spec::chunk`].
     pub(crate) chunk: Option<u64>,
-    pub(crate) body_bytes: usize,
+    pub(crate) transfer: Transfer,
     /// See [`Spec::work_ms`].
     pub(crate) work_ms: u64,
-    pub(crate) timeout: Duration,
+    pub(crate) timeout: Timeout,
     /// The mutation's op id. Reads have none.
     pub(crate) op_id: Option<OpId>,
     /// The op id may have been sent before this call.
@@ -35,14 +45,18 @@ pub(crate) struct Call {
 }
 
 impl Call {
+    fn body_bytes(&self) -> u64 {
+        if let Transfer::Up(bytes) = self.transfer { bytes } else { 0 }
+    }
+
     /// One that changes nothing. `partition`: `None` where any node is as good as any other.
-    pub(crate) fn read(partition: Option<Partition>, timeout: Duration) -> Self {
+    pub(crate) fn read(partition: Option<Partition>, timeout: Timeout) -> Self {
         let kind = Kind::Read;
         Self {
             kind,
             partition,
             chunk: None,
-            body_bytes: 0,
+            transfer: Transfer::Up(0),
             work_ms: 0,
             timeout,
             op_id: None,
@@ -56,11 +70,14 @@ impl Call {
 pub(crate) struct Attempt {
     /// The node's services.
     pub(crate) node: NodeClients,
+    pub(crate) slot: Slot,
     pub(crate) op_id: OpId,
     pub(crate) retry: bool,
     /// For the request's own deadline.
     timeout: Duration,
     progress: Progress,
+    /// See [`MayExceed`].
+    may_exceed: bool,
 }
 
 impl Attempt {
@@ -69,6 +86,9 @@ impl Attempt {
         let mut request = tonic::Request::new(message);
         request.set_timeout(self.timeout);
         request.extensions_mut().insert(self.progress.clone());
+        if self.may_exceed {
+            request.extensions_mut().insert(MayExceed);
+        }
         request
     }
 }
@@ -86,12 +106,53 @@ pub(crate) struct Driven<T> {
 }
 
 /// Carries `call` out. `send` makes one attempt.
-pub(crate) async fn drive<T, F, S>(client: &Client, call: Call, send: S) -> Driven<T>
+///
+/// It runs as a task: a future that its caller stops polling would keep its turn, and block the queue.
+pub(crate) async fn drive<T, F, S>(client: &Client, mut call: Call, send: S) -> Driven<T>
+where
+    T: Send + 'static,
+    S: Fn(Attempt) -> F + Send + 'static,
+    F: Future<Output = Attempted<T>> + Send,
+{
+    let (client, start) = (client.clone(), Instant::now());
+    let unsent = move |error: Error| {
+        let error = if call.doubtful { error.in_doubt() } else { error };
+        Driven { result: Err(error.with_op_id(call.op_id)), attempts: 0 }
+    };
+    let task = tasks::spawn(async move {
+        if call.body_bytes() >= LARGE_BODY_BYTES {
+            // A large body is worth a round trip: it goes to the right node, and in a form that proxies accept.
+            let is_known = client.state().router.feature_level().is_some();
+            if !is_known && let Err(error) = Box::pin(client.learn_topology(call.timeout)).await {
+                return unsent(error);
+            }
+            if call.timeout.is_stall {
+                call.timeout = call.timeout.max(TRANSFER_TIMEOUT);
+            }
+        }
+        queue_and_run(&client, call, start, send).await
+    });
+    AbortOnDropHandle::new(task).await.unwrap_or_else(|ended| match ended.try_into_panic() {
+        Ok(panic) => std::panic::resume_unwind(panic),
+        Err(_) => unsent(Error::interrupted()),
+    })
+}
+
+/// The same on the caller's task, for a call that was made at `start`.
+pub(crate) async fn queue_and_run<T, F, S>(client: &Client, call: Call, start: Instant, send: S) -> Driven<T>
 where
     S: Fn(Attempt) -> F,
     F: Future<Output = Attempted<T>>,
 {
-    let mut run = Run::begin(client, &call);
+    // A chunk's time runs from its turn: it mostly waits behind the other chunks of its own call.
+    let is_stall = call.timeout.is_stall || call.chunk.is_some();
+    let mut turn = client.turn(call.transfer, Timeout { is_stall, ..call.timeout }, start).await;
+    // Without a turn its time is over, and the operation ends at once.
+    let start = if is_stall && turn.is_some() { Instant::now() } else { start };
+    let body_bytes = call.body_bytes() as usize;
+    let may_exceed = body_bytes + PREFIX_BYTES_MAX > REQUEST_BYTES_MAX
+        && client.state().router.feature_level() >= Some(FeatureLevel::HEADERS);
+    let mut run = Run::begin(client, &call, start, turn.as_ref());
     let mut attempts = Attempts::new();
     let mut answers: Vec<Option<Result<T, Error>>> = Vec::new();
     let mut progress: Vec<Progress> = Vec::new();
@@ -102,12 +163,13 @@ where
             match effect {
                 Effect::Send { attempt, slot, retry, timeout_ms } => {
                     answers.push(None);
-                    let moved = client.progress(call.body_bytes);
+                    let moved = client.progress(body_bytes);
                     progress.push(moved.clone());
                     match client.node(slot) {
                         Ok(node) => {
                             let (op_id, timeout) = (run.op_id, Duration::from_millis(timeout_ms));
-                            let told = Attempt { node, op_id, retry, timeout, progress: moved };
+                            let told =
+                                Attempt { node, slot, op_id, retry, timeout, progress: moved, may_exceed };
                             attempts.push(attempt, send(told));
                         }
                         Err(error) => run.unusable.push((attempt, error)),
@@ -137,6 +199,17 @@ where
         if let Err(error) = &result {
             run.last_error = Some(error.clone());
         }
+        if let Some(turn) = &mut turn
+            && matches!(
+                answer,
+                Answer::Ok | Answer::Unchanged | Answer::Refused(Code::NotFound | Code::ConditionFailed(_))
+            )
+        {
+            turn.moved_bytes = Some(match call.transfer {
+                Transfer::Up(bytes) => bytes,
+                Transfer::Down(_) => progress[attempt as usize].received_bytes(),
+            });
+        }
         answers[attempt as usize] = Some(result);
         run.on_progress(&progress);
         run.on_answer(client, attempt, &answer);
@@ -157,24 +230,32 @@ struct Run {
 }
 
 impl Run {
-    fn begin(client: &Client, call: &Call) -> Self {
-        let start = Instant::now();
-        let now_ms = client.ms(start);
-        let timeout_ms = u64::try_from(call.timeout.as_millis()).unwrap_or(u64::MAX);
+    fn begin(client: &Client, call: &Call, start: Instant, turn: Option<&Turn>) -> Self {
+        let now_ms = client.ms(Instant::now());
+        let timeout_ms = u64::try_from(call.timeout.time.as_millis()).unwrap_or(u64::MAX);
         let spec = Spec {
             kind: call.kind,
             partition: call.partition,
             chunk: call.chunk,
-            body_bytes: call.body_bytes as u64,
+            body_bytes: call.body_bytes(),
             work_ms: call.work_ms,
-            deadline_ms: now_ms.saturating_add(timeout_ms),
+            deadline_ms: client.ms(start).saturating_add(timeout_ms),
             doubtful: call.doubtful,
             pinned: call.pinned,
         };
         let mut effects = Vec::with_capacity(4);
         let random = random_u64(client.ambient());
         client.refresh_if_due(now_ms, random);
-        let operation = Operation::begin(spec, &mut client.state().router, now_ms, random, &mut effects);
+        let stall_ms = call.timeout.is_stall.then_some(timeout_ms);
+        let admitted = turn.map(|turn| Admitted { ticket: turn.ticket, stall_ms });
+        let operation = Operation::begin_admitted(
+            spec,
+            admitted,
+            &mut client.state().router,
+            now_ms,
+            random,
+            &mut effects,
+        );
         Self {
             operation,
             effects,
@@ -198,6 +279,7 @@ impl Run {
     fn on_time(&mut self, client: &Client) {
         let now_ms = client.ms(Instant::now());
         self.operation.on_time(&mut client.state().router, now_ms, &mut self.effects);
+        client.refresh_if_due(now_ms, now_ms);
     }
 
     fn on_answer(&mut self, client: &Client, attempt: u32, answer: &Answer) {
@@ -206,7 +288,9 @@ impl Run {
             client.state().op_clock.on_refused(*floor);
         }
         let now_ms = client.ms(Instant::now());
-        self.operation.on_answer(attempt, answer, &mut client.state().router, now_ms, &mut self.effects);
+        let mut state = client.state();
+        self.operation.on_answer(attempt, answer, &mut state.router, now_ms, &mut self.effects);
+        state.admit(now_ms);
     }
 
     fn end<T>(self, ending: Ending, mut answers: Vec<Option<Result<T, Error>>>) -> Driven<T> {
@@ -222,27 +306,4 @@ impl Run {
             attempts: u32::try_from(answers.len()).unwrap_or(u32::MAX),
         }
     }
-}
-
-/// Asks `slot` for the topology, beside whatever caused it.
-pub(crate) fn spawn_refresh(client: &Client, slot: Slot) {
-    let client = Client::clone(client);
-    tasks::spawn(async move {
-        let timeout = Duration::from_millis(client.refresh_timeout_ms());
-        let topology = match client.node(slot) {
-            Ok(node) => tokio::time::timeout(timeout, node.topology(timeout)).await.ok().flatten(),
-            Err(_) => None,
-        };
-        let now_ms = client.ms(Instant::now());
-        let state = &mut *client.state();
-        let router = &mut state.router;
-        match topology {
-            // A node of another cluster is suspected from now on; operations say what is wrong if none else is left.
-            Some(topology) => drop(router.on_topology(slot, &Arc::unwrap_or_clone(topology), now_ms)),
-            None => {
-                router.on_refresh_failed(slot, now_ms);
-                state.forget_connection(slot);
-            }
-        }
-    });
 }

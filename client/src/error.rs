@@ -56,6 +56,11 @@ impl Error {
         CoreError::owned(Code::Invalid, message).into()
     }
 
+    /// The runtime has dropped the task that carried the call.
+    pub(crate) fn interrupted() -> Self {
+        CoreError::new(Code::OutcomeUnknown, "the runtime shut down during the call").into()
+    }
+
     /// The same, about this mutation.
     pub fn with_op_id(mut self, op_id: Option<OpId>) -> Self {
         self.0.op_id = op_id;

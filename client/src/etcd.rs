@@ -44,15 +44,18 @@ struct Registration {
 /// ```
 pub async fn endpoints_from_etcd(etcd: &EtcdOptions, cluster: &str) -> Result<Vec<String>, Error> {
     let prefix = format!("/holdfast/{}/nodes/", check_cluster_name(cluster)?);
-    let mut options = ConnectOptions::new().with_connect_timeout(TIMEOUT).with_timeout(TIMEOUT);
-    if let Some((name, password)) = &etcd.user {
-        options = options.with_user(name, password);
-    }
+    let options = ConnectOptions::new().with_connect_timeout(TIMEOUT).with_timeout(TIMEOUT);
+    let as_user =
+        etcd.user.iter().fold(options.clone(), |options, (name, password)| options.with_user(name, password));
     let unavailable = |error: etcd_client::Error| {
         Error::from(CoreError::owned(Code::Unavailable, format!("etcd does not answer: {error}")))
     };
-    let mut client =
-        etcd_client::Client::connect(&etcd.endpoints, Some(options)).await.map_err(unavailable)?;
+    let connect = |options| etcd_client::Client::connect(&etcd.endpoints, Some(options));
+    let connected = match connect(as_user).await {
+        Err(error) if error.to_string().contains("authentication is not enabled") => connect(options).await,
+        connected => connected,
+    };
+    let mut client = connected.map_err(unavailable)?;
     let range = GetOptions::new().with_prefix().with_limit(NODES_MAX);
     let answer = client.get(prefix.as_str(), Some(range)).await.map_err(unavailable)?;
     let urls = answer.kvs().iter().filter_map(|pair| {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::TryStreamExt as _;
 use holdfast_core::byte_range::{ByteRange, bytes_wanted};
-use holdfast_core::client::Answer;
+use holdfast_core::client::{Answer, Transfer};
 use holdfast_core::error::{Code, Error as CoreError};
 use holdfast_core::ids::{NodeId, ObjectName};
 use holdfast_core::term::Version;
@@ -17,6 +17,7 @@ use crate::client::Client;
 use crate::drive::{Attempt, Attempted, Call, drive};
 use crate::error::Error;
 use crate::large::Large;
+use crate::many::GetItem;
 use crate::object::ObjectInfo;
 use crate::wire;
 
@@ -102,6 +103,22 @@ impl Client {
     /// Errors: `NotFound`, `Range`, `ConditionFailed`, `Invalid`, `Integrity`, `TooLarge` over 256 MiB (for
     /// [`Client::read`]), and what [`Code`] says of all calls.
     pub async fn get(&self, bucket: &str, key: &str, options: GetOptions) -> Result<Object, Error> {
+        let single = self.single::<GetItem>();
+        if single.is_none() && options.range.is_none() && self.timeout_or(options.timeout).is_stall {
+            let item = GetItem { bucket: bucket.to_owned(), key: key.to_owned(), options };
+            if let Ok(Some(settled)) = self.coalesced(item).await {
+                return settled;
+            }
+        }
+        self.get_alone(bucket, key, options).await
+    }
+
+    pub(crate) async fn get_alone(
+        &self,
+        bucket: &str,
+        key: &str,
+        options: GetOptions,
+    ) -> Result<Object, Error> {
         let mut tries = REPLACED_MAX;
         loop {
             let large = match self.get_or_large(bucket, key, &options).await? {
@@ -143,10 +160,10 @@ impl Client {
         key: &str,
         options: &GetOptions,
     ) -> Result<Got, Error> {
-        let call = self.read_call(bucket, key, options.timeout)?;
+        let call = Call { transfer: Transfer::Down(0), ..self.read_call(bucket, key, options.timeout)? };
         options.range.map(ByteRange::checked).transpose()?;
         let message = to_wire(bucket, key, options);
-        match drive(self, call, |attempt| send_get(attempt, message.clone())).await.result? {
+        match drive(self, call, move |attempt| send_get(attempt, message.clone())).await.result? {
             Got::Whole(object) => options.part_of(object).map(Got::Whole),
             large @ Got::Large(_) => Ok(large),
         }
@@ -158,7 +175,7 @@ impl Client {
     pub async fn head(&self, bucket: &str, key: &str) -> Result<Head, Error> {
         let call = self.read_call(bucket, key, None)?;
         let message = v1::HeadRequest { bucket: bucket.to_owned(), key: key.to_owned() };
-        drive(self, call, |attempt| send_head(attempt, message.clone())).await.result
+        drive(self, call, move |attempt| send_head(attempt, message.clone())).await.result
     }
 
     fn read_call(&self, bucket: &str, key: &str, timeout: Option<Duration>) -> Result<Call, Error> {

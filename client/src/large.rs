@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use holdfast_core::client::{Answer, Kind};
+use holdfast_core::client::{Answer, Kind, Transfer};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error as CoreError};
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
@@ -22,12 +22,12 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 use crate::client::Client;
-use crate::drive::{Attempt, Attempted, Call, drive};
+use crate::drive::{Attempt, Attempted, Call, TRANSFER_TIMEOUT, drive};
 use crate::error::Error;
 use crate::get::{GetOptions, Got};
 use crate::object::ObjectInfo;
-use crate::pace::{PARALLEL_MAX, Pace};
 use crate::put::{self, PutOp, PutOptions};
+use crate::queue::Timeout;
 use crate::{chunk_answer, tasks, wire};
 
 /// A slow disk makes so many bytes durable in a millisecond.
@@ -38,9 +38,8 @@ const REQUEST_MS_MAX: u64 = 60_000;
 const LIST_TIMEOUT: Duration = Duration::from_secs(300);
 /// It takes long to make a large object durable, and each chunk may have to wait for a busy disk.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
-/// A chunk that cannot be taken now is sent again for so long, unless the caller has less time: after a start a replica
-/// hashes what it has first, and a line may be down for a while. Browsers have as much patience.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(300);
+/// Chunks of one object that are queued or in flight: enough for 1 Gbit/s at a round trip of 50 ms.
+const PARALLEL_MAX: usize = 8;
 
 /// A large object as a get answers it: without its bytes.
 #[derive(Clone, Debug)]
@@ -100,6 +99,9 @@ impl Client {
         let Some(second) = rest.try_next().await? else {
             return self.put(bucket, key, first, options).await;
         };
+        self.check_object_headers(options.timeout)
+            .await
+            .map_err(|error| put::unsent(error, options.op_id))?;
         let begun = stream::iter([Ok(first), Ok(second)]);
         self.put_chunks(&name, begun.chain(rest), options, None).await
     }
@@ -134,7 +136,7 @@ impl Client {
     ) -> impl Stream<Item = Result<Bytes, Error>> + Send + 'static {
         let shape = HashTree::new(large.info.size);
         let chunks = shape.chunks_with(range.clone());
-        let (pace, timeout) = (Arc::new(Pace::new()), self.timeout_or(timeout).max(TIMEOUT_MIN));
+        let timeout = self.timeout_or(timeout).max(TIMEOUT_MIN);
         let asked = Arc::new((self, name, large));
         let read = move |index, timeout| {
             let (asked, range) = (asked.clone(), range.clone());
@@ -148,17 +150,16 @@ impl Client {
         };
         let again = read.clone();
         let ahead = stream::iter(chunks).map(move |index| {
-            let (pace, piece) = (pace.clone(), read(index, timeout));
-            async move { (index, pace.run(piece).await) }
+            let piece = read(index, timeout);
+            async move { (index, piece.await) }
         });
         let ahead = Box::pin(ahead.buffered(PARALLEL_MAX));
         stream::unfold((ahead, again), move |(mut ahead, again)| async move {
-            let until = Instant::now() + timeout;
+            let until = Instant::now() + timeout.time;
             let piece = match ahead.next().await? {
-                // Nobody goes on with what is read ahead while the caller does something else, and its time runs all
-                // the same. Not by the pace: those behind it hold its turns.
+                // A piece that was read ahead may have used up its time before the caller asked for it.
                 (index, Err(error)) if error.code().is_transient() && Instant::now() < until => {
-                    again(index, until - Instant::now()).await
+                    again(index, Timeout { time: until - Instant::now(), ..timeout }).await
                 }
                 (_, piece) => piece,
             };
@@ -172,7 +173,7 @@ impl Client {
         name: &ObjectName,
         large: &Large,
         index: u64,
-        timeout: Duration,
+        timeout: Timeout,
     ) -> Result<Bytes, Error> {
         let message = v1::ReadChunkRequest {
             bucket: name.bucket.as_str().to_owned(),
@@ -182,12 +183,17 @@ impl Client {
             hash: Bytes::copy_from_slice(&large.info.hash),
             index,
         };
-        let call = Call { chunk: Some(index), ..Call::read(Some(name.partition()), timeout) };
-        let send = |attempt: Attempt| {
+        let (size, hash) = (large.info.size, large.info.hash);
+        let call = Call {
+            chunk: Some(index),
+            transfer: Transfer::Down(CHUNK_BYTES),
+            ..Call::read(Some(name.partition()), timeout)
+        };
+        let send = move |attempt: Attempt| {
             let request = attempt.request(message.clone());
             async move {
                 match chunk_answer::read_chunk(attempt.node.channel, request).await {
-                    Ok(answer) => proved(&large.info, index, answer),
+                    Ok(answer) => proved(size, &hash, index, answer),
                     Err(status) => wire::failed(&status),
                 }
             }
@@ -213,7 +219,8 @@ impl Client {
             pinned: given.is_some(),
         });
         let timeout = self.timeout_or(options.timeout).max(TIMEOUT_MIN);
-        let chunk_timeout = if options.timeout.is_some() { timeout } else { timeout.max(CHUNK_TIMEOUT) };
+
+        let chunk_timeout = if options.timeout.is_some() { timeout } else { timeout.max(TRANSFER_TIMEOUT) };
         // That nothing happens now does not settle what an earlier try did.
         let judged = |error: Error| match op.doubtful {
             true => error.in_doubt().with_op_id(Some(op.op_id)),
@@ -234,7 +241,7 @@ impl Client {
             client: self.clone(),
             upload: options.upload_id.is_none().then(|| (name.clone(), upload)),
         };
-        let (there, pace) = (&there, &Pace::new());
+        let there = &there;
         let write = |(index, chunk): (usize, Result<Bytes, Error>)| async move {
             let (index, chunk) = (index as u64, chunk?);
             if index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
@@ -244,7 +251,7 @@ impl Client {
             let hash = ChunkHasher::new(index).update(&chunk).finish(false);
             let len = chunk.len() as u64;
             if !there.contains(&index) {
-                pace.run(self.write_chunk(name, upload, index, hash, chunk, chunk_timeout)).await?;
+                self.write_chunk(name, upload, index, hash, chunk, chunk_timeout).await?;
             }
             Ok::<_, Error>((len, hash))
         };
@@ -279,7 +286,7 @@ impl Client {
             condition: condition_to_wire(condition),
             ..v1::BeginRequest::default()
         };
-        let send = |mut attempt: Attempt| {
+        let send = move |mut attempt: Attempt| {
             let message = message.clone();
             async move {
                 match attempt.node.chunks.begin(attempt.request(message)).await {
@@ -298,11 +305,11 @@ impl Client {
         index: u64,
         hash: Hash,
         body: Bytes,
-        timeout: Duration,
+        timeout: Timeout,
     ) -> Result<(), Error> {
         let call = Call {
             chunk: Some(index),
-            body_bytes: body.len(),
+            transfer: Transfer::Up(body.len() as u64),
             ..Call::read(Some(name.partition()), timeout)
         };
         let message = v1::WriteChunkRequest {
@@ -313,7 +320,7 @@ impl Client {
             hash: Bytes::copy_from_slice(&hash),
             body,
         };
-        let send = |mut attempt: Attempt| {
+        let send = move |mut attempt: Attempt| {
             let message = message.clone();
             async move {
                 match attempt.node.chunks.write(attempt.request(message)).await {
@@ -332,7 +339,7 @@ impl Client {
             key: name.key.as_str().to_owned(),
             upload: Bytes::copy_from_slice(&upload.to_bytes()),
         };
-        let send = |mut attempt: Attempt| {
+        let send = move |mut attempt: Attempt| {
             let message = message.clone();
             async move {
                 match attempt.node.chunks.list(attempt.request(message)).await {
@@ -341,7 +348,10 @@ impl Client {
                 }
             }
         };
-        let ranges = drive(self, Call::read(Some(name.partition()), LIST_TIMEOUT), send).await.result?;
+        let ranges =
+            drive(self, Call::read(Some(name.partition()), self.timeout_or(None).max(LIST_TIMEOUT)), send)
+                .await
+                .result?;
         let limit = OBJECT_BYTES_MAX / CHUNK_BYTES;
         Ok(ranges
             .iter()
@@ -356,7 +366,7 @@ impl Client {
         chunks: Vec<(u64, Hash)>,
         options: PutOptions,
         op: PutOp,
-        timeout: Duration,
+        timeout: Timeout,
     ) -> Result<ObjectInfo, Error> {
         let size = chunks.iter().map(|(len, _)| len).sum();
         let mut tree = chunks.into_iter().map(|(_, hash)| hash).collect();
@@ -367,6 +377,7 @@ impl Client {
             condition: condition_to_wire(options.condition),
             content_type: options.content_type,
             metadata: options.metadata,
+            headers: self.headers_to_store(),
             hash: Bytes::copy_from_slice(tree.last().expect("a tree has a root")),
             upload: Bytes::copy_from_slice(&upload.to_bytes()),
             size,
@@ -377,14 +388,14 @@ impl Client {
             kind: Kind::Mutation,
             partition: Some(name.partition()),
             chunk: None,
-            body_bytes: 0,
+            transfer: Transfer::Up(0),
             work_ms: work_ms.min(REQUEST_MS_MAX),
             timeout: timeout.max(Duration::from_millis(2 * work_ms)),
             op_id: Some(op.op_id),
             doubtful: op.doubtful,
             pinned: op.pinned,
         };
-        let send = |mut attempt: Attempt| {
+        let send = move |mut attempt: Attempt| {
             let mut message = message.clone();
             async move {
                 message.op_id = Bytes::copy_from_slice(&attempt.op_id.to_bytes());
@@ -403,7 +414,7 @@ impl Client {
             upload: Bytes::copy_from_slice(&upload.to_bytes()),
         };
         let call = Call::read(Some(name.partition()), self.timeout_or(None));
-        let send = |mut attempt: Attempt| {
+        let send = move |mut attempt: Attempt| {
             let message = message.clone();
             async move {
                 match attempt.node.chunks.abort(attempt.request(message)).await {
@@ -434,9 +445,9 @@ impl Drop for Unnamed {
 }
 
 /// Compares a chunk with the object's hash.
-fn proved(info: &ObjectInfo, index: u64, answer: v1::ReadChunkResponse) -> Attempted<Bytes> {
+fn proved(size: u64, hash: &Hash, index: u64, answer: v1::ReadChunkResponse) -> Attempted<Bytes> {
     let proof: Result<Vec<Hash>, _> = answer.proof.chunks(32).map(hash_from_slice).collect();
-    if proof.is_ok_and(|proof| HashTree::new(info.size).has(&info.hash, index, &answer.body, &proof)) {
+    if proof.is_ok_and(|proof| HashTree::new(size).has(hash, index, &answer.body, &proof)) {
         return wire::answered(Answer::Ok, answer.body);
     }
     let error = CoreError::new(Code::Integrity, "a chunk that came is not the object's");

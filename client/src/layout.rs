@@ -85,7 +85,7 @@ impl Client {
             share_zones: change.share_zones,
             lost: ids(&change.lost),
         };
-        let send = |attempt| send(attempt, request.clone());
+        let send = move |attempt| send(attempt, request.clone());
         drive(self, Call::read(None, self.timeout_or(None)), send).await.result
     }
 }

@@ -16,9 +16,10 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Every call has a deadline (10 s, [`ClientOptions::timeout`] or per call), within which it is retried and hedged
-//! over the nodes: a node that is down, hung or cut off costs a fraction of a second, not an error. A mutation carries
-//! the same op id through all of that and takes effect at most once.
+//! Calls wait in a queue that adapts to the link, and bursts of small puts and gets travel in batches. By default a call
+//! fails only after it has stalled; a timeout that you give ([`ClientOptions::timeout`] or per call) is a deadline. Until
+//! then it is retried and hedged over the nodes: a node that is down, hung or cut off costs a short delay, not an error.
+//! A mutation carries the same op id through all of that and takes effect at most once.
 //!
 //! What a call's error means is in its [`Code`]. Only [`Code::OutcomeUnknown`] says that a mutation may have happened;
 //! [`Error::op_id`] then names it, and [`Client::outcome`] settles it:
@@ -51,6 +52,7 @@ mod ambient;
 mod attempts;
 mod chunk_answer;
 mod client;
+mod coalesce;
 mod connect;
 mod copy;
 mod delete;
@@ -65,14 +67,16 @@ mod list;
 mod many;
 mod object;
 mod outcome;
-mod pace;
 mod progress;
+mod proxy;
 mod put;
+mod queue;
 mod scrub;
 mod status;
 pub mod tasks;
 #[cfg(feature = "tcp")]
 mod tcp;
+mod topology;
 mod wire;
 
 pub use ambient::{Ambient, SystemAmbient};

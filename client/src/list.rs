@@ -103,7 +103,7 @@ impl Lister {
             page_token: self.options.page_token.clone(),
             page_size: self.options.page_size,
         };
-        let page = drive(&self.client, call, |attempt| send(attempt, message.clone())).await.result?;
+        let page = drive(&self.client, call, move |attempt| send(attempt, message.clone())).await.result?;
         self.ended = page.next_page_token.is_empty();
         self.options.page_token.clone_from(&page.next_page_token);
         Ok(Some(page))

@@ -6,11 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
-use holdfast_core::client::{Answer, Kind, Slot};
+use holdfast_core::body_prefix::REQUEST_BYTES_MAX;
+use holdfast_core::client::{Answer, Kind, Slot, Transfer};
 use holdfast_core::error::{Code, Error as CoreError};
+use holdfast_core::headers::HEADERS_BYTES_MAX;
 use holdfast_core::ids::{ObjectName, OpId, Partition};
 use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_proto::v1;
+use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::client::Client;
@@ -19,12 +22,13 @@ use crate::error::Error;
 use crate::get::{self, GetOptions, Object};
 use crate::object::ObjectInfo;
 use crate::put::{self, PutOp, PutOptions};
+use crate::queue::Timeout;
 use crate::wire;
 
 /// Items of one request: enough to hide a round trip, few enough that a hedge repeats little.
 const BATCH_ITEMS_MAX: usize = 100;
-/// Body bytes of one request.
-const BATCH_BYTES_MAX: usize = 1 << 20;
+/// More than the op id, hash, condition and framing of a put take.
+const FIXED_FIELDS_BYTES_MAX: usize = 256;
 /// Requests (batches, then leftovers) under way at the same time.
 const PARALLEL_MAX: usize = 16;
 
@@ -39,6 +43,14 @@ pub struct PutItem {
     pub body: Bytes,
     /// How.
     pub options: PutOptions,
+}
+
+impl PutItem {
+    fn request_bytes_max(&self) -> usize {
+        let Self { bucket, key, body, options } = self;
+        let metadata: usize = options.metadata.iter().map(|(name, value)| name.len() + value.len() + 9).sum();
+        FIXED_FIELDS_BYTES_MAX + bucket.len() + key.len() + options.content_type.len() + metadata + body.len()
+    }
 }
 
 /// One of many gets.
@@ -67,6 +79,11 @@ impl Client {
     /// Puts each. Results in the order of the items; one that fails does not touch the others.
     pub async fn put_many(&self, items: Vec<PutItem>) -> Vec<Result<ObjectInfo, Error>> {
         let (items, begun) = (&items, Instant::now());
+        if let Err(error) =
+            self.check_object_headers(items.iter().filter_map(|item| item.options.timeout).max()).await
+        {
+            return items.iter().map(|item| Err(put::unsent(error.clone(), item.options.op_id))).collect();
+        }
         let (results, good) = checked(items.iter().map(|item| (&item.bucket, &item.key)));
         let mut groups: BTreeMap<usize, Batch> = BTreeMap::new();
         let (large, small): (Batch, Batch) =
@@ -75,13 +92,14 @@ impl Client {
             let leader = self.state().router.leader(partition);
             groups.entry(leader.map_or(usize::MAX, Slot::index)).or_default().push((at, partition));
         }
-        let sizes = |at: usize| items[at].body.len();
+        let headers = if self.object_headers.is_some() { HEADERS_BYTES_MAX } else { 0 };
+        let sizes = |at: usize| items[at].request_bytes_max() + headers;
         let batches = groups.into_values().flat_map(|group| batches(group, sizes));
         let batches = batches.chain(large.into_iter().map(|entry| vec![entry])).collect();
         let alone = |at: usize, op_id, doubtful| async move {
             let PutItem { bucket, key, body, mut options } = items[at].clone();
             let pinned = options.op_id.is_some();
-            options.timeout = Some(self.left(begun, options.timeout));
+            options.timeout = Some(self.left(begun, options.timeout).time);
             let op = PutOp { op_id, doubtful: doubtful || pinned, pinned };
             self.put_op(&bucket, &key, body, options, op).await
         };
@@ -94,15 +112,31 @@ impl Client {
         let (results, good) = checked(items.iter().map(|item| (&item.bucket, &item.key)));
         let alone = |at: usize, _, _| async move {
             let GetItem { bucket, key, mut options } = items[at].clone();
-            options.timeout = Some(self.left(begun, options.timeout));
-            self.get(&bucket, &key, options).await
+            options.timeout = Some(self.left(begun, options.timeout).time);
+            self.get_alone(&bucket, &key, options).await
         };
-        settle(results, batches(good, |_| 0), |batch| self.get_batch(items, batch, begun), alone).await
+        settle(results, batches(good, |_| 0), |batch| self.get_batch(items, batch, begun, 0), alone).await
+    }
+
+    /// Gets those with small bodies in one request. `None`: that item has to be asked for by itself.
+    pub(crate) async fn get_small(&self, items: &[GetItem], body_bytes_max: u32) -> Results<Object> {
+        let (mut results, good) = checked(items.iter().map(|item| (&item.bucket, &item.key)));
+        for (at, step) in self.get_batch(items, good, Instant::now(), body_bytes_max).await {
+            if let Step::Done(result) = step {
+                results[at] = Some(result);
+            }
+        }
+        results
     }
 
     /// Of an item's time, what is left since the call began.
-    fn left(&self, begun: Instant, timeout: Option<Duration>) -> Duration {
-        self.timeout_or(timeout).saturating_sub(begun.elapsed())
+    pub(crate) fn left(&self, begun: Instant, timeout: Option<Duration>) -> Timeout {
+        let timeout = self.timeout_or(timeout);
+        if timeout.is_stall {
+            timeout
+        } else {
+            Timeout { time: timeout.time.saturating_sub(begun.elapsed()), ..timeout }
+        }
     }
 
     async fn put_batch(
@@ -124,7 +158,7 @@ impl Client {
             let PutItem { bucket, key, body, options } = items[*at].clone();
             let given = options.op_id.is_some();
             let name = ObjectName::new(&bucket, &key).expect("only items with good names are in a batch");
-            let message = put::to_wire(&name, body, options);
+            let message = put::to_wire(self, &name, body, options);
             v1::PutRequest { op_id: Bytes::copy_from_slice(&op_id.to_bytes()), retry: given, ..message }
         });
         let message = Arc::new(v1::PutManyRequest { puts: puts.collect() });
@@ -133,7 +167,7 @@ impl Client {
             kind: Kind::Mutation,
             partition: batch.first().map(|(_, partition)| *partition),
             chunk: None,
-            body_bytes: message.puts.iter().map(|put| put.body.len()).sum(),
+            transfer: Transfer::Up(message.encoded_len() as u64),
             work_ms: 0,
             timeout,
             op_id: Some(OpId::default()),
@@ -141,7 +175,7 @@ impl Client {
             pinned: false,
         };
         let Driven { result, attempts, .. } =
-            drive(self, call, |attempt| send_puts(attempt, message.clone())).await;
+            drive(self, call, move |attempt| send_puts(attempt, message.clone())).await;
         let results = match result {
             Ok(results) => results,
             Err(error) => {
@@ -160,15 +194,21 @@ impl Client {
         batch.iter().map(|(at, _)| *at).zip(steps).collect()
     }
 
-    async fn get_batch(&self, items: &[GetItem], batch: Batch, begun: Instant) -> Vec<(usize, Step<Object>)> {
+    async fn get_batch(
+        &self,
+        items: &[GetItem],
+        batch: Batch,
+        begun: Instant,
+        body_bytes_max: u32,
+    ) -> Vec<(usize, Step<Object>)> {
         let gets = batch.iter().map(|(at, _)| {
             let GetItem { bucket, key, options } = &items[*at];
             get::to_wire(bucket, key, options)
         });
-        let message = v1::GetManyRequest { gets: gets.collect() };
+        let message = v1::GetManyRequest { gets: gets.collect(), body_bytes_max };
         let timeout = longest(batch.iter().map(|(at, _)| self.left(begun, items[*at].options.timeout)));
-        let call = Call::read(None, timeout);
-        let driven = drive(self, call, |attempt| send_gets(attempt, message.clone())).await;
+        let call = Call { transfer: Transfer::Down(0), ..Call::read(None, timeout) };
+        let driven = drive(self, call, move |attempt| send_gets(attempt, message.clone())).await;
         let part = |((at, _), step): (&(usize, Partition), Step<Object>)| match step {
             Step::Done(whole) => (*at, Step::Done(whole.and_then(|whole| items[*at].options.part_of(whole)))),
             alone @ Step::Alone(..) => (*at, alone),
@@ -264,7 +304,7 @@ fn batches(group: Batch, bytes: impl Fn(usize) -> usize) -> Vec<Batch> {
                 batch.push(entry);
             }
             _ => {
-                room = BATCH_BYTES_MAX.saturating_sub(size);
+                room = REQUEST_BYTES_MAX.saturating_sub(size);
                 batches.push(vec![entry]);
             }
         }
@@ -272,8 +312,11 @@ fn batches(group: Batch, bytes: impl Fn(usize) -> usize) -> Vec<Batch> {
     batches
 }
 
-fn longest(timeouts: impl Iterator<Item = Duration>) -> Duration {
-    timeouts.max().unwrap_or_default()
+fn longest(timeouts: impl Iterator<Item = Timeout>) -> Timeout {
+    timeouts.fold(Timeout { time: Duration::ZERO, is_stall: true }, |all, one| Timeout {
+        is_stall: all.is_stall && one.is_stall,
+        ..all.max(one.time)
+    })
 }
 
 type Results<T> = Vec<Option<Result<T, Error>>>;

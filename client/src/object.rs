@@ -20,6 +20,8 @@ pub struct ObjectInfo {
     pub content_type: String,
     /// The user's own names and values.
     pub metadata: BTreeMap<String, String>,
+    /// The HTTP headers that it is served with: see [`Client::with_object_headers`](crate::Client::with_object_headers).
+    pub headers: BTreeMap<String, String>,
     /// BLAKE3 of the body: what `b3sum` prints.
     pub hash: [u8; 32],
     /// When it was written, in Unix milliseconds, by a node's clock. For people, never for order.
@@ -40,6 +42,7 @@ impl ObjectInfo {
             size: info.size,
             content_type: info.content_type,
             metadata: info.metadata,
+            headers: info.headers,
             hash: hash_from_slice(&info.hash)?,
             modified_unix_ms: info.modified_unix_ms,
         })

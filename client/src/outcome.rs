@@ -33,7 +33,7 @@ impl Client {
             key: key.to_owned(),
             op_id: Bytes::copy_from_slice(&op_id.to_bytes()),
         };
-        drive(self, call, |attempt| send(attempt, message.clone())).await.result
+        drive(self, call, move |attempt| send(attempt, message.clone())).await.result
     }
 }
 

@@ -17,6 +17,7 @@ use tower::ServiceExt as _;
 use tower::util::BoxCloneSyncService;
 
 use crate::connect::{BoxIo, NodeChannel};
+use crate::proxy;
 
 /// While a large request goes out, it is looked so often whether its connection takes bytes.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -31,12 +32,19 @@ pub(crate) struct Progress {
     last_ms: Arc<AtomicU64>,
     /// Its request takes long to send.
     is_large: bool,
+    /// Bytes of its answer so far.
+    received: Arc<AtomicU64>,
 }
 
 impl Progress {
     /// Of a request with so many bytes.
     pub(crate) fn new(start: Instant, bytes: usize) -> Self {
-        Self { start, last_ms: Arc::default(), is_large: bytes as u64 >= LARGE_BODY_BYTES }
+        Self {
+            start,
+            last_ms: Arc::default(),
+            received: Arc::default(),
+            is_large: bytes as u64 >= LARGE_BODY_BYTES,
+        }
     }
 
     /// Waits for an answer. Until it comes, what goes out on the line is taken for a sign of life of a large request.
@@ -57,6 +65,10 @@ impl Progress {
         Some(self.last_ms.load(Ordering::Relaxed)).filter(|ms| *ms > 0)
     }
 
+    pub(crate) fn received_bytes(&self) -> u64 {
+        self.received.load(Ordering::Relaxed)
+    }
+
     fn note(&self) {
         let ms = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.last_ms.store(ms, Ordering::Relaxed);
@@ -64,17 +76,22 @@ impl Progress {
 }
 
 /// The same channel, which notes what comes for requests that carry a [`Progress`]. `line`: what goes out on its
-/// connection.
-pub(crate) fn watched(channel: NodeChannel, line: Progress) -> NodeChannel {
+/// connection. `base`: the path of its endpoint.
+pub(crate) fn watched(channel: NodeChannel, line: Progress, base: Arc<str>) -> NodeChannel {
     let call = move |request: Request<Body>| {
-        let (channel, line) = (channel.clone(), line.clone());
+        let (channel, line, base) = (channel.clone(), line.clone(), base.clone());
         let progress = request.extensions().get::<Progress>().cloned();
         async move {
+            let request = proxy::fitted(request, &base).await?;
             let Some(progress) = progress else { return channel.oneshot(request).await };
-            let response: Response<Body> = progress.until(&line, channel.oneshot(request)).await?;
+            let response: Response<Body> =
+                proxy::checked(progress.until(&line, channel.oneshot(request)).await?)?;
             progress.note();
             Ok(response.map(|body| {
                 Body::new(body.map_frame(move |frame| {
+                    progress
+                        .received
+                        .fetch_add(frame.data_ref().map_or(0, |data| data.len() as u64), Ordering::Relaxed);
                     progress.note();
                     frame
                 }))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream;
-use holdfast_core::client::{Answer, Kind};
+use holdfast_core::client::{Answer, Kind, SMALL_BODY_BYTES, Transfer};
 use holdfast_core::condition::Condition;
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::BODY_BYTES_MAX;
@@ -16,13 +16,14 @@ use tonic::{Response, Status};
 use crate::client::Client;
 use crate::drive::{Attempt, Attempted, Call, drive};
 use crate::error::Error;
+use crate::many::PutItem;
 use crate::object::ObjectInfo;
 use crate::wire;
 
 /// How an object is written. [`Default`] is right for most.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PutOptions {
-    /// Media type; empty: `application/octet-stream`.
+    /// Media type; empty: the node guesses it from the key's extension.
     pub content_type: String,
     /// The user's own names and values: names of `a-z 0-9 - _ .`, at most 2048 bytes together.
     pub metadata: BTreeMap<String, String>,
@@ -57,12 +58,29 @@ impl Client {
         bucket: &str,
         key: &str,
         body: impl Into<Bytes>,
-        options: PutOptions,
+        mut options: PutOptions,
     ) -> Result<ObjectInfo, Error> {
-        let given = options.op_id;
+        let (body, given): (Bytes, _) = (body.into(), options.op_id);
+        if self.object_headers.is_some() {
+            let begun = tokio::time::Instant::now();
+            self.check_object_headers(options.timeout).await.map_err(|error| unsent(error, given))?;
+            if body.len() <= BODY_BYTES_MAX {
+                options.timeout = Some(self.left(begun, options.timeout).time);
+            }
+        }
+        let single = self.single::<PutItem>();
+        if single.is_none()
+            && (body.len() as u64) < SMALL_BODY_BYTES
+            && self.object_headers.is_none()
+            && self.timeout_or(options.timeout).is_stall
+        {
+            return self
+                .coalesced(PutItem { bucket: bucket.to_owned(), key: key.to_owned(), body, options })
+                .await?;
+        }
         let op_id = given.unwrap_or_else(|| self.fresh_op_id());
         let op = PutOp { op_id, doubtful: given.is_some(), pinned: given.is_some() };
-        self.put_op(bucket, key, body.into(), options, op).await
+        self.put_op(bucket, key, body, options, op).await
     }
 
     pub(crate) async fn put_op(
@@ -84,21 +102,31 @@ impl Client {
             kind: Kind::Mutation,
             partition: Some(name.partition()),
             chunk: None,
-            body_bytes: body.len(),
+            transfer: Transfer::Up(body.len() as u64),
             work_ms: 0,
             timeout: self.timeout_or(options.timeout),
             op_id: Some(op.op_id),
             doubtful: op.doubtful,
             pinned: op.pinned,
         };
-        let message = to_wire(&name, body, options);
-        let send = |attempt: Attempt| send(attempt, message.clone());
+        let message = to_wire(self, &name, body, options);
+        let send = move |attempt: Attempt| send(attempt, message.clone());
         drive(self, call, send).await.result
     }
 }
 
+/// The error of a put that was not sent now. Under an op id that the caller has `given`, it may have been before.
+pub(crate) fn unsent(error: Error, given: Option<OpId>) -> Error {
+    if given.is_some() { error.in_doubt().with_op_id(given) } else { error }
+}
+
 /// The request, but for the op id and `retry`, which each attempt sets. Hashes the body.
-pub(crate) fn to_wire(name: &ObjectName, body: Bytes, options: PutOptions) -> v1::PutRequest {
+pub(crate) fn to_wire(
+    client: &Client,
+    name: &ObjectName,
+    body: Bytes,
+    options: PutOptions,
+) -> v1::PutRequest {
     v1::PutRequest {
         bucket: name.bucket.as_str().to_owned(),
         key: name.key.as_str().to_owned(),
@@ -106,6 +134,7 @@ pub(crate) fn to_wire(name: &ObjectName, body: Bytes, options: PutOptions) -> v1
         condition: condition_to_wire(options.condition),
         content_type: options.content_type,
         metadata: options.metadata,
+        headers: client.headers_to_store(),
         hash: Bytes::copy_from_slice(blake3::hash(&body).as_bytes()),
         retry: false,
         to_life: None,

@@ -81,7 +81,8 @@ impl Scrub {
     /// Has the nodes begin that have not heard of this request, and tells how far all are. Call it until
     /// [`ScrubStatus::is_sound`]: a node that starts again forgets it. Errors: no node answers, or it has no layout.
     pub async fn ask(&self) -> Result<ScrubStatus, Error> {
-        let send = |attempt| send(attempt, v1::ScrubRequest { id: self.id });
+        let id = self.id;
+        let send = move |attempt| send(attempt, v1::ScrubRequest { id });
         drive(&self.client, Call::read(None, self.client.timeout_or(None)), send).await.result
     }
 }

@@ -40,6 +40,10 @@ pub struct ClusterStatus {
     pub moves_left_ms: u64,
     /// Copies that each object is to have; 0: there is no layout yet.
     pub replication: u32,
+    /// What all nodes support: 1 for the first release, 2 with stored headers.
+    pub feature_level: u32,
+    /// Why the registry refuses writes, if it does.
+    pub registry_alarm: Option<String>,
 }
 
 /// One node.
@@ -181,5 +185,7 @@ fn from_wire(status: v1::StatusResponse) -> Result<ClusterStatus, Error> {
         moved: status.moved,
         moves_left_ms: status.moves_left_ms,
         replication: status.replication,
+        feature_level: status.feature_level.max(1),
+        registry_alarm: Some(status.registry_alarm).filter(|alarm| !alarm.is_empty()),
     })
 }

@@ -50,6 +50,10 @@ fn judge(status: &Status) -> (Answer, CoreError) {
         return (Answer::NotSent, CoreError::owned(Code::Unavailable, message));
     }
     match status.code() {
+        // The proxy does not say what its limit is.
+        _ if message == crate::proxy::TOO_LARGE => {
+            (Answer::Foreign, CoreError::owned(Code::TooLarge(0), message))
+        }
         // Said before anything is done. Nodes have more to say when they refuse something.
         tonic::Code::Unimplemented
         | tonic::Code::InvalidArgument

@@ -9,13 +9,17 @@
 extern crate alloc;
 
 pub mod background;
+pub mod body_prefix;
 pub mod byte_range;
 pub mod client;
 pub mod condition;
 pub mod error;
+pub mod feature_level;
 pub mod hash_tree;
+pub mod headers;
 pub mod history;
 pub mod ids;
+pub mod incarnation;
 pub mod listing;
 pub mod partition_set;
 pub mod placement;

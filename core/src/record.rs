@@ -53,6 +53,8 @@ pub struct Object {
     pub content_type: String,
     /// The user's own names and values.
     pub metadata: BTreeMap<String, String>,
+    /// HTTP headers that it is served with: see [`crate::headers`].
+    pub headers: BTreeMap<String, String>,
     /// BLAKE3 of the body.
     pub hash: [u8; 32],
     /// When the write was decided, by the clock of the node that led: for people only, never for order.

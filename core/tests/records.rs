@@ -16,6 +16,7 @@ fn object(body: Option<Bytes>) -> Record {
         size: 3,
         content_type: "text/plain".to_string(),
         metadata: BTreeMap::new(),
+        headers: BTreeMap::new(),
         hash: [0; 32],
         modified_unix_ms: 1,
         upload: None,

@@ -9,7 +9,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{EtcdSettings, RegistrySettings, Settings};
+use crate::config::{EtcdSettings, RegistrySettings, Settings, warnings};
 use crate::env::{Env, Net as _, real};
 use crate::http::CONNECTIONS_MAX;
 use crate::logging::start_logging;
@@ -26,6 +26,10 @@ const BLOCKING_THREADS_MAX: usize = 64;
 /// Runs a node until it is told to stop by SIGTERM or SIGINT. Errors are for people.
 pub fn run_node(settings: &Settings) -> Result<(), String> {
     start_logging(settings.log_format, &settings.log)?;
+    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for warning in warnings(settings, variables) {
+        tracing::warn!("{warning}");
+    }
     allow_connections();
     let mut builder = match settings.worker_threads {
         // One thread needs no scheduler that shares work out.
@@ -49,6 +53,7 @@ async fn run(settings: &Settings) -> Result<(), String> {
     let folder = settings.data_dir.display();
     let env = real::env(settings.data_dir.clone())
         .map_err(|error| format!("the data folder {folder} cannot be made: {error}"))?;
+    real::check_writable(&settings.data_dir)?;
     let capacity = capacity(settings)?;
     let registry = registry_store(settings, &env)?;
     serve(env, registry, settings, capacity, stop).await.map_err(|error| error.to_string())
@@ -95,11 +100,17 @@ fn allow_connections() {
     }
 }
 
-/// The first SIGTERM or SIGINT asks for a stop, the second ends the process at once.
+/// The first SIGTERM or SIGINT asks for a stop, the second ends the process at once. SIGHUP is ignored.
 fn stop_on_signals() -> io::Result<CancellationToken> {
     let stop = CancellationToken::new();
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut hangup = signal(SignalKind::hangup())?;
+    tokio::spawn(async move {
+        while hangup.recv().await.is_some() {
+            tracing::info!("SIGHUP ignored: settings are read only at start");
+        }
+    });
     let asked = stop.clone();
     tokio::spawn(async move {
         for exit in [false, true] {

@@ -2,6 +2,7 @@
 //! and disk as parameters, so that the simulator runs the same code.
 
 mod checked_file;
+mod claim;
 pub mod cli;
 pub mod config;
 mod counted;
@@ -10,6 +11,7 @@ pub mod env;
 pub mod http;
 pub mod launch;
 pub mod logging;
+mod media_type;
 pub mod metrics;
 pub mod pace;
 pub mod page;

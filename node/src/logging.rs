@@ -3,12 +3,14 @@
 use std::io::IsTerminal as _;
 
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
 
 use crate::config::LogFormat;
 
 /// Starts logging for the process. Errors when `filter` cannot be understood, or when it was started before.
 pub fn start_logging(format: LogFormat, filter: &str) -> Result<(), String> {
-    let filter = EnvFilter::try_new(filter).map_err(|error| {
+    let (directives, unknown) = directives(filter);
+    let filter = EnvFilter::try_new(directives).map_err(|error| {
         format!(
             "the log filter {filter:?} cannot be understood ({error}): write info, or info,node::peer=debug"
         )
@@ -21,5 +23,50 @@ pub fn start_logging(format: LogFormat, filter: &str) -> Result<(), String> {
         LogFormat::Text => builder.try_init(),
         LogFormat::Json => builder.json().flatten_event(true).try_init(),
     };
-    started.map_err(|error| format!("logging cannot be started: {error}"))
+    started.map_err(|error| format!("logging cannot be started: {error}"))?;
+    for word in unknown {
+        tracing::error!(
+            "log: {word:?} is not a level (off, error, warn, info, debug, trace), so it is taken for a module"
+        );
+    }
+    Ok(())
+}
+
+/// The filter in tracing's spelling, and its words that are neither a level nor one of our modules. tracing takes such a
+/// word for a module, which alone would silence everything else.
+fn directives(filter: &str) -> (String, Vec<&str>) {
+    let (mut directives, mut unknown, mut has_level) = (Vec::new(), Vec::new(), false);
+    for directive in filter.split(',').map(str::trim).filter(|directive| !directive.is_empty()) {
+        let (module, level) = directive.split_at(directive.rfind('=').map_or(0, |at| at + 1));
+        let level = if level.eq_ignore_ascii_case("warning") { "warn" } else { level };
+        if module.is_empty() {
+            if level.parse::<LevelFilter>().is_ok() {
+                has_level = true;
+            } else if level != "node" && !level.contains([':', '[']) {
+                unknown.push(level);
+            }
+        }
+        directives.push(format!("{module}{level}"));
+    }
+    if !has_level && (directives.is_empty() || !unknown.is_empty()) {
+        directives.push("info".to_owned());
+    }
+    (directives.join(","), unknown)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_spelling_silences_the_log() {
+        for (typed, meant, unknown) in [
+            ("warning", "warn", &[][..]),
+            ("info, node::peer=WARNING", "info,node::peer=warn", &[]),
+            ("node::peer", "node::peer", &[]),
+            ("", "info", &[]),
+            ("off", "off", &[]),
+            ("verbose", "verbose,info", &["verbose"]),
+        ] {
+            assert_eq!(super::directives(typed), (meant.to_owned(), unknown.to_vec()));
+        }
+    }
 }

@@ -46,6 +46,8 @@ struct ClusterGauges {
     nodes: Family<StateLabels, Gauge>,
     layout_version: Gauge,
     registry_connected: Gauge,
+    registry_writable: Gauge,
+    feature_level: Gauge,
     moves_paused: Gauge,
     repairs: Gauge,
     moves_left_seconds: Gauge,
@@ -58,6 +60,13 @@ impl ClusterGauges {
         registry.register("layout_version", "The layout in force", self.layout_version.clone());
         let connected = self.registry_connected.clone();
         registry.register("registry_connected", "1 while the registry answers", connected);
+        let writable = self.registry_writable.clone();
+        registry.register(
+            "registry_writable",
+            "0 while the registry refuses writes, as over its space quota",
+            writable,
+        );
+        registry.register("feature_level", "The cluster's feature level", self.feature_level.clone());
         let paused = self.moves_paused.clone();
         registry.register("moves_paused", "1 while an operator wants nothing to move", paused);
         registry.register(
@@ -87,6 +96,8 @@ impl ClusterGauges {
         set(&self.nodes, "full", count(|node| node.full));
         self.layout_version.set(i64::try_from(status.layout_version).unwrap_or(i64::MAX));
         self.registry_connected.set(status.registry_connected.into());
+        self.registry_writable.set(status.registry_alarm.is_empty().into());
+        self.feature_level.set(status.feature_level.into());
         self.moves_paused.set(status.paused.into());
         self.repairs.set(status.repairs.into());
         self.moves_left_seconds.set(i64::try_from(status.moves_left_ms.div_ceil(1000)).unwrap_or(i64::MAX));

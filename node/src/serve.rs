@@ -1,29 +1,30 @@
 //! One node, from its opened environment to its stop: what `node serve` runs, and what the simulator runs too.
 //!
-//! Start: listen, open the store, follow the registry, start the engine, serve, register. Stop: the other way round.
+//! Start: listen, open the store, follow the registry, claim the node id, start the engine, serve, register. Stop: the
+//! other way round.
+
+mod health;
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use holdfast_core::error::Invalid;
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::sometimes;
-use holdfast_proto::DESCRIPTORS;
-use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
-use tonic_health::ServingStatus;
-use tonic_health::server::HealthReporter;
 
+use crate::claim::{Claim, check_predecessor, keep_gate};
 use crate::config::Settings;
 use crate::engine::{Engine, EngineParts};
 use crate::env::{Env, Listener, tasks};
 use crate::http::{ClientPort, StoreCheck, serve_connections};
 use crate::metrics::Metrics;
-use crate::peer::serve_peers;
+use crate::peer::{Holder, serve_peers};
 use crate::registry::{NodeEntry, Registration, Registry, RegistryStore, RegistryTiming};
 use crate::store::{OpenError, Store, StoreOptions};
 
@@ -70,6 +71,9 @@ pub enum ServeError {
          Only a node that is to join that other cluster, and whose objects nobody needs, is started with an empty --data-dir"
     )]
     OtherCluster(String),
+    /// Another process holds this node's id, or the cluster needs newer software.
+    #[error("{0}")]
+    Refused(String),
     /// The disk failed while the node ran.
     #[error("the store has failed, so this node stops: {0}. Restart it; replace the disk if it fails again")]
     StoreFailed(String),
@@ -127,21 +131,12 @@ async fn serve_once(
     if !settings.fsync {
         tracing::warn!("--no-fsync: a power loss takes acknowledged writes with it. For experiments only");
     }
+    let predecessor = check_predecessor(env, &settings.cluster).await;
     let clients = listen(env, &settings.client_listen, "client-listen").await?;
     let peers = listen(env, &settings.peer_listen, "peer-listen").await?;
     let addresses = addresses(settings, &*clients, &*peers)?;
 
-    let mut options = StoreOptions::new(&settings.cluster);
-    options.fsync = settings.fsync;
-    options.checkpoint_log_bytes = settings.checkpoint_log;
-    options.checkpoint_quiet = settings.checkpoint_quiet;
-    options.reserve_bytes = settings.reserve.unwrap_or(RESERVE_BYTES.min(capacity / 5));
-    options.mend = lives.mends;
-    // A disk that damages what was just written would keep its node busy with that alone.
-    options.mend_after = Some(if lives.mends { MENDS_EVERY } else { Duration::ZERO });
-    options.accept_unreadable = lives.accept_loss.load(Ordering::Relaxed);
-    options.integrity_errors = Arc::clone(&lives.damage);
-    let store = Store::open(env, options).await?;
+    let store = Store::open(env, store_options(settings, capacity, lives)).await?;
     if store.is_damaged() {
         // It has failed because of that, and says so again.
         drop(store.close().await);
@@ -151,7 +146,25 @@ async fn serve_once(
     let timing = RegistryTiming { lease_ttl: settings.lease_ttl, ..RegistryTiming::default() };
     let registry =
         Registry::start(registry_store, &settings.cluster, timing).map_err(ServeError::Registry)?;
-    let engine = Engine::start(EngineParts {
+    let holder = Holder {
+        peer_address: addresses.peer_address.clone(),
+        client_url: addresses.client_url.clone(),
+        ..Holder::default()
+    };
+    // Only now: a port or a folder that is in use is the better explanation.
+    let mut claim = match async {
+        predecessor?;
+        Claim::begin(env, &registry, me, holder).await
+    }
+    .await
+    {
+        Ok(claim) => claim,
+        Err(reason) => {
+            drop(store.close().await);
+            return Err(ServeError::Refused(reason));
+        }
+    };
+    let parts = EngineParts {
         env: env.clone(),
         cluster: settings.cluster.clone(),
         store: store.clone(),
@@ -164,8 +177,8 @@ async fn serve_once(
         scrub_every: settings.scrub_every,
         accept_loss: Arc::clone(&lives.accept_loss),
         patience: settings.patience,
-    })
-    .map_err(ServeError::Layout)?;
+    };
+    let engine = Engine::start_behind(parts, claim.gate.clone()).map_err(ServeError::Layout)?;
 
     let entry = NodeEntry {
         client_url: addresses.client_url,
@@ -175,9 +188,10 @@ async fn serve_once(
         software_version: env!("CARGO_PKG_VERSION").to_owned(),
         started_unix_ms,
         full: store.is_full(),
+        features: FeatureLevel::SUPPORTED,
     };
     let running = Running::start(env, clients, peers, &engine, &store, settings);
-    let registration = registry.register(me, &entry).map_err(ServeError::Registry)?;
+    entry.encode().map_err(ServeError::Registry)?;
     tracing::info!(
         node = %me,
         clients = entry.client_url,
@@ -185,16 +199,45 @@ async fn serve_once(
         zone = entry.zone,
         "serving"
     );
+    let (gate, mut registration) = (claim.gate.clone(), None);
+    let registered = async {
+        claim.confirm().await.map_err(ServeError::Refused)?;
+        let registration = registration.insert(registry.register(me, &entry).map_err(ServeError::Registry)?);
+        tokio::join!(tell_room(registration, entry, &store), claim.renew());
+        Ok(())
+    };
     let ended = tokio::select! {
         ended = running.until(stop, &store) => ended,
         () = engine.until_astray() => Err(ServeError::OtherCluster(settings.cluster.clone())),
-        () = tell_room(&registration, entry, &store) => Ok(()),
+        reason = gate.refused.wait() => Err(ServeError::Refused(reason.clone())),
+        ended = registered => ended,
+        () = keep_gate(env, &gate) => Ok(()),
     };
     tracing::info!("stopping");
     let grace = if ended.is_err() { settings.stop_grace.min(FAILED_GRACE_MAX) } else { settings.stop_grace };
     running.stop(registration, &engine, &store, grace).await;
+    match &ended {
+        Ok(()) => claim.end().await,
+        Err(ServeError::Refused(_)) => claim.withdraw().await,
+        Err(_) => {}
+    }
+    close(&store).await;
     tracing::info!("stopped");
     if ended.is_err() && store.is_damaged() { Ok(Ended::Damaged) } else { ended.map(|()| Ended::Stopped) }
+}
+
+fn store_options(settings: &Settings, capacity: u64, lives: &Lives) -> StoreOptions {
+    let mut options = StoreOptions::new(&settings.cluster);
+    options.fsync = settings.fsync;
+    options.checkpoint_log_bytes = settings.checkpoint_log;
+    options.checkpoint_quiet = settings.checkpoint_quiet;
+    options.reserve_bytes = settings.reserve.unwrap_or(RESERVE_BYTES.min(capacity / 5));
+    options.mend = lives.mends;
+    // A disk that damages what was just written would keep its node busy with that alone.
+    options.mend_after = Some(if lives.mends { MENDS_EVERY } else { Duration::ZERO });
+    options.accept_unreadable = lives.accept_loss.load(Ordering::Relaxed);
+    options.integrity_errors = Arc::clone(&lives.damage);
+    options
 }
 
 /// Tells the other nodes when there is no room for new objects here, and when there is again. Never returns.
@@ -250,7 +293,7 @@ fn addresses(
 struct Running {
     clients: JoinHandle<()>,
     peers: JoinHandle<()>,
-    health: JoinHandle<()>,
+
     stop_clients: CancellationToken,
     stop_peers: CancellationToken,
 }
@@ -269,7 +312,7 @@ impl Running {
         metrics.register_store(store.clone());
         let help = "Chunks that came over the network without their hash";
         metrics.register(|registry| registry.register("wrong_chunks", help, engine.wrong_chunks()));
-        let (extra, health) = extra_services(engine);
+        let extra = health::services(engine.readiness(), stop_clients.clone());
         let checked = store.clone();
         let store_check: StoreCheck = Arc::new(move || match checked.failed() {
             None => Ok(()),
@@ -294,7 +337,7 @@ impl Running {
         ));
         let peers =
             tasks::spawn(serve_peers(peers, engine.identity(), Arc::new(engine.clone()), stop_peers.clone()));
-        Self { clients, peers, health, stop_clients, stop_peers }
+        Self { clients, peers, stop_clients, stop_peers }
     }
 
     /// Until somebody asks for a stop, or the store fails.
@@ -310,9 +353,8 @@ impl Running {
         }
     }
 
-    /// Nobody new, finish what is in flight, hand over, close.
-    async fn stop(self, registration: Registration, engine: &Engine, store: &Store, grace: Duration) {
-        self.health.abort();
+    /// Nobody new, finish what is in flight, hand over.
+    async fn stop(self, registration: Option<Registration>, engine: &Engine, store: &Store, grace: Duration) {
         self.stop_clients.cancel();
         let clients = self.clients.abort_handle();
         let over = async {
@@ -325,7 +367,7 @@ impl Running {
         // They keep to the settings' grace by themselves, which may be longer. The registry may be away: its own
         // deadline is no reason to keep the node up.
         tokio::select! {
-            _ = async { tokio::join!(self.clients, registration.deregister()) } => {}
+            _ = async { tokio::join!(self.clients, OptionFuture::from(registration.map(Registration::deregister))) } => {}
             () = over => clients.abort(),
         }
         engine.leave();
@@ -335,49 +377,15 @@ impl Running {
         if timeout(PEERS_STOP_MAX, self.peers).await.is_err() {
             abort.abort();
         }
-        // One that is to be mended is opened again at once.
-        let patience = if store.is_damaged() { Duration::MAX } else { CLOSE_MAX };
-        match timeout(patience, store.close()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(%error, "the store was not closed cleanly"),
-            Err(_) => tracing::error!("the store takes too long to close: what is in its log is safe"),
-        }
     }
 }
 
-/// gRPC health and reflection. The task keeps the health's answer true.
-fn extra_services(engine: &Engine) -> (Routes, JoinHandle<()>) {
-    let (reporter, health) = tonic_health::server::health_reporter();
-    (reflection().clone().add_service(health), tasks::spawn(report_health(engine.readiness(), reporter)))
-}
-
-/// gRPC reflection. Its answers are worked out once: simulated nodes start by the thousand.
-fn reflection() -> &'static Routes {
-    static ROUTES: OnceLock<Routes> = OnceLock::new();
-    ROUTES.get_or_init(|| {
-        let reflect = || {
-            tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(DESCRIPTORS)
-        };
-        match (reflect().build_v1(), reflect().build_v1alpha()) {
-            (Ok(v1), Ok(v1alpha)) => Routes::new(v1).add_service(v1alpha),
-            (Err(error), _) | (_, Err(error)) => {
-                tracing::error!(%error, "no gRPC reflection");
-                Routes::default()
-            }
-        }
-    })
-}
-
-async fn report_health(mut readiness: watch::Receiver<bool>, reporter: HealthReporter) {
-    loop {
-        let ready = *readiness.borrow_and_update();
-        let status = if ready { ServingStatus::Serving } else { ServingStatus::NotServing };
-        for service in ["", "holdfast.v1.Objects", "holdfast.v1.Cluster"] {
-            reporter.set_service_status(service, status).await;
-        }
-        tracing::info!(ready, "readiness changed");
-        if readiness.changed().await.is_err() {
-            return;
-        }
+async fn close(store: &Store) {
+    // One that is to be mended is opened again at once.
+    let patience = if store.is_damaged() { Duration::MAX } else { CLOSE_MAX };
+    match timeout(patience, store.close()).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => tracing::error!(%error, "the store was not closed cleanly"),
+        Err(_) => tracing::error!("the store takes too long to close: what is in its log is safe"),
     }
 }

@@ -31,6 +31,7 @@ fn object(body: &str) -> NewObject {
     NewObject {
         content_type: "text/plain".to_owned(),
         metadata: BTreeMap::new(),
+        headers: BTreeMap::new(),
         body: Bytes::copy_from_slice(body.as_bytes()),
         upload: None,
         hash: *blake3::hash(body.as_bytes()).as_bytes(),

@@ -76,6 +76,7 @@ impl Film {
         NewObject {
             content_type: "video/webm".to_owned(),
             metadata: BTreeMap::new(),
+            headers: BTreeMap::new(),
             body: Bytes::new(),
             upload: Some((upload, self.bytes.len() as u64)),
             hash: *blake3::hash(&self.bytes).as_bytes(),

@@ -350,7 +350,10 @@ async fn a_folder_of_a_newer_format_is_refused_unchanged() {
     disk.edit("identity", |bytes| *bytes = b"format: 99\nsomething: else\n".to_vec());
     let before = disk.contents();
     let error = open(&disk, large()).await.unwrap_err();
-    assert!(matches!(error, OpenError::NewerFormat { found: 99, newest: FORMAT }), "{error}");
+    assert!(
+        matches!(error, OpenError::NewerFormat { found: 99, newest: node::store::FORMAT_NEWEST }),
+        "{error}"
+    );
     assert_eq!(disk.contents(), before);
 }
 

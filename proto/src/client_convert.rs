@@ -2,6 +2,7 @@
 
 use holdfast_core::client::{Topology, TopologyNode};
 use holdfast_core::error::Invalid;
+use holdfast_core::feature_level::FeatureLevel;
 
 use crate::v1;
 
@@ -18,13 +19,15 @@ impl TryFrom<v1::TopologyResponse> for Topology {
                 life: node.life,
             })
         });
-        Self::from_parts(
+        let mut topology = Self::from_parts(
             answer.cluster,
             answer.layout_version,
             answer.partitions,
             answer.replication,
             nodes.collect::<Result<_, Invalid>>()?,
             &answer.placement,
-        )
+        )?;
+        topology.feature_level = FeatureLevel::new(answer.feature_level);
+        Ok(topology)
     }
 }

@@ -13,7 +13,11 @@ struct Need {
     package: &'static str,
 }
 
-const NEEDS: [Need; 3] = [
+const NEEDS: [Need; 7] = [
+    Need { programs: &["etcdctl"], package: "etcd-client" },
+    Need { programs: &["strace"], package: "strace" },
+    Need { programs: &["openssl"], package: "openssl" },
+    Need { programs: &["xz"], package: "xz-utils" },
     Need { programs: &["etcd"], package: "etcd-server" },
     Need { programs: &CHROMIUM_NAMES, package: "chromium" },
     Need { programs: &FIREFOX_NAMES, package: "firefox-esr" },

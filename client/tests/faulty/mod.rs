@@ -257,6 +257,7 @@ fn info(stored: &Stored) -> v1::ObjectInfo {
         version: stored.version.map(|version| version.to_text()).unwrap_or_default(),
         size: stored.put.body.len() as u64,
         content_type: stored.put.content_type.clone(),
+        headers: Default::default(),
         metadata: stored.put.metadata.clone(),
         hash: stored.put.hash.clone(),
         modified_unix_ms: 1,
@@ -482,6 +483,7 @@ impl Cluster for Peer {
         // Leaders take turns over the partitions.
         let placement = (0..1024u16).flat_map(|p| (0..3).flat_map(move |r| ((p + r) % 3).to_be_bytes()));
         Ok(Response::new(v1::TopologyResponse {
+            feature_level: 0,
             cluster: "test".into(),
             layout_version: 1,
             replication: 3,

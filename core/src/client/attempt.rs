@@ -14,6 +14,13 @@ pub(super) struct Attempt {
     pub(super) sent_ms: u64,
     /// The last sign of life: sending, or progress.
     pub(super) alive_ms: u64,
+    /// When its own bytes moved first and last; 0: never.
+    pub(super) first_moved_ms: u64,
+    pub(super) moved_ms: u64,
+    /// How long it was in transit, as far as that can be told.
+    pub(super) moving_ms: u64,
+    /// The most upload bytes that the client had in flight during it, its own included.
+    pub(super) shared_bytes: u64,
     /// Another attempt was sent since because this one is late.
     pub(super) late: bool,
     /// When its node refused it.

@@ -14,10 +14,14 @@
 //!    call [`Operation::on_time`] then; a newer one replaces it. Perform all effects of one event before the next.
 //! 4. [`Effect::Done`] is the last effect: abort what is still under way.
 //!
+//! For flow control, take a ticket from [`Router::flow`] before step 3, begin with [`Operation::begin_admitted`] once
+//! it is admitted, and release it after step 4.
+//!
 //! Times are milliseconds of any clock that never goes back. Randomness comes as a parameter.
 
 mod attempt;
 mod effect;
+mod flow;
 mod latency;
 mod op_clock;
 mod operation;
@@ -28,6 +32,8 @@ mod topology;
 #[cfg(test)]
 mod fixtures;
 #[cfg(test)]
+mod flow_steps;
+#[cfg(test)]
 mod large_body_steps;
 #[cfg(test)]
 mod operation_properties;
@@ -37,9 +43,10 @@ mod operation_steps;
 mod router_tests;
 
 pub use effect::{Answer, Effect, Ending, Failure, Kind, Spec};
+pub use flow::{Flow, SMALL_BODY_BYTES, Ticket, Transfer};
 pub use latency::LARGE_BODY_BYTES;
 pub use op_clock::OpClock;
-pub use operation::Operation;
+pub use operation::{Admitted, Operation};
 pub use policy::{COPIES_MS_MAX, Policy};
 pub use router::{Router, Slot};
 pub use topology::{NODES_MAX, REPLICATION_MAX, Topology, TopologyNode, URL_BYTES_MAX, check_url};

@@ -31,12 +31,32 @@ pub struct OpClock {
     told_unix_ms: u64,
     /// How far the own clock is ahead of a node's, if that is more than ids may be.
     early_ms: u64,
+    /// The wall clock minus the monotonic one, at its highest.
+    offset_ms: u64,
 }
 
 impl OpClock {
     /// One that trusts its clock.
     pub const fn new() -> Self {
-        Self { ahead_ms: 0, since_ms: 0, margin_ms: 0, floor: OpId(0), told_unix_ms: 0, early_ms: 0 }
+        Self {
+            ahead_ms: 0,
+            since_ms: 0,
+            margin_ms: 0,
+            floor: OpId(0),
+            told_unix_ms: 0,
+            early_ms: 0,
+            offset_ms: 0,
+        }
+    }
+
+    /// The wall clock `unix_ms` without its steps back, by the monotonic clock `now_ms`. Ids that went back would be
+    /// too old for the keys that this client has just written. A step of over a day is followed.
+    pub fn steady(&mut self, unix_ms: u64, now_ms: u64) -> u64 {
+        let offset_ms = unix_ms.saturating_sub(now_ms);
+        if offset_ms > self.offset_ms || self.offset_ms - offset_ms > AHEAD_MS_MAX {
+            self.offset_ms = offset_ms;
+        }
+        unix_ms + (self.offset_ms - offset_ms)
     }
 
     /// A node's clock shows this time, the own one `own_unix_ms`. Who is far behind makes ids by the node's, unless
@@ -80,6 +100,15 @@ impl OpClock {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_clock_that_steps_back_is_held_steady() {
+        let (mut clock, now, hour) = (OpClock::new(), 50 * 365 * AHEAD_MS_MAX, 3_600_000);
+        assert_eq!(clock.steady(now, 100), now);
+        assert_eq!(clock.steady(now - hour + 5, 105), now + 5);
+        assert_eq!(clock.steady(now + hour, 110), now + hour);
+        assert_eq!(clock.steady(now - 48 * hour, 120), now - 48 * hour);
+    }
 
     #[test]
     fn a_clock_that_is_behind_is_told_once() {

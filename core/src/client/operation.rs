@@ -7,11 +7,14 @@
 //!   is under way or was lost could arrive later, when the condition holds: so the refusal counts only from an
 //!   attempt that was sent as a retry, since the node then fences the operation before it refuses.
 
+mod timing;
+
 use alloc::vec::Vec;
+
+pub use timing::Admitted;
 
 use super::attempt::{Attempt, State};
 use super::effect::{Answer, Effect, Ending, Failure, Kind, Spec};
-use super::latency::LARGE_BODY_BYTES;
 use super::policy::COPIES_MS_MAX;
 use super::router::{Router, SILENCE_MS_MAX, Slot, Tried};
 use crate::error::Code;
@@ -22,13 +25,13 @@ use crate::sometimes;
 const EAGER_MAX: u32 = 4;
 /// Fresh op ids taken without a pause between them.
 const FRESH_EAGER_MAX: u32 = 1;
-/// How often an operation doubles the time that its body may take.
-const ALLOWANCE_DOUBLINGS_MAX: u32 = 10;
 
 /// An operation under way. Feed it what happens, perform what it says.
 #[derive(Clone, Debug)]
 pub struct Operation {
     spec: Spec,
+    /// `None`: it runs outside flow control.
+    admitted: Option<Admitted>,
     random: u64,
     attempts: Vec<Attempt>,
     /// What was sent before this operation began may have taken effect, under the op id of now.
@@ -73,8 +76,24 @@ impl Operation {
         random: u64,
         effects: &mut Vec<Effect>,
     ) -> Self {
+        Self::begin_admitted(spec, None, router, now_ms, random, effects)
+    }
+
+    /// The same under flow control. The edge must ask [`Router::refresh_due`] after each [`Self::on_time`].
+    pub fn begin_admitted(
+        mut spec: Spec,
+        admitted: Option<Admitted>,
+        router: &mut Router,
+        now_ms: u64,
+        random: u64,
+        effects: &mut Vec<Effect>,
+    ) -> Self {
+        if let Some(deadline_ms) = admitted.and_then(|admitted| admitted.deadline_ms(router, now_ms)) {
+            spec.deadline_ms = deadline_ms;
+        }
         let mut operation = Self {
             spec,
+            admitted,
             random,
             attempts: Vec::with_capacity(2),
             doubtful_before: spec.doubtful,
@@ -118,10 +137,16 @@ impl Operation {
         match answer {
             Answer::Ok | Answer::Unchanged => {
                 router.on_success(slot, &self.spec, took, now_ms);
+                if let Some(admitted) = self.admitted.filter(|_| attempt > 0) {
+                    router.flow().on_retried(admitted.ticket, sent_ms);
+                }
             }
             Answer::Refused(Code::Unavailable | Code::Timeout | Code::OutcomeUnknown) => {
                 self.attempts[at].refused_ms = Some(now_ms);
                 router.on_refused(slot, now_ms);
+                if let Some(admitted) = self.admitted {
+                    router.flow().park(admitted.ticket);
+                }
                 // It may have been meant for an earlier process of the node.
                 if *answer == Answer::Refused(Code::OutcomeUnknown) && !retry && router.policy().is_doubled {
                     router.on_outdated(slot, now_ms);
@@ -149,7 +174,7 @@ impl Operation {
         if self.done {
             // Who was silent until now would else keep the next operation waiting as long.
             for attempt in self.pending().copied().collect::<Vec<_>>() {
-                let silent_ms = now_ms.saturating_sub(attempt.alive_ms + self.allowance(router));
+                let silent_ms = now_ms.saturating_sub(attempt.alive_ms + self.allowance(&attempt, router));
                 if silent_ms >= SILENCE_MS_MAX {
                     sometimes!("an operation ends while a node has been silent for long");
                     self.tell_late(&attempt, router, now_ms);
@@ -165,6 +190,10 @@ impl Operation {
     pub fn on_progress(&mut self, attempt: u32, now_ms: u64) {
         if let Some(attempt) = usize::try_from(attempt).ok().and_then(|at| self.attempts.get_mut(at)) {
             attempt.alive_ms = attempt.alive_ms.max(now_ms);
+            if attempt.moved_ms == 0 {
+                attempt.first_moved_ms = now_ms;
+            }
+            attempt.moved_ms = attempt.moved_ms.max(now_ms);
         }
     }
 
@@ -348,7 +377,10 @@ impl Operation {
     /// The best node by those attempts that `counts`.
     fn choose_by(&self, router: &Router, counts: impl Fn(&Attempt) -> bool) -> Option<(Slot, u32)> {
         router.choose(self.spec.kind, self.spec.partition, self.spec.chunk.unwrap_or(self.random), |slot| {
-            let of = self.attempts.iter().filter(|attempt| attempt.slot == slot && counts(attempt));
+            let of = self
+                .attempts
+                .iter()
+                .filter(|attempt| router.url(attempt.slot) == router.url(slot) && counts(attempt));
             of.fold(Tried::NOT, |tried, attempt| Tried {
                 busy: tried.busy || attempt.state == State::Pending,
                 times: tried.times + 1,
@@ -361,7 +393,8 @@ impl Operation {
         if self.done {
             return;
         }
-        if now_ms >= self.spec.deadline_ms {
+        self.observe_link(router, now_ms);
+        if now_ms >= self.deadline_ms() {
             let doubtful = self.spec.kind == Kind::Mutation && self.doubtful();
             sometimes!(doubtful, "a client's deadline passes with a mutation that may have taken effect");
             sometimes!(self.spec.kind == Kind::Read, "a client's deadline passes with a read");
@@ -374,6 +407,7 @@ impl Operation {
             return self.finish(self.ending_at_deadline(), effects);
         }
         self.give_up_silent(router, now_ms, effects);
+        self.cancel_second_download(now_ms, effects);
         if let Some(ending) = self.early_ending(router) {
             return self.finish(ending, effects);
         }
@@ -406,21 +440,6 @@ impl Operation {
                 self.on_failed(false, router, now_ms);
             }
         }
-    }
-
-    /// When an attempt that keeps silent until then is given up.
-    fn patience_ends(&self, attempt: &Attempt, router: &Router) -> u64 {
-        let policy = router.policy();
-        let patience =
-            if self.is_crowded(router) { policy.hedge_ms_max } else { policy.attempt_silence_ms_max };
-        let silence = attempt.alive_ms + u64::from(patience);
-        // Nothing new can come of it, only the word that it had been carried out: that is waited for as long as a
-        // healthy node takes, and not at all of one that was silent for long.
-        let word = self.stale.map(|stale| {
-            let healthy = stale.since_ms.max(attempt.alive_ms) + router.hedge_ms(self.spec.kind);
-            healthy.min(router.silent_at_ms(attempt.slot, attempt.alive_ms))
-        });
-        word.map_or(silence, |word| word.min(silence)) + self.allowance(router)
     }
 
     /// Every attempt that may be under way is late, and there are nodes that were not asked: the oldest makes room. As
@@ -494,16 +513,6 @@ impl Operation {
         }
     }
 
-    /// When another attempt should be under way beside this one. Where hedges have become dear that is late, but never
-    /// so late that the other attempt has less time than this one: a hung node must not fail operations. Progress keeps
-    /// it away as ever.
-    fn late_at(&self, attempt: &Attempt, router: &Router) -> u64 {
-        let left = self.spec.deadline_ms.saturating_sub(attempt.alive_ms);
-        let late = number(self.attempts.iter().filter(|attempt| attempt.late).count());
-        let wait = router.hedge_ms_of(self.spec.kind, attempt.slot, attempt.alive_ms, late);
-        attempt.alive_ms + wait.saturating_add(self.allowance(router)).min(left / 2)
-    }
-
     fn send_wanted(&mut self, router: &mut Router, now_ms: u64, effects: &mut Vec<Effect>) {
         while number(self.pending().count()) < self.wanted && now_ms >= self.retry_at {
             let Some((slot, _)) = self.choose_by(router, |attempt| attempt.counts(now_ms)) else {
@@ -517,13 +526,15 @@ impl Operation {
             let doubtful = self.spec.kind == Kind::Mutation && self.doubtful();
             sometimes!(doubtful, "a client sends a mutation again that may have taken effect");
             // A copy of it could not be told from it.
-            let retry = doubtful || (router.policy().is_doubled && router.life(router.url(slot)) == 0);
+            let retry = doubtful
+                || (router.policy().is_doubled
+                    && (router.life(router.url(slot)) == 0 || self.may_arrive_late(router)));
             sometimes!(self.failures > 0 && !doubtful, "a client tries again what did not happen");
             effects.push(Effect::Send {
                 attempt: number(self.attempts.len()),
                 slot,
                 retry,
-                timeout_ms: self.spec.deadline_ms - now_ms,
+                timeout_ms: self.request_timeout_ms(router, now_ms),
             });
             self.attempts.push(Attempt {
                 slot,
@@ -531,6 +542,10 @@ impl Operation {
                 state: State::Pending,
                 sent_ms: now_ms,
                 alive_ms: now_ms,
+                first_moved_ms: 0,
+                moved_ms: 0,
+                moving_ms: 0,
+                shared_bytes: self.admitted.map_or(0, |_| router.flow().upload_bytes()),
                 late: false,
                 refused_ms: None,
             });
@@ -539,7 +554,10 @@ impl Operation {
 
     /// Says when something is due next, unless the edge knows.
     fn wake(&mut self, router: &Router, now_ms: u64, effects: &mut Vec<Effect>) {
-        let mut at = self.spec.deadline_ms;
+        let mut at = self.deadline_ms();
+        if self.admitted.is_some() {
+            at = at.min(now_ms + timing::POLL_MS);
+        }
         let mut newest = true;
         for attempt in self.attempts.iter().rev().filter(|attempt| attempt.state == State::Pending) {
             at = at.min(self.patience_ends(attempt, router));
@@ -562,18 +580,8 @@ impl Operation {
     }
 
     fn tell_late(&self, attempt: &Attempt, router: &mut Router, now_ms: u64) {
-        let silent_ms = now_ms.saturating_sub(attempt.alive_ms + self.allowance(router));
+        let silent_ms = now_ms.saturating_sub(attempt.alive_ms + self.allowance(attempt, router));
         router.on_late(attempt.slot, attempt.alive_ms, silent_ms, now_ms);
-    }
-
-    /// How much longer an attempt may take for its body, and for what is to be done with it. Twice as long after each
-    /// attempt: the line may be slower than is known, and copies of the body make it slower still.
-    fn allowance(&self, router: &Router) -> u64 {
-        let is_large = self.spec.body_bytes >= LARGE_BODY_BYTES;
-        let sent = self.attempts.iter().filter(|attempt| attempt.state != State::Nothing).count();
-        let again = if is_large { number(sent).saturating_sub(1) } else { 0 };
-        let doublings = again.min(ALLOWANCE_DOUBLINGS_MAX);
-        (router.upload_ms(self.spec.body_bytes) << doublings).saturating_add(self.spec.work_ms)
     }
 
     fn finish(&mut self, ending: Ending, effects: &mut Vec<Effect>) {

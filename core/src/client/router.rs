@@ -3,14 +3,19 @@
 //! Shared by all operations of a client. Health is this client's own experience; the registry's `live` flag only
 //! breaks ties. Nothing here is ever a reason not to try a node at all, only to try it later.
 
+mod link;
+mod refresh;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::effect::{Kind, Spec};
+use super::flow::Flow;
 use super::latency::{LARGE_BODY_BYTES, Latency, UploadRate};
 use super::policy::Policy;
-use super::topology::{NO_NODE, Topology, check_url};
+use super::topology::{NO_NODE, check_url};
 use crate::error::Invalid;
+use crate::feature_level::FeatureLevel;
 use crate::ids::{NodeId, Partition};
 use crate::sometimes;
 
@@ -25,6 +30,8 @@ impl Slot {
     }
 }
 
+/// Requests of one lane in flight at most: in a browser, which has six connections to a host, and elsewhere.
+const RUNNING_MAX: (usize, usize) = (16, 256);
 /// Addresses that a user may give.
 const SEEDS_MAX: usize = 64;
 /// Slots a router ever makes. More only when thousands of nodes came and went within one client's life: then it
@@ -57,6 +64,13 @@ pub struct Router {
     reads: Latency,
     mutations: Latency,
     uploads: UploadRate,
+    flow: Flow,
+    /// Only the user's addresses are used.
+    endpoints_only: bool,
+    /// The highest that a node of this cluster has reported.
+    feature_level: Option<FeatureLevel>,
+    /// When a node last refused an operation for want of others.
+    refused_ms: u64,
     hedge_tokens: u32,
     /// Given so far: see [`Peer::turn`].
     turns: u64,
@@ -85,6 +99,15 @@ struct Peer {
     /// Its process's number then; 0: not known.
     life: u64,
     heard_ms: u64,
+    reach: Reach,
+    /// When bytes of a slow transfer last moved to or from it.
+    slow_transfer_ms: u64,
+    /// An operation wants to know whether it hangs.
+    probe_wanted: bool,
+    /// No operation may ask for that again before this time.
+    probe_wanted_again_ms: u64,
+    /// When a probe last failed.
+    probe_failed_ms: u64,
     /// The longest that an operation waited for it, which another node has answered; since it was heard.
     waited_ms: u64,
     strikes: u8,
@@ -97,6 +120,17 @@ struct Peer {
     probe_at: u64,
     /// Times it became suspected, or a probe failed, since it last carried out an operation.
     level: u8,
+}
+
+/// Whether an address works from where this client runs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Reach {
+    /// The user has ruled it out.
+    Excluded,
+    /// It was learnt through a proxy and may be private: only probes go there.
+    Unverified,
+    Assumed,
+    Answered,
 }
 
 /// What the last topology said, in slots.
@@ -132,6 +166,10 @@ impl Router {
         }
         Ok(Self {
             uploads: UploadRate::new(policy.upload_bytes_per_s_first),
+            flow: Flow::new(if policy.is_doubled { RUNNING_MAX.0 } else { RUNNING_MAX.1 }),
+            endpoints_only: false,
+            feature_level: None,
+            refused_ms: 0,
             policy,
             peers,
             known: None,
@@ -159,7 +197,9 @@ impl Router {
 
     /// Which process is at this address, by the last topology; 0: not known.
     pub fn life(&self, url: &str) -> u64 {
-        self.peers.iter().find(|peer| peer.member && peer.url == url).map_or(0, |peer| peer.life)
+        let mut there = self.peers.iter().filter(|peer| peer.member && peer.url == url);
+        // Behind an address that several nodes advertise, any of them may get the request.
+        there.next().filter(|_| there.next().is_none()).map_or(0, |peer| peer.life)
     }
 
     /// The slot of a node that a topology named.
@@ -184,148 +224,33 @@ impl Router {
 
     /// The first replica of a partition that this client would write to: whom to send a batch to.
     pub fn leader(&self, partition: Partition) -> Option<Slot> {
-        self.replicas(partition).find(|slot| self.peers[slot.index()].rank() == 0)
+        self.replicas(partition)
+            .find(|slot| self.peers[slot.index()].rank() == 0 && self.peers[slot.index()].takes_calls())
+    }
+
+    /// The best address for a link to an object, among those that have answered this client.
+    pub fn answered(&self, partition: Partition) -> Option<Slot> {
+        let peer = |slot: &Slot| &self.peers[slot.index()];
+        let candidates = self.replicas(partition).chain(self.slots());
+        candidates
+            .filter(|slot| peer(slot).reach == Reach::Answered && peer(slot).of_use())
+            .min_by_key(|slot| peer(slot).rank())
+    }
+
+    /// From now on only the user's addresses are contacted, whatever the nodes advertise.
+    pub fn use_endpoints_only(&mut self) {
+        self.endpoints_only = true;
+        self.peers.iter_mut().filter(|peer| !peer.seed).for_each(|peer| peer.reach = Reach::Excluded);
+    }
+
+    /// The cluster's feature level, once a topology came.
+    pub fn feature_level(&self) -> Option<FeatureLevel> {
+        self.feature_level
     }
 
     /// The numbers it was made with.
     pub fn policy(&self) -> &Policy {
         &self.policy
-    }
-
-    /// Whether the topology is to be asked for now (at least [`Policy::refresh_ms`] old, or a suspected node is to be
-    /// probed), and of which node. The caller must report its end.
-    ///
-    /// Before any topology came, another node is asked beside one that lets the client wait for
-    /// [`Policy::read_hedge_ms_first`]: a browser's mutations wait for the first.
-    pub fn refresh_due(&mut self, now_ms: u64, random: u64) -> Option<Slot> {
-        self.forget_refreshes(now_ms);
-        let is_old = now_ms >= self.refresh_at.max(self.refresh_again_at);
-        let is_recent = |since: u64| now_ms < since + u64::from(self.policy.read_hedge_ms_first);
-        if let Some(slot) = self.outdated_by.take_if(|_| is_old)
-            && self.refreshing.iter().all(|&(asked, _)| asked != slot)
-        {
-            // Beside a question to one that may be silent.
-            self.refreshing.push((slot, now_ms));
-            return Some(slot);
-        }
-        if self.refreshing.iter().any(|&(_, since)| self.known.is_some() || is_recent(since)) {
-            return None;
-        }
-        let peer = |slot: &Slot| &self.peers[slot.index()];
-        let is_asked = |slot: Slot| self.refreshing.iter().any(|&(asked, _)| asked == slot);
-        let due = |slot: &Slot| {
-            let Peer { suspected, probe_at, .. } = *peer(slot);
-            suspected && peer(slot).of_use() && probe_at <= now_ms && !is_asked(*slot)
-        };
-        // Each in its turn: one that lets a probe wait would else be due again before the next.
-        let probe = self.slots().filter(due).min_by_key(|slot| peer(slot).probe_at);
-        // Before anything is known, a node that was not asked yet is the better guess.
-        let is_untried = |slot: Slot| !peer(&slot).suspected && !is_asked(slot);
-        // What has been due for longer comes first: a client that calls rarely would else ask a dead node for ever, and
-        // never learn where the others have gone.
-        let is_first = |slot: &Slot| !is_old || peer(slot).probe_at <= self.refresh_at;
-        let is_better =
-            |slot: &Slot| if self.known.is_some() { is_first(slot) } else { !self.slots().any(is_untried) };
-        let slot = match probe.filter(is_better) {
-            Some(slot) => {
-                sometimes!("a client probes a node that it suspects");
-                slot
-            }
-            None if is_old => {
-                let tried = |slot| Tried { busy: is_asked(slot), times: 0 };
-                self.choose(Kind::Read, None, random, tried)?.0
-            }
-            None => return None,
-        };
-        if !self.refreshing.is_empty() {
-            sometimes!("a client asks a second node for the first topology");
-        }
-        self.refreshing.push((slot, now_ms));
-        self.on_first(slot);
-        Some(slot)
-    }
-
-    /// Requests whose time is over have failed: their callers forgot them, or are about to report it.
-    fn forget_refreshes(&mut self, now_ms: u64) {
-        let timeout_ms = u64::from(self.policy.refresh_timeout_ms);
-        while let Some(&(slot, _)) = self.refreshing.iter().find(|(_, since)| now_ms >= since + timeout_ms) {
-            self.on_refresh_failed(slot, now_ms);
-        }
-    }
-
-    /// `slot` answered with a topology. Errors when it is of another cluster than before: nothing changes then.
-    pub fn on_topology(&mut self, slot: Slot, topology: &Topology, now_ms: u64) -> Result<(), Invalid> {
-        self.end_refresh(slot);
-        if self.cluster().is_some_and(|cluster| cluster != topology.cluster) {
-            self.suspect(slot, now_ms);
-            return Err(Invalid::new("a node at a known address belongs to another cluster now"));
-        }
-        self.on_heard(slot, now_ms);
-        (self.refresh_at, self.refreshed_at) = (now_ms + u64::from(self.policy.refresh_ms), now_ms);
-        let newer = self.layout_version().is_none_or(|version| version <= topology.layout_version);
-        // A cluster made anew under the old name starts its count again: it shares no node with the old one.
-        let anew = || topology.nodes.iter().all(|node| self.slot(node.id).is_none());
-        if newer || anew() {
-            self.learn(topology);
-        }
-        Ok(())
-    }
-
-    /// `slot` answers as if the topology were outdated. It is asked for another one soon, not each time.
-    pub(super) fn on_outdated(&mut self, slot: Slot, now_ms: u64) {
-        let soon = self.refreshed_at + u64::from(self.policy.probe_ms_min);
-        self.refresh_at = self.refresh_at.min(soon.max(now_ms));
-        self.outdated_by = Some(slot);
-    }
-
-    /// `slot` gave no topology.
-    pub fn on_refresh_failed(&mut self, slot: Slot, now_ms: u64) {
-        sometimes!("a node does not tell a client the topology");
-        self.end_refresh(slot);
-        self.suspect(slot, now_ms);
-        self.refresh_again_at = now_ms + u64::from(self.policy.backoff_ms_min);
-    }
-
-    fn end_refresh(&mut self, slot: Slot) {
-        self.refreshing.retain(|&(asked, _)| asked != slot);
-    }
-
-    fn learn(&mut self, topology: &Topology) {
-        if self.peers.len() + topology.nodes.len() > SLOTS_MAX {
-            return;
-        }
-        for peer in &mut self.peers {
-            peer.member = false;
-        }
-        let mut slots = Vec::with_capacity(topology.nodes.len());
-        for node in &topology.nodes {
-            let same_url = |peer: &Peer| peer.id.is_none() && peer.url == node.url;
-            let at = self
-                .peers
-                .iter()
-                .position(|peer| peer.id == Some(node.id))
-                .or_else(|| self.peers.iter().position(same_url))
-                .unwrap_or_else(|| {
-                    self.peers.push(Peer::new(node.url.clone(), false));
-                    self.peers.len() - 1
-                });
-            let peer = &mut self.peers[at];
-            peer.id = Some(node.id);
-            peer.member = true;
-            peer.live = node.live;
-            peer.life = node.life;
-            if peer.url != node.url {
-                peer.url.clone_from(&node.url);
-            }
-            slots.push(u16::try_from(at).expect("SLOTS_MAX is below 2^16"));
-        }
-        let slot_of = |&index: &u16| if index == NO_NODE { NO_NODE } else { slots[usize::from(index)] };
-        self.known = Some(Known {
-            cluster: topology.cluster.clone(),
-            layout_version: topology.layout_version,
-            replication: topology.replication,
-            placement: topology.placement.iter().map(slot_of).collect(),
-        });
     }
 
     fn slots(&self) -> impl Iterator<Item = Slot> + use<> {
@@ -362,7 +287,9 @@ impl Router {
         let mut best: Option<(Key, Slot)> = None;
         let key = |slot: Slot, rank: u8, place: usize| {
             let Tried { busy, times } = tried(slot);
-            (!busy).then_some((times, rank, self.peers[slot.index()].turn(), place))
+            let peer = &self.peers[slot.index()];
+            let is_free = !busy || self.is_proxy(slot);
+            (is_free && peer.takes_calls()).then_some((times, rank, peer.turn(), place))
         };
         for (position, slot) in partition.into_iter().flat_map(|p| self.replicas(p)).enumerate() {
             let rank = self.peers[slot.index()].rank() * 3;
@@ -471,6 +398,9 @@ impl Router {
         let peer = &mut self.peers[slot.index()];
         sometimes!(peer.suspected, "a node that a client suspected answers it again");
         peer.heard_ms = now_ms;
+        if peer.reach != Reach::Excluded {
+            peer.reach = Reach::Answered;
+        }
         peer.waited_ms = 0;
         peer.strikes = 0;
         peer.suspected = false;
@@ -480,6 +410,7 @@ impl Router {
     pub(super) fn on_refused(&mut self, slot: Slot, now_ms: u64) {
         self.on_strike(slot, now_ms);
         self.peers[slot.index()].refuses = true;
+        self.refused_ms = now_ms;
     }
 
     /// `slot` carried nothing out, or let an attempt wait: suspected when that goes on.
@@ -533,6 +464,11 @@ impl Peer {
             live: true,
             life: 0,
             heard_ms: 0,
+            reach: Reach::Assumed,
+            slow_transfer_ms: 0,
+            probe_wanted: false,
+            probe_wanted_again_ms: 0,
+            probe_failed_ms: 0,
             waited_ms: 0,
             strikes: 0,
             suspected: false,
@@ -544,7 +480,11 @@ impl Peer {
     }
 
     fn of_use(&self) -> bool {
-        self.member || self.seed
+        (self.member || self.seed) && self.reach != Reach::Excluded
+    }
+
+    fn takes_calls(&self) -> bool {
+        matches!(self.reach, Reach::Assumed | Reach::Answered)
     }
 
     /// When it had its last turn, if it is suspected.

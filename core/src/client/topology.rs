@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::error::Invalid;
+use crate::feature_level::FeatureLevel;
 use crate::ids::{NodeId, Partition};
 
 /// One node, as a topology answer names it.
@@ -30,6 +31,8 @@ pub struct Topology {
     pub layout_version: u64,
     /// At most [`NODES_MAX`], no id twice.
     pub nodes: Vec<TopologyNode>,
+    /// What all of its nodes support.
+    pub feature_level: FeatureLevel,
     /// Replicas of a partition, the same for all.
     pub(super) replication: usize,
     /// `Partition::COUNT * replication` indices into `nodes`, preferred leader first; [`NO_NODE`] where a partition
@@ -83,7 +86,14 @@ impl Topology {
         if placement.iter().any(|&index| index != NO_NODE && usize::from(index) >= nodes.len()) {
             return Err(Invalid::new("the topology places a partition on a node that it does not name"));
         }
-        Ok(Self { cluster, layout_version, nodes, replication, placement })
+        Ok(Self {
+            cluster,
+            layout_version,
+            nodes,
+            feature_level: FeatureLevel::FIRST,
+            replication,
+            placement,
+        })
     }
 
     /// Indices into `nodes` of the partition's replicas, preferred leader first.
@@ -96,7 +106,7 @@ impl Topology {
     }
 }
 
-/// A node's address as everyone writes it: scheme and authority, no slash at the end.
+/// A node's address as everyone writes it: scheme, authority and perhaps a path, no slash at the end.
 pub fn check_url(url: &str) -> Result<String, Invalid> {
     let trimmed = url.trim_end_matches('/');
     let rest = trimmed.strip_prefix("http://").or_else(|| trimmed.strip_prefix("https://"));

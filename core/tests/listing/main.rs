@@ -44,6 +44,7 @@ fn object() -> Object {
     Object {
         size: 3,
         content_type: CONTENT_TYPE_DEFAULT.to_string(),
+        headers: Default::default(),
         metadata: Default::default(),
         hash: [7; 32],
         modified_unix_ms: 0,

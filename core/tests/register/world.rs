@@ -249,6 +249,7 @@ pub fn object(op: u128) -> Arc<Object> {
         size: 1,
         content_type: String::new(),
         metadata: BTreeMap::new(),
+        headers: BTreeMap::new(),
         hash: [op as u8; 32],
         modified_unix_ms: op as u64,
         upload: None,

@@ -44,6 +44,7 @@ pub struct Wait {
         env = "HOLDFAST_ENDPOINT",
         value_delimiter = ',',
         value_name = "URL",
+        value_parser = super::parse_endpoint,
         default_value = "http://127.0.0.1:7070"
     )]
     endpoint: Vec<String>,
@@ -164,7 +165,11 @@ fn status_text(status: &ClusterStatus) -> String {
         status.cluster,
         status.layout_version,
         status.replication,
-        if status.registry_connected { "connected" } else { "not reached" },
+        match &status.registry_alarm {
+            _ if !status.registry_connected => "not reached".to_owned(),
+            Some(alarm) => format!("read-only\nwarning: {alarm}"),
+            None => "connected".to_owned(),
+        },
         counts.total,
         counts.whole,
         counts.degraded,
@@ -176,7 +181,8 @@ fn status_text(status: &ClusterStatus) -> String {
         status.operations,
         status.repairs,
     );
-    for line in table.lines().chain(status.nodes.iter().filter_map(zone_text)) {
+    let level = format!("feature level {}", status.feature_level);
+    for line in [level].into_iter().chain(table.lines()).chain(status.nodes.iter().filter_map(zone_text)) {
         writeln!(text, "{}", line.trim_end()).expect("writing to a String cannot fail");
     }
     text
@@ -273,6 +279,8 @@ fn status_json(status: &ClusterStatus) -> Value {
         "uptime_ms": status.uptime_ms,
         "layout_version": status.layout_version,
         "registry_connected": status.registry_connected,
+        "registry_alarm": status.registry_alarm,
+        "feature_level": status.feature_level,
         "nodes": nodes.collect::<Vec<_>>(),
         "partitions": {
             "total": counts.total,

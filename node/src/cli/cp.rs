@@ -6,7 +6,7 @@ use holdfast::{Code, Condition, CopyOptions, Version};
 use super::Connection;
 use super::failure::Failure;
 use super::output::{report, written};
-use super::target::Target;
+use super::target::{Scope, Target};
 
 /// What `cp` and `mv` take.
 #[derive(Args, Clone, Debug)]
@@ -16,9 +16,9 @@ pub struct Cp {
     /// Which object
     #[arg(value_name = "BUCKET/KEY")]
     from: Target,
-    /// Where to, in the same bucket
+    /// Where to, in the same bucket. After a final slash it keeps its name, as in a folder
     #[arg(value_name = "BUCKET/NEW-KEY")]
-    to: Target,
+    to: Scope,
     /// Only if there is no object under the new key yet
     #[arg(long, conflicts_with = "if_version")]
     if_absent: bool,
@@ -34,6 +34,7 @@ impl Cp {
     /// With `moves`, the old key is deleted afterwards.
     pub(super) async fn run(&self, moves: bool) -> Result<(), Failure> {
         let Self { connection, from, to, .. } = self;
+        let to = &to.destination_of(from)?;
         if from.bucket() != to.bucket() {
             let message = "both keys must be in one bucket: from one to another, get the object and put it";
             return Err(Failure::usage(message.to_owned()));

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, OpenOptions};
 use std::io::{self, IsTerminal as _, Write};
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -15,8 +16,10 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::Connection;
 use super::failure::Failure;
+use super::local_names::{Local, local, warn_of_scope};
 use super::progress::{self, Progress};
 use super::target::{Scope, Target};
+use crate::env::real::create_dir_durably;
 
 /// The names of files that are not whole yet.
 const PART_BEGINS: &str = ".holdfast-";
@@ -163,15 +166,14 @@ impl Get {
                 progress.skip(from);
             }
             let _unfinished = (!self.resume).then(|| RemovedAtEnd(&part));
-            let file = OpenOptions::new().create(true).truncate(false).write(true).open(&part);
-            let mut file = file.map_err(failed)?;
+            let mut file = open_part(&part, path).map_err(failed)?;
             io::Seek::seek(&mut file, io::SeekFrom::Start(from)).map_err(failed)?;
             while let Some(piece) = reading.next().await {
                 let piece = piece.map_err(|error| Failure::of(target, &error))?;
                 file.write_all(&piece).map_err(failed)?;
                 progress.add(piece.len());
             }
-            file.sync_all().map_err(failed)?;
+            finish_part(&file, path, &reading.info).map_err(failed)?;
             if there > 0 && progress::hash_of(&part).await.map_err(failed)? != reading.info.hash {
                 // What was there is not what an earlier try has written.
                 fs::remove_file(&part).map_err(failed)?;
@@ -208,14 +210,21 @@ impl Get {
             .collect();
         let progress = Progress::new(Some(objects.iter().map(|info| info.size).sum()));
         let all = &Fetched { progress, files: Mutex::default() };
-        let (folder, scope) = (Path::new(&self.file), &scope);
-        let fetched = stream::iter(&objects).map(|info| async move {
+        warn_of_scope(&scope, &objects);
+        let (folder, scope, objects) = (Path::new(&self.file), &scope, &objects);
+        let fetched = stream::iter(objects).map(|info| async move {
             let target = scope.target(&info.key)?;
-            let path = folder.join(below(scope, &info.key).ok_or_else(|| {
-                Failure::usage(format!("{target}: no file can have this name, get it by itself"))
-            })?);
+            let local = local(scope, info, objects)?;
+            let (Local::File(path) | Local::Folder(path)) = local;
+            let path = folder.join(path);
             let failed = |error| Failure::file("write", &path.display().to_string(), &error);
-            fs::create_dir_all(path.parent().unwrap_or(folder)).map_err(failed)?;
+            if matches!(local, Local::Folder(_)) {
+                return create_dir_durably(&path).map_err(failed);
+            }
+            if path.is_dir() {
+                return Err(failed(io::ErrorKind::IsADirectory.into()));
+            }
+            create_dir_durably(path.parent().unwrap_or(folder)).map_err(failed)?;
             if self.resume && is_here(&path, info).await {
                 all.progress.skip(info.size);
                 return all.note(&path, &target);
@@ -290,15 +299,37 @@ async fn is_here(path: &Path, info: &ObjectInfo) -> bool {
         && progress::hash_of(path).await.is_ok_and(|hash| hash == info.hash)
 }
 
-/// Where an object goes below the folder: what its key has after the prefix's last slash. `None`: the key begins or
-/// ends with a slash there, or has two in a row, which paths do not tell from one.
-fn below<'a>(scope: &Scope, key: &'a str) -> Option<&'a Path> {
-    let folder = scope.prefix.rfind('/').map_or(0, |slash| slash + 1);
-    let name = &key[folder..];
-    name.split('/').all(|segment| !segment.is_empty()).then(|| Path::new(name))
+/// Opens the file that will replace `path`, with the owner of the one that is there. Its bytes are at no time
+/// readable by more users than that one's.
+fn open_part(part: &Path, path: &Path) -> io::Result<fs::File> {
+    let replaced = fs::metadata(path).ok().filter(fs::Metadata::is_file);
+    let mode = if replaced.is_some() { 0o600 } else { 0o666 };
+    let file = OpenOptions::new().create(true).truncate(false).write(true).mode(mode).open(part)?;
+    if let Some(replaced) = replaced {
+        // Only root may give a file away, and only members may choose a group.
+        drop(fchown(&file, Some(replaced.uid()), None));
+        drop(fchown(&file, None, Some(replaced.gid())));
+    }
+    Ok(file)
+}
+
+/// Gives a complete file the mode of the one that it replaces and the object's time, and makes it durable.
+fn finish_part(file: &fs::File, path: &Path, info: &ObjectInfo) -> io::Result<()> {
+    // Some file systems have neither; the file then stays private, with the time of now.
+    if let Ok(replaced) = fs::metadata(path) {
+        // Another group must not inherit that group's rights.
+        let kept = if file.metadata()?.gid() == replaced.gid() { 0o777 } else { 0o707 };
+        drop(file.set_permissions(fs::Permissions::from_mode(replaced.mode() & kept)));
+    }
+    drop(file.set_modified(UNIX_EPOCH + Duration::from_millis(info.modified_unix_ms)));
+    file.sync_all()
 }
 
 fn path_in(path: &Path, target: &Target) -> Result<PathBuf, Failure> {
+    if path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+        create_dir_durably(path)
+            .map_err(|error| Failure::file("make the folder", &path.display().to_string(), &error))?;
+    }
     if !path.is_dir() {
         return Ok(path.to_owned());
     }
@@ -337,20 +368,4 @@ fn remove_older_parts(path: &Path) {
 /// Whether a file is what a download that broke off has left.
 pub(super) fn is_part(name: &OsStr) -> bool {
     name.to_str().is_some_and(|name| name.starts_with(PART_BEGINS) && name.ends_with(PART_ENDS))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn objects_become_files_below_the_folder() {
-        let of = |scope: &str, key| below(&scope.parse().unwrap(), key).map(|path| path.to_str().unwrap());
-        assert_eq!(of("b", "a/b"), Some("a/b"));
-        assert_eq!(of("b/photos/2026", "photos/2026/a"), Some("2026/a"));
-        assert_eq!(of("b/photos/2026/", "photos/2026/a"), Some("a"));
-        for bad in ["/a", "a//b", "a/"] {
-            assert_eq!(of("b", bad), None, "{bad}");
-        }
-    }
 }

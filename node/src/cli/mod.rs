@@ -14,6 +14,7 @@ mod cp;
 mod failure;
 mod get;
 mod layout;
+mod local_names;
 mod ls;
 mod outcome;
 mod output;
@@ -23,6 +24,7 @@ mod rm;
 mod scrub;
 mod stat;
 mod target;
+mod unchanged;
 
 use failure::Failure;
 
@@ -53,7 +55,7 @@ pub enum ClientCommand {
     /// Size, time and key of each object. Keys below a slash are rolled up, as folders are.
     #[command(after_help = EXIT_CODES)]
     Ls(ls::Ls),
-    /// Delete an object
+    /// Delete an object, or with --recursive all below a prefix
     ///
     /// That there is none is no failure, unless --must-exist is given.
     #[command(after_help = EXIT_CODES)]
@@ -130,19 +132,27 @@ struct Connection {
         env = "HOLDFAST_ENDPOINT",
         value_delimiter = ',',
         value_name = "URL",
+        value_parser = parse_endpoint,
         default_value = "http://127.0.0.1:7070"
     )]
     endpoint: Vec<String>,
+    /// Contact only these addresses, not those that the nodes advertise
+    #[arg(long, env = "HOLDFAST_ENDPOINTS_ONLY", value_parser = clap::builder::BoolishValueParser::new())]
+    endpoints_only: bool,
     /// How long it may take, such as 10s or 500ms. Over 1 MiB it is for each step, which has a minute at least, and
-    /// five minutes for each MiB that is sent
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
-    timeout: Duration,
+    /// five minutes for each MiB that is sent [default: until nothing has moved for 10s; 5m for uploads from 128 KiB]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    timeout: Option<Duration>,
 }
 
 impl Connection {
     fn client(&self) -> Result<Client, Failure> {
-        let options = ClientOptions { timeout: self.timeout, ..ClientOptions::new(&self.endpoint) };
-        Ok(Client::new(options)?)
+        let timeout = self.timeout.unwrap_or(ClientOptions::WHEN_STALLED);
+        let client = Client::new(ClientOptions { timeout, ..ClientOptions::new(&self.endpoint) })?;
+        if self.endpoints_only {
+            client.use_endpoints_only();
+        }
+        Ok(client)
     }
 
     /// As options for another command, for messages that say what to run.
@@ -151,8 +161,19 @@ impl Connection {
     }
 }
 
+/// `host:port` means `http://host:port`. The client checks the rest.
+fn parse_endpoint(text: &str) -> Result<String, std::convert::Infallible> {
+    let text = text.trim();
+    let has_port = text.parse::<http::uri::Authority>().is_ok_and(|authority| authority.port().is_some());
+    Ok(if has_port { format!("http://{text}") } else { text.to_owned() })
+}
+
 /// Carries a command out. What goes wrong is printed on standard error, and told by the exit code.
 pub async fn run(command: ClientCommand) -> ExitCode {
+    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for warning in crate::config::unknown_variables(variables, true) {
+        eprintln!("warning: {warning}");
+    }
     let done = match &command {
         ClientCommand::Put(put) => put.run().await,
         ClientCommand::Get(get) => get.run().await,

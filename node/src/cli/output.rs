@@ -49,6 +49,7 @@ pub(super) fn info_json(info: &ObjectInfo) -> Value {
         "size": info.size,
         "content_type": info.content_type,
         "metadata": info.metadata,
+        "headers": info.headers,
         "blake3": info.hash_hex(),
         "modified_unix_ms": info.modified_unix_ms,
     })

@@ -1,6 +1,7 @@
 //! `node put`.
 
 use std::fs::Metadata;
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
@@ -10,7 +11,6 @@ use holdfast::{Client, Code, Condition, ObjectInfo, OpId, PutOptions, UploadId, 
 use holdfast_core::record::CONTENT_TYPE_DEFAULT;
 use holdfast_core::upload::OBJECT_BYTES_MAX;
 use tokio::fs::File;
-use tokio::io::{AsyncRead, AsyncSeekExt as _};
 use walkdir::{DirEntry, WalkDir};
 
 use super::failure::Failure;
@@ -18,7 +18,9 @@ use super::get::is_part;
 use super::output::{info_json, report, written};
 use super::progress::{self, Progress};
 use super::target::{Scope, Target};
+use super::unchanged::Unchanged;
 use super::{Connection, output};
+use crate::media_type;
 
 /// What `put` takes.
 #[derive(Args, Clone, Debug)]
@@ -44,6 +46,10 @@ pub struct Put {
     /// A name and value of your own; may be given several times
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_meta)]
     meta: Vec<(String, String)>,
+    /// A header to serve it with: Cache-Control, Content-Disposition, Content-Encoding, Content-Language or Expires; may
+    /// be given several times
+    #[arg(short = 'H', long, value_name = "NAME: VALUE", value_parser = parse_header)]
+    header: Vec<(String, String)>,
     /// Only if there is no such object yet
     #[arg(long, conflicts_with = "if_version")]
     if_absent: bool,
@@ -60,15 +66,24 @@ pub struct Put {
 
 impl Put {
     pub(super) async fn run(&self) -> Result<(), Failure> {
-        let client = self.connection.client()?;
+        let client = self.connection.client()?.with_object_headers(self.header.iter().cloned());
         if let Some(folder) = &self.recursive {
             return self.put_all(&client, folder).await;
         }
         let target: Target = self.target.parse()?;
+        if target.file_name().is_none() {
+            eprintln!(
+                "warning: the key is taken as typed, so the object is named {target}; for a folder, add the file's name"
+            );
+        }
         let info = if self.file == "-" {
-            let progress = Progress::new(None);
-            let options = self.options(&target, None);
-            self.put_one(&client, &target, progress.reading(tokio::io::stdin()), options).await?
+            let input =
+                std::io::stdin().as_fd().try_clone_to_owned().and_then(|fd| Unchanged::new(fd.into()));
+            let mut input = input.map_err(|error| Failure::file("read", "standard input", &error))?;
+            let (progress, options) = (Progress::new(None), self.options(&target, None));
+            let stored =
+                client.put_from(target.bucket(), target.key(), progress.reading(&mut input), options).await;
+            stored.map_err(|error| self.failure(&target, &input, &error))?
         } else {
             let path = Path::new(&self.file);
             let size =
@@ -87,8 +102,9 @@ impl Put {
         progress: &Progress,
     ) -> Result<ObjectInfo, Failure> {
         let failed = |error| Failure::file("open", &path.display().to_string(), &error);
-        let mut file = File::open(path).await.map_err(failed)?;
-        let meta = file.metadata().await.map_err(failed)?;
+        let mut file =
+            Unchanged::new(File::open(path).await.map_err(failed)?.into_std().await).map_err(failed)?;
+        let meta = file.opened.clone();
         if meta.is_dir() {
             return Err(Failure::usage(format!("{} is a folder: give it with --recursive", path.display())));
         }
@@ -103,29 +119,27 @@ impl Put {
         let upload_id = meta.is_file().then(|| upload_id(target, path, &meta));
         let options = PutOptions { upload_id, ..fresh.clone() };
         let source = progress.reading(&mut file);
-        let stored = client.put_from(target.bucket(), target.key(), source, options).await;
+        let mut stored = client.put_from(target.bucket(), target.key(), source, options).await;
         if let Err(error) = &stored
+            && !file.has_changed
             && upload_id.is_some()
             && matches!(error.code(), Code::Invalid | Code::ChecksumMismatch | Code::Integrity)
         {
             // What came before under the file's name is not this file: it was changed and kept its date, another run
             // gave its upload up, or a disk has damaged it.
-            progress.repeat(file.stream_position().await.map_err(failed)?);
-            file.rewind().await.map_err(failed)?;
-            return self.put_one(client, target, progress.reading(file), fresh).await;
+            progress.repeat(file.rewind().await.map_err(failed)?);
+            stored = client.put_from(target.bucket(), target.key(), progress.reading(&mut file), fresh).await;
         }
-        stored.map_err(|error| Failure::of_mutation(target, &self.connection, &error))
+        stored.map_err(|error| self.failure(target, &file, &error))
     }
 
-    async fn put_one(
-        &self,
-        client: &Client,
-        target: &Target,
-        source: impl AsyncRead + Send + Unpin,
-        options: PutOptions,
-    ) -> Result<ObjectInfo, Failure> {
-        let stored = client.put_from(target.bucket(), target.key(), source, options).await;
-        stored.map_err(|error| Failure::of_mutation(target, &self.connection, &error))
+    fn failure(&self, target: &Target, source: &Unchanged, error: &holdfast::Error) -> Failure {
+        if source.has_changed && *error.code() != Code::OutcomeUnknown {
+            return Failure::failed(format!(
+                "{target}: the file changed while it was read, so nothing was stored: try again when it is complete"
+            ));
+        }
+        Failure::of_mutation(target, &self.connection, error)
     }
 
     /// All files of a folder, several at a time. One that fails does not keep the others from being stored.
@@ -157,9 +171,8 @@ impl Put {
             None => Condition::Always,
         };
         let guessed = || {
-            let of_file = file.and_then(|file| mime_guess::from_path(file).first_raw());
-            let of_key = || mime_guess::from_path(target.key()).first_raw();
-            of_file.or_else(of_key).unwrap_or(CONTENT_TYPE_DEFAULT).to_owned()
+            let guessed = file.and_then(media_type::guess).or_else(|| media_type::guess(target.key()));
+            guessed.unwrap_or_else(|| CONTENT_TYPE_DEFAULT.to_owned())
         };
         PutOptions {
             content_type: self.content_type.clone().unwrap_or_else(guessed),
@@ -234,6 +247,12 @@ fn file_at(entry: DirEntry, folder: &Path, scope: &Scope) -> Result<Option<(Path
 async fn is_stored(client: &Client, target: &Target, path: &Path, size: u64) -> bool {
     let Ok(head) = client.head(target.bucket(), target.key()).await else { return false };
     head.info.size == size && progress::hash_of(path).await.is_ok_and(|hash| hash == head.info.hash)
+}
+
+fn parse_header(text: &str) -> Result<(String, String), String> {
+    let (name, value) =
+        text.split_once([':', '=']).ok_or_else(|| format!("{} is not NAME: VALUE", output::quoted(text)))?;
+    Ok((name.trim().to_owned(), value.trim().to_owned()))
 }
 
 fn parse_meta(text: &str) -> Result<(String, String), String> {

@@ -1,22 +1,32 @@
 //! `node rm`.
 
 use clap::Args;
-use holdfast::{Condition, DeleteOptions, OpId, Version};
+use futures_util::TryStreamExt as _;
+use holdfast::{Client, Condition, DeleteOptions, ListOptions, OpId, Version};
 use serde_json::json;
 
 use super::Connection;
 use super::failure::Failure;
 use super::output::report;
-use super::target::Target;
+use super::target::{Scope, Target};
+
+/// Deletes in flight at a time.
+const DELETES_PARALLEL: usize = 32;
 
 /// What `rm` takes.
 #[derive(Args, Clone, Debug)]
 pub struct Rm {
     #[command(flatten)]
     connection: Connection,
-    /// Which object
+    /// Which object; with --recursive, which folder
     #[arg(value_name = "BUCKET/KEY")]
-    target: Target,
+    target: String,
+    /// All objects below BUCKET/PREFIX/; a missing final slash is added. Prints each key
+    #[arg(short, long, conflicts_with_all = ["if_version", "must_exist", "op_id"])]
+    recursive: bool,
+    /// Only print what would be deleted
+    #[arg(long, requires = "recursive")]
+    dry_run: bool,
     /// Only if the object still has this version
     #[arg(long, value_name = "VERSION", conflicts_with = "must_exist")]
     if_version: Option<Version>,
@@ -34,6 +44,10 @@ pub struct Rm {
 impl Rm {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let client = self.connection.client()?;
+        if self.recursive {
+            return self.remove_all(&client).await;
+        }
+        let target: Target = self.target.parse()?;
         let condition = match self.if_version {
             Some(version) => Condition::IfVersion(version),
             None if self.must_exist => Condition::IfPresent,
@@ -41,11 +55,45 @@ impl Rm {
         };
         let options = DeleteOptions { condition, timeout: None, op_id: self.op_id };
         let deleted = client
-            .delete(self.target.bucket(), self.target.key(), options)
+            .delete(target.bucket(), target.key(), options)
             .await
-            .map_err(|error| Failure::of_mutation(&self.target, &self.connection, &error))?;
+            .map_err(|error| Failure::of_mutation(&target, &self.connection, &error))?;
         if self.json {
             report(&format!("{}\n", json!({ "deleted": deleted.found })));
+        }
+        if !deleted.found && target.file_name().is_none() {
+            eprintln!("warning: there is no object named {target}; to delete all below it, give --recursive");
+        }
+        Ok(())
+    }
+
+    /// Page by page. Ends at the first failure.
+    async fn remove_all(&self, client: &Client) -> Result<(), Failure> {
+        let mut scope: Scope = self.target.parse()?;
+        if !scope.is_folder() {
+            scope.prefix.push('/');
+        }
+        let options = ListOptions { prefix: scope.prefix.clone(), ..ListOptions::default() };
+        let entries = client.list(scope.bucket.as_str(), options)?.entries().map_err(Failure::from);
+        let scope = &scope;
+        let removed = entries.map_ok(|entry| async move {
+            let target = scope.target(entry.name())?;
+            let deleted = !self.dry_run && {
+                let deleted = client.delete(target.bucket(), target.key(), DeleteOptions::default()).await;
+                deleted.map_err(|error| Failure::of_mutation(&target, &self.connection, &error))?.found
+            };
+            Ok(if self.json {
+                json!({ "key": target.key(), "deleted": deleted }).to_string()
+            } else {
+                target.to_string()
+            })
+        });
+        let print = |_, line| async move {
+            report(&format!("{line}\n"));
+            Ok(true)
+        };
+        if !removed.try_buffered(DELETES_PARALLEL).try_fold(false, print).await? {
+            eprintln!("warning: there are no objects below {scope}");
         }
         Ok(())
     }

@@ -47,6 +47,9 @@ impl Stat {
             time_text(info.modified_unix_ms),
             info.hash_hex(),
         );
+        for (name, value) in &info.headers {
+            writeln!(text, "header    {name}: {value}").expect("writing to a String cannot fail");
+        }
         for (name, value) in &info.metadata {
             writeln!(text, "meta      {name}={value}").expect("writing to a String cannot fail");
         }

@@ -55,10 +55,28 @@ impl Scope {
         ObjectName::new(self.bucket.as_str(), key).map(Target)
     }
 
+    /// Where a copy of `from` goes: into it if it is a folder, as with cp and mv; else it is the new key.
+    pub(super) fn destination_of(&self, from: &Target) -> Result<Target, Invalid> {
+        match from.file_name() {
+            Some(name) if self.is_folder() => self.within(name),
+            _ => self.target(&self.prefix),
+        }
+    }
+
+    pub(super) fn is_folder(&self) -> bool {
+        self.prefix.is_empty() || self.prefix.ends_with('/')
+    }
+
     /// What a file becomes here, by its path below a folder.
     pub(super) fn within(&self, path: &str) -> Result<Target, Invalid> {
-        let slash = if self.prefix.is_empty() || self.prefix.ends_with('/') { "" } else { "/" };
+        let slash = if self.is_folder() { "" } else { "/" };
         self.target(&format!("{}{slash}{path}", self.prefix))
+    }
+}
+
+impl fmt::Display for Scope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.bucket.as_str(), self.prefix)
     }
 }
 

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, de};
 
 /// Bytes: a number, or a number with a unit (`K`, `M`, `G`, `T` of 1000, `Ki`, `Mi`, `Gi`, `Ti` of 1024; a `B` may
-/// follow).
+/// follow). With a unit it may have up to six decimals.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ByteCount(pub u64);
 
@@ -16,9 +16,10 @@ impl FromStr for ByteCount {
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong = || format!("{text:?} is no number of bytes: write 500000000, 500M or 466Mi");
         let text = text.trim();
-        let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+        let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
         let (number, unit) = text.split_at(digits);
-        let number: u64 = number.parse().map_err(|_| wrong())?;
+        let (whole, decimals) = number.split_once('.').unwrap_or((number, ""));
+        let number: u64 = [whole, decimals].concat().parse().map_err(|_| wrong())?;
         let unit = unit.trim();
         let factor: u64 = match unit.strip_suffix('B').unwrap_or(unit) {
             "" => 1,
@@ -32,7 +33,11 @@ impl FromStr for ByteCount {
             "Ti" => 1 << 40,
             _ => return Err(wrong()),
         };
-        number.checked_mul(factor).map(Self).ok_or_else(wrong)
+        if decimals.len() > if factor == 1 { 0 } else { 6 } {
+            return Err(wrong());
+        }
+        let bytes = u128::from(number) * u128::from(factor) / 10_u128.pow(decimals.len() as u32);
+        bytes.try_into().map(Self).map_err(|_| wrong())
     }
 }
 
@@ -98,7 +103,9 @@ mod tests {
         assert_eq!(parse("12"), Ok(12));
         assert_eq!(parse("500G"), Ok(500_000_000_000));
         assert_eq!(parse("2 GiB"), Ok(2 << 30));
-        for bad in ["", "G", "-1", "1.5G", "1X", "99999999999T"] {
+        assert_eq!(parse("1.5G"), Ok(1_500_000_000));
+        assert_eq!(parse("0.5Mi"), Ok(512 << 10));
+        for bad in ["", "G", "-1", "1.5", "1,5G", "1.2.3G", "1X", "99999999999T"] {
             assert!(parse(bad).is_err(), "{bad}");
         }
     }

@@ -127,6 +127,11 @@ impl Settings {
     pub fn check(input: SettingsInput) -> Result<Self, ConfigError> {
         let cluster = check_cluster_name(input.cluster.as_deref().unwrap_or("holdfast"))
             .map_err(|invalid| wrong(invalid.to_string()))?;
+        for (name, folder) in [("data-dir", &input.data_dir), ("registry-dir", &input.registry_dir)] {
+            if folder.as_ref().is_some_and(|folder| folder.as_os_str().is_empty()) {
+                return Err(wrong(format!("{name} is empty: give a folder, or leave the setting out")));
+            }
+        }
         let registry = registry_settings(&input)?;
         let alone = registry == RegistrySettings::Alone;
         let replication = input.replication.unwrap_or(if alone { 1 } else { 3 });
@@ -294,6 +299,9 @@ fn in_range(
 /// `host:port`.
 fn address(name: &str, text: String) -> Result<String, ConfigError> {
     match text.rsplit_once(':') {
+        _ if text.contains('/') => {
+            Err(wrong(format!("{name} is {text:?}: write host:port, without a scheme or path")))
+        }
         Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(text),
         _ => Err(wrong(format!("{name} is {text:?}: write host:port"))),
     }
@@ -314,10 +322,10 @@ fn needs_advertise(who: &str, listen: &str, advertise: Option<&String>) -> Resul
 fn client_url(url: &str) -> Result<String, ConfigError> {
     let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
     match rest.map(|rest| rest.trim_end_matches('/')) {
-        Some(host) if !host.contains(['/', '?', '#']) => {
+        Some(host) if !host.contains(['?', '#']) => {
             check_url(url).map_err(|error| wrong(format!("client-advertise is {url:?}: {error}")))
         }
-        _ => Err(wrong(format!("client-advertise is {url:?}: write http://host:port, without a path"))),
+        _ => Err(wrong(format!("client-advertise is {url:?}: write http://host:port or https://host/path"))),
     }
 }
 
@@ -372,6 +380,18 @@ mod tests {
         assert!(message("checkpoint-log = '1Ki'").contains("4Ki to 1Gi"));
         assert!(message("checkpoint-quiet-s = 0").contains("1 to 3600"));
         assert!(message("worker-threads = 0").contains("worker-threads"));
+    }
+
+    #[test]
+    fn units_and_paths_are_understood() {
+        let text = "out-after-s = '10m'\nscrub-every-s = '7d'\nstop-grace-s = 3\nclient-advertise = 'https://h/storage/'";
+        let settings = Settings::check(file(text).unwrap()).unwrap();
+        let times = [settings.patience.out_after, settings.scrub_every, settings.stop_grace];
+        assert_eq!(times.map(|time| time.as_secs()), [600, 604_800, 3]);
+        assert_eq!(settings.client_advertise.unwrap(), "https://h/storage");
+        for bad in ["'500ms'", "-1", "1.5", "'soon'"] {
+            assert!(file(&format!("out-after-s = {bad}")).unwrap_err().contains("10m"), "{bad}");
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde::Deserialize;
 
 use super::amount::{ByteCount, Secret};
+use super::seconds;
 
 /// How log lines look.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, clap::ValueEnum)]
@@ -44,7 +45,8 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_PEER_LISTEN", value_name = "HOST:PORT")]
     pub peer_listen: Option<String>,
 
-    /// URL under which clients reach this node [default: http:// and the address it listens on]
+    /// URL under which clients reach this node, with a path if a proxy adds one
+    /// [default: http:// and the address it listens on]
     #[arg(long, env = "HOLDFAST_CLIENT_ADVERTISE", value_name = "URL")]
     pub client_advertise: Option<String>,
 
@@ -116,7 +118,8 @@ pub struct SettingsInput {
     pub bootstrap_nodes: Option<u16>,
 
     /// A node counts as gone so many seconds after its last sign of life at the registry [default: 10]
-    #[arg(long, env = "HOLDFAST_LEASE_TTL_S", value_name = "SECONDS")]
+    #[arg(long, env = "HOLDFAST_LEASE_TTL_S", value_name = "SECONDS", value_parser = seconds::parse)]
+    #[serde(deserialize_with = "seconds::deserialize")]
     pub lease_ttl_s: Option<u32>,
 
     /// Acknowledge writes before they are on disk: a power loss takes them. For experiments only [default: false]
@@ -129,25 +132,30 @@ pub struct SettingsInput {
     pub checkpoint_log: Option<ByteCount>,
 
     /// So many seconds after the last write the rest is checkpointed [default: 5]
-    #[arg(long, env = "HOLDFAST_CHECKPOINT_QUIET_S", value_name = "SECONDS")]
+    #[arg(long, env = "HOLDFAST_CHECKPOINT_QUIET_S", value_name = "SECONDS", value_parser = seconds::parse)]
+    #[serde(deserialize_with = "seconds::deserialize")]
     pub checkpoint_quiet_s: Option<u32>,
 
     /// An upload that nobody goes on with is given up after so many seconds [default: 86400, a day]
-    #[arg(long, env = "HOLDFAST_UPLOAD_EXPIRY_S", value_name = "SECONDS")]
+    #[arg(long, env = "HOLDFAST_UPLOAD_EXPIRY_S", value_name = "SECONDS", value_parser = seconds::parse)]
+    #[serde(deserialize_with = "seconds::deserialize")]
     pub upload_expiry_s: Option<u32>,
 
     /// Of a deleted key nothing is kept any more after so many seconds. Whoever tries an older operation again learns
     /// no more what became of it [default: 86400, a day]
-    #[arg(long, env = "HOLDFAST_TOMBSTONE_EXPIRY_S", value_name = "SECONDS")]
+    #[arg(long, env = "HOLDFAST_TOMBSTONE_EXPIRY_S", value_name = "SECONDS", value_parser = seconds::parse)]
+    #[serde(deserialize_with = "seconds::deserialize")]
     pub tombstone_expiry_s: Option<u32>,
 
     /// Everything on the disk is read again every so many seconds, and mended where it is damaged [default: 604800, a
     /// week]
-    #[arg(long, env = "HOLDFAST_SCRUB_EVERY_S", value_name = "SECONDS")]
+    #[arg(long, env = "HOLDFAST_SCRUB_EVERY_S", value_name = "SECONDS", value_parser = seconds::parse)]
+    #[serde(deserialize_with = "seconds::deserialize")]
     pub scrub_every_s: Option<u32>,
 
     /// A new node takes part in a cluster once it has been registered for so many seconds [default: 30]
-    #[arg(long, env = "HOLDFAST_JOIN_DELAY_S", value_name = "SECONDS")]
+    #[arg(long, env = "HOLDFAST_JOIN_DELAY_S", value_name = "SECONDS", value_parser = seconds::parse)]
+    #[serde(deserialize_with = "seconds::deserialize")]
     pub join_delay_s: Option<u32>,
 
     /// So many of the 1024 partitions move at a time; the others are queued. Give all nodes the same [default: 128]
@@ -160,11 +168,13 @@ pub struct SettingsInput {
     pub copy_rate: Option<ByteCount>,
 
     /// What a node holds is copied to others once it has been away for so many seconds [default: 600]
-    #[arg(long, env = "HOLDFAST_OUT_AFTER_S", value_name = "SECONDS")]
+    #[arg(long, env = "HOLDFAST_OUT_AFTER_S", value_name = "SECONDS", value_parser = seconds::parse)]
+    #[serde(deserialize_with = "seconds::deserialize")]
     pub out_after_s: Option<u32>,
 
     /// On a stop, requests in flight have so many seconds to finish [default: 10]
-    #[arg(long, env = "HOLDFAST_STOP_GRACE_S", value_name = "SECONDS")]
+    #[arg(long, env = "HOLDFAST_STOP_GRACE_S", value_name = "SECONDS", value_parser = seconds::parse)]
+    #[serde(deserialize_with = "seconds::deserialize")]
     pub stop_grace_s: Option<u32>,
 
     /// How log lines look [default: text]

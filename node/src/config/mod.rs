@@ -3,7 +3,10 @@
 mod amount;
 mod check;
 mod input;
+mod seconds;
+mod warnings;
 
 pub use amount::{ByteCount, Secret};
 pub use check::{ConfigError, EtcdSettings, RegistrySettings, Settings};
 pub use input::{LogFormat, SettingsInput};
+pub(crate) use warnings::{unknown_variables, warnings};

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::future::join;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::headers::check_headers;
 use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
@@ -28,7 +29,7 @@ use super::uploads::Bodies;
 use super::write::{Done, Operation, no_layout};
 use super::{Engine, EngineParts, Inner, OPERATIONS_MAX, REPAIRS_MAX};
 use crate::peer::link::PROBE_EVERY;
-use crate::peer::{Identity, LinkSignals, Links, Opened};
+use crate::peer::{Gate, Identity, LinkSignals, Links, Opened};
 use crate::pulse::Pulse;
 use crate::uploads::{LargeBody, Uploads};
 
@@ -42,6 +43,8 @@ pub struct NewObject {
     pub content_type: String,
     /// Checked.
     pub metadata: BTreeMap<String, String>,
+    /// Stored HTTP headers, checked.
+    pub headers: BTreeMap<String, String>,
     /// At most `BODY_BYTES_MAX`; empty where an upload has brought it.
     pub body: Bytes,
     /// The upload that has brought a larger body, and its size.
@@ -110,6 +113,11 @@ impl Engine {
     /// Starts serving the cluster from an opened store. Reads the stored layout, so that a node which comes back while
     /// the registry is away serves at once. Errors when that cannot be read.
     pub fn start(parts: EngineParts) -> io::Result<Self> {
+        Self::start_behind(parts, Arc::default())
+    }
+
+    /// The same, with the gate that knows this process's incarnation.
+    pub(crate) fn start_behind(parts: EngineParts, gate: Arc<Gate>) -> io::Result<Self> {
         let EngineParts {
             env,
             cluster,
@@ -133,7 +141,7 @@ impl Engine {
         let signals = LinkSignals { unanswered: unanswered.clone(), recovered: leaderships.clone() };
         let mut life = [0; 8];
         env.ambient.random(&mut life);
-        let identity = Identity { cluster: cluster.clone(), node: me, life: u64::from_be_bytes(life) };
+        let identity = Identity { cluster: cluster.clone(), node: me, life: u64::from_be_bytes(life), gate };
         let links = Links::new(env.clone(), identity.clone(), signals.clone(), Opened::AtOnce);
         let byte_links = Links::new(env.clone(), identity.clone(), signals, Opened::WhenNeeded);
         let inner = Arc::new(Inner {
@@ -210,6 +218,7 @@ impl Engine {
     ) -> Result<Record, Error> {
         let _admitted = self.admit()?;
         let Mutation { op, condition, retry } = mutation;
+        self.check_headers(&object.headers)?;
         if let Some((upload, size)) = object.upload {
             let body = LargeBody { name: name.clone(), upload, size, hash: object.hash };
             if let Err(refusal) = self.inner.seal_everywhere(&body, deadline).await {
@@ -229,6 +238,13 @@ impl Engine {
             Done::Record(record) => Ok(record),
             _ => Err(unexpected()),
         }
+    }
+
+    /// Errors unless every node would keep these headers.
+    pub fn check_headers(&self, headers: &BTreeMap<String, String>) -> Result<(), Error> {
+        // The level rises at a slightly different time on each node, so another attempt may succeed elsewhere.
+        check_headers(headers, self.inner.identity.gate.level())
+            .map_err(|invalid| Error::owned(Code::Unavailable, invalid.to_string()))
     }
 
     /// Deletes.

@@ -379,6 +379,7 @@ mod tests {
 
     fn world() -> World {
         let entry = |id: u128| NodeEntry {
+            features: holdfast_core::feature_level::FeatureLevel::SUPPORTED,
             client_url: String::new(),
             peer_address: id.to_string(),
             zone: String::new(),

@@ -47,6 +47,7 @@ pub(super) fn request(
                 condition: condition_to_wire(*condition),
                 content_type: object.content_type.clone(),
                 metadata: object.metadata.clone(),
+                headers: object.headers.clone(),
                 hash: object.hash.to_vec().into(),
                 retry: *retry || astray,
                 to_life: None,
@@ -62,6 +63,7 @@ pub(super) fn request(
             condition: condition_to_wire(*condition),
             content_type: object.content_type.clone(),
             metadata: object.metadata.clone(),
+            headers: object.headers.clone(),
             hash: object.hash.to_vec().into(),
             retry: *retry || astray,
             to_life: None,
@@ -112,6 +114,7 @@ pub(super) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
             let object = NewObject {
                 content_type: put.content_type,
                 metadata: put.metadata,
+                headers: put.headers,
                 hash: hash_from_slice(&put.hash)?,
                 upload: None,
                 body: put.body,
@@ -129,6 +132,7 @@ pub(super) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
             let object = NewObject {
                 content_type: complete.content_type,
                 metadata: complete.metadata,
+                headers: complete.headers,
                 hash: hash_from_slice(&complete.hash)?,
                 upload: Some((UploadId::from_slice(&complete.upload)?, complete.size)),
                 body: bytes::Bytes::new(),
@@ -227,6 +231,7 @@ pub(super) fn info(name: &ObjectName, record: &Record) -> Option<v1::ObjectInfo>
         size: object.size,
         content_type: object.content_type.clone(),
         metadata: object.metadata.clone(),
+        headers: object.headers.clone(),
         hash: object.hash.to_vec().into(),
         modified_unix_ms: object.modified_unix_ms,
     })
@@ -247,6 +252,7 @@ fn record(
         size: info.size,
         content_type: info.content_type,
         metadata: info.metadata,
+        headers: info.headers,
         hash: hash_from_slice(&info.hash)?,
         modified_unix_ms: info.modified_unix_ms,
         upload,

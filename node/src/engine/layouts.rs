@@ -40,6 +40,7 @@ impl Inner {
             view.follow(&before);
         }
         self.tell_configured(&view.layout);
+        self.identity.gate.raise(view.common_level());
         let view = Arc::new(view);
         let addresses: BTreeMap<_, _> =
             view.nodes.iter().map(|(id, entry)| (*id, entry.peer_address.clone())).collect();

@@ -128,6 +128,7 @@ impl Inner {
             nodes: nodes.collect(),
             placement,
             unix_ms: self.env.ambient.unix_ms(),
+            feature_level: self.identity.gate.level().number(),
         })
     }
 
@@ -151,6 +152,8 @@ impl Inner {
             node_id: self.me.to_string(),
             software_version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime_ms: in_ms(self.started.elapsed()),
+            feature_level: self.identity.gate.level().number(),
+            registry_alarm: self.registry.alarm().unwrap_or_default(),
             registry_connected: self.registry.view().borrow().connected,
             operations: taken(OPERATIONS_MAX, &self.operations),
             repairs: taken(REPAIRS_MAX, &self.repairs),

@@ -18,6 +18,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::background::Amount;
 use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::sometimes;
@@ -192,6 +193,12 @@ impl Inner {
     ) {
         if let ReplicaOp::Install { record, .. } = &op {
             self.copying.count(record.body_len());
+        }
+        if let ReplicaOp::Accept { record, .. } | ReplicaOp::Install { record, .. } = &op
+            && record.object().is_some_and(|object| !object.headers.is_empty())
+        {
+            // A replica that is cut off from the registry learns the level this way.
+            self.identity.gate.raise(FeatureLevel::HEADERS);
         }
         let Some(body) = op.large_body() else { return self.submit(op, on_done) };
         let inner = self.clone();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Layout;
@@ -95,6 +96,12 @@ impl ClusterView {
     /// What nodes tell each other where they must count by the same layout.
     pub(super) fn placement_id(&self) -> u64 {
         self.derived.placement_id
+    }
+
+    /// The highest feature level that all members and all other known nodes support.
+    pub(super) fn common_level(&self) -> FeatureLevel {
+        let supported = |id| self.nodes.get(id).map_or(FeatureLevel::FIRST, |entry| entry.features);
+        FeatureLevel::common(self.layout.nodes.keys().chain(self.nodes.keys()).map(supported))
     }
 
     /// A partition's voters.

@@ -72,6 +72,7 @@ impl Operation {
 
 /// What it ends with.
 #[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "nearly always a record, which a box would allocate for")]
 pub(super) enum Done {
     /// The record that was written or found, without history.
     Record(Record),
@@ -358,6 +359,7 @@ impl NewObject {
             size: size.unwrap_or(self.body.len() as u64),
             content_type: self.content_type.clone(),
             metadata: self.metadata.clone(),
+            headers: self.headers.clone(),
             hash: self.hash,
             modified_unix_ms,
             upload,

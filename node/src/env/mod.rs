@@ -89,6 +89,28 @@ pub async fn settle(disk: &dyn Disk) {
     }
 }
 
+/// Does short work on the disk off the async worker threads, and waits until the device is through with it.
+pub(crate) async fn on_disk<T: Send + 'static>(
+    env: &Env,
+    work: impl FnOnce(&dyn Disk) -> T + Send + 'static,
+) -> T {
+    let disk = env.disk.clone();
+    if env.blocking == Blocking::InPlace {
+        let done = work(&*disk);
+        settle(&*disk).await;
+        return done;
+    }
+    match tokio::task::spawn_blocking(move || work(&*disk))
+        .await
+        .map_err(tokio::task::JoinError::try_into_panic)
+    {
+        Ok(done) => done,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime is shutting down.
+        Err(Err(_)) => std::future::pending().await,
+    }
+}
+
 #[allow(clippy::len_without_is_empty, reason = "a file is no collection")]
 /// An open file. Positioned reads and writes, so that no cursor is shared.
 pub trait DiskFile: Send + Sync + 'static {

@@ -4,9 +4,12 @@ use std::time::UNIX_EPOCH;
 
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
-use holdfast_core::term::Version;
+use holdfast_core::term::{Ballot, Term, Version};
 use http::HeaderMap;
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
+
+/// No leader has this term, so no object has this version.
+const NO_VERSION: Version = Version(Ballot { term: Term::ZERO, seq: 0 });
 
 /// What a conditional header holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -102,18 +105,15 @@ pub(super) fn mutation_condition(headers: &HeaderMap) -> Result<Condition, Error
             Err(Invalid::new("If-None-Match on a change can only be *: create if absent").into())
         }
         (Some(Tags::Any), None) => Ok(Condition::IfPresent),
-        (Some(Tags::List(list)), None) => match list.as_slice() {
-            [(tag, false)] => {
-                let version: Version = tag.parse().map_err(|_| {
-                    Error::new(
-                        Code::Invalid,
-                        "If-Match holds no version of Holdfast's: pass an ETag exactly as it was given",
-                    )
-                })?;
-                Ok(Condition::IfVersion(version))
+        (Some(Tags::List(list)), None) => {
+            // Weak and foreign tags are valid, and match nothing.
+            let mut versions =
+                list.iter().filter(|(_, is_weak)| !is_weak).filter_map(|(tag, _)| tag.parse().ok());
+            match (versions.next(), versions.next()) {
+                (version, None) => Ok(Condition::IfVersion(version.unwrap_or(NO_VERSION))),
+                _ => Err(Invalid::new("If-Match on a change must be * or name one version").into()),
             }
-            _ => Err(Invalid::new("If-Match on a change must be * or exactly one strong ETag").into()),
-        },
+        }
         (Some(_), Some(_)) => {
             Err(Invalid::new("a change can have If-Match or If-None-Match, not both").into())
         }
@@ -146,8 +146,8 @@ mod tests {
         assert_eq!(of(IF_NONE_MATCH, "*"), Ok(Condition::IfAbsent));
         assert_eq!(of(IF_MATCH, "*"), Ok(Condition::IfPresent));
         assert!(matches!(of(IF_MATCH, "\"1-1-1-a\""), Ok(Condition::IfVersion(_))));
-        assert_eq!(of(IF_MATCH, "\"x\""), Err(Code::Invalid));
-        assert_eq!(of(IF_MATCH, "W/\"1-1-1-a\""), Err(Code::Invalid));
+        assert_eq!(of(IF_MATCH, "\"x\""), Ok(Condition::IfVersion(NO_VERSION)));
+        assert_eq!(of(IF_MATCH, "W/\"1-1-1-a\""), Ok(Condition::IfVersion(NO_VERSION)));
         assert_eq!(of(IF_NONE_MATCH, "\"1-1-1-a\""), Err(Code::Invalid));
         assert_eq!(of(IF_UNMODIFIED_SINCE, "Thu, 24 Dec 2026 12:00:00 GMT"), Err(Code::Invalid));
     }

@@ -20,6 +20,7 @@ use tonic_web::GrpcWebLayer;
 use tower::{Layer as _, Service, ServiceExt as _};
 
 use super::body::{Charge, Guarded, Unread, read_pieces};
+use super::framing::{expects_continue, with_body_prefix};
 use super::reply;
 use crate::service::{AnswerRoom, to_status};
 
@@ -98,8 +99,9 @@ where
         // tonic-web answers in what `accept` names; browsers and proxies put anything there.
         request.headers_mut().insert(ACCEPT, dialect.content_type());
     }
-    let mut request = match admit(request, dialect, limit, charge).await {
-        Ok(request) => request,
+    let mut request = match admit(request, dialect, limit, charge).await.map(with_body_prefix) {
+        Ok(Ok(request)) => request,
+        Ok(Err(error)) => return refuse(dialect, &error),
         Err(response) => return response,
     };
     let room = charge.clone();
@@ -171,7 +173,7 @@ fn refuse(dialect: Dialect, error: &Error) -> Response<Body> {
 
 /// An answer to one who does not speak gRPC in a way we know.
 async fn refuse_unread(request: Request<Body>, text: &'static str, charge: &Arc<Charge>) -> Response<Body> {
-    if request.version() < Version::HTTP_2 {
+    if request.version() < Version::HTTP_2 && !expects_continue(request.headers()) {
         // What it holds does not matter, only that the sender gets to the end of it.
         let _ = read_pieces(request.into_body(), 0, charge).await;
     }

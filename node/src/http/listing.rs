@@ -48,6 +48,7 @@ pub(super) async fn list<O: Operations>(
                 "size": object.size,
                 "content_type": object.content_type,
                 "metadata": object.metadata,
+                "headers": object.headers,
                 "hash": hex(&object.hash),
                 "modified_unix_ms": object.modified_unix_ms,
             })

@@ -6,6 +6,8 @@
 mod accept;
 mod body;
 mod conditional;
+mod content_md5;
+mod framing;
 mod grpc;
 mod leaving;
 mod line_speed;

@@ -12,8 +12,9 @@ use holdfast_proto::v1::cluster_server::ClusterServer;
 use holdfast_proto::v1::objects_server::ObjectsServer;
 use holdfast_proto::v1::streams_server::StreamsServer;
 use http::header::{ACCEPT_RANGES, ALLOW, CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderName, ORIGIN};
-use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Version, request};
 use http_body::Body as _;
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use tokio::time::Instant;
 use tonic::Status;
@@ -25,6 +26,7 @@ use tower_http::cors::{AllowHeaders, AllowMethods, Any, Cors, CorsLayer, ExposeH
 use super::body::{
     Budget, Charge, Guarded, MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, ToItsEnd, read_pieces,
 };
+use super::framing::{expects_continue, has_unknown_coding};
 use super::object_path::Target;
 use super::pieces::Room;
 use super::route::{Route, Rpc, route};
@@ -149,6 +151,8 @@ fn cors_layer() -> CorsLayer {
         read::HASH,
         REQUEST_ID,
         HeaderName::from_static("retry-after"),
+        // The names of metadata are not known in advance.
+        HeaderName::from_static("*"),
     ];
     CorsLayer::new()
         .allow_origin(Any)
@@ -228,6 +232,12 @@ impl<O: Operations> Parts<O> {
         let request_id = request.headers().get(REQUEST_ID).cloned();
         let is_head = request.method() == Method::HEAD;
         let (mut response, method) = match route {
+            _ if has_unknown_coding(request.headers()) => {
+                let (parts, body) = request.into_parts();
+                discard(&parts, body, &charge).await;
+                let text = "only Transfer-Encoding: chunked is supported; to store compressed bytes, send Content-Encoding\n";
+                (reply::text(StatusCode::NOT_IMPLEMENTED, text), &self.http)
+            }
             Route::Objects(rpc) if rpc.is_many() => {
                 let response = grpc::call(self.many.clone(), request, MANY_MESSAGE_BYTES_MAX, &charge).await;
                 (response, &self.rpcs[rpc as usize])
@@ -273,7 +283,10 @@ impl<O: Operations> Parts<O> {
         let (parts, body) = request.into_parts();
         let target = match Target::parse(parts.uri.path()) {
             Ok(target) => target,
-            Err(error) => return refuse_unread(&error, body, parts.version, charge).await,
+            Err(error) => {
+                discard(&parts, body, charge).await;
+                return reply::error(&error);
+            }
         };
         if parts.method == Method::GET
             && let Err(error) = charge.admit()
@@ -282,22 +295,24 @@ impl<O: Operations> Parts<O> {
         }
         let result = match (&parts.method, target) {
             (&Method::GET, Target::Object(name)) => {
-                read::read(&self.operations, name, &parts, false, charge, &self.large_answers).await
+                let read =
+                    read::read(&self.operations, name, &parts, false, charge, &self.large_answers).await;
+                read.map(|response| response.map(|body| counted(body, self.metrics.clone())))
             }
             (&Method::HEAD, Target::Object(name)) => {
                 read::read(&self.operations, name, &parts, true, charge, &self.large_answers).await
             }
             (&Method::PUT, Target::Object(name)) => {
-                write::put(&self.objects.writer, name, &parts, body, &self.puts).await
+                write::put(&self.objects.writer, name, &parts, body, &self.puts, &self.metrics).await
             }
             (&Method::DELETE, Target::Object(name)) => {
                 write::delete(&self.objects.writer, name, &parts).await
             }
-            (&Method::GET, Target::Bucket(bucket)) => {
+            (&Method::GET | &Method::HEAD, Target::Bucket(bucket)) => {
                 listing::list(&self.operations, &bucket, parts.uri.query()).await
             }
             _ => {
-                let _ = read_pieces(body, 0, charge).await;
+                discard(&parts, body, charge).await;
                 let text = "use GET, HEAD, PUT or DELETE on /o/{bucket}/{key}, GET on /o/{bucket}\n";
                 let mut response = reply::text(StatusCode::METHOD_NOT_ALLOWED, text);
                 response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD, PUT, DELETE"));
@@ -310,12 +325,13 @@ impl<O: Operations> Parts<O> {
     /// Probes and the page: read only.
     async fn fixed(&self, route: Route, request: Request<Body>, charge: &Arc<Charge>) -> Response<Body> {
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
-            let version = request.version();
+            let (parts, body) = request.into_parts();
+            discard(&parts, body, charge).await;
             let error = Error::new(
                 Code::Invalid,
                 "there is nothing to change here: objects are at /o/{bucket}/{key}",
             );
-            let mut response = refuse_unread(&error, request.into_body(), version, charge).await;
+            let mut response = reply::error(&error);
             *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
             response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
             return response;
@@ -352,14 +368,24 @@ fn without_body(mut response: Response<Body>) -> Response<Body> {
     response.map(|_| Body::empty())
 }
 
+/// Counts an object's bytes as they leave.
+fn counted(body: Body, metrics: Metrics) -> Body {
+    Body::new(body.map_frame(move |frame| {
+        metrics.count_bytes_out(frame.data_ref().map_or(0, bytes::Bytes::len));
+        frame
+    }))
+}
+
 /// Reads what the client still sends, so that it gets to see the answer.
-async fn refuse_unread(error: &Error, body: Body, version: Version, charge: &Arc<Charge>) -> Response<Body> {
-    if version < Version::HTTP_2 {
+async fn discard(parts: &request::Parts, body: Body, charge: &Arc<Charge>) {
+    if expects_continue(&parts.headers) {
+        return;
+    }
+    if parts.version < Version::HTTP_2 {
         let _ = read_pieces(body, 0, charge).await;
     } else {
         drop(Guarded::new(body, charge));
     }
-    reply::error(error)
 }
 
 /// A short, fixed list of labels: gRPC's code names, or HTTP statuses.

@@ -1,5 +1,6 @@
 //! `GET` and `HEAD` of an object: what `<img src>`, `<video>` and `curl` use.
 
+use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -10,12 +11,13 @@ use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use holdfast_core::byte_range::ByteRange;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::CHUNK_BYTES;
+use holdfast_core::headers::STORED_HEADERS;
 use holdfast_core::ids::{ObjectKey, ObjectName};
 use holdfast_core::record::{Object, Record};
 use http::header::{
     ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE,
-    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderName, IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH,
-    IF_RANGE, IF_UNMODIFIED_SINCE, LAST_MODIFIED, RANGE, X_CONTENT_TYPE_OPTIONS,
+    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, EXPIRES, HeaderName, IF_MATCH, IF_MODIFIED_SINCE,
+    IF_NONE_MATCH, IF_RANGE, IF_UNMODIFIED_SINCE, LAST_MODIFIED, RANGE, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderValue, Response, StatusCode, request};
 use http_body::Frame;
@@ -68,6 +70,14 @@ pub(super) async fn read<O: Operations>(
     };
     let object = object_of(&record)?;
     let version = record.version.to_text();
+    // Any other value is a page's own way to defeat caches.
+    let pinned = parameter(parts.uri.query(), "version").and_then(|text| text.parse().ok());
+    if pinned.is_some_and(|pinned| record.version != pinned) {
+        return Err(Error::new(
+            Code::NotFound,
+            "the object no longer has this version: old versions are not kept",
+        ));
+    }
     // A date counts only where there is no tag.
     let is_newer = |than| is_modified_since(&parts.headers, &than, object.modified_unix_ms);
     let is_other = if_match.map(|tags| !tags.matches(&version, false));
@@ -78,10 +88,12 @@ pub(super) async fn read<O: Operations>(
     let is_known = if_none_match.map(|tags| tags.matches(&version, true));
     if is_known.unwrap_or_else(|| is_newer(IF_MODIFIED_SINCE) == Some(false)) {
         let mut response = reply::empty(StatusCode::NOT_MODIFIED);
-        cache_headers(response.headers_mut(), &record, object);
+        cache_headers(response.headers_mut(), &record, object, pinned.is_some());
         return Ok(response);
     }
     let spans = if head { None } else { wanted_spans(&parts.headers, &version) };
+    // A multipart answer as a whole is not in the object's encoding.
+    let spans = spans.filter(|spans| spans.len() == 1 || !object.headers.contains_key("content-encoding"));
     let ranges = wanted(spans.as_deref(), object.size)?;
     // What is in the record counts as it is taken from there, and not once more while it leaves.
     let leaving = if object.upload.is_some() { chunks.charge() } else { Budget::default().charge() };
@@ -109,7 +121,8 @@ pub(super) async fn read<O: Operations>(
     if ranges.is_some() {
         *response.status_mut() = StatusCode::PARTIAL_CONTENT;
     }
-    object_headers(response.headers_mut(), &name.key, &record, object, parts.uri.query());
+    object_headers(response.headers_mut(), &name.key, object, parts.uri.query());
+    cache_headers(response.headers_mut(), &record, object, pinned.is_some());
     response.extensions_mut().insert(leaving);
     Ok(response)
 }
@@ -229,14 +242,10 @@ fn sized(body: Body, length: u64) -> Response<Body> {
 }
 
 /// What a 200 and a 206 say of the object.
-fn object_headers(
-    headers: &mut HeaderMap,
-    key: &ObjectKey,
-    record: &Record,
-    object: &Object,
-    query: Option<&str>,
-) {
-    cache_headers(headers, record, object);
+fn object_headers(headers: &mut HeaderMap, key: &ObjectKey, object: &Object, query: Option<&str>) {
+    for name in STORED_HEADERS {
+        headers.extend(stored(object, name).map(|value| (HeaderName::from_static(name), value)));
+    }
     // Several ranges have one of their own.
     headers.entry(CONTENT_TYPE).or_insert_with(|| {
         let content_type = HeaderValue::from_str(&object.content_type);
@@ -255,11 +264,37 @@ fn object_headers(
     }
 }
 
+fn stored(object: &Object, name: &str) -> Option<HeaderValue> {
+    HeaderValue::from_str(object.headers.get(name)?).ok()
+}
+
+/// `is_pinned`: the URL names the version, so it never stands for other bytes.
+fn cache_control(object: &Object, is_pinned: bool) -> Option<HeaderValue> {
+    let says = |word| {
+        object.headers.get("cache-control").is_some_and(|value| value.to_ascii_lowercase().contains(word))
+    };
+    if is_pinned && !says("no-store") && !says("private") {
+        return Some(HeaderValue::from_static("max-age=31536000, immutable"));
+    }
+    // By default caches may keep it, and must ask each time whether it is still the one.
+    let default = (!object.headers.contains_key("expires")).then_some(HeaderValue::from_static("no-cache"));
+    stored(object, "cache-control").or(default)
+}
+
+fn parameter<'a>(query: Option<&'a str>, wanted: &str) -> Option<Cow<'a, str>> {
+    Some(form_urlencoded::parse(query?.as_bytes()).find(|(name, _)| name == wanted)?.1)
+}
+
 /// What a 304 carries too.
-fn cache_headers(headers: &mut HeaderMap, record: &Record, object: &Object) {
+fn cache_headers(headers: &mut HeaderMap, record: &Record, object: &Object, is_pinned: bool) {
     headers.insert(ETAG, ascii(format!("\"{}\"", record.version)));
-    // Caches may keep it, and must ask each time whether it is still the one.
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    for (name, value) in
+        [(CACHE_CONTROL, cache_control(object, is_pinned)), (EXPIRES, stored(object, "expires"))]
+    {
+        if let Some(value) = value {
+            headers.insert(name, value);
+        }
+    }
     let modified = UNIX_EPOCH.checked_add(Duration::from_millis(object.modified_unix_ms));
     if let Some(modified) = modified.filter(|_| object.modified_unix_ms < YEAR_9999_UNIX_MS) {
         headers.insert(LAST_MODIFIED, ascii(httpdate::fmt_http_date(modified)));
@@ -277,7 +312,7 @@ const YEAR_9999_UNIX_MS: u64 = 253_370_764_800_000;
 
 /// `?download` and `?download=name`: saved rather than shown, under the key's last segment or `name`.
 fn disposition(key: &ObjectKey, query: Option<&str>) -> Option<HeaderValue> {
-    let asked = form_urlencoded::parse(query?.as_bytes()).find(|(name, _)| name == "download")?.1;
+    let asked = parameter(query, "download")?;
     let last = key.as_str().rsplit('/').find(|segment| !segment.is_empty()).unwrap_or("object");
     let file_name = if asked.is_empty() { last } else { &asked };
     let plain: String =

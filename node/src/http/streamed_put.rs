@@ -1,6 +1,5 @@
 //! A put whose body is one stream of any length, as plain HTTP and `Streams.Put` bring it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -13,7 +12,7 @@ use tokio::time::Instant;
 
 use super::pieces::Piece;
 use crate::service::{
-    DEADLINE_DEFAULT, DEADLINE_MAX, Operations, Put, Writer, damaged_body, new_object, new_upload,
+    DEADLINE_DEFAULT, DEADLINE_MAX, Head, Operations, Put, Writer, damaged_body, new_object, new_upload,
 };
 
 /// A slow disk makes so many bytes durable in a millisecond: what the client library counts on too.
@@ -25,8 +24,7 @@ pub(super) struct StreamedPut {
     pub(super) op: Option<OpId>,
     pub(super) retry: bool,
     pub(super) condition: Condition,
-    pub(super) content_type: String,
-    pub(super) metadata: BTreeMap<String, String>,
+    pub(super) head: Head,
 }
 
 impl StreamedPut {
@@ -39,15 +37,15 @@ impl StreamedPut {
         rest: impl Stream<Item = Result<Piece, Error>> + Send,
         expected: impl FnOnce() -> Option<Hash>,
     ) -> Result<Record, Error> {
-        let Self { name, op, retry, condition, content_type, metadata } = self;
+        let Self { name, op, retry, condition, head } = self;
+        writer.operations.check_headers(&head.headers)?;
         let put = |object| Put { name: name.clone(), op, retry, condition, object };
         let first = match first {
             Some(first) if !first.is_last => first,
             // It keeps its room until it is stored.
             whole => {
                 let body = whole.as_ref().map(|piece| piece.bytes.clone()).unwrap_or_default();
-                let object =
-                    new_object(content_type, metadata, body, expected().as_ref().map(Hash::as_slice))?;
+                let object = new_object(head, body, expected().as_ref().map(Hash::as_slice))?;
                 return writer.put(put(object), Instant::now() + DEADLINE_DEFAULT).await;
             }
         };
@@ -61,7 +59,7 @@ impl StreamedPut {
         if expected().is_some_and(|expected| expected != uploaded.hash) {
             return Err(damaged_body());
         }
-        let object = new_upload(content_type, metadata, uploaded)?;
+        let object = new_upload(head, uploaded);
         // It takes long to make much durable, and twice as long where a replica has to hash it first, after a start.
         let time = DEADLINE_MAX.max(Duration::from_millis(2 * uploaded.size / SEALED_BYTES_PER_MS));
         let outcome = writer.put_uploaded(put(object), Instant::now() + time).await;

@@ -138,13 +138,13 @@ fn checked(begin: v1::PutRequest) -> Result<StreamedPut, Error> {
             Invalid::new("`begin` takes no `to_life`; send `body` after it, and `hash` with `end`").into()
         );
     }
+    let name = ObjectName::new(&begin.bucket, &begin.key)?;
     Ok(StreamedPut {
-        name: ObjectName::new(&begin.bucket, &begin.key)?,
         op: op_id(&begin.op_id)?,
         retry: begin.retry,
         condition: condition_from_wire(begin.condition.as_ref())?,
-        content_type: check_head(begin.content_type, &begin.metadata)?,
-        metadata: begin.metadata,
+        head: check_head(&name, begin.content_type, begin.metadata, begin.headers)?,
+        name,
     })
 }
 

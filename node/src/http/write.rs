@@ -2,24 +2,28 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::TryStreamExt as _;
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::hash_tree::Hash;
+use holdfast_core::headers::STORED_HEADERS;
 use holdfast_core::ids::{ObjectName, OpId};
-use holdfast_core::record::{BODY_BYTES_MAX, CONTENT_TYPE_DEFAULT, Record};
+use holdfast_core::record::{BODY_BYTES_MAX, Record};
 use holdfast_core::upload::OBJECT_BYTES_MAX;
-use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, EXPECT};
+use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, request};
-use percent_encoding::percent_decode;
+use percent_encoding::{CONTROLS, percent_decode, percent_encode};
 use tokio::time::Instant;
 use tonic::body::Body;
 
 use super::conditional::mutation_condition;
+use super::content_md5::ContentMd5;
+use super::framing::expects_continue;
 use super::pieces::{Room, in_pieces};
 use super::read::{HASH, METADATA_PREFIX, hex};
 use super::reply::{self, ascii};
 use super::streamed_put::StreamedPut;
+use crate::metrics::Metrics;
 use crate::service::{DEADLINE_DEFAULT, Operations, Writer, check_head, object_too_large};
 
 /// Names an operation, as 32 hex digits: the same for every retry of one change.
@@ -32,8 +36,17 @@ pub(super) async fn put<O: Operations>(
     parts: &request::Parts,
     body: Body,
     room: &Room,
+    metrics: &Metrics,
 ) -> Result<Response<Body>, Error> {
-    let checked = check(&parts.headers, name);
+    let mut checked = check(&parts.headers, name);
+    // Browsers and tools add these by themselves. They equal the default, so a cluster in mid-upgrade loses nothing.
+    if let Ok((put, ..)) = &mut checked
+        && writer.operations.check_headers(&put.head.headers).is_err()
+    {
+        put.head
+            .headers
+            .retain(|name, value| name != "cache-control" || !["no-cache", "max-age=0"].contains(&&**value));
+    }
     let announced: Option<u64> =
         parts.headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
     if announced.is_some_and(|bytes| bytes > OBJECT_BYTES_MAX) {
@@ -42,13 +55,28 @@ pub(super) async fn put<O: Operations>(
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         return Ok(response);
     }
-    if let (true, Err(error)) = (parts.headers.contains_key(EXPECT), &checked) {
-        // The client waits for our word before it sends the body: this is the word.
-        return Err(error.clone());
+    if expects_continue(&parts.headers) {
+        // The client waits before it sends the body, so a refusal now spares it the upload.
+        let (put, ..) = checked.as_ref().map_err(Error::clone)?;
+        writer.operations.check_headers(&put.head.headers)?;
+        // A retry has to fence the tries before it.
+        if !put.retry
+            && let Err(refusal @ Error { code: Code::ConditionFailed(_), .. }) =
+                writer.check_condition(&put.name, put.condition, Instant::now() + DEADLINE_DEFAULT).await
+        {
+            return Err(refusal);
+        }
     }
-    let mut pieces = Box::pin(in_pieces(body, BODY_BYTES_MAX, room));
+    let pieces = in_pieces(body, BODY_BYTES_MAX, room);
+    let mut pieces = Box::pin(pieces.inspect_ok(|piece| metrics.count_bytes_in(piece.bytes.len())));
     let first = pieces.try_next().await?;
-    let (put, hash) = checked?;
+    let (put, hash, mut md5) = checked?;
+    match &first {
+        Some(first) => md5.update(&first.bytes, first.is_last)?,
+        None => md5.update(&[], true)?,
+    }
+    let pieces = pieces
+        .map(move |piece| piece.and_then(|piece| md5.update(&piece.bytes, piece.is_last).map(|()| piece)));
     let condition = put.condition;
     Ok(written(condition, &put.store(writer, first, pieces, || hash).await?))
 }
@@ -82,30 +110,36 @@ pub(super) async fn delete<O: Operations>(
     }
 }
 
-/// What a put's headers say, and the hash that its body should have.
-fn check(headers: &HeaderMap, name: ObjectName) -> Result<(StreamedPut, Option<Hash>), Error> {
+/// What a put's headers say, and the hashes that its body should have.
+fn check(headers: &HeaderMap, name: ObjectName) -> Result<(StreamedPut, Option<Hash>, ContentMd5), Error> {
     check_is_whole(headers)?;
     let content_type = match headers.get(CONTENT_TYPE) {
         Some(value) => value
             .to_str()
             .map_err(|_| Invalid::new("the content type holds something other than visible ASCII"))?
             .to_owned(),
-        // `curl -T` sends none, and a browser would not show a picture without.
-        None => {
-            mime_guess::from_path(name.key.as_str()).first_raw().unwrap_or(CONTENT_TYPE_DEFAULT).to_owned()
-        }
+        None => String::new(),
     };
     let (metadata, op) = (metadata(headers)?, op_id(headers)?);
     let put = StreamedPut {
-        name,
         op,
         // One that names its operation does so to be able to try again.
         retry: op.is_some(),
         condition: mutation_condition(headers)?,
-        content_type: check_head(content_type, &metadata)?,
-        metadata,
+        head: check_head(&name, content_type, metadata, stored_headers(headers))?,
+        name,
     };
-    Ok((put, expected_hash(headers)?))
+    Ok((put, expected_hash(headers)?, ContentMd5::of(headers)?))
+}
+
+/// Several lines of one header are one list. Raw UTF-8, as in a file name, is percent-encoded: browsers decode that.
+fn stored_headers(headers: &HeaderMap) -> BTreeMap<String, String> {
+    let joined = |name: &str| {
+        let lines = headers.get_all(name).iter().filter(|line| !line.is_empty());
+        let lines: Vec<_> = lines.map(|line| percent_encode(line.as_bytes(), CONTROLS).to_string()).collect();
+        (!lines.is_empty()).then(|| (name.to_owned(), lines.join(", ")))
+    };
+    STORED_HEADERS.into_iter().filter_map(joined).collect()
 }
 
 /// A part would take the whole object's place (RFC 9110, 14.5). `curl -C -` sends all of it, and says so.

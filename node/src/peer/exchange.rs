@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Identity;
 use super::frames::Frames;
+use super::gate::{Pass, REFUSED};
 use super::link::{IDLE_PROBE_EVERY, OUTSTANDING_MAX};
 use super::outbox::{Outbox, outbox};
 use crate::env::BoxIo;
@@ -104,8 +105,8 @@ impl Exchange {
             () = stop.cancelled() => return,
             greeting = timeout(GREETING_MAX, self.greet(&mut frames, &outbox)) => greeting,
         };
-        let asker = match greeting {
-            Ok(Ok(asker)) => asker,
+        let (asker, pass) = match greeting {
+            Ok(Ok(pass)) => (pass.node, pass),
             Ok(Err(reason)) => {
                 tracing::warn!(from, reason, "a connection to the peer port was refused");
                 // Best effort: the reason, for the other end's log.
@@ -137,6 +138,7 @@ impl Exchange {
                 }
             };
             match frame {
+                Ok(Some(_)) if !self.me.gate.is_valid(&pass) => return,
                 Ok(Some(frame)) => {
                     heard = Instant::now();
                     let under_way = self.under_way.count.fetch_add(frame.requests.len(), Ordering::AcqRel);
@@ -169,7 +171,7 @@ impl Exchange {
     }
 
     /// The first frame says who asks, and of which cluster. Answers, and gives the asker; or the reason for a refusal.
-    async fn greet(&self, frames: &mut Frames, outbox: &Outbox<PeerReply>) -> Result<NodeId, String> {
+    async fn greet(&self, frames: &mut Frames, outbox: &Outbox<PeerReply>) -> Result<Pass, String> {
         let first = frames.next::<PeerRequests>().await.map_err(|error| error.to_string())?;
         let first = first.and_then(|frame| frame.requests.into_iter().next());
         let Some(PeerRequest { id, body: Some(Request::Ping(ping)) }) = first else {
@@ -183,16 +185,28 @@ impl Exchange {
                 Err(another_cluster(&self.me.cluster, &ping.cluster))
             }
         });
-        let answer = match &asker {
-            Ok(_) => self.pong(),
-            Err(message) => Reply::Error(v1::ErrorDetail {
-                code: "invalid".to_owned(),
+        let pong = Reply::Pong(v1::Pong { standing: Some(self.me.gate.standing()), ..self.me.pong() });
+        let refusal = |code: &str, message: String| {
+            let detail = v1::ErrorDetail {
+                code: code.to_owned(),
                 message: message.clone(),
                 ..v1::ErrorDetail::default()
-            }),
+            };
+            (Reply::Error(detail), Err(message))
+        };
+        let (answer, pass) = match asker {
+            // The answer tells it that its id is taken.
+            Ok(asker) if asker == self.me.node => {
+                (pong, Err("it was started on a copy of this node's data folder".to_owned()))
+            }
+            Ok(asker) => match self.me.gate.admit(asker, ping.standing) {
+                Ok(pass) => (pong, Ok(pass)),
+                Err(reason) => refusal(REFUSED, reason),
+            },
+            Err(reason) => refusal("invalid", reason),
         };
         outbox.push(PeerReply { id, body: Some(answer) });
-        asker
+        pass
     }
 
     fn on_request(&self, asker: NodeId, PeerRequest { id, body }: PeerRequest, outbox: &Outbox<PeerReply>) {

@@ -7,7 +7,6 @@
 //! otherwise.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -21,13 +20,14 @@ use holdfast_proto::v1::{self, PeerReplies, PeerRequest};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::Identity;
-use super::frames::Frames;
-use super::outbox::{Outbox, OutboxWriter, outbox};
-use crate::counted::{Counted, Moved};
-use crate::env::{BoxIo, Env, tasks};
+use super::dial::{Connection, dial};
+use super::gate::Pass;
+use super::outbox::Outbox;
+use crate::counted::Moved;
+use crate::env::{Env, tasks};
 use crate::pulse::Pulse;
 
 /// Silence that makes a peer suspected. Far above a loopback or data-centre round trip and a scheduler's hiccup, and
@@ -42,8 +42,6 @@ pub const PROBE_EVERY: Duration = Duration::from_millis(50);
 pub const IDLE_PROBE_EVERY: Duration = Duration::from_secs(10);
 /// Silence after which the connection is given up and made anew.
 const DROP_AFTER: Duration = Duration::from_secs(3);
-/// How long a connection may take to come up.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause between attempts to connect: doubles from the first to the second.
 const RECONNECT_PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 /// How long a peer that said it is stopping is left alone.
@@ -432,7 +430,7 @@ impl Shared {
 }
 
 pub(super) fn sign_of_life() -> Request {
-    Request::Ping(v1::Ping { cluster: String::new(), node: bytes::Bytes::new() })
+    Request::Ping(v1::Ping::default())
 }
 
 /// What counts against the bytes outstanding: bodies; the rest is small.
@@ -453,16 +451,6 @@ fn request_bytes(request: &Request) -> usize {
     body.unwrap_or(0) + 256
 }
 
-/// A greeted connection.
-struct Connection {
-    outbox: Outbox<PeerRequest>,
-    writer: OutboxWriter<PeerRequest>,
-    frames: Frames,
-    /// The peer's.
-    life: u64,
-    moved: Arc<Moved>,
-}
-
 struct Runner {
     env: Env,
     me: Identity,
@@ -477,10 +465,10 @@ impl Runner {
         let peer = self.shared.node;
         loop {
             match self.connect().await {
-                Ok(connection) => {
+                Ok((connection, pass)) => {
                     tracing::info!(%peer, address = %self.address, "peer connected");
                     (pause, told) = (RECONNECT_PAUSE.0, false);
-                    self.serve(connection).await;
+                    self.serve(connection, &pass).await;
                     sometimes!("the connection to a peer ends and is made again");
                     tracing::info!(%peer, "peer lost");
                 }
@@ -496,51 +484,25 @@ impl Runner {
         }
     }
 
-    /// Connects and checks that the right node of the right cluster answers.
-    async fn connect(&self) -> Result<Connection, String> {
-        let io = timeout(CONNECT_TIMEOUT, self.env.net.connect(self.address.clone()))
-            .await
-            .inspect_err(|_| sometimes!("a peer cannot be connected to in time"))
-            .map_err(|_| "no connection in time".to_owned())?
-            .inspect_err(|_| sometimes!("a peer refuses to be connected to"))
-            .map_err(|error| format!("cannot connect: {error}"))?;
-        let moved = Arc::new(Moved::default());
-        let io: BoxIo = Box::new(Counted { inner: io, moved: moved.clone() });
-        let (reads, writes) = tokio::io::split(io);
-        let mut frames = Frames::new(reads);
-        let (outbox, mut writer) = outbox(writes);
-        outbox.push(PeerRequest { id: 0, body: Some(Request::Ping(self.me.greeting())) });
-        let greeting = async {
-            tokio::select! {
-                broken = writer.write() => Err(broken.err().unwrap_or_else(|| io::ErrorKind::BrokenPipe.into())),
-                first = frames.next::<PeerReplies>() => first,
-            }
-        };
-        let first = timeout(CONNECT_TIMEOUT, greeting)
-            .await
-            .inspect_err(|_| sometimes!("a peer takes a connection and says nothing"))
-            .map_err(|_| "no greeting in time".to_owned())?
-            .map_err(|error| format!("no greeting: {error}"))?;
-        let answer = first.and_then(|frame| frame.replies.into_iter().next()).and_then(|reply| reply.body);
-        match answer {
-            Some(Reply::Pong(pong)) if NodeId::from_slice(&pong.node) == Ok(self.shared.node) => {
-                Ok(Connection { outbox, writer, frames, life: pong.life, moved })
-            }
-            Some(Reply::Pong(_)) => Err("another node answers at this address".to_owned()),
-            Some(Reply::Error(error)) => Err(error.message),
-            _ => Err("an unexpected greeting".to_owned()),
-        }
+    async fn connect(&self) -> Result<(Connection, Pass), String> {
+        let mut connection = dial(&self.env, &self.me, self.shared.node, &self.address).await?;
+        let pass = self.me.gate.admit(self.shared.node, connection.pong.standing.take())?;
+        Ok((connection, pass))
     }
 
-    async fn serve(&self, Connection { outbox, mut writer, mut frames, life, moved }: Connection) {
-        self.shared.on_connected(outbox, life, moved);
+    async fn serve(
+        &self,
+        Connection { outbox, mut writer, mut frames, pong, moved }: Connection,
+        pass: &Pass,
+    ) {
+        self.shared.on_connected(outbox, pong.life, moved);
         loop {
             tokio::select! {
                 biased;
                 _ = writer.write() => return,
                 frame = frames.next::<PeerReplies>() => match frame {
-                    Ok(Some(frame)) => self.shared.on_frame(frame),
-                    Ok(None) => return,
+                    Ok(Some(frame)) if self.me.gate.is_valid(pass) => self.shared.on_frame(frame),
+                    Ok(_) => return,
                     Err(error) => {
                         tracing::debug!(peer = %self.shared.node, %error, "a peer's stream broke");
                         return;

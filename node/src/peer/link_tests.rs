@@ -1,11 +1,16 @@
 //! A link with its peer's end of the wire in the test's hands.
 
+use std::io;
+
 use futures_util::future::BoxFuture;
 use holdfast_proto::v1::{PeerReply, PeerRequests};
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::*;
 use crate::env::{BoxIo, Listener, Net, real};
+use crate::peer::frames::Frames;
+use crate::peer::outbox::outbox;
 use crate::peer::{Links, Opened};
 
 /// Hands the other end of every connection to the test.
@@ -38,7 +43,8 @@ async fn answer(io: BoxIo, node: NodeId, asleep: Arc<AtomicBool>) {
             sleep(Duration::from_millis(1)).await;
         }
         for request in frame.requests {
-            let pong = Reply::Pong(v1::Pong { node: node.to_bytes().to_vec().into(), life: LIFE });
+            let pong =
+                Reply::Pong(v1::Pong { standing: None, node: node.to_bytes().to_vec().into(), life: LIFE });
             outbox.push(PeerReply { id: request.id, body: Some(pong) });
         }
         outbox.send_soon();
@@ -65,7 +71,7 @@ impl Bed {
         let env = Env { net: Arc::new(Wires(sender)), ..real };
         let signals =
             LinkSignals { unanswered: Arc::new(Pulse::new(PROBE_EVERY)), recovered: Arc::default() };
-        let me = Identity { cluster: "test".to_owned(), node: ME, life: 1 };
+        let me = Identity { cluster: "test".to_owned(), node: ME, life: 1, gate: Arc::default() };
         let links = Arc::new(Links::new(env, me, signals.clone(), Opened::AtOnce));
         links.set(&BTreeMap::from([(PEER, "peer:1".to_owned())]));
         tokio::spawn(look(links.clone(), signals.clone()));

@@ -1,6 +1,7 @@
 //! What nodes say to each other: one long-lived stream for each ordered pair of nodes, many small messages a frame.
 //!
 //! * `link`: the asking end: connects, matches replies, notices a peer that is gone or hangs.
+//! * `dial`: opens its connections. `gate`: judges the greetings.
 //! * `links`: those to all peers.
 //! * `exchange`: the answering end.
 //! * `port`: the listener.
@@ -9,17 +10,24 @@
 //!
 //! Not gRPC: `docs/decisions/peer-transport.md` has the figures.
 
+mod dial;
 mod exchange;
 mod frames;
+mod gate;
 pub mod link;
 mod links;
 mod outbox;
 mod port;
 
+pub(crate) use dial::running_at;
 pub use exchange::PeerHandler;
+pub use gate::Gate;
+pub(crate) use gate::{ACCEPT_STALE_FILE, Holder};
 pub use link::{LinkError, LinkSignals, PeerLink};
 pub use links::{Links, Opened};
 pub use port::serve_peers;
+
+use std::sync::Arc;
 
 use holdfast_core::ids::NodeId;
 use holdfast_proto::v1;
@@ -33,15 +41,21 @@ pub struct Identity {
     pub node: NodeId,
     /// Another for each time that it starts.
     pub life: u64,
+    /// Judges its peers' greetings.
+    pub gate: Arc<Gate>,
 }
 
 impl Identity {
     fn greeting(&self) -> v1::Ping {
-        v1::Ping { cluster: self.cluster.clone(), node: self.node.to_bytes().to_vec().into() }
+        v1::Ping {
+            cluster: self.cluster.clone(),
+            standing: Some(self.gate.standing()),
+            node: self.node.to_bytes().to_vec().into(),
+        }
     }
 
     pub(crate) fn pong(&self) -> v1::Pong {
-        v1::Pong { node: self.node.to_bytes().to_vec().into(), life: self.life }
+        v1::Pong { node: self.node.to_bytes().to_vec().into(), life: self.life, standing: None }
     }
 }
 

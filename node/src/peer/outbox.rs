@@ -282,7 +282,10 @@ mod tests {
     use super::*;
 
     fn reply(id: u64, bytes: usize) -> PeerReply {
-        PeerReply { id, body: Some(Body::Pong(v1::Pong { node: vec![7; bytes].into(), life: 0 })) }
+        PeerReply {
+            id,
+            body: Some(Body::Pong(v1::Pong { standing: None, node: vec![7; bytes].into(), life: 0 })),
+        }
     }
 
     async fn read_frame(io: &mut (impl AsyncRead + Unpin)) -> PeerReplies {

@@ -25,6 +25,11 @@ impl Keys {
         format!("{}nodes/{id}", self.prefix)
     }
 
+    /// The last process that has claimed a node's id. It has no lease.
+    pub(super) fn holder(&self, id: NodeId) -> String {
+        format!("{}incarnations/{id}", self.prefix)
+    }
+
     /// The layout.
     pub fn layout(&self) -> String {
         format!("{}layout", self.prefix)

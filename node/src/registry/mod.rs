@@ -10,6 +10,7 @@ pub mod embedded;
 #[cfg(feature = "etcd")]
 pub mod etcd;
 mod follow;
+mod holder_swap;
 mod keys;
 mod layout_json;
 mod layout_swap;
@@ -59,6 +60,8 @@ struct Inner {
     /// The registry did not answer a registration: its watch may hang too.
     doubts: Arc<Notify>,
     follower: JoinHandle<()>,
+    /// See [`Registry::alarm`]. The registration keeps it up to date.
+    alarm: watch::Sender<Option<String>>,
 }
 
 impl Drop for Inner {
@@ -88,7 +91,18 @@ impl Registry {
         };
         let follower = crate::env::tasks::spawn(follower.run());
         let layout_known = Arc::new(AtomicBool::new(false));
-        Ok(Self { inner: Arc::new(Inner { store, keys, timing, views, layout_known, doubts, follower }) })
+        Ok(Self {
+            inner: Arc::new(Inner {
+                store,
+                keys,
+                timing,
+                views,
+                layout_known,
+                doubts,
+                follower,
+                alarm: watch::Sender::default(),
+            }),
+        })
     }
 
     /// This node knows a layout. From here on it registers only where there is one: a registry that was emptied gets
@@ -103,13 +117,16 @@ impl Registry {
         self.inner.views.clone()
     }
 
+    /// Why the registry answers reads but refuses writes, if it does.
+    pub fn alarm(&self) -> Option<String> {
+        self.inner.alarm.borrow().clone()
+    }
+
     /// Registers a node and keeps it registered, through lost leases and outages, until the answer is dropped or
     /// deregistered. Returns at once. Errors when the entry breaks a limit.
     pub fn register(&self, id: NodeId, entry: &NodeEntry) -> Result<Registration, Invalid> {
-        let Inner { store, keys, timing, layout_known, doubts, .. } = &*self.inner;
         let (value, told) = watch::channel(entry.encode()?);
-        let keeper =
-            Keeper::new(store.clone(), *timing, id, keys, told, layout_known.clone(), doubts.clone());
+        let keeper = Keeper::new(&self.inner, id, told);
         Ok(Registration::start(keeper, value))
     }
 

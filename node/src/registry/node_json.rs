@@ -1,6 +1,7 @@
 //! A node's registration as the registry holds it: JSON that a person can read.
 
 use holdfast_core::error::Invalid;
+use holdfast_core::feature_level::FeatureLevel;
 use serde::{Deserialize, Serialize};
 
 /// Longest registration, in bytes of JSON. A usual one has about 300.
@@ -29,6 +30,8 @@ pub struct NodeEntry {
     pub started_unix_ms: u64,
     /// Its disk is nearly full: it takes no new objects.
     pub full: bool,
+    /// The highest feature level that its software supports.
+    pub features: FeatureLevel,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -43,6 +46,9 @@ struct NodeJson {
     /// Left out while it is not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     full: bool,
+    /// Left out by the first release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    features: Option<u32>,
 }
 
 impl NodeEntry {
@@ -58,6 +64,7 @@ impl NodeEntry {
             software: self.software_version.clone(),
             started_unix_ms: self.started_unix_ms,
             full: self.full,
+            features: (self.features > FeatureLevel::FIRST).then_some(self.features.number()),
         };
         Ok(serde_json::to_string(&json).expect("strings and numbers always encode"))
     }
@@ -78,6 +85,7 @@ impl NodeEntry {
             software_version: json.software,
             started_unix_ms: json.started_unix_ms,
             full: json.full,
+            features: FeatureLevel::new(json.features.unwrap_or(0)),
         };
         entry.check()?;
         Ok(entry)
@@ -135,6 +143,7 @@ mod tests {
             software_version: "0.1.0".into(),
             started_unix_ms: 1_700_000_000_000,
             full: false,
+            features: FeatureLevel::FIRST,
         }
     }
 

@@ -32,7 +32,9 @@ impl Outage {
         };
         let said = if say { now } else { self.failing.map_or(now, |(_, said)| said) };
         self.failing = Some((since, said));
-        if say {
+        if say && let StoreError::Refused(why) = error {
+            warn!(registry = self.registry, doing = self.doing, "the registry cannot be used: {why}");
+        } else if say {
             warn!(
                 registry = self.registry,
                 doing = self.doing,

@@ -11,12 +11,11 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
-use super::keys::Keys;
 use super::node_json::NodeEntry;
 use super::outage::Outage;
 use super::store::{LeaseId, RegistryStore, StoreError};
 use super::timing::{Backoff, RegistryTiming};
-use super::within;
+use super::{Inner, within};
 use crate::env::tasks;
 
 /// A node's registration while it is held. Dropping it stops the keepalive: the lease then runs out by itself.
@@ -75,28 +74,23 @@ pub(super) struct Keeper {
     /// What it has registered last.
     told: String,
     outage: Outage,
+    alarm: watch::Sender<Option<String>>,
 }
 
 impl Keeper {
-    pub(super) fn new(
-        store: Arc<dyn RegistryStore>,
-        timing: RegistryTiming,
-        id: NodeId,
-        keys: &Keys,
-        value: watch::Receiver<String>,
-        layout_known: Arc<AtomicBool>,
-        doubts: Arc<Notify>,
-    ) -> Self {
+    pub(super) fn new(registry: &Inner, id: NodeId, value: watch::Receiver<String>) -> Self {
+        let Inner { store, keys, timing, layout_known, doubts, alarm, .. } = registry;
         Self {
             outage: Outage::new("register", store.describe()),
-            store,
-            timing,
+            alarm: alarm.clone(),
+            store: store.clone(),
+            timing: *timing,
             id,
             key: keys.node(id),
             value,
             layout_key: keys.layout(),
-            layout_known,
-            doubts,
+            layout_known: layout_known.clone(),
+            doubts: doubts.clone(),
             lease: None,
             was_lost: false,
             told: String::new(),
@@ -134,7 +128,11 @@ impl Keeper {
         let mut backoff = Backoff::new();
         loop {
             let began = Instant::now();
-            match self.refresh().await {
+            let refreshed = self.refresh().await;
+            if !matches!(refreshed, Err(StoreError::Unreachable(_))) {
+                self.check_alarm().await;
+            }
+            match refreshed {
                 Ok(()) => {
                     self.outage.on_success();
                     backoff.reset();
@@ -155,6 +153,14 @@ impl Keeper {
                     backoff.pause().await;
                 }
             }
+        }
+    }
+
+    /// Keepalives succeed on a registry that takes no writes, so it has to be asked.
+    async fn check_alarm(&self) {
+        let Ok(alarm) = within(self.timing.lease_ttl / 6, self.store.alarm()).await else { return };
+        if let (None, Some(alarm)) = (self.alarm.send_replace(alarm.clone()), alarm) {
+            warn!(alarm, "the registry refuses writes: nodes cannot register, and the layout cannot change");
         }
     }
 

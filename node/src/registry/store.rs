@@ -111,6 +111,11 @@ pub trait RegistryStore: Send + Sync + 'static {
     /// Names the backend in logs, such as `etcd at http://127.0.0.1:2379`.
     fn describe(&self) -> String;
 
+    /// Why it refuses all writes until an operator acts, if it does.
+    async fn alarm(&self) -> Result<Option<String>, StoreError> {
+        Ok(None)
+    }
+
     /// Everything under a prefix. Linearizable: it contains every change that was answered before it was asked.
     async fn list(&self, prefix: &str) -> Result<Listing, StoreError>;
 

@@ -1,6 +1,5 @@
 //! The `Chunks` service: large objects, and what a stream of unknown length becomes.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,7 +20,7 @@ use tonic::{Request, Response, Status};
 
 use super::chunk_body::ChunkBody;
 use super::objects::{answer, open};
-use super::request::{Put, check_head, object_info, object_of, op_id};
+use super::request::{Head, Put, check_head, object_info, object_of, op_id};
 use super::{AnswerRoom, DEADLINE_DEFAULT, DEADLINE_MAX, ObjectsService, Operations, Writer, to_status};
 use crate::engine::{NewChunk, NewObject};
 use crate::env::tasks;
@@ -227,23 +226,17 @@ fn put_of_upload(request: v1::CompleteRequest, retry: bool) -> Result<Put, Error
         _ => return Err(object_too_large()),
     }
     let object = new_upload(
-        request.content_type,
-        request.metadata,
+        check_head(&name, request.content_type, request.metadata, request.headers)?,
         Uploaded { upload, size: request.size, hash: hash_from_slice(&request.hash)? },
-    )?;
+    );
     let condition = condition_from_wire(request.condition.as_ref())?;
     Ok(Put { name, op: op_id(&request.op_id)?, retry, condition, object })
 }
 
-/// An object whose body an upload has brought; its other parts are checked.
-pub(crate) fn new_upload(
-    content_type: String,
-    metadata: BTreeMap<String, String>,
-    uploaded: Uploaded,
-) -> Result<NewObject, Error> {
-    let content_type = check_head(content_type, &metadata)?;
+/// An object whose body an upload has brought.
+pub(crate) fn new_upload(Head { content_type, metadata, headers }: Head, uploaded: Uploaded) -> NewObject {
     let Uploaded { upload, size, hash } = uploaded;
-    Ok(NewObject { content_type, metadata, body: Bytes::new(), upload: Some((upload, size)), hash })
+    NewObject { content_type, metadata, headers, body: Bytes::new(), upload: Some((upload, size)), hash }
 }
 
 #[tonic::async_trait]
@@ -256,7 +249,8 @@ impl<O: Operations> v1::chunks_server::Chunks for ObjectsService<O> {
                 if request.size > OBJECT_BYTES_MAX {
                     return Err(object_too_large());
                 }
-                check_head(request.content_type, &request.metadata)?;
+                let head = check_head(&name, request.content_type, request.metadata, request.headers)?;
+                self.operations().check_headers(&head.headers)?;
                 let condition = condition_from_wire(request.condition.as_ref())?;
                 self.writer.check_condition(&name, condition, deadline).await?;
                 Ok(v1::BeginResponse { upload: self.writer.fresh_upload_id().to_bytes().to_vec().into() })

@@ -253,6 +253,7 @@ fn new_object(object: &Object, upload: Option<(UploadId, u64)>) -> NewObject {
     NewObject {
         content_type: object.content_type.clone(),
         metadata: object.metadata.clone(),
+        headers: object.headers.clone(),
         body: object.body.clone().unwrap_or_default(),
         upload,
         hash: object.hash,

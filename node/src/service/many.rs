@@ -63,8 +63,9 @@ pub(super) async fn get_many<O: Operations>(
     let room = AtomicUsize::new(MANY_BODY_BYTES_MAX);
     let room = &room;
     let moved = &Moved::now();
+    let body_bytes_max = if request.body_bytes_max == 0 { u64::MAX } else { request.body_bytes_max.into() };
     let results = all(request.gets, |get| async move {
-        let got = moved.note(service.get_one(get, moved.deadline(deadline), memory).await);
+        let got = moved.note(service.get_one(get, body_bytes_max, moved.deadline(deadline), memory).await);
         let kind = match got.and_then(|object| fit(object, room)) {
             Ok(object) => Kind::Object(object),
             Err(error) => Kind::Error((&error).into()),

@@ -30,4 +30,4 @@ pub(crate) use chunk_body::with_chunk_body;
 pub(crate) use chunks::{new_upload, object_too_large};
 pub(crate) use objects::Writer;
 pub(crate) use objects::slice_body;
-pub(crate) use request::{check_head, damaged_body, new_object, object_of, op_id, range_from_wire};
+pub(crate) use request::{Head, check_head, damaged_body, new_object, object_of, op_id, range_from_wire};

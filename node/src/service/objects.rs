@@ -196,6 +196,7 @@ impl<O: Operations> ObjectsService<O> {
     pub(super) async fn get_one(
         &self,
         request: v1::GetRequest,
+        body_bytes_max: u64,
         deadline: Instant,
         room: &AnswerRoom,
     ) -> Result<v1::GetResponse, Error> {
@@ -217,6 +218,12 @@ impl<O: Operations> ObjectsService<O> {
         if object.upload.is_some() {
             let upload = upload_to_wire(object.upload);
             return Ok(v1::GetResponse { info, offset, upload, ..v1::GetResponse::default() });
+        }
+        if span.end - span.start > body_bytes_max {
+            return Err(Error::new(
+                Code::TooLarge(body_bytes_max),
+                "the body is over body_bytes_max: get it by itself",
+            ));
         }
         let body = room.take_in(slice_body(object.body.as_ref(), span)?)?;
         self.metrics.count_bytes_out(body.len());
@@ -281,7 +288,7 @@ impl<O: Operations> v1::objects_server::Objects for ObjectsService<O> {
     async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::GetResponse>, Status> {
         let room = AnswerRoom::of(&request);
         let (request, deadline) = open(request)?;
-        answer(self.get_one(request, deadline, &room).await)
+        answer(self.get_one(request, u64::MAX, deadline, &room).await)
     }
 
     async fn head(&self, request: Request<v1::HeadRequest>) -> Result<Response<v1::HeadResponse>, Status> {

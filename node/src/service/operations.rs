@@ -1,6 +1,7 @@
 //! What the services need of the engine, as a trait: the tests put a small in-memory implementation behind the same
 //! services, so that parsing, limits and transport are tested without a cluster.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::Range;
 
@@ -103,6 +104,11 @@ pub trait Operations: Clone + Send + Sync + 'static {
         change: v1::ChangeLayoutRequest,
     ) -> impl Future<Output = Result<v1::ChangeLayoutResponse, Error>> + Send;
 
+    /// See [`Engine::check_headers`].
+    fn check_headers(&self, _headers: &BTreeMap<String, String>) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// See [`Engine::ready`].
     fn ready(&self) -> Result<(), Error>;
 
@@ -198,6 +204,10 @@ impl Operations for Engine {
 
     fn ready(&self) -> Result<(), Error> {
         Self::ready(self)
+    }
+
+    fn check_headers(&self, headers: &BTreeMap<String, String>) -> Result<(), Error> {
+        Self::check_headers(self, headers)
     }
 
     fn life(&self) -> u64 {

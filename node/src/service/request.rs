@@ -6,6 +6,8 @@ use bytes::Bytes;
 use holdfast_core::byte_range::ByteRange;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::headers::check_headers;
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId};
 use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
 use holdfast_core::record::{
@@ -17,6 +19,7 @@ use holdfast_proto::v1;
 
 use super::page_token::decode_page_token;
 use crate::engine::NewObject;
+use crate::media_type;
 
 /// A checked put.
 #[derive(Clone, Debug)]
@@ -40,35 +43,44 @@ impl Put {
         let op = op_id(&request.op_id)?;
         let condition = condition_from_wire(request.condition.as_ref())?;
         let hash = (!request.hash.is_empty()).then_some(&request.hash[..]);
-        let object = new_object(request.content_type, request.metadata, request.body, hash)?;
+        let head = check_head(&name, request.content_type, request.metadata, request.headers)?;
+        let object = new_object(head, request.body, hash)?;
         Ok(Self { name, op, retry: request.retry, condition, object })
     }
 }
 
-/// Checks a new object's parts, and its body against the hash that came with it.
-pub(crate) fn new_object(
-    content_type: String,
-    metadata: BTreeMap<String, String>,
-    body: Bytes,
-    hash: Option<&[u8]>,
-) -> Result<NewObject, Error> {
-    let content_type = check_head(content_type, &metadata)?;
+/// What a new object has beside its body, checked.
+pub(crate) struct Head {
+    pub(crate) content_type: String,
+    pub(crate) metadata: BTreeMap<String, String>,
+    pub(crate) headers: BTreeMap<String, String>,
+}
+
+/// Checks a new object's body against the hash that came with it.
+pub(crate) fn new_object(head: Head, body: Bytes, hash: Option<&[u8]>) -> Result<NewObject, Error> {
+    let Head { content_type, metadata, headers } = head;
     if body.len() > BODY_BYTES_MAX {
         return Err(body_too_large());
     }
     let hash = check_hash(&body, hash)?;
-    Ok(NewObject { content_type, metadata, body, upload: None, hash })
+    Ok(NewObject { content_type, metadata, headers, body, upload: None, hash })
 }
 
-/// Checks what an object has beside its body. The content type that it gets.
+/// Checks what an object has beside its body. An empty content type is guessed from the key.
 pub(crate) fn check_head(
-    content_type: String,
-    metadata: &BTreeMap<String, String>,
-) -> Result<String, Invalid> {
-    let content_type = if content_type.is_empty() { CONTENT_TYPE_DEFAULT.to_owned() } else { content_type };
+    name: &ObjectName,
+    mut content_type: String,
+    metadata: BTreeMap<String, String>,
+    headers: BTreeMap<String, String>,
+) -> Result<Head, Invalid> {
+    if content_type.is_empty() {
+        content_type =
+            media_type::guess(name.key.as_str()).unwrap_or_else(|| CONTENT_TYPE_DEFAULT.to_owned());
+    }
     check_content_type(&content_type)?;
-    check_metadata(metadata)?;
-    Ok(content_type)
+    check_metadata(&metadata)?;
+    check_headers(&headers, FeatureLevel::SUPPORTED)?;
+    Ok(Head { content_type, metadata, headers })
 }
 
 /// The refusal of a body over the limit.
@@ -156,6 +168,7 @@ pub fn object_info(key: &ObjectKey, version: Version, object: &Object) -> v1::Ob
         size: object.size,
         content_type: object.content_type.clone(),
         metadata: object.metadata.clone(),
+        headers: object.headers.clone(),
         hash: Bytes::copy_from_slice(&object.hash),
         modified_unix_ms: object.modified_unix_ms,
     }
@@ -172,6 +185,7 @@ pub(super) fn object_infos(objects: Vec<(ObjectKey, Version, Object)>) -> Vec<v1
         size: object.size,
         content_type: object.content_type,
         metadata: object.metadata,
+        headers: object.headers,
         hash: hashes.split_to(object.hash.len()),
         modified_unix_ms: object.modified_unix_ms,
     };

@@ -25,6 +25,7 @@ fn generation_of(keys: impl IntoIterator<Item = Bytes>, seq: u64, size: usize) -
         size: size as u64,
         content_type: String::new(),
         metadata: BTreeMap::new(),
+        headers: BTreeMap::new(),
         hash: *blake3::hash(&body).as_bytes(),
         modified_unix_ms: 0,
         upload: None,

@@ -31,6 +31,7 @@ fn golden_record() -> Record {
         state: State::Object(Object {
             size: body.len() as u64,
             content_type: "text/plain; charset=utf-8".to_owned(),
+            headers: BTreeMap::new(),
             metadata: [("a".to_owned(), "ä".to_owned()), ("b".to_owned(), String::new())].into(),
             hash: *blake3::hash(&body).as_bytes(),
             modified_unix_ms: 1_790_000_000_123,
@@ -100,6 +101,7 @@ fn records() -> impl Strategy<Value = Record> {
                 size: size as u64,
                 content_type: "image/png".to_owned(),
                 metadata: metadata.clone(),
+                headers: BTreeMap::new(),
                 hash: *blake3::hash(&body).as_bytes(),
                 modified_unix_ms,
                 upload: None,

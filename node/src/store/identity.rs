@@ -6,12 +6,13 @@
 use std::fmt::Write as _;
 use std::io;
 
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::NodeId;
 
 use crate::env::Disk;
 
 use super::error::OpenError;
-use super::format::FORMAT;
+use super::format::FORMAT_NEWEST;
 use super::sums::flip_back;
 
 pub(crate) const IDENTITY_FILE: &str = "identity";
@@ -63,8 +64,8 @@ impl Identity {
         };
         // First the format: a newer one may say the rest in another way.
         let format: u32 = field("format")?.parse().map_err(|_| damaged("the format is not a number"))?;
-        if format > FORMAT {
-            return Err(OpenError::NewerFormat { found: format, newest: FORMAT });
+        if format > FORMAT_NEWEST {
+            return Err(OpenError::NewerFormat { found: format, newest: FORMAT_NEWEST });
         }
         if format >= FORMAT_CHECKED {
             said(text).ok_or_else(|| damaged("its checksum is missing or wrong"))?;
@@ -86,6 +87,24 @@ impl Identity {
         file.sync_data()?;
         disk.rename(IDENTITY_FILE_NEW, IDENTITY_FILE)?;
         disk.sync_dir("")
+    }
+}
+
+/// The feature level that the folder's format records. The first one where it is unreadable now: peers tell it again.
+pub(crate) fn stored_level(disk: &dyn Disk) -> FeatureLevel {
+    match Identity::read(disk) {
+        Ok(Some(Identity { format: FORMAT_NEWEST, .. })) => FeatureLevel::HEADERS,
+        _ => FeatureLevel::FIRST,
+    }
+}
+
+/// Gives an open folder the format of this feature level.
+pub(crate) fn raise_level(disk: &dyn Disk, level: FeatureLevel) -> io::Result<()> {
+    match Identity::read(disk).map_err(io::Error::other)? {
+        Some(identity) if level >= FeatureLevel::HEADERS && identity.format < FORMAT_NEWEST => {
+            Identity { format: FORMAT_NEWEST, ..identity }.write(disk)
+        }
+        _ => Ok(()),
     }
 }
 

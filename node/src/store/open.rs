@@ -219,7 +219,7 @@ fn first_start(env: &Env, options: &StoreOptions) -> Result<Identity, OpenError>
 
 /// Brings a folder to the newest format. The identity is written last, so that an interrupted upgrade is made again.
 fn upgraded(disk: &dyn Disk, identity: Identity) -> Result<Identity, OpenError> {
-    if identity.format == FORMAT {
+    if identity.format >= FORMAT {
         return Ok(identity);
     }
     tracing::info!(from = identity.format, to = FORMAT, "the data folder is brought to a newer format");

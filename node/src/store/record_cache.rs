@@ -92,6 +92,7 @@ mod tests {
         let object = Object {
             size: 4,
             content_type: String::new(),
+            headers: Default::default(),
             metadata: std::collections::BTreeMap::new(),
             hash: [0; 32],
             modified_unix_ms: 0,

@@ -71,6 +71,7 @@ pub(crate) fn registry(store: &Arc<dyn RegistryStore>) -> Registry {
 pub(crate) fn node(zone: &str) -> NodeEntry {
     NodeEntry {
         full: false,
+        features: holdfast_core::feature_level::FeatureLevel::SUPPORTED,
         client_url: "http://127.0.0.1:7070".into(),
         peer_address: "127.0.0.1:7170".into(),
         zone: zone.into(),

@@ -197,7 +197,8 @@ async fn many_at_once() {
     assert!(matches!(&results[15].result, Some(Stored::Error(error)) if error.code == "invalid"));
 
     let gets: Vec<_> = (0..20).map(|n| get(&format!("k{}", n % 15))).collect();
-    let results = objects.get_many(v1::GetManyRequest { gets }).await.unwrap().into_inner().results;
+    let results =
+        objects.get_many(v1::GetManyRequest { body_bytes_max: 0, gets }).await.unwrap().into_inner().results;
     let whole = results.iter().filter(|r| matches!(&r.result, Some(Got::Object(_)))).count();
     assert_eq!((results.len(), whole), (20, 16), "16 MiB fit into one answer");
 
@@ -205,10 +206,10 @@ async fn many_at_once() {
     let status = objects.put_many(v1::PutManyRequest { puts }).await.unwrap_err();
     assert_eq!(code_of(&status), Code::TooLarge(16 << 20));
     let gets = vec![get("k"); 1001];
-    let status = objects.get_many(v1::GetManyRequest { gets }).await.unwrap_err();
+    let status = objects.get_many(v1::GetManyRequest { body_bytes_max: 0, gets }).await.unwrap_err();
     assert_eq!(code_of(&status), Code::Invalid);
     let gets = vec![v1::GetRequest::default(); 1_000_000];
-    let status = objects.get_many(v1::GetManyRequest { gets }).await.unwrap_err();
+    let status = objects.get_many(v1::GetManyRequest { body_bytes_max: 0, gets }).await.unwrap_err();
     assert!(
         status.message().contains("fewer"),
         "refused before it takes a hundred times its bytes: {status}"

@@ -116,6 +116,7 @@ impl Operations for Memory {
                 size: object.upload.map_or(object.body.len() as u64, |(_, size)| size),
                 content_type: object.content_type,
                 metadata: object.metadata,
+                headers: object.headers,
                 hash: object.hash,
                 modified_unix_ms: 1_700_000_000_000,
                 upload: object.upload.map(|(upload, _)| upload),

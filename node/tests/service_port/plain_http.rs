@@ -87,7 +87,7 @@ async fn conditions() {
     let swapped = bed.send("PUT", "/o/b/k", &[("if-match", &etag)], b"3").await;
     assert_eq!(swapped.status(), 200);
     assert_eq!(bed.send("PUT", "/o/b/k", &[("if-match", &etag)], b"4").await.status(), 412);
-    assert_eq!(bed.send("PUT", "/o/b/k", &[("if-match", "nonsense")], b"4").await.status(), 400);
+    assert_eq!(bed.send("PUT", "/o/b/k", &[("if-match", "nonsense")], b"4").await.status(), 412);
     assert_eq!(bed.get("/o/b/k", &[]).await.body().as_ref(), b"3");
 }
 
@@ -153,7 +153,7 @@ async fn several_ranges_come_as_parts() {
     assert_eq!(text(response.headers(), "content-length"), response.body().len().to_string());
     let part = |range: &str, body: &str| {
         format!(
-            "\r\n--{boundary}\r\ncontent-type: text/plain\r\ncontent-range: bytes {range}/10\r\n\r\n{body}"
+            "\r\n--{boundary}\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-range: bytes {range}/10\r\n\r\n{body}"
         )
     };
     let expected = format!("{}{}\r\n--{boundary}--\r\n", part("0-1", "01"), part("8-9", "89"));

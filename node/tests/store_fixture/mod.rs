@@ -51,6 +51,7 @@ pub fn object(ballot: Ballot, body: Vec<u8>) -> Record {
     let object = Object {
         size: body.len() as u64,
         content_type: "text/plain".to_owned(),
+        headers: Default::default(),
         metadata: [("colour".to_owned(), "red".to_owned())].into(),
         hash: *blake3::hash(&body).as_bytes(),
         modified_unix_ms: 1_700_000_000_000,

@@ -87,6 +87,7 @@ impl Browser {
                 &hash,
                 body.len(),
                 true,
+                Vec::new(),
             );
             message.put_slice(&head.expect("the item keeps the rules"));
             message.put_slice(body);

@@ -40,6 +40,8 @@ const RANDOM_BITS: u64 = 1 << 53;
 /// One page's client.
 pub(crate) struct Browser {
     core: Mutex<Core>,
+    /// The tickets of the calls that may run.
+    admitted: tokio::sync::watch::Sender<std::collections::BTreeSet<u32>>,
     web: Web,
     random: Mutex<Random>,
     ambient: Arc<dyn holdfast::Ambient>,
@@ -159,7 +161,18 @@ impl Browser {
         let (core, random) = (Mutex::new(core), Mutex::new(random));
         let (start, refreshed) = (Instant::now(), Notify::new());
         let hidden = AtomicBool::new(false);
-        Self { core, web, random, ambient, timeout, start, refreshed, endpoint, hidden }
+        Self {
+            core,
+            web,
+            random,
+            ambient,
+            timeout,
+            start,
+            refreshed,
+            endpoint,
+            hidden,
+            admitted: Default::default(),
+        }
     }
 
     /// From now on nobody looks at the page.
@@ -197,7 +210,19 @@ impl Browser {
         let encode = move |core: &Core, op: OpId, retry: bool, url: &str, attempt: u32| {
             let (op, metadata) = (op.to_bytes(), metadata.clone());
             core.put_request(
-                BUCKET, key, &op, &condition, retry, url, attempt, "", metadata, &hash, bytes, false,
+                BUCKET,
+                key,
+                &op,
+                &condition,
+                retry,
+                url,
+                attempt,
+                "",
+                metadata,
+                &hash,
+                bytes,
+                false,
+                Vec::new(),
             )
         };
         let (path, op) = ("holdfast.v1.Objects/Put", Some(op));
@@ -294,6 +319,23 @@ impl Browser {
         self.now() + u64::try_from(self.timeout.as_millis()).unwrap_or(u64::MAX)
     }
 
+    /// As the core takes it: 0 for a page that gives a timeout.
+    fn stall_ms(&self) -> f64 {
+        if self.timeout == holdfast::ClientOptions::WHEN_STALLED {
+            self.timeout.as_millis() as f64
+        } else {
+            0.0
+        }
+    }
+
+    /// Lets the queued calls start for which the link has room.
+    fn admit(&self) {
+        let tickets = self.core.lock().admitted(self.now() as f64);
+        if !tickets.is_empty() {
+            self.admitted.send_modify(|admitted| admitted.extend(tickets));
+        }
+    }
+
     fn number(&self) -> f64 {
         self.random.lock().below(RANDOM_BITS) as f64
     }
@@ -306,7 +348,7 @@ impl Browser {
         } else {
             floor.parse::<OpId>().expect("the core writes op ids").to_bytes().to_vec()
         };
-        let id = self.core.lock().op_id(self.ambient.unix_ms() as f64, &random, &floor);
+        let id = self.core.lock().op_id(self.ambient.unix_ms() as f64, &random, &floor, self.now() as f64);
         OpId::from_slice(&id.expect("the floor is an op id")).expect("it is one")
     }
 
@@ -361,41 +403,77 @@ impl Browser {
 
 /// One operation under way.
 struct Call<'a> {
-    browser: &'a Browser,
+    browser: &'a Arc<Browser>,
     operation: Operation<'a>,
     deadline: u64,
     op: OpId,
     number: Option<usize>,
+    ticket: u32,
+    /// The bytes that it has moved, once a node has answered.
+    moved: Option<usize>,
     attempts: Vec<Attempt>,
     wake: Option<u64>,
 }
 
 impl<'a> Call<'a> {
-    fn new(browser: &'a Browser, operation: Operation<'a>, deadline: u64) -> Self {
+    fn new(browser: &'a Arc<Browser>, operation: Operation<'a>, deadline: u64) -> Self {
         let op = operation.op.unwrap_or_default();
-        Self { browser, operation, deadline, op, number: None, attempts: Vec::new(), wake: None }
+        let is_download = matches!(operation.method, Method::Get | Method::GetMany);
+        let bytes = if is_download { 0.0 } else { operation.body.len() as f64 };
+        let ticket = browser.core.lock().enqueue(is_download, bytes, browser.now() as f64);
+        browser.admit();
+        Self {
+            browser,
+            operation,
+            deadline,
+            op,
+            ticket,
+            moved: None,
+            number: None,
+            attempts: Vec::new(),
+            wake: None,
+        }
     }
 
     async fn run(mut self) -> Result<Bytes, Error> {
+        let stall_ms = self.browser.stall_ms();
+        let mut admitted = self.browser.admitted.subscribe();
+        if !admitted.borrow().contains(&self.ticket) {
+            let turn = async { drop(admitted.wait_for(|tickets| tickets.contains(&self.ticket)).await) };
+            let left = Duration::from_millis(self.deadline.saturating_sub(self.browser.now()));
+            drop(timeout(if stall_ms > 0.0 { Duration::MAX } else { left }, turn).await);
+        }
         let Operation { key, op, doubtful, body, .. } = &self.operation;
         let (mutation, doubtful, deadline) = (op.is_some(), *doubtful, self.deadline as f64);
         let bytes = body.len() as f64;
         let (now, random) = (self.browser.now() as f64, self.browser.number());
-        let begun = self
-            .browser
-            .core
-            .lock()
-            .begin(BUCKET, key, None, mutation, bytes, 0.0, doubtful, deadline, now, random);
+        let begun = self.browser.core.lock().begin(
+            BUCKET,
+            key,
+            None,
+            mutation,
+            bytes,
+            0.0,
+            doubtful,
+            deadline,
+            now,
+            random,
+            self.ticket,
+            stall_ms,
+        );
         let Begun { call, effects } = parse(&begun.expect("the names are good"));
         self.number = Some(call);
         let mut effects = effects;
         loop {
             if let Some(result) = self.perform(effects) {
+                self.moved = result.as_ref().ok().map(|answer| answer.len() + self.operation.body.len());
                 return result.map_err(|error| {
                     Error::from(error).with_op_id(self.operation.op.is_some().then_some(self.op))
                 });
             }
             effects = parse(&self.event(call).await);
+            self.browser.admit();
+            self.browser.refresh();
         }
     }
 
@@ -467,6 +545,10 @@ impl Drop for Call<'_> {
         if let Some(number) = self.number {
             self.browser.core.lock().end(number);
         }
+        let moved = self.moved.map_or(-1.0, |bytes| bytes as f64);
+        self.browser.core.lock().release(self.ticket, moved, self.browser.now() as f64);
+        self.browser.admitted.send_if_modified(|tickets| tickets.remove(&self.ticket));
+        self.browser.admit();
     }
 }
 

@@ -27,7 +27,7 @@ use crate::random::Random;
 const FRAME_HEADER_BYTES: usize = 5;
 const TRAILERS_FLAG: u8 = 0x80;
 /// Browsers wait for a connection for minutes; the core gives an attempt up before.
-const GRACE: Duration = Duration::from_secs(30);
+const GRACE: Duration = Duration::from_secs(120);
 
 /// What came back.
 pub(crate) enum Reply {

@@ -125,7 +125,9 @@ impl Stage<'_> {
         let put = self
             .world
             .spawn(client, move |client| async move { client.put(&name, Condition::Always, BYTES).await });
-        self.comes(|stage| stage.world.uploads_named_on(leader) != before)?;
+        // Packet by packet, a short last chunk may expire before the others have arrived.
+        let may_fail = self.plan.mode == crate::Mode::Wire && self.plan.upload_expiry_ms < 5_000;
+        self.comes(|stage| may_fail && put.is_done() || stage.world.uploads_named_on(leader) != before)?;
         self.world.isolate(client, &[]);
         let name = key.to_owned();
         self.world.call(other, move |client| async move {
@@ -149,7 +151,9 @@ impl Stage<'_> {
         let copy = self.world.spawn(client, move |client| async move {
             client.copy_of(&source, &name, Condition::Always).await
         });
-        self.comes(|stage| stage.world.uploads_named_on(leader) != before)?;
+        // Packet by packet, the bytes may take longer than a short deadline.
+        let may_fail = self.plan.mode == crate::Mode::Wire && self.plan.timeout_ms < 5_000;
+        self.comes(|stage| may_fail && copy.is_done() || stage.world.uploads_named_on(leader) != before)?;
         self.world.isolate(client, &[]);
         self.world.call(other, move |client| async move {
             let begun = tokio::time::Instant::now();

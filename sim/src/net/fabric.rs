@@ -16,7 +16,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-use super::link::{Crossing, Link, LinkOptions};
+use super::link::{Crossing, Link, LinkOptions, Uplink};
 use super::pipe::Port;
 use super::wire::Wire;
 use crate::hooks;
@@ -75,6 +75,7 @@ pub(super) struct Machine {
     pub(super) boots: u64,
     pub(super) process: Option<Arc<Process>>,
     pub(super) ports: BTreeMap<u16, Port>,
+    uplink: Uplink,
 }
 
 /// A message that was sent, for a reader.
@@ -141,7 +142,14 @@ impl Fabric {
             names.truncate(host.0);
             names.push(name.clone());
         });
-        state.machines.push(Machine { name, dark: false, boots: 0, process: None, ports: BTreeMap::new() });
+        state.machines.push(Machine {
+            name,
+            dark: false,
+            boots: 0,
+            process: None,
+            ports: BTreeMap::new(),
+            uplink: Uplink::default(),
+        });
         host
     }
 
@@ -180,6 +188,11 @@ impl Fabric {
     /// Changes the link from one machine to another, in that direction only.
     pub(crate) fn with_link<T>(&self, from: HostId, to: HostId, body: impl FnOnce(&mut Link) -> T) -> T {
         body(&mut self.state.lock().links[from.0][to.0])
+    }
+
+    /// The line that all of a machine's packets leave by.
+    pub(crate) fn with_uplink<T>(&self, host: HostId, body: impl FnOnce(&mut Uplink) -> T) -> T {
+        body(&mut self.state.lock().machines[host.0].uplink)
     }
 
     /// Whether packets from one machine reach the other at all, now.
@@ -239,7 +252,7 @@ impl Fabric {
         }
         let place = (from.0 * machines.len() + to.0) as u64;
         let draw = keyed(self.seed, place, now.as_millis() as u64 * 64 + u64::from(attempt));
-        links[from.0][to.0].cross(now, bytes, draw)
+        links[from.0][to.0].cross(machines[from.0].uplink.leaves_at(now, bytes), bytes, draw)
     }
 
     /// Notes a message for the trace and, when somebody will read the run, for its picture.

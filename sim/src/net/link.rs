@@ -158,3 +158,23 @@ impl Link {
         Crossing::Arrives(self.last_arrival)
     }
 }
+
+/// The one line that a machine's packets share, wherever they go. Its queue has no limit and its sender cannot see it,
+/// like the buffer of a mobile modem.
+#[derive(Debug, Default)]
+pub(crate) struct Uplink {
+    /// 0: no limit.
+    pub(crate) bytes_per_ms: usize,
+    pub(crate) sent_bytes: usize,
+    busy_until: Duration,
+}
+
+impl Uplink {
+    /// When a packet that is queued now has left.
+    pub(super) fn leaves_at(&mut self, now: Duration, bytes: usize) -> Duration {
+        self.sent_bytes += bytes;
+        let Some(micros) = (bytes * 1_000).checked_div(self.bytes_per_ms) else { return now };
+        self.busy_until = self.busy_until.max(now) + Duration::from_micros(micros as u64);
+        now.max(Duration::from_millis(self.busy_until.as_millis() as u64))
+    }
+}

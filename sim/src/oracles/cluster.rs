@@ -51,6 +51,7 @@ pub(super) fn put(version: Ballot, body: &str, history: &[(u128, Effect)]) -> Re
         size: body.len() as u64,
         content_type: "text/plain".to_owned(),
         metadata: BTreeMap::new(),
+        headers: BTreeMap::new(),
         hash: *blake3::hash(body.as_bytes()).as_bytes(),
         modified_unix_ms: 1,
         upload: None,

@@ -256,10 +256,11 @@ fn check_same(known: &Proposal, ballot: Ballot, record: &Record) -> Result<(), W
 
 /// But for the body.
 fn same_object(one: &Object, other: &Object) -> bool {
-    let Object { size, content_type, metadata, hash, modified_unix_ms, upload, body: _ } = one;
+    let Object { size, content_type, metadata, headers, hash, modified_unix_ms, upload, body: _ } = one;
     *size == other.size
         && *content_type == other.content_type
         && *metadata == other.metadata
+        && *headers == other.headers
         && *hash == other.hash
         && *modified_unix_ms == other.modified_unix_ms
         && *upload == other.upload

@@ -78,6 +78,16 @@ impl World {
         self.with_link(b, a, |link| link.narrow(bytes_per_ms));
     }
 
+    /// Limits what a host sends to all others together, in bytes a millisecond; 0: no limit.
+    pub fn narrow_uplink(&mut self, host: &str, bytes_per_ms: usize) {
+        self.fabric.with_uplink(self.host(host), |uplink| uplink.bytes_per_ms = bytes_per_ms);
+    }
+
+    /// The bytes that a host has sent so far.
+    pub fn sent_bytes(&self, host: &str) -> usize {
+        self.fabric.with_uplink(self.host(host), |uplink| uplink.sent_bytes)
+    }
+
     /// Of a thousand packets between any two hosts, so many are lost.
     pub fn lose_everywhere(&mut self, of_thousand: u32) {
         let hosts = self.hosts();

@@ -1,14 +1,16 @@
 //! The machines of a world's nodes: those that it begins with, and those that it grows by.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::{World, WorldOptions, zone_of};
+use super::{Job, World, WorldOptions, zone_of};
 use crate::ambient::WallClock;
 use crate::cluster_node::{NodePlace, ProcessEnd, SCRUBS_EVERY, settings};
 use crate::disk::SimDisk;
 use crate::net::SimNet;
+use crate::oracles::Oracles;
 
 impl World {
     /// Starts a node on a new machine with an empty disk, and answers its name. Clients hear of it from the others. In
@@ -46,6 +48,37 @@ impl World {
         self.nodes.insert(name.clone(), place);
         self.start_node(&name);
         name
+    }
+
+    /// Starts a second process of `node` on a new machine `name`, whose disk holds `files`: the
+    /// [contents](SimDisk::contents) of that node's disk at some time. The job ends with the process. Direct mode only.
+    pub fn start_clone(
+        &mut self,
+        node: &str,
+        name: &str,
+        files: &BTreeMap<String, Vec<u8>>,
+    ) -> Job<Result<(), String>> {
+        let (host, random) =
+            (self.fabric.add_machine(name, crate::LinkOptions::default()), self.random.fork(name));
+        let disk = SimDisk::new(name, random.fork("disk"), self.trace.clone());
+        let folder = disk.attach();
+        for (path, bytes) in files {
+            let made = path.rsplit_once('/').map_or(Ok(()), |(parent, _)| folder.create_dir(parent));
+            made.and_then(|()| folder.open(path, true)?.write_at(0, bytes))
+                .expect("a new disk has no faults");
+        }
+        let net = SimNet::new(self.fabric.clone(), host);
+        // The world's oracles know one disk for each node id. What clients see is checked all the same.
+        let (name, end, oracles) = (name.to_owned(), Arc::default(), Oracles::new());
+        let place = NodePlace { name, host, disk, net, random, end, oracles, ..self.place(node).clone() };
+        let job = Job(Arc::default());
+        let (result, end, fabric) = (job.0.clone(), place.end.clone(), self.fabric.clone());
+        self.run_on(&self.fabric.start_process(host), async move {
+            place.run().await;
+            *result.lock() = end.lock().ended.take();
+            fabric.at(crate::hooks::now(), move |fabric| fabric.end_process(host, false));
+        });
+        job
     }
 
     pub(super) fn start_node(&mut self, node: &str) {

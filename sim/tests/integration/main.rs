@@ -3,8 +3,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
+mod a_cloned_node_never_votes;
 mod a_healthy_majority_serves_through_every_node;
 mod a_lost_leader_is_replaced;
+mod a_narrow_uplink_is_shared;
 mod a_pause_keeps_nobody_waiting;
 mod acknowledged_writes_survive;
 /// The example of the library's front page.

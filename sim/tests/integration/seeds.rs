@@ -114,6 +114,12 @@ fn a_failure_is_counted_in_its_run_and_becomes_small() {
     let faults = [(0, Fault::Burst { client: "c0".to_owned() }), (1_000, Fault::PowerLossAll)];
     let faults = faults.map(|(at_ms, fault)| PlannedFault { at_ms, lasts_ms: 100, fault }).into();
     let plan = Plan { fsync: false, faults, ops: Vec::new(), ..Plan::random(0, Mode::Direct) };
+    // What a power loss leaves depends on the seed: take one whose loss shows when the nodes start again.
+    let shows_at_once = |plan: &Plan| {
+        let failure = farm().run_one(Job::Plan(Box::new(plan.clone())), false).unwrap().failure;
+        failure.is_some_and(|failure| failure.kind == "oracle: kept")
+    };
+    let plan = (0..CANARY_SEEDS).map(|seed| Plan { seed, ..plan.clone() }).find(shows_at_once).unwrap();
     let whole = shrink(&farm(), plan.clone(), Duration::ZERO).unwrap().unwrap();
     assert_eq!((whole.faults(), whole.ops), (4, 24), "{whole}");
     // It ends when nothing more is found: the limit is for a machine that stands still.

@@ -75,7 +75,7 @@ fn http_requests_that_break_a_rule() {
         ("metadata over 2 KiB", http1("PUT", "/o/scene/k", &[("x-holdfast-meta-a", &long_value)], b"x"), 400),
         ("a wrong checksum", http1("PUT", "/o/scene/k", &[("x-holdfast-hash", &wrong_hash)], b"x"), 400),
         ("a checksum that is none", http1("PUT", "/o/scene/k", &[("x-holdfast-hash", "abc")], b"x"), 400),
-        ("a version that is none", http1("PUT", "/o/scene/k", &[("if-match", "\"abc\"")], b"x"), 400),
+        ("a version that is none", http1("PUT", "/o/scene/k", &[("if-match", "\"abc\"")], b"x"), 412),
         ("an absent key's version", http1("DELETE", "/o/scene/k", &[("if-match", "*")], b""), 412),
         (
             "many chunks with a wrong checksum",

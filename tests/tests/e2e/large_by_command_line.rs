@@ -19,14 +19,14 @@ use crate::scene::{counted_by_all, three_nodes};
 
 const MIB: u64 = 1 << 20;
 
-fn command(cluster: &Cluster, arguments: &[&str]) -> Command {
+pub(crate) fn command(cluster: &Cluster, arguments: &[&str]) -> Command {
     let mut command = Command::new(place::node_binary().unwrap());
     command.args(arguments).args(["--endpoint", &cluster.urls().join(",")]);
     command
 }
 
 /// What it has printed.
-fn done(cluster: &Cluster, arguments: &[&str]) -> String {
+pub(crate) fn done(cluster: &Cluster, arguments: &[&str]) -> String {
     let output = command(cluster, arguments).output().unwrap();
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()

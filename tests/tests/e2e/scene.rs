@@ -11,7 +11,7 @@ use holdfast_tests::node::{Node, NodeOptions};
 /// The bucket of all scenes.
 pub(crate) const BUCKET: &str = "scene";
 
-const STOP_MAX: Duration = Duration::from_secs(20);
+pub(crate) const STOP_MAX: Duration = Duration::from_secs(20);
 
 /// Runs a scene on two threads, as a client beside the nodes would.
 pub(crate) fn play<T>(scene: impl Future<Output = T>) -> T {
@@ -26,6 +26,30 @@ pub(crate) fn play<T>(scene: impl Future<Output = T>) -> T {
 /// Three nodes, ready.
 pub(crate) fn three_nodes(registry: RegistryKind) -> Cluster {
     Cluster::start(3, registry, &[]).unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// One node, ready.
+pub(crate) fn one_node() -> Cluster {
+    Cluster::start(1, RegistryKind::Embedded, &[]).unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// One plain HTTP request to a node.
+pub(crate) fn ask(
+    node: &Node,
+    method: &str,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: &[u8],
+) -> http::Answer {
+    http::request(method, &format!("{}{path}", node.url()), headers, body, Duration::from_secs(60)).unwrap()
+}
+
+/// Runs a program that must succeed; its standard output.
+pub(crate) fn run(command: &mut std::process::Command) -> String {
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let [out, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(output.status.success(), "{command:?}:\n{out}\n{errors}");
+    out.into_owned()
 }
 
 /// A client that knows all nodes of a cluster.

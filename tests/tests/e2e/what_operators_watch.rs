@@ -36,3 +36,12 @@ fn every_metric_that_an_alert_or_a_panel_asks_for_is_there() {
         assert!(missing.is_empty(), "{file} asks for {missing:?}, which no node tells");
     }
 }
+
+#[test]
+fn the_alerts_fire_and_the_deployment_files_hold() {
+    let mut checks = std::process::Command::new("node");
+    println!(
+        "{}",
+        crate::scene::run(checks.arg("tests/deploy.mjs").current_dir(holdfast_tests::place::repository()))
+    );
+}

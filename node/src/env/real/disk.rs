@@ -25,7 +25,7 @@ pub struct RealDisk {
 impl RealDisk {
     /// A disk whose data folder is `root`, made with its parents when it is not there.
     pub fn new(root: PathBuf) -> io::Result<Self> {
-        fs::create_dir_all(&root)?;
+        create_dir_durably(&root)?;
         Ok(Self { root })
     }
 
@@ -108,6 +108,29 @@ impl Disk for RealDisk {
             Err(TryLockError::Error(error)) => Err(error),
         }
     }
+}
+
+/// Makes a folder and its missing parents so that they survive a power loss.
+pub(crate) fn create_dir_durably(folder: &Path) -> io::Result<()> {
+    let folder = std::path::absolute(Path::new(".").join(folder))?;
+    let missing = folder.ancestors().take_while(|ancestor| !ancestor.exists()).count();
+    fs::create_dir_all(&folder)?;
+    folder.ancestors().skip(1).take(missing).try_for_each(|parent| File::open(parent)?.sync_all())
+}
+
+/// Errors, naming the path, if this user cannot write to a data folder or to the node's folders and records in it.
+pub(crate) fn check_writable(root: &Path) -> Result<(), String> {
+    use rustix::fs::{Access, AtFlags, CWD, accessat};
+    let own = ["", "uploads", "wal", LOCK_FILE, crate::store::IDENTITY_FILE, crate::claim::OWN_FILE]
+        .map(|name| root.join(name));
+    own.iter().try_for_each(|path| match accessat(CWD, path, Access::READ_OK | Access::WRITE_OK, AtFlags::EACCESS) {
+        Err(error @ (Errno::ACCESS | Errno::ROFS)) => Err(format!(
+            "{} is not writable by this user (uid {}): {error}. Give the whole data folder to the node's user with chown -R",
+            path.display(),
+            rustix::process::geteuid().as_raw()
+        )),
+        _ => Ok(()),
+    })
 }
 
 struct RealFile(File);

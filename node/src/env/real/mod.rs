@@ -10,6 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use std::{io, panic};
 
 pub use disk::RealDisk;
+pub(crate) use disk::{check_writable, create_dir_durably};
 pub use net::RealNet;
 
 use super::witness::Unwatched;

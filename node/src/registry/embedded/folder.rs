@@ -42,7 +42,7 @@ pub(super) struct Guard {
 impl Folder {
     /// Makes the folder if it is not there.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        std::fs::create_dir_all(path)?;
+        crate::env::real::create_dir_durably(path)?;
         let folder = Self { path: path.to_path_buf() };
         folder.lock_file()?;
         Ok(folder)

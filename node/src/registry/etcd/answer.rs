@@ -44,7 +44,7 @@ fn status_error(status: &Status) -> StoreError {
     }
 }
 
-fn chain(error: &dyn StdError) -> String {
+pub(super) fn chain(error: &dyn StdError) -> String {
     causes(error.to_string(), error.source())
 }
 

@@ -6,11 +6,17 @@ use std::time::Duration;
 
 use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
 use holdfast_core::error::Invalid;
+use tonic::transport::Endpoint;
+
+use super::answer::chain;
+use crate::registry::store::StoreError;
+
+/// How to get a certificate that rustls accepts.
+const REISSUE: &str =
+    "issue an X.509 v3 certificate with a subjectAltName and CA:FALSE, signed by a separate CA";
 
 /// An etcd cluster has 3 to 7 members; more names than this are a mistake.
 const ENDPOINTS_MAX: usize = 32;
-/// Below it a member of an etcd in the same data centre has answered or will not.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// etcd disconnects clients that ping more often than every 5 s.
 const KEEP_ALIVE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(3));
 
@@ -45,10 +51,18 @@ impl EtcdTls {
                 .map_err(|error| Invalid::owned(format!("{} cannot be read: {error}", path.display())))
         };
         let options = TlsOptions::new().ca_certificate(Certificate::from_pem(read(&self.ca)?));
-        Ok(match &self.identity {
-            Some((certificate, key)) => options.identity(Identity::from_pem(read(certificate)?, read(key)?)),
-            None => options,
-        })
+        let Some((certificate, key)) = &self.identity else { return Ok(options) };
+        let options = options.identity(Identity::from_pem(read(certificate)?, read(key)?));
+        // This only parses them: nothing connects.
+        match Endpoint::from_static("https://localhost").tls_config(options.clone()) {
+            Ok(_) => Ok(options),
+            Err(error) => Err(Invalid::owned(format!(
+                "etcd-cert {} with etcd-key {} cannot be used ({}): they must be a matching pair in PEM; if they are, {REISSUE}",
+                certificate.display(),
+                key.display(),
+                chain(&error)
+            ))),
+        }
     }
 }
 
@@ -104,17 +118,34 @@ impl EtcdConfig {
         }
     }
 
+    /// A certificate that is rejected is no outage: says which file is concerned, and the remedy.
+    pub(super) fn explain(&self, error: StoreError) -> StoreError {
+        let (StoreError::Unreachable(text), Some(tls)) = (&error, &self.tls) else { return error };
+        if text.contains("invalid peer certificate") {
+            return StoreError::Refused(format!(
+                "etcd's certificate (its --cert-file) does not verify against etcd-ca {} ({text}): if it is self-signed or \
+                 X.509 v1, {REISSUE}, and give that CA as etcd-ca",
+                tls.ca.display()
+            ));
+        }
+        if text.contains("received fatal alert") {
+            let shown = tls
+                .identity
+                .as_ref()
+                .map_or("(none)".into(), |(certificate, _)| certificate.to_string_lossy());
+            return StoreError::Refused(format!(
+                "etcd rejects etcd-cert {shown} ({text}): give one that its --trusted-ca-file has signed"
+            ));
+        }
+        error
+    }
+
     /// For one connection. Errors when a certificate cannot be read.
     pub(super) fn options(&self) -> Result<ConnectOptions, Invalid> {
         // A member that lost its leader ends its watches then, instead of going on in silence.
-        let mut options = ConnectOptions::new()
-            .with_require_leader(true)
-            .with_connect_timeout(CONNECT_TIMEOUT)
-            .with_keep_alive(KEEP_ALIVE.0, KEEP_ALIVE.1);
-        if let Some(user) = &self.user {
-            // A token that ran out is refused before anything happens: asking again with a new one repeats nothing.
-            options = options.with_user(&user.name, &user.password).with_auto_token_refresh(true);
-        }
+        let mut options =
+            ConnectOptions::new().with_require_leader(true).with_keep_alive(KEEP_ALIVE.0, KEEP_ALIVE.1);
+
         if let Some(tls) = &self.tls {
             options = options.with_tls(tls.options()?);
         }

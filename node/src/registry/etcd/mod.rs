@@ -6,6 +6,7 @@
 
 mod answer;
 mod config;
+mod connect;
 mod watcher;
 
 use std::time::Duration;
@@ -66,27 +67,19 @@ impl EtcdStore {
     }
 
     async fn client(&self) -> Result<(Client, usize), StoreError> {
-        let mut connection = self.connection.lock().await;
+        let mut connection = self.connection.clone().lock_owned().await;
         if let Some(client) = &connection.client {
             return Ok((client.clone(), connection.turn));
         }
-        let endpoint = &self.config.endpoints[connection.turn % self.config.endpoints.len()];
-        // Without a user nothing is sent yet; with one the member must answer.
-        let connect = async {
-            let options =
-                self.config.options().map_err(|error| StoreError::Unreachable(error.to_string()))?;
-            Client::connect([endpoint], Some(options)).await.map_err(|error| store_error(&error))
-        };
-        let error = match tokio::time::timeout(self.config.request_timeout, connect).await {
-            Ok(Ok(client)) => {
-                connection.client = Some(client.clone());
-                return Ok((client, connection.turn));
-            }
-            Ok(Err(error)) => error,
-            Err(_) => self.too_long(),
-        };
-        connection.turn += 1;
-        Err(error)
+        // As a task: with slow DNS it outlasts this call's timeout, and a later call finds it connected.
+        let config = self.config.clone();
+        let connecting = tokio::spawn(async move {
+            let endpoint = &config.endpoints[connection.turn % config.endpoints.len()];
+            let client = connect::connect(&config, endpoint).await.inspect_err(|_| connection.turn += 1)?;
+            connection.client = Some(client.clone());
+            Ok((client, connection.turn))
+        });
+        connecting.await.unwrap_or_else(|ended| Err(StoreError::Unreachable(ended.to_string())))
     }
 
     /// The member of this turn failed. Said by several callers at once it counts once.
@@ -107,6 +100,23 @@ impl EtcdStore {
 impl RegistryStore for EtcdStore {
     fn describe(&self) -> String {
         format!("etcd at {}", self.config.endpoints.join(","))
+    }
+
+    async fn alarm(&self) -> Result<Option<String>, StoreError> {
+        // Not through `call`: a user who may not ask this has no reason to leave the member.
+        let status = self.client().await?.0.status().await.map_err(|error| store_error(&error))?;
+        let alarms = [
+            (
+                "NOSPACE",
+                "etcd is over its space quota (NOSPACE): compact and defragment it, then run `etcdctl alarm disarm`",
+            ),
+            (
+                "CORRUPT",
+                "etcd has found its data corrupt (CORRUPT): replace that member, then run `etcdctl alarm disarm`",
+            ),
+        ];
+        let raised = alarms.iter().find(|(name, _)| status.errors().iter().any(|error| error.contains(name)));
+        Ok(raised.map(|(_, remedy)| (*remedy).to_owned()))
     }
 
     async fn list(&self, prefix: &str) -> Result<Listing, StoreError> {

@@ -1,0 +1,40 @@
+//! The cluster feature level: which record fields and requests every node understands.
+//!
+//! A node drops record fields that it does not know, so new fields are written only once all members support them.
+//! The level never falls, and nodes that do not support it are refused.
+
+use core::fmt;
+
+/// A level of features. Each includes the lower ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct FeatureLevel(u32);
+
+impl FeatureLevel {
+    /// The first release.
+    pub const FIRST: Self = Self(1);
+    /// Objects have [stored headers](crate::headers), and requests may use a [body prefix](crate::body_prefix).
+    pub const HEADERS: Self = Self(2);
+    /// The highest that this version supports.
+    pub const SUPPORTED: Self = Self::HEADERS;
+
+    /// From its number. The first release sends none, which reads as 0.
+    pub fn new(number: u32) -> Self {
+        Self(number).max(Self::FIRST)
+    }
+
+    /// Its number, from 1.
+    pub fn number(self) -> u32 {
+        self.0
+    }
+
+    /// The level that members with these supported levels can use together with this version.
+    pub fn common(supported: impl IntoIterator<Item = Self>) -> Self {
+        supported.into_iter().min().unwrap_or(Self::FIRST).min(Self::SUPPORTED)
+    }
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}

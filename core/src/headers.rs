@@ -1,0 +1,42 @@
+//! The HTTP headers that are stored with an object and served with it, besides its content type.
+
+use alloc::string::String;
+
+use crate::error::Invalid;
+use crate::feature_level::FeatureLevel;
+
+/// The headers that can be stored: the same as in S3.
+pub const STORED_HEADERS: [&str; 5] =
+    ["cache-control", "content-disposition", "content-encoding", "content-language", "expires"];
+/// The limit for the names and values of one object together.
+pub const HEADERS_BYTES_MAX: usize = 1024;
+
+/// Checks an object's headers, and that a cluster at `level` would keep them.
+pub fn check_headers<'a>(
+    headers: impl IntoIterator<Item = (&'a String, &'a String)>,
+    level: FeatureLevel,
+) -> Result<(), Invalid> {
+    let mut bytes = 0;
+    for (name, value) in headers {
+        if !STORED_HEADERS.contains(&name.as_str()) {
+            return Err(Invalid::new(
+                "only cache-control, content-disposition, content-encoding, content-language and expires can be stored as \
+                 headers: use metadata for other names",
+            ));
+        }
+        if value.is_empty() || !value.bytes().all(|byte| (0x20..0x7f).contains(&byte)) {
+            let rule = " must be visible ASCII and not empty: percent-encode other text, as in filename*=UTF-8''%C3%A4";
+            return Err(Invalid::owned([name, rule].concat()));
+        }
+        bytes += name.len() + value.len();
+    }
+    if bytes > HEADERS_BYTES_MAX {
+        return Err(Invalid::new("the stored headers are over 1024 bytes: names and values together"));
+    }
+    if bytes > 0 && level < FeatureLevel::HEADERS {
+        return Err(Invalid::new(
+            "stored headers such as cache-control need cluster feature level 2: upgrade every node, or put without them",
+        ));
+    }
+    Ok(())
+}
