@@ -36,7 +36,8 @@ export function assertOverhead(ratio, max = OVERHEAD_MAX) {
 
 /** `attempt` resolves to an error message, which must name `status`. Counts requests instead of measuring time. */
 export async function assertRefusedAtOnce(nginx, status, attempt) {
-  const refusals = () => nginx.count(new RegExp(`^${status} `));
+  // Background refreshes are left out: their number depends on timing.
+  const refusals = () => nginx.count(new RegExp(`^${status} (?!.*/Topology )`));
   const before = await refusals();
   const message = await attempt();
   const count = (await refusals()) - before;

@@ -26,6 +26,7 @@ export const fullScenarios = {
   "photos-against-fetch": (test) => uploadAgainstFetch(test, proxyPass("client_max_body_size 4m;")),
   "recipe-photos-against-fetch": (test) => uploadAgainstFetch(test, recipe("http")),
   "recipe-node-killed": (test) => uploadAlbumWithFault(test, "SIGKILL", 20, { proxy: recipe("http") }),
+  "recipe-node-frozen": (test) => uploadAlbumWithFault(test, "SIGSTOP", 20, { proxy: recipe("http") }),
   "cli-node-killed": (test) => uploadFolder(test, "SIGKILL"),
   "cli-node-frozen": (test) => uploadFolder(test, "SIGSTOP"),
   "slow-downlink": downloadAlbum,
