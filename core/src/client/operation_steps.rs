@@ -574,6 +574,7 @@ fn a_topology_of_another_cluster_changes_nothing() {
     // The same name with none of the old nodes: the cluster was made anew.
     let anew = Topology::from_parts("c".into(), 0, 1024, 1, vec![node], &[0; 2048]).unwrap();
     router.on_topology(Slot(0), &anew, 2).unwrap();
+    router.on_topology(router.slot(NodeId(9)).unwrap(), &anew, 3).unwrap();
     assert_eq!(
         router.leader(Partition::new(0).unwrap()).map(|slot| String::from(router.url(slot))).unwrap(),
         "http://x"

@@ -60,6 +60,9 @@ fn listings_are_spread_over_the_nodes_and_not_over_their_names() {
     let topology = Topology::from_parts("c".into(), 1, 1024, 1, nodes, &placement).unwrap();
     let asked = router.refresh_due(0, 0).unwrap();
     router.on_topology(asked, &topology, 0).unwrap();
+    while let Some(probed) = router.refresh_due(0, 0) {
+        router.on_topology(probed, &topology, 0).unwrap();
+    }
     let mut asked = [0; 6];
     for random in 0..60 {
         let mut effects = Vec::new();

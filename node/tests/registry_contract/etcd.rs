@@ -345,7 +345,7 @@ async fn certificates_and_users() {
     let renewed = open(&stranger, Some("secret"));
     let untrusted = renewed.list(&prefix).await;
     assert!(
-        matches!(&untrusted, Err(StoreError::Unreachable(why)) if why.contains("certificate")),
+        matches!(&untrusted, Err(StoreError::Refused(why)) if why.contains("stranger.pem")),
         "{untrusted:?}"
     );
     // Certificates run out and are written anew while a node runs.

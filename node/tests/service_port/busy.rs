@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use holdfast::{BoxIo as ClientIo, Client, ClientOptions, Connect, PutOptions};
+use holdfast_proto::v1;
 use http::Request;
 use http_body_util::Full;
 use hyper::client::conn::http1;
@@ -56,7 +57,20 @@ impl Connect for Dial {
 
 fn node() -> Dial {
     let (dial, dialled) = unbounded_channel();
-    serve(Box::new(Dialled(dialled)), &Memory::default(), CancellationToken::new(), Duration::ZERO);
+    let only = v1::TopologyNode {
+        node_id: "1".repeat(32),
+        client_url: "http://node:1".into(),
+        ..Default::default()
+    };
+    let (mut memory, nodes, placement) = (Memory::default(), vec![only], vec![0; 2048].into());
+    memory.topology = Some(v1::TopologyResponse {
+        replication: 1,
+        partitions: 1024,
+        nodes,
+        placement,
+        ..Default::default()
+    });
+    serve(Box::new(Dialled(dialled)), &memory, CancellationToken::new(), Duration::ZERO);
     Dial(dial)
 }
 

@@ -43,6 +43,7 @@ pub(crate) const OVERTAKEN_KEY: &str = "overtaken";
 
 #[derive(Clone, Default)]
 pub(crate) struct Memory {
+    pub(crate) topology: Option<v1::TopologyResponse>,
     busy_since: Arc<OnceLock<Instant>>,
     objects: Arc<Mutex<(u64, BTreeMap<ObjectName, Record>)>>,
     uploads: Arc<Mutex<BTreeMap<UploadId, BTreeMap<u64, Bytes>>>>,
@@ -239,7 +240,7 @@ impl Operations for Memory {
     }
 
     fn topology(&self) -> Option<v1::TopologyResponse> {
-        None
+        self.topology.clone()
     }
 
     async fn status(&self, _with_places: bool) -> v1::StatusResponse {
