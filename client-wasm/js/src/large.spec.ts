@@ -190,11 +190,12 @@ test("a chunk that fails while nobody waits for it ends the put", async () => {
   cluster.nodes.forEach((node) => (node.mode = "refused-by-proxy"));
   const pieces = async function* (): AsyncGenerator<Uint8Array> {
     yield new Uint8Array(2 << 20);
-    await new Promise((resolve) => setTimeout(resolve, 300));
+    await put.catch(() => undefined);
     cluster.nodes.forEach((node) => (node.mode = "well"));
     yield new Uint8Array(1);
   };
-  await assert.rejects(store.put("k", pieces()), StoreError);
+  const put: Promise<unknown> = store.put("k", pieces());
+  await assert.rejects(put, StoreError);
   assert.equal(calls("Chunks/Complete"), 0);
 });
 

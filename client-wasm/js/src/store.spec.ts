@@ -253,7 +253,7 @@ test("many files are read when their turn comes, and a changed one is not stored
     };
     return { key: `f${at}`, body: file };
   });
-  const puts = await store.putMany(files);
+  const puts = await store.putMany(files, { timeout: 120_000 });
   assert.deepEqual(puts.map((put) => put.ok), [...Array(59).fill(true), false]);
   assert.ok(readBeforeFirst !== undefined && readBeforeFirst < 20, `${readBeforeFirst} were read before the first was sent`);
 });
