@@ -53,7 +53,10 @@ async fn run(settings: &Settings) -> Result<(), String> {
     let folder = settings.data_dir.display();
     let env = real::env(settings.data_dir.clone())
         .map_err(|error| format!("the data folder {folder} cannot be made: {error}"))?;
-    real::check_writable(&settings.data_dir)?;
+    real::check_writable(
+        &settings.data_dir,
+        &["uploads", "wal", crate::store::IDENTITY_FILE, crate::claim::OWN_FILE],
+    )?;
     let capacity = capacity(settings)?;
     let registry = registry_store(settings, &env)?;
     serve(env, registry, settings, capacity, stop).await.map_err(|error| error.to_string())

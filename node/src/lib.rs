@@ -1,24 +1,18 @@
 //! Holdfast's node as a library: everything that the `node` binary does, with connector, listener, clock, randomness
 //! and disk as parameters, so that the simulator runs the same code.
+//!
+//! The parts are the crates beside this one (`ARCHITECTURE.md`). This crate wires them together and re-exports them.
 
-mod checked_file;
 mod claim;
 pub mod cli;
 pub mod config;
-mod counted;
 pub mod engine;
-pub mod env;
-pub mod http;
 pub mod launch;
 pub mod logging;
-mod media_type;
-pub mod metrics;
-pub mod pace;
-pub mod page;
-pub mod peer;
-pub mod pulse;
-pub mod registry;
 pub mod serve;
-pub mod service;
-pub mod store;
-pub mod uploads;
+
+pub use node_cluster::{peer, registry};
+pub use node_env::{self as env, pace, pulse};
+pub use node_frontend::{http, metrics, page, service};
+pub use node_objects as objects;
+pub use node_storage::{store, uploads};

@@ -7,10 +7,22 @@ use tracing_subscriber::filter::LevelFilter;
 
 use crate::config::LogFormat;
 
+/// The modules that `node` re-exports, and the crates whose names their events carry.
+const REEXPORTED: [(&str, &[&str]); 8] = [
+    ("node::engine", &["node_replication", "node_maintenance", "node_cluster::layouts"]),
+    ("node::env", &["node_env"]),
+    ("node::http", &["node_frontend::http"]),
+    ("node::peer", &["node_cluster::peer"]),
+    ("node::registry", &["node_cluster::registry"]),
+    ("node::service", &["node_frontend::service", "node_objects"]),
+    ("node::store", &["node_storage::store"]),
+    ("node::uploads", &["node_storage::uploads"]),
+];
+
 /// Starts logging for the process. Errors when `filter` cannot be understood, or when it was started before.
 pub fn start_logging(format: LogFormat, filter: &str) -> Result<(), String> {
     let (directives, unknown) = directives(filter);
-    let filter = EnvFilter::try_new(directives).map_err(|error| {
+    let filter = EnvFilter::try_new(with_reexported(&directives)).map_err(|error| {
         format!(
             "the log filter {filter:?} cannot be understood ({error}): write info, or info,node::peer=debug"
         )
@@ -54,8 +66,32 @@ fn directives(filter: &str) -> (String, Vec<&str>) {
     (directives.join(","), unknown)
 }
 
+/// Repeats each directive for the crates that its module stands for. `node` alone matches them all, as a prefix.
+fn with_reexported(directives: &str) -> String {
+    let mut all = vec![directives.to_owned()];
+    for (module, targets) in REEXPORTED {
+        for mut rest in directives.split(',').filter_map(|directive| directive.strip_prefix(module)) {
+            if targets.len() > 1 {
+                // Its submodules have no one counterpart.
+                rest = &rest[rest.find(['[', '=']).unwrap_or(rest.len())..];
+            }
+            all.extend(targets.iter().map(|target| format!("{target}{rest}")));
+        }
+    }
+    all.join(",")
+}
+
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_reexported_module_can_be_named_by_its_public_path() {
+        assert_eq!(
+            super::with_reexported("info,node::peer::link=debug"),
+            "info,node::peer::link=debug,node_cluster::peer::link=debug"
+        );
+        assert!(super::with_reexported("node::engine::census=debug").contains(",node_maintenance=debug"));
+    }
+
     #[test]
     fn no_spelling_silences_the_log() {
         for (typed, meant, unknown) in [

@@ -3,8 +3,6 @@
 //! Start: listen, open the store, follow the registry, claim the node id, start the engine, serve, register. Stop: the
 //! other way round.
 
-mod health;
-
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,6 +12,8 @@ use futures_util::future::OptionFuture;
 use holdfast_core::error::Invalid;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::sometimes;
+use node_frontend::health;
+use node_objects::{AdminApi, ObjectApi};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -318,7 +318,9 @@ impl Running {
             None => Ok(()),
             Some(why) => Err(crate::store::StoreError::Failed(why.to_owned()).into()),
         });
-        let port = ClientPort::new(engine, env.ambient.clone(), metrics.clone(), store_check, extra);
+        let api = Arc::new(ObjectApi::new(engine.clone(), env.ambient.clone()));
+        let admin = Arc::new(AdminApi::new(engine.clone()));
+        let port = ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra);
         let calls = port.clone();
         env.net.offer(
             &settings.client_listen,

@@ -13,8 +13,7 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
-#[path = "../tests/integration/report/example.rs"]
-mod example;
+use sim::report::example;
 
 fn main() -> ExitCode {
     let Some(folder) = std::env::args().nth(1) else {

@@ -18,6 +18,7 @@ use crate::ambient::{SimAmbient, WallClock};
 use crate::disk::SimDisk;
 use crate::fired::fire;
 use crate::host::HostId;
+use crate::net::tap::{Tap, Tapped};
 use crate::net::{Fabric, SimNet};
 use crate::next_version::{NextNet, NextRegistry};
 use crate::oracles::Oracles;
@@ -46,6 +47,7 @@ pub(crate) struct NodePlace {
     pub(crate) oracles: Oracles,
     /// Whether the next process is of the next version.
     pub(crate) next_version: Arc<AtomicBool>,
+    pub(crate) tap: Arc<Tap>,
 }
 
 /// How the node's process ends.
@@ -119,7 +121,7 @@ impl NodePlace {
         let net: Arc<dyn Net> =
             if next { Arc::new(NextNet(self.net.clone())) } else { Arc::new(self.net.clone()) };
         let env = Env {
-            net,
+            net: Arc::new(Tapped(net, self.tap.clone())),
             disk: self.disk.attach(),
             ambient: Arc::new(SimAmbient::new(random, self.clock.clone())),
             blocking: Blocking::InPlace,

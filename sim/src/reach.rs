@@ -40,11 +40,7 @@ pub struct DeclaredPoint {
 /// Panics when a source cannot be read, or a call is not of the form that the macro takes: then this must be mended.
 pub fn all_points() -> Vec<DeclaredPoint> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the crate lies in the repository");
-    let mut files = Vec::new();
-    for name in CRATES {
-        sources(&root.join(name).join("src"), &mut files).expect("the product's sources can be read");
-    }
-    files.sort();
+    let files = product_sources(root).expect("the product's sources can be read");
     let mut points = Vec::new();
     for path in files {
         let file = path.strip_prefix(root).expect("it lies below the root").to_string_lossy().into_owned();
@@ -54,6 +50,17 @@ pub fn all_points() -> Vec<DeclaredPoint> {
         }
     }
     points
+}
+
+/// The Rust files in the `src` folders of the product's crates, sorted.
+pub(crate) fn product_sources(root: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for name in CRATES {
+        sources(&root.join(name), &mut files)?;
+    }
+    files.retain(|path| path.strip_prefix(root).is_ok_and(|path| path.iter().any(|part| part == "src")));
+    files.sort();
+    Ok(files)
 }
 
 fn sources(folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {

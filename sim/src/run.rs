@@ -37,7 +37,7 @@ const LIVE_WITHIN: Duration = Duration::from_secs(5);
 /// Nor does a cluster that does not become whole.
 const WHOLE_WITHIN: Duration = Duration::from_secs(30);
 /// Nor one where partitions go on moving.
-const SETTLED_WITHIN: Duration = Duration::from_secs(90);
+pub(crate) const SETTLED_WITHIN: Duration = Duration::from_secs(90);
 /// Nodes compare what they hold every 30 s.
 const EQUAL_WITHIN: Duration = Duration::from_secs(100);
 /// Nor one whose nodes are not all registered again. A change that a watch kept to itself is seen when the registry is

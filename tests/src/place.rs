@@ -28,7 +28,7 @@ pub fn built() -> io::Result<PathBuf> {
     let mut cargo = cargo();
     // Just what its tests are built from. For one package alone cargo chooses other features, and compiles most crates
     // anew.
-    cargo.args(["build", "--quiet", "--workspace", "--exclude", "holdfast-tests", "--all-targets"]);
+    cargo.args(["test", "--no-run", "--quiet", "--workspace"]);
     if profile.file_name().is_some_and(|name| name == "release") {
         cargo.arg("--release");
     }
@@ -44,10 +44,9 @@ pub fn built() -> io::Result<PathBuf> {
 pub fn cargo() -> Command {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     for (name, _) in env::vars_os() {
-        if name
-            .to_str()
-            .is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
-        {
+        if name.to_str().is_some_and(|name| {
+            name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") || name == "OUT_DIR"
+        }) {
             cargo.env_remove(name);
         }
     }

@@ -3,8 +3,7 @@
 //! They are taken from below the range that the kernel hands out for outgoing connections, so that a node which was
 //! killed can always listen on the same port again.
 
-use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::sync::Mutex;
 
 /// First port that is ever given out; above the ports of well-known services.
@@ -12,10 +11,10 @@ const FIRST: u16 = 12_000;
 /// One past the last; Linux starts its outgoing ports at 32768.
 const END: u16 = 32_000;
 
-static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+/// The UDP port of the same number reserves a TCP port against all other tests, also while its node is down.
+static TAKEN: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
-/// A port nobody listens on, given out once per process. Starts at a place that depends on the process id, so that
-/// test processes that run side by side do not meet.
+/// A port nobody listens on, reserved until this process ends.
 ///
 /// # Panics
 /// When all of them are taken.
@@ -26,8 +25,10 @@ pub fn free() -> u16 {
     for step in 0..span {
         let offset = u16::try_from((start + step) % span).expect("a remainder of a 16-bit number fits");
         let port = FIRST + offset;
-        if !taken.contains(&port) && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            taken.insert(port);
+        if let Ok(reservation) = UdpSocket::bind((Ipv4Addr::LOCALHOST, port))
+            && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
+        {
+            taken.push(reservation);
             return port;
         }
     }

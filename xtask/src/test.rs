@@ -20,6 +20,9 @@ pub(crate) struct TestArguments {
     /// The end-to-end tests with the full durations and rounds of their promises: those of large objects alone take 25 minutes
     #[arg(long)]
     full: bool,
+    /// For the edit loop: formatting, lints, and the tests that take no more than a few seconds
+    #[arg(long, conflicts_with_all = ["steps", "full"])]
+    quick: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -51,9 +54,12 @@ const ALL: [Name; 11] = [
     Name::Deny,
 ];
 
+const QUICK: [Name; 3] = [Name::Format, Name::Clippy, Name::Crates];
+
 /// Runs the steps and sums up. A failed step does not stop the later ones, except those that need its result.
 pub(crate) fn test(arguments: &TestArguments) -> Result<(), String> {
-    let chosen = |name| arguments.steps.is_empty() || arguments.steps.contains(&name);
+    let steps = if arguments.quick { &QUICK[..] } else { &arguments.steps };
+    let chosen = |name| steps.is_empty() || steps.contains(&name);
     let names: Vec<Name> = ALL.into_iter().filter(|&name| chosen(name)).collect();
     let mut steps = Steps::new(names.len());
     let mut broken: Option<&str> = None;
@@ -66,7 +72,7 @@ pub(crate) fn test(arguments: &TestArguments) -> Result<(), String> {
             steps.skip(label(name), "cargo-deny is not installed: cargo install --locked cargo-deny");
             continue;
         }
-        let passed = steps.run(label(name), about(name), || work(name, arguments.full));
+        let passed = steps.run(label(name), about(name), || work(name, arguments));
         if !passed && matches!(name, Name::Install | Name::Page | Name::Node) {
             broken = Some(label(name));
         }
@@ -106,7 +112,7 @@ fn about(name: Name) -> &'static str {
     }
 }
 
-fn work(name: Name, full: bool) -> Result<Counts, String> {
+fn work(name: Name, arguments: &TestArguments) -> Result<Counts, String> {
     let package = repository().join("client-wasm/js");
     let npm = |script: &str| {
         let mut command = Command::new("npm");
@@ -123,7 +129,7 @@ fn work(name: Name, full: bool) -> Result<Counts, String> {
             let mut docs = cargo(["doc", "--quiet", "--workspace", "--no-deps", "--document-private-items"]);
             done(build::run(docs.env("RUSTDOCFLAGS", "-D warnings")))
         }
-        Name::Crates => run_tests(&mut rust_tests(Name::Crates)),
+        Name::Crates => run_tests(&mut rust_tests(if arguments.quick { "quick" } else { "crates" })),
         // There need not be any example: only a failure counts.
         Name::Doctests => done(build::run(&mut cargo(["test", "--quiet", "--workspace", "--doc"]))),
         Name::Typescript => {
@@ -132,8 +138,8 @@ fn work(name: Name, full: bool) -> Result<Counts, String> {
         }
         Name::Node => done(node_binary().map(|binary| println!("{}", binary.display()))),
         Name::E2e => {
-            let mut tests = rust_tests(Name::E2e);
-            if full {
+            let mut tests = rust_tests("e2e");
+            if arguments.full {
                 tests.env("HOLDFAST_FULL", "1");
             }
             run_tests(tests.env(NODE_BINARY_VARIABLE, node_binary()?))
@@ -166,30 +172,30 @@ fn clippy() -> Result<(), String> {
     build::run(&mut cargo(wasm))
 }
 
-/// cargo nextest where it is installed, else cargo test. The end-to-end tests measure gaps: one at a time.
-fn rust_tests(step: Name) -> Command {
-    let crates = ["--workspace", "--exclude", "holdfast-tests"];
-    let nextest = ["nextest", "run", "--no-fail-fast"];
-    let test = ["test", "--no-fail-fast", "--lib", "--bins", "--tests"];
+/// Runs a profile of `.config/nextest.toml`, or its nearest equivalent where nextest is not installed.
+fn rust_tests(profile: &str) -> Command {
     let mut command = cargo([]);
-    match (install::is_there("cargo-nextest"), step == Name::E2e) {
-        (true, false) => command.args(nextest).args(crates),
-        // For one package alone cargo chooses other features, and compiles most crates anew.
-        (true, true) => command
-            .args(nextest)
-            .args(["--workspace", "--filterset", "package(holdfast-tests)"])
-            // What the tests measured is printed too.
-            .args(["--test-threads", "1", "--success-output", "immediate"]),
-        (false, false) => command.args(test).args(crates),
-        (false, true) => command.args(test).args([
-            "--package",
-            "holdfast-tests",
-            "--",
+    if install::is_there("cargo-nextest") {
+        // Most tests wait for timers and processes. The configuration gives the others more slots.
+        let slots = 2 * std::thread::available_parallelism().map_or(1, usize::from);
+        // Always the whole workspace: for a part of it cargo chooses other features, and compiles most crates anew.
+        command.args([
+            "nextest",
+            "run",
+            "--workspace",
+            "--no-fail-fast",
+            "--profile",
+            profile,
             "--test-threads",
-            "1",
-            "--nocapture",
-        ]),
-    };
+            &slots.to_string(),
+        ]);
+    } else {
+        command.args(["test", "--workspace", "--no-fail-fast"]).args(match profile {
+            "quick" => &["--lib"][..],
+            "e2e" => &["--test", "e2e", "--", "--test-threads", "1", "--nocapture"],
+            _ => &["--lib", "--bins", "--test", "integration"],
+        });
+    }
     command.env("RUST_BACKTRACE", "1");
     command
 }

@@ -31,9 +31,39 @@ pub(crate) fn build_wasm(repository: &Path) -> Result<(), String> {
     let module = build_core(repository)?;
     install_npm(&js)?;
     let generated = js.join("src/generated");
-    bind(&module, &generated)?;
-    optimise(&js, &generated.join("core_bg.wasm"))?;
-    run(Command::new("node").arg("build.mjs").current_dir(&js))
+    let this = repository.join("xtask/src/wasm.rs");
+    unless_fresh(
+        &generated.join("core_bg.wasm"),
+        &[module.clone(), this, js.join("package-lock.json")],
+        || {
+            bind(&module, &generated)?;
+            optimise(&js, &generated.join("core_bg.wasm"))
+        },
+    )?;
+    let inputs = ["src", "build.mjs", "tsconfig.json", "tsconfig.types.json"].map(|name| js.join(name));
+    unless_fresh(&js.join("dist"), &inputs, || run(Command::new("node").arg("build.mjs").current_dir(&js)))
+}
+
+/// Runs `build` unless it last succeeded after the latest change to `output` and `inputs`, which may be folders.
+pub(crate) fn unless_fresh(
+    output: &Path,
+    inputs: &[PathBuf],
+    build: impl FnOnce() -> Result<(), String>,
+) -> Result<(), String> {
+    let name = output.strip_prefix(place::repository()).unwrap_or(output).to_string_lossy().replace('/', "-");
+    let stamp = crate::workspace::target()?.join(name).with_extension("stamp");
+    let changed = |path: &Path| {
+        walkdir::WalkDir::new(path)
+            .into_iter()
+            .filter_map(|entry| entry.ok()?.metadata().ok()?.modified().ok())
+            .max()
+    };
+    let built = changed(&stamp);
+    if output.exists() && changed(output) <= built && inputs.iter().all(|input| changed(input) <= built) {
+        return Ok(());
+    }
+    build()?;
+    std::fs::write(&stamp, "built\n").map_err(|error| format!("{}: {error}", stamp.display()))
 }
 
 /// Installs what a folder's package-lock.json names, when it is not there or is older than the lock file.

@@ -7,9 +7,9 @@ use std::io;
 use holdfast_core::ids::NodeId;
 use holdfast_core::incarnation::Incarnation;
 
-use crate::checked_file;
-use crate::env::Disk;
 use crate::peer::{ACCEPT_STALE_FILE, Holder};
+use node_env::Disk;
+use node_env::checked_file;
 
 pub(crate) const OWN_FILE: &str = "incarnation.json";
 const PEERS_FILE: &str = "peers.json";
@@ -44,7 +44,7 @@ pub(super) fn advance(
     let next = Holder { incarnation: before.incarnation.next(token), ..addresses };
     if let Err(error) = write_own(disk, node, &next) {
         // A node with a full disk must start, so that objects can be deleted.
-        if !crate::store::is_disk_full(&error) {
+        if !node_storage::is_disk_full(&error) {
             return Err(error);
         }
         disk.sync_dir("")?;

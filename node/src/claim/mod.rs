@@ -13,10 +13,10 @@ use std::time::Duration;
 use holdfast_core::ids::NodeId;
 use tokio::time::{sleep, timeout};
 
-use crate::env::{Env, on_disk};
 use crate::peer::{Gate, Holder, running_at};
 use crate::registry::{Registry, StoreError};
 use crate::store::{raise_level, stored_level};
+use node_env::{Env, on_disk};
 
 /// A start or a stop waits this long for the registry.
 const REGISTRY_WAIT: Duration = Duration::from_secs(1);

@@ -20,7 +20,7 @@ use super::progress::{self, Progress};
 use super::target::{Scope, Target};
 use super::unchanged::Unchanged;
 use super::{Connection, output};
-use crate::media_type;
+use node_objects::media_type;
 
 /// What `put` takes.
 #[derive(Args, Clone, Debug)]

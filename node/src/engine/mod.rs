@@ -1,86 +1,45 @@
-//! The engine: a client's operations carried out on the cluster, whichever node they arrive at.
-//!
-//! * `api`: what the services call.
-//! * `lead`: drives the partitions' leaders ([`holdfast_core::register::Leader`]): performs their effects.
-//! * `write`: finds the leader of a key, here or on a peer, and takes over when there is none.
-//! * `forward`: operations passed on between nodes, as messages.
-//! * `read`: quorum reads, which any replica coordinates. `read_repair`: for replicas that they find to lag behind.
-//! * `list`: listings, merged from several nodes.
-//! * `chunks`, `uploads`: the bytes of large objects, as any node is asked for them, and as a replica keeps them.
-//! * `peers`: what other nodes ask.
-//! * `view`: the cluster as this node knows it, also when the registry is away.
-//! * `layouts`: layouts as nodes hear of them: from the registry, and from one another.
-//! * `controller`, `presence`: plan layouts, where this node is the one to do it. `operator`: what people want of them.
-//! * `catch_up`, `left_behind`: copy partitions that move here, and give up those that have moved away.
-//! * `census`, `ranges`: compare what replicas hold. `fetch`: gets what this one lacks.
-//! * `scrub`: reads again what this one holds, from time to time and when it is asked to.
-//! * `copying`: has what is copied give way to clients. `reports`: what nodes tell of themselves.
-//! * `witnessed`: what a witness is told of it.
-//! * `duties`: what a node does by itself: first layout, taking its share of leaderships, ticks.
+//! Wires a node's cluster view, replication and maintenance workers together, and admits operations to them.
 
-mod api;
-mod catch_up;
-mod census;
-mod chunks;
-mod controller;
-mod copying;
-mod duties;
-mod fetch;
-mod forward;
-mod kept_view;
-mod layouts;
-mod lead;
-mod left_behind;
-mod list;
-mod members;
-mod operator;
-mod peers;
-mod presence;
-mod progress;
-mod purge;
-mod ranges;
-mod read;
-mod read_repair;
-mod refill;
-mod reports;
-mod scrub;
-mod status;
-mod uploads;
-mod view;
-mod witnessed;
-mod write;
+mod operations;
+mod readiness;
 
 use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use holdfast_core::ids::{NodeId, ObjectName, Partition};
-use holdfast_core::term::{ConfigVersion, Term};
-use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Notify, Semaphore, SetOnce, watch};
-use tokio::task::JoinHandle;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::Hash;
+use holdfast_core::headers::check_headers;
+use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
+use holdfast_core::listing::{Listing, Query};
+use holdfast_core::record::Record;
+use holdfast_core::sometimes;
+use holdfast_proto::v1;
+use holdfast_proto::v1::peer_reply::Body as Reply;
+use holdfast_proto::v1::peer_request::Body as Ask;
+use node_cluster::Cluster;
+use node_cluster::peer::{Gate, Identity, PeerHandler};
+use node_cluster::registry::Registry;
+use node_env::{Ambient, Env, Workers};
+use node_maintenance::{Maintenance, MaintenanceOptions};
+use node_objects::{LargeBody, Proved};
+use node_replication::{CopyPacer, Replication};
+use node_storage::store::Store;
+use prometheus_client::metrics::counter::Counter;
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::Instant;
 
-pub use api::{Deleted, Mutation, NewObject, OutcomeAnswer};
-pub use chunks::NewChunk;
-pub use controller::Patience;
-use kept_view::KeptView;
-pub use view::ClusterView;
+use crate::engine::readiness::Readiness;
 
-use crate::env::Env;
-use crate::peer::{Identity, Links};
-use crate::pulse::Pulse;
-use crate::registry::Registry;
-use crate::store::{ReplicaAnswer, ReplicaOp, Store, StoreError};
-use lead::PartitionCell;
-use progress::Progress;
-use uploads::Bodies;
+pub use node_cluster::ClusterView;
+pub use node_maintenance::Patience;
+pub use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
 
 /// Operations of clients under way on one node at most; beyond it they are refused as overload.
 const OPERATIONS_MAX: usize = 8192;
-/// Lagging copies being repaired at the same time.
-const REPAIRS_MAX: usize = 64;
 
 /// What an engine is made of.
 pub struct EngineParts {
@@ -111,132 +70,287 @@ pub struct EngineParts {
     pub patience: Patience,
 }
 
-/// Carries out operations. Cheap to clone.
+/// Carries out operations, for any caller: access is decided above it. Cheap to clone; dropping the last clone stops
+/// the background workers.
 #[derive(Clone)]
 pub struct Engine {
-    inner: Arc<Inner>,
+    cluster: Arc<Cluster>,
+    replication: Arc<Replication>,
+    maintenance: Arc<Maintenance>,
+    readiness: Arc<Readiness>,
+    ambient: Arc<dyn Ambient>,
+    operations: Arc<Semaphore>,
+    _connected: Arc<Connected>,
 }
 
-pub(super) struct Inner {
-    me: NodeId,
-    identity: Identity,
-    env: Env,
-    cluster: String,
-    store: Store,
-    registry: Registry,
-    bootstrap_nodes: usize,
-    replication: u8,
-    accept_loss: Arc<AtomicBool>,
-    links: Links,
-    /// For chunks, which nothing else shall wait behind.
-    byte_links: Links,
-    bodies: Bodies,
-    /// `None` until there is a layout.
-    view: RwLock<Option<Arc<ClusterView>>>,
-    /// The same on the disk.
-    kept: KeptView,
-    /// Held by whoever puts another layout in force, from the look at the one before to the end.
-    changing: tokio::sync::Mutex<()>,
-    /// When layouts were exchanged with a peer last.
-    exchanged: Mutex<BTreeMap<NodeId, Instant>>,
-    partitions: Vec<PartitionCell>,
-    /// Ticks while a peer owes an answer or a leader waits for one.
-    unanswered: Arc<Pulse>,
-    /// The partitions whose leaders wait, each once.
-    waiting: Mutex<Vec<Partition>>,
-    /// Leaderships may be due: there is another layout, a leadership was lost, or a peer answers (again).
-    leaderships: Arc<Notify>,
-    /// There is another layout: the registry may lack it.
-    in_force: Arc<Notify>,
-    /// There is another layout: partitions may move here.
-    moving: Arc<Notify>,
-    /// How far they have come.
-    progress: Mutex<Progress>,
-    /// The configs in which this node holds everything of partitions that move here.
-    caught_up: Mutex<BTreeMap<Partition, ConfigVersion>>,
-    /// Who holds everything.
-    census: Mutex<census::Census>,
-    /// Replicas are to be compared soon: a peer answers (again), or there is another layout.
-    comparing: Arc<Notify>,
-    /// What [`Engine::ready`] answers, without the reason.
-    readiness: watch::Sender<bool>,
-    tokens: AtomicU64,
-    operations: Semaphore,
-    repairs: Arc<Semaphore>,
-    /// Of what is copied here from other replicas.
-    copying: copying::Copying,
-    /// See [`Patience::wave`].
-    wave: u16,
-    /// How long clients wait here.
-    latencies: Mutex<copying::Latencies>,
-    /// What the nodes have told of themselves.
-    reports: Mutex<reports::Reports>,
-    scrub: scrub::Scrub,
-    /// Spreads reads over the replicas.
-    turn: AtomicUsize,
-    leaving: AtomicBool,
-    /// The registry holds another cluster.
-    is_astray: SetOnce<()>,
-    /// When the own disk did not take a promise, last: it had no room, or hung.
-    unable_at: Mutex<Option<Instant>>,
-    started: Instant,
-    tasks: Mutex<Vec<JoinHandle<()>>>,
+/// Closes the peer links when dropped: the callbacks of unanswered requests would keep the parts alive.
+struct Connected {
+    cluster: Arc<Cluster>,
+    _workers: Workers,
 }
 
-impl Drop for Inner {
+impl Drop for Connected {
     fn drop(&mut self) {
-        for task in self.tasks.lock().drain(..) {
-            task.abort();
+        self.cluster.peers.set_addresses(&BTreeMap::new());
+    }
+}
+
+impl Engine {
+    /// Starts serving the cluster from an opened store. Reads the stored layout, so that a node which comes back while
+    /// the registry is away serves at once. Errors when that cannot be read.
+    pub fn start(parts: EngineParts) -> io::Result<Self> {
+        Self::start_behind(parts, Arc::default())
+    }
+
+    /// The same, with the gate that knows this process's incarnation.
+    pub(crate) fn start_behind(parts: EngineParts, gate: Arc<Gate>) -> io::Result<Self> {
+        let EngineParts { env, store, .. } = parts;
+        let mut life = [0; 8];
+        env.ambient.random(&mut life);
+        let identity =
+            Identity { cluster: parts.cluster, node: store.node_id(), life: u64::from_be_bytes(life), gate };
+        let cluster = Cluster::open(env.clone(), identity, parts.registry)?;
+        let replication =
+            Arc::new(Replication::start(&env, &cluster, &store, parts.upload_expiry, parts.copy_rate)?);
+        let options = MaintenanceOptions {
+            bootstrap_nodes: parts.bootstrap_nodes,
+            replication: parts.replication,
+            tombstone_expiry: parts.tombstone_expiry,
+            scrub_every: parts.scrub_every,
+            accept_loss: parts.accept_loss,
+            patience: parts.patience,
+        };
+        let maintenance = Arc::new(Maintenance::start(&env, &cluster, &store, &replication, options));
+        let readiness = Readiness::new(cluster.clone(), store);
+        let mut workers = Workers::default();
+        workers.spawn(cluster.clone().run());
+        workers.spawn(readiness.clone().run());
+        Ok(Self {
+            _connected: Arc::new(Connected { cluster: cluster.clone(), _workers: workers }),
+            cluster,
+            replication,
+            maintenance,
+            readiness,
+            ambient: env.ambient,
+            operations: Arc::new(Semaphore::new(OPERATIONS_MAX)),
+        })
+    }
+
+    /// What it tells peers of itself.
+    pub fn identity(&self) -> Identity {
+        self.cluster.peers.identity.clone()
+    }
+
+    /// This node.
+    pub fn node_id(&self) -> NodeId {
+        self.cluster.me
+    }
+
+    /// Writes an object. Retrying with the same op id never applies twice. Answers the head of what was written.
+    pub async fn put(
+        &self,
+        name: ObjectName,
+        mutation: Mutation,
+        object: NewObject,
+        deadline: Instant,
+    ) -> Result<Record, Error> {
+        let _admitted = self.admit()?;
+        self.check_headers(&object.headers)?;
+        if let Some((upload, size)) = object.upload {
+            let body = LargeBody { name: name.clone(), upload, size, hash: object.hash };
+            if let Err(refusal) = self.replication.replicator.seal_everywhere(&body, deadline).await {
+                if !mutation.retry || refusal.code.is_transient() {
+                    return Err(refusal);
+                }
+                // Bytes that are gone, or have no room now, may have been an object's: then an earlier attempt took
+                // effect.
+                let version = self.outcome(name, mutation.op, deadline).await?.or(refusal)?;
+                sometimes!("a large object was replaced before the retry of its put");
+                return Ok(object.to_head(version, self.ambient.unix_ms()));
+            }
+        }
+        let _timed = self.timed();
+        self.replication.router.put(&name, mutation, object, deadline).await
+    }
+
+    /// Errors unless every node would keep these headers.
+    pub fn check_headers(&self, headers: &BTreeMap<String, String>) -> Result<(), Error> {
+        // The level rises at a slightly different time on each node, so another attempt may succeed elsewhere.
+        check_headers(headers, self.cluster.peers.identity.gate.level())
+            .map_err(|invalid| Error::owned(Code::Unavailable, invalid.to_string()))
+    }
+
+    /// Deletes.
+    pub async fn delete(
+        &self,
+        name: ObjectName,
+        mutation: Mutation,
+        deadline: Instant,
+    ) -> Result<Deleted, Error> {
+        let _admitted = self.admit()?;
+        let _timed = self.timed();
+        self.replication.router.delete(&name, mutation, deadline).await
+    }
+
+    /// The whole object, linearizable. `NotFound` when there is none.
+    pub async fn get(&self, name: ObjectName, deadline: Instant) -> Result<Record, Error> {
+        let _admitted = self.admit()?;
+        let _timed = self.timed();
+        self.replication.reader.read(&name, false, 0, deadline).await
+    }
+
+    /// As `get`, without the body.
+    pub async fn head(&self, name: ObjectName, deadline: Instant) -> Result<Record, Error> {
+        let _admitted = self.admit()?;
+        let _timed = self.timed();
+        self.replication.reader.read(&name, true, 0, deadline).await
+    }
+
+    /// One page of a listing.
+    pub async fn list(&self, query: Query, deadline: Instant) -> Result<Listing, Error> {
+        let _admitted = self.admit()?;
+        self.replication.lister.list(query, deadline).await
+    }
+
+    /// Settles what became of `op`.
+    pub async fn outcome(
+        &self,
+        name: ObjectName,
+        op: OpId,
+        deadline: Instant,
+    ) -> Result<OutcomeAnswer, Error> {
+        let _admitted = self.admit()?;
+        self.replication.router.outcome(&name, op, deadline).await
+    }
+
+    /// Takes in one chunk of an upload: a majority of the key's replicas has it then, not yet durably. Its hash.
+    pub async fn write_chunk(
+        &self,
+        name: ObjectName,
+        upload: UploadId,
+        chunk: NewChunk,
+        deadline: Instant,
+    ) -> Result<Hash, Error> {
+        let _admitted = self.admit()?;
+        self.replication.replicator.write_chunk(name, upload, chunk, deadline).await
+    }
+
+    /// The chunks of an upload that a majority has.
+    pub async fn uploaded(
+        &self,
+        name: ObjectName,
+        upload: UploadId,
+        deadline: Instant,
+    ) -> Result<Vec<Range<u64>>, Error> {
+        let _admitted = self.admit()?;
+        self.replication.replicator.uploaded(name, upload, deadline).await
+    }
+
+    /// Gives an upload's space back, unless it has become an object.
+    pub async fn abort(&self, name: ObjectName, upload: UploadId, deadline: Instant) -> Result<(), Error> {
+        let _admitted = self.admit()?;
+        self.replication.replicator.abort(name, upload, deadline).await
+    }
+
+    /// One chunk of a large object, verified, from whichever replica has it.
+    pub async fn read_chunk(&self, body: &LargeBody, index: u64, deadline: Instant) -> Result<Proved, Error> {
+        let _admitted = self.admit()?;
+        self.replication.replicator.read_chunk(body, index, deadline).await
+    }
+
+    /// Counts the chunks that arrived with a wrong hash, from clients and from other nodes.
+    pub fn wrong_chunks(&self) -> Counter {
+        self.replication.wrong_chunks.clone()
+    }
+
+    /// The replicas of a name's partition, preferred leader first.
+    pub fn replicas(&self, name: &ObjectName) -> Vec<NodeId> {
+        self.cluster
+            .view()
+            .map_or_else(Vec::new, |view| view.layout.partition(name.partition()).replicas.clone())
+    }
+
+    /// What `Cluster.ChangeLayout` answers. Errors: unknown nodes, a change that cannot be, a plan for an older layout;
+    /// and when the registry is away.
+    pub async fn change_layout(
+        &self,
+        change: v1::ChangeLayoutRequest,
+    ) -> Result<v1::ChangeLayoutResponse, Error> {
+        self.maintenance.editor.change_layout(&change).await
+    }
+
+    /// See [`node_maintenance::Status::topology`].
+    pub fn topology(&self) -> Option<v1::TopologyResponse> {
+        self.maintenance.status.topology()
+    }
+
+    /// See [`node_maintenance::Status::status`].
+    pub async fn status(&self, with_places: bool) -> v1::StatusResponse {
+        let status = self.maintenance.status.status(with_places).await;
+        let operations = (OPERATIONS_MAX - self.operations.available_permits()) as u32;
+        v1::StatusResponse { operations, repairs: self.replication.repairs() as u32, ..status }
+    }
+
+    /// See [`node_maintenance::Status::scrub`].
+    pub async fn scrub(&self, request: u64) -> Result<v1::ScrubResponse, Error> {
+        self.maintenance.status.scrub(request).await
+    }
+
+    /// Whether this node can serve: it has a layout and its store works.
+    pub fn ready(&self) -> Result<(), Error> {
+        self.readiness.check()
+    }
+
+    /// Whether [`Self::ready`] is without error, now and whenever that changes.
+    pub fn readiness(&self) -> watch::Receiver<bool> {
+        self.readiness.subscribe()
+    }
+
+    /// Returns if the registry turns out to hold another cluster than the data folder, soon after the start.
+    pub async fn until_astray(&self) {
+        self.cluster.until_astray().await;
+    }
+
+    /// Stops leading: requests go to other nodes from now on, and peers are told to ask others first.
+    pub fn leave(&self) {
+        self.cluster.peers.leave();
+        self.readiness.update();
+        self.replication.proposer.step_down();
+    }
+
+    fn timed(&self) -> Timed<'_> {
+        Timed(&self.replication.pacer, Instant::now())
+    }
+
+    fn admit(&self) -> Result<SemaphorePermit<'_>, Error> {
+        self.operations.try_acquire().map_err(|_| {
+            Error::new(Code::Overloaded, "too many operations are under way on this node: wait and try again")
+        })
+    }
+}
+
+impl PeerHandler for Engine {
+    fn handle(&self, request: Ask, reply: Box<dyn FnOnce(Reply) + Send>) {
+        match request {
+            Ask::Census(asked) => reply(Reply::Census(self.maintenance.on_census(&asked))),
+            Ask::Report(asked) => reply(Reply::Report(self.maintenance.on_report(asked))),
+            request => self.replication.peer_service.handle(request, reply),
+        }
+    }
+
+    fn on_leaving(&self, peer: NodeId, life: u64) {
+        if let Some(link) = self.cluster.peers.links.get(peer) {
+            tracing::info!(%peer, "a peer is stopping");
+            link.on_leaving(life);
         }
     }
 }
 
-impl Inner {
-    /// The cluster as known now.
-    fn view(&self) -> Option<Arc<ClusterView>> {
-        self.view.read().clone()
-    }
+/// Measures a client's operation until it is dropped: background copying yields when these become slow.
+struct Timed<'a>(&'a CopyPacer, Instant);
 
-    /// What the own replica holds of a key, in a term: at once where that term is promised already (durably, so that
-    /// nothing of an older term can be accepted any more), by the store's writer where it must be promised first.
-    fn learn(
-        self: &Arc<Self>,
-        name: ObjectName,
-        term: Term,
-        with_body: bool,
-        on_done: impl FnOnce(Result<ReplicaAnswer, StoreError>) + Send + 'static,
-    ) {
-        if !self.has_promised(&name, term) {
-            return self.submit(ReplicaOp::Learn { name, term, with_body }, on_done);
-        }
-        let inner = self.clone();
-        self.store.read_then(name.clone(), with_body, move |holds| {
-            // Still: what was read is of no later term. What is lost, the store may be able to say so.
-            if !inner.has_promised(&name, term) || matches!(holds, Err(StoreError::Lost)) {
-                return inner.submit(ReplicaOp::Learn { name, term, with_body }, on_done);
-            }
-            if holds.is_ok() {
-                inner.tell_stood_by(&name, term);
-            }
-            on_done(holds.map(|holds| {
-                ReplicaAnswer::Learned(holds.map(|(ballot, record)| (ballot, Arc::new(record))))
-            }));
-        });
-    }
-
-    /// Whether the own replica stands by this term: durably, and by no later one.
-    fn has_promised(&self, name: &ObjectName, term: Term) -> bool {
-        self.store.promised(name.partition()) == term
-    }
-
-    /// One operation for the own replica. A full queue answers as overloaded: whoever needs it asks again.
-    fn submit(
-        &self,
-        op: ReplicaOp,
-        on_done: impl FnOnce(Result<ReplicaAnswer, StoreError>) + Send + 'static,
-    ) {
-        self.store.try_submit(vec![op], move |mut answers| {
-            on_done(answers.pop().unwrap_or(Err(StoreError::Closed)));
-        });
+impl Drop for Timed<'_> {
+    fn drop(&mut self) {
+        self.0.on_operation(self.1);
     }
 }

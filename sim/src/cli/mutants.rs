@@ -87,7 +87,7 @@ fn describe(mutant: &Mutant) {
 fn check_clean(hunter: &Hunter, chosen: &[&Mutant]) -> Done {
     let mut sound = true;
     for mode in [Mode::Direct, Mode::Wire] {
-        if !chosen.iter().any(|mutant| mutant.mode == mode) {
+        if !chosen.iter().any(|mutant| mutant.mode == mode && mutant.act.is_none()) {
             continue;
         }
         for (seed, failure) in hunter.check_clean(mode)? {

@@ -329,7 +329,7 @@ impl Stage<'_> {
         }
     }
 
-    fn bytes_are_there(&self) -> Result<(), Failure> {
+    pub(super) fn bytes_are_there(&self) -> Result<(), Failure> {
         self.world.lacking_bytes().map_or(Ok(()), |why| Err(Failure::new("lacking bytes", why)))
     }
 

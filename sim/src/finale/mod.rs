@@ -7,10 +7,13 @@
 
 mod announced;
 mod damaged_records;
+mod failed_syncs;
 mod full_disks;
 mod handover;
 mod large_objects;
 mod outdated;
+mod purge_races;
+mod returning_partition;
 mod sent_twice;
 mod sudden;
 mod two_operators;
@@ -80,6 +83,12 @@ pub enum LastAct {
     TwoOperators,
     /// A browser sends puts twice by itself, and a page is told that they were refused.
     SentTwice,
+    /// Tombstones are purged during writes, repairs and leader changes.
+    PurgeRaces,
+    /// A partition leaves a node and returns, with stale readers.
+    ReturningPartition,
+    /// Syncs of uploads fail.
+    FailedSyncs,
 }
 
 impl LastAct {
@@ -137,6 +146,9 @@ pub(crate) fn play(world: &mut World, plan: &Plan, mut random: Random) -> Result
         Some(LastAct::LargeObjects) => return stage.large_objects(),
         Some(LastAct::TwoOperators) => return stage.two_operators(),
         Some(LastAct::SentTwice) => return stage.sent_twice(),
+        Some(LastAct::PurgeRaces) => return stage.purge_races(),
+        Some(LastAct::ReturningPartition) => return stage.returning_partition(),
+        Some(LastAct::FailedSyncs) => return stage.failed_syncs(),
         None => {}
     }
     match act {
@@ -247,6 +259,13 @@ impl Stage<'_> {
             })?;
         }
         Ok(())
+    }
+
+    /// Waits until all partitions are healthy and none moves.
+    fn settle(&mut self) -> Result<(), Failure> {
+        self.world
+            .becomes_settled(crate::run::SETTLED_WITHIN)
+            .map_err(|told| Failure::new("not settled", format!("partitions stay degraded or moving{told}")))
     }
 
     fn others(&self, node: &str) -> Vec<String> {

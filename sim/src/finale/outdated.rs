@@ -77,7 +77,7 @@ impl Stage<'_> {
         Ok(())
     }
 
-    fn write(&mut self, key: &str) {
+    pub(super) fn write(&mut self, key: &str) {
         let key = key.to_owned();
         self.world.call("c0", move |client| async move {
             drop(client.put_settled(&key, Condition::Always, 0, PATIENCE).await);
@@ -85,7 +85,7 @@ impl Stage<'_> {
     }
 
     /// The history is checked: whoever answers must know what was written.
-    fn read_at(&mut self, node: &str, key: &str) {
+    pub(super) fn read_at(&mut self, node: &str, key: &str) {
         let (node, key) = (node.to_owned(), key.to_owned());
         self.world.call("c0", move |client| async move {
             client.get_http(&key, None, Course::once(&node, ASKED)).await;

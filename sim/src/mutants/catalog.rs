@@ -1,6 +1,6 @@
 //! The list of planted bugs: one file for each part of the product, one entry for each mistake.
 //!
-//! An entry names a piece of a source file by its text and says what stands there instead. The text must be found
+//! An entry names a piece of the product by its item and text, and says what stands there instead. The text must be found
 //! exactly once, so that an entry that today's sources have outgrown is an error and not a mistake that is never made.
 
 use std::collections::BTreeMap;
@@ -47,10 +47,10 @@ pub struct Mutant {
     pub name: String,
     /// The mistake, in a sentence.
     pub about: String,
-    /// The source file, from the workspace's root.
+    /// The source file, from the workspace's root. [`Catalog::read`] finds it, so that files can move.
+    #[serde(default)]
     pub file: String,
-    /// The beginning of the item that `find` is in, such as `fn drive`: for texts that stand in several. It must begin
-    /// exactly one line of the file (after `pub` and the like).
+    /// The beginning of the item that `find` is in, after `pub` and the like: `fn drive`, or `impl Proposer / fn drive`.
     pub within: Option<String>,
     /// What is replaced. White space matches any white space, so that formatting does not matter.
     pub find: String,
@@ -61,6 +61,8 @@ pub struct Mutant {
     /// In which mode it is looked for.
     #[serde(default)]
     pub mode: Mode,
+    /// The final phase that is written for its area. With one, only plans of that phase are run.
+    pub act: Option<crate::plan::LastAct>,
     /// Why nothing that clients or operators can see depends on it. Such a mistake is not run unless it is asked for
     /// by its name.
     pub equivalent: Option<String>,
@@ -119,6 +121,14 @@ impl Catalog {
             catalog
                 .add(&area, &text)
                 .map_err(|CatalogError(why)| CatalogError(format!("{}: {why}", path.display())))?;
+        }
+        let mut sources = BTreeMap::new();
+        for path in crate::reach::product_sources(root).map_err(|error| failed(root, error))? {
+            let text = fs::read_to_string(&path).map_err(|error| failed(&path, error))?;
+            sources.insert(path.strip_prefix(root).unwrap_or(&path).display().to_string(), text);
+        }
+        for mutant in catalog.mutants.iter_mut().filter(|mutant| mutant.file.is_empty()) {
+            mutant.file = mutant.locate(&sources)?;
         }
         Ok(catalog)
     }
@@ -200,8 +210,8 @@ fn check(mutant: &Mutant) -> Result<(), String> {
         return Err("`equivalent` is the reason, in sentences".to_owned());
     }
     let mut parts = file.split('/');
-    let of_product = parts.next().is_some_and(|part| CRATES.contains(&part)) && parts.next() == Some("src");
-    if !of_product || parts.any(|part| part == "..") || !file.ends_with(".rs") {
+    let of_product = parts.next().is_some_and(|part| CRATES.contains(&part)) && file.contains("/src/");
+    if !file.is_empty() && (!of_product || parts.any(|part| part == "..") || !file.ends_with(".rs")) {
         return Err(format!(
             "`file` is a source file of one of {}, such as core/src/term.rs",
             CRATES.join(", ")
@@ -217,16 +227,34 @@ fn check(mutant: &Mutant) -> Result<(), String> {
 }
 
 impl Mutant {
+    /// The one file of `sources` (path to text) that has its item and text.
+    fn locate(&self, sources: &BTreeMap<String, String>) -> Result<String, CatalogError> {
+        let word = self.find.split_whitespace().next().unwrap_or_default();
+        let files: Vec<_> = sources
+            .iter()
+            .filter(|(_, text)| text.contains(word) && self.place(text).is_ok())
+            .map(|(file, _)| file)
+            .collect();
+        match files[..] {
+            [file] => Ok(file.clone()),
+            _ => Err(CatalogError(format!(
+                "{}: its item and text must be found once, and are in {files:?}",
+                self.name
+            ))),
+        }
+    }
+
     /// Where its text stands in the file. The error says what is wrong with the entry.
     pub fn place(&self, source: &str) -> Result<Range<usize>, CatalogError> {
         let error = |why: String| CatalogError(format!("{}: {why} in {}", self.name, self.file));
-        let item = match &self.within {
-            None => 0..source.len(),
-            Some(within) => item(source, within).map_err(error)?,
-        };
-        let found = occurrences(&source[item.clone()], &self.find);
+        let mut scope = 0..source.len();
+        for within in self.within.iter().flat_map(|path| path.split(" / ")) {
+            let inner = item(&source[scope.clone()], within).map_err(error)?;
+            scope = scope.start + inner.start..scope.start + inner.end;
+        }
+        let found = occurrences(&source[scope.clone()], &self.find);
         match found.as_slice() {
-            [one] => Ok(item.start + one.start..item.start + one.end),
+            [one] => Ok(scope.start + one.start..scope.start + one.end),
             [] => Err(error("its text is not found: the source has changed, so must the entry".to_owned())),
             several => Err(error(format!("its text is found {} times: it must be once", several.len()))),
         }
@@ -355,6 +383,15 @@ impl A {
         assert!(refused(&entry("").replace("self.a == self.b", " ")).contains("`find`"));
         assert!(refused(&entry("").replace("\"true\"", "\"\"")).contains("`replace`"));
         assert!(refused(&(entry("") + &entry(""))).contains("two mutants"));
+    }
+
+    #[test]
+    fn a_mutant_is_found_in_whichever_file_has_its_item() {
+        let sources = [("moved.rs", SOURCE.to_owned()), ("other.rs", SOURCE.replace("impl A", "impl B"))]
+            .map(|(file, text)| (file.to_owned(), text))
+            .into();
+        assert_eq!(mutant("within = 'impl A / fn one'").locate(&sources).unwrap(), "moved.rs");
+        assert!(mutant("within = 'fn one'").locate(&sources).unwrap_err().to_string().contains("other.rs"));
     }
 
     #[test]

@@ -118,9 +118,9 @@ impl Hunter {
             shrunk: None,
         };
         let mut next = 0;
-        while let Some((seed, failure)) = self.first_failure(&farm, mutant.mode, next, &mut verdict)? {
+        while let Some((seed, failure)) = self.first_failure(&farm, mutant, next, &mut verdict)? {
             // Whatever fails without the mistake as well is another one's, of the product or of the simulator.
-            let innocent = self.clean.run_one(Job::Seed(seed, mutant.mode), false)?;
+            let innocent = self.clean.run_one(job_for(mutant, seed), false)?;
             if innocent.failure.is_some() {
                 verdict.unsound.push(seed);
                 next = seed + 1;
@@ -129,7 +129,7 @@ impl Hunter {
             let Failure { kind, sentence, .. } = failure;
             verdict.kill = Some(Kill { seeds: seed + 1, seed, kind, sentence });
             if shrinks {
-                verdict.shrunk = self.small(&farm, Job::Seed(seed, mutant.mode).plan())?;
+                verdict.shrunk = self.small(&farm, job_for(mutant, seed).plan())?;
             }
             break;
         }
@@ -145,13 +145,13 @@ impl Hunter {
     fn first_failure(
         &self,
         farm: &Farm,
-        mode: Mode,
+        mutant: &Mutant,
         next: u64,
         verdict: &mut Verdict,
     ) -> io::Result<Option<(u64, Failure)>> {
         let mut first: Option<(u64, Failure)> = None;
         let undecided = &mut verdict.undecided;
-        let jobs = (next..self.seeds).map(|seed| Job::Seed(seed, mode));
+        let jobs = (next..self.seeds).map(|seed| job_for(mutant, seed));
         farm.run_all(jobs, |job, outcome| {
             *undecided += u64::from(has_given_up(&outcome));
             if let Some(failure) = real_failure(outcome)
@@ -185,6 +185,10 @@ impl Hunter {
             plan: shrunk.plan,
         }))
     }
+}
+
+fn job_for(mutant: &Mutant, seed: u64) -> Job {
+    mutant.act.map_or(Job::Seed(seed, mutant.mode), |act| Job::Plan(Box::new(Plan::of_act(seed, act))))
 }
 
 /// A checker that gives up says so. That is no answer, and no kill.

@@ -14,8 +14,7 @@ use super::catalog::{CRATES, Catalog, CatalogError, Form, Mutant};
 pub const CHOICE: &str = "HOLDFAST_MUTANT";
 /// Folders of a crate that the copy does without.
 const LEFT_OUT: [&str; 7] = ["tests", "benches", "examples", "report-check", "js", "node_modules", "target"];
-/// The packages of the copied crates.
-const PACKAGES: [&str; 6] = ["holdfast-core", "holdfast-proto", "holdfast", "holdfast-wasm", "node", "sim"];
+
 /// Where the switch is added.
 const SWITCH_FILE: &str = "core/src/lib.rs";
 
@@ -89,7 +88,7 @@ impl Tree {
         let build = |offline: bool| {
             let mut command = Command::new(&cargo);
             command
-                .args(["build", "--quiet", "--release", "--package", "sim", "--bin", "sim"])
+                .args(["build", "--quiet", "--package", "sim", "--bin", "sim"])
                 .args(offline.then_some("--offline"))
                 .arg("--target-dir")
                 .arg(&target)
@@ -99,14 +98,13 @@ impl Tree {
         };
         // What this program was built from is here. If it is not, or the build fails, once more with all it has to say.
         if build(true)?.success() || build(false)?.success() {
-            Ok(target.join("release/sim"))
+            Ok(target.join("debug/sim"))
         } else {
             Err(TreeError::Build(tree))
         }
     }
 
-    /// The workspace of the copied crates: the same versions, and the same release profile for dependencies; its own
-    /// crates without debug information, and incremental.
+    /// The workspace of the copied crates: the same versions, and the profile of the tests.
     fn workspace_manifest(&self) -> Result<String, TreeError> {
         let path = self.root.join("Cargo.toml");
         let mut manifest = parse(&path, &read(&path)?)?;
@@ -118,19 +116,6 @@ impl Tree {
         }
         let members = all_crates().map(|name| toml::Value::String(name.to_owned()));
         workspace.insert("members".to_owned(), toml::Value::Array(members.collect()));
-        let release = manifest.get_mut("profile").and_then(|profile| profile.get_mut("release")).cloned();
-        let mut release = release.and_then(|release| release.as_table().cloned()).unwrap_or_default();
-        release.insert("incremental".to_owned(), true.into());
-        let mut packages = toml::Table::new();
-        for name in PACKAGES {
-            packages
-                .insert(name.to_owned(), toml::Table::from_iter([("debug".to_owned(), false.into())]).into());
-        }
-        release.insert("package".to_owned(), packages.into());
-        manifest.insert(
-            "profile".to_owned(),
-            toml::Table::from_iter([("release".to_owned(), release.into())]).into(),
-        );
         toml::to_string(&manifest).map_err(|error| wrong(&error.to_string()))
     }
 }
@@ -301,6 +286,7 @@ mod tests {
             form,
             mode: crate::world::Mode::Direct,
             equivalent: None,
+            act: None,
             area: String::new(),
         }
     }

@@ -11,6 +11,7 @@ mod calls;
 mod fabric;
 mod link;
 mod pipe;
+pub(crate) mod tap;
 mod wire;
 
 use std::io;

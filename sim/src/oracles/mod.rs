@@ -11,7 +11,7 @@
 //! | [`ONE_RECORD`] | one ballot of one key is one record, wherever it is proposed, held or chosen |
 //! | [`LAYOUTS`] | a running node counts by layouts that follow one another, and promises nothing under one that it does not know |
 //! | [`MAJORITIES`] | who counts a majority has one, of replicas that really promised or hold it; each meets the ones before |
-//! | [`HANDED_OVER`] | who holds a partition from a layout on holds, by majority, all that was chosen there before |
+//! | [`HANDED_OVER`] | who holds a partition from a layout on holds, by majority, all that was chosen there before; a former replica drops a key only when older configs are fenced |
 //! | [`PROMISES`] | nobody accepts below its promise, and no term is led in twice |
 //! | [`NO_INVENTION`] | nobody holds what its ballot's leader did not propose, nobody proposes in a term that it does not lead |
 //! | [`ONLY_CHOSEN`] | what is answered was chosen |
@@ -309,10 +309,7 @@ impl State {
                 }
                 Ok(())
             }
-            Fact::Forgot { name } => {
-                self.replicas.entry(me).or_default().holds.remove(name);
-                Ok(())
-            }
+            Fact::Forgot { name } => self.on_forgot(me, name),
             Fact::Purged { name, ballot, config } => self.on_purged(me, name, ballot, config),
             Fact::Refilled { partitions } => self.on_refilled(me, layout, partitions),
             Fact::Told { name, ballot } => self.replicas.entry(me).or_default().on_told(name, ballot),

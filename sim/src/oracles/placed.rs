@@ -88,6 +88,33 @@ impl State {
         holds.iter().cloned().chain(lost).collect()
     }
 
+    /// A replica drops a key of a partition that has moved away. It and a majority of the new voters must have promised
+    /// a config without it: otherwise a stale reader or leader could count its "nothing".
+    pub(super) fn on_forgot(&mut self, me: NodeId, name: &ObjectName) -> Result<(), Wrong> {
+        let partition = name.partition();
+        let replica = self.replicas.entry(me).or_default();
+        replica.holds.remove(name);
+        let config = replica.promised(partition).config;
+        if self.configs.voters(partition, config).contains(&me) {
+            return Err(wrong(
+                HANDED_OVER,
+                format!("drops the key while it votes in its promised {config:?}"),
+            ));
+        }
+        let has_promised = |node: &NodeId| {
+            self.replicas.get(node).is_some_and(|replica| replica.promised(partition).config >= config)
+        };
+        if !self.configs.replicas(partition, config).is_none_or(|replicas| {
+            replicas.iter().filter(|node| has_promised(node)).count() * 2 > replicas.len()
+        }) {
+            return Err(wrong(
+                HANDED_OVER,
+                format!("drops the key before a majority has promised {config:?}"),
+            ));
+        }
+        Ok(())
+    }
+
     /// A replica drops a tombstone: then all voters have it, or have had it.
     pub(super) fn on_purged(
         &mut self,
@@ -101,6 +128,14 @@ impl State {
         };
         key.on_purged(ballot);
         let replica = self.replicas.entry(me).or_default();
+        let (held, promised) = (replica.held(name), replica.promised(name.partition()));
+        if held > ballot {
+            return Err(wrong(PURGED, format!("drops {held:?} in the place of the tombstone {ballot:?}")));
+        }
+        // Else a late proposal from before the tombstone would be accepted.
+        if promised <= ballot.term {
+            return Err(wrong(PURGED, format!("drops the tombstone {ballot:?} in its own term")));
+        }
         replica.holds.remove(name);
         replica.purged.insert(name.clone(), ballot);
         let has_it = |node: &NodeId| {

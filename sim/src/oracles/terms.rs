@@ -66,6 +66,11 @@ impl Configs {
         voters.copied().collect()
     }
 
+    /// The voters that hold the partition already.
+    pub(super) fn replicas(&self, partition: Partition, config: ConfigVersion) -> Option<&[NodeId]> {
+        Some(&self.by_config.get(&(partition, config))?.replicas)
+    }
+
     /// Whether a node has a partition only from this config on, so that nothing counts that it holds from before.
     pub(super) fn is_new(&self, partition: Partition, config: ConfigVersion, node: NodeId) -> bool {
         let place = self.by_config.get(&(partition, config));

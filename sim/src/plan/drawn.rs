@@ -104,6 +104,12 @@ impl Plan {
             (plan.nodes, plan.last_act) = (NODES_TO_MOVE_TO, Some(LastAct::TwoOperators));
         } else if random.fork("sent twice last").one_in(8) {
             plan.last_act = Some(LastAct::SentTwice);
+        } else if mode == Mode::Direct && random.fork("races last").one_in(6) {
+            plan.focus(random.fork("which").pick(&[
+                LastAct::PurgeRaces,
+                LastAct::ReturningPartition,
+                LastAct::FailedSyncs,
+            ]));
         }
         plan.faults = random_faults(&plan, is_contended, random.fork("faults"));
         let rots = |fault: &PlannedFault| matches!(fault.fault, Fault::Disk { fault: DiskFault::Rot, .. });
@@ -121,9 +127,33 @@ impl Plan {
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan
     }
-}
 
-impl Plan {
+    /// The plan of a seed with nothing but this final phase.
+    pub fn of_act(seed: u64, act: LastAct) -> Self {
+        let mut plan = Self {
+            time_ms: 1,
+            keys: 1,
+            faults: Vec::new(),
+            ops: Vec::new(),
+            without: [Phase::Liveness].into(),
+            ..Self::random(seed, Mode::Direct)
+        };
+        plan.focus(act);
+        plan
+    }
+
+    /// Ends with `act`, on a fast network with patient clients and planners.
+    fn focus(&mut self, act: LastAct) {
+        (self.last_act, self.browsers, self.timeout_ms) = (Some(act), 0, timeout_ms());
+        (self.latency_ms, self.jitter_ms) = (1, self.jitter_ms.min(2));
+        (self.join_delay_ms, self.out_after_ms) = (join_delay_ms(), PATIENT_MS);
+        (self.nodes, self.upload_expiry_ms) = match act {
+            LastAct::FailedSyncs => (3, 10_000),
+            LastAct::PurgeRaces => (4, 1_000),
+            _ => (NODES_TO_MOVE_TO, 1_000),
+        };
+    }
+
     /// Simulated pages do not read in chunks, and clients in a hurry have no time for them.
     pub(crate) fn may_have_large_objects(&self) -> bool {
         self.browsers == 0 && self.timeout_ms >= LARGE_TIMEOUT_MS_MIN

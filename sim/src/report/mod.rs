@@ -7,6 +7,7 @@
 //!
 //! Nothing here knows the simulator: whoever has a [`RunRecord`] gets a page.
 
+pub mod example;
 pub mod html;
 mod page_data;
 pub mod record;

@@ -247,6 +247,21 @@ impl World {
         true
     }
 
+    /// Starts to move a key's partition to these nodes. The nodes end the move.
+    pub(crate) fn move_key(&mut self, key: &str, to: &[String]) {
+        let Some(mut layout) = self.layout().map(|layout| Layout::clone(&layout)) else { return };
+        let id_of = |name| layout.nodes.keys().copied().find(|id| self.node_of(*id).as_ref() == Some(name));
+        let Some(next) = to.iter().map(id_of).collect() else { return };
+        let partition = super::partition_of(key);
+        let place = &mut layout.partitions[partition.index()];
+        *place = place.followed_by(place.replicas.clone(), Some(next));
+        layout.queued.remove(&partition);
+        layout.version += 1;
+        self.note(&format!("{key} moves to {to:?}"));
+        let text = node::registry::encode_layout(&layout).expect("it follows one that the registry held");
+        self.registry.lock().write(LAYOUT, text);
+    }
+
     /// What a planner has decided comes to the registry only now: all that moves has arrived.
     pub fn end_moves(&mut self) {
         let Some(layout) = self.layout() else { return };

@@ -41,6 +41,7 @@ impl World {
             fabric: self.fabric.clone(),
             oracles: self.oracles.clone(),
             next_version: Arc::default(),
+            tap: Arc::default(),
             random,
             name: name.clone(),
         };
@@ -79,6 +80,30 @@ impl World {
             fabric.at(crate::hooks::now(), move |fabric| fabric.end_process(host, false));
         });
         job
+    }
+
+    /// Restarts all nodes, and records their requests to each other from then on.
+    pub(crate) fn record_peer_requests(&mut self) {
+        for node in self.nodes() {
+            self.place(&node).tap.switch_on();
+            self.kill(&node);
+            self.restart(&node);
+        }
+    }
+
+    /// Delivers the recorded requests once more.
+    pub(crate) fn redeliver_peer_requests(&mut self) {
+        self.note("old peer requests arrive again");
+        let taps: Vec<_> = self.nodes.values().map(|place| place.tap.clone()).collect();
+        self.call("c0", async move |client| {
+            let net = client.net();
+            futures_util::future::join_all(taps.iter().map(|tap| tap.redeliver(&*net))).await;
+        });
+    }
+
+    /// How many processes a node has had.
+    pub(crate) fn starts(&self, node: &str) -> u64 {
+        self.place(node).end.lock().starts
     }
 
     pub(super) fn start_node(&mut self, node: &str) {

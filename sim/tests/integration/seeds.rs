@@ -60,6 +60,21 @@ fn random_plans_in_wire_mode() {
     sweep(SEEDS_WIRE, Mode::Wire, "wire");
 }
 
+#[test]
+fn purges_returning_partitions_and_failed_syncs_are_safe() {
+    use sim::plan::LastAct::{FailedSyncs, PurgeRaces, ReturningPartition};
+    let plans = [PurgeRaces, ReturningPartition, FailedSyncs].into_iter().cycle().zip(0..24);
+    let mut sum = Sum::default();
+    let jobs = plans.map(|(act, seed)| Job::Plan(Box::new(Plan::of_act(seed, act))));
+    farm()
+        .run_all(jobs, |job, outcome| {
+            sum.add(job.seed(), outcome, true);
+            true
+        })
+        .unwrap();
+    assert!(sum.is_good(), "{sum}");
+}
+
 /// Each is the plan of a bug that was found and mended.
 #[test]
 fn what_failed_once_passes() {

@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used, reason = "all of this program is tests: a scene that cannot go on ends")]
 
 mod acknowledged_writes_survive_kill_of_all;
+mod architecture;
 mod bad_input;
 mod bad_start;
 mod bad_uploads;

@@ -1,17 +1,11 @@
 //! The fake registry keeps the contract that etcd and the embedded registry keep: the node's own suite, over the
 //! simulated network.
 
-#[path = "../../../../node/tests/registry_contract/faulty.rs"]
-mod faulty;
-#[path = "../../../../node/tests/registry_contract/suite.rs"]
-#[allow(unused_macros, reason = "it makes tests on real time; a promise that is missing below is dead code")]
-mod suite;
-
 use std::sync::Arc;
 use std::time::Duration;
 
+use registry_contract::{self as suite, Pair};
 use sim::{WorldOptions, scenario};
-use suite::Pair;
 
 fn registry_only() -> WorldOptions {
     WorldOptions { nodes: 0, ..WorldOptions::default() }

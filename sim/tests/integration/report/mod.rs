@@ -9,7 +9,7 @@ use sim::report::{
     Verdict, render,
 };
 
-mod example;
+use sim::report::example;
 
 /// What a page may be at most.
 const PAGE_BYTES_MAX: usize = 500_000;

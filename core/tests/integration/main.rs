@@ -1,0 +1,16 @@
+//! The integration tests of the core crate, in one binary so that they link once.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod background;
+mod conditions;
+mod hash_tree;
+mod history;
+mod ids;
+mod listing;
+mod placement;
+mod ranges;
+mod records;
+mod register;
+mod upload;
+mod versions;

@@ -1,0 +1,274 @@
+//! A data folder on the machine's file system.
+
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io;
+use std::num::NonZeroU64;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Component, Path, PathBuf};
+use std::time::UNIX_EPOCH;
+
+use rustix::buffer::spare_capacity;
+use rustix::fs::{Advice, SeekFrom};
+use rustix::io::Errno;
+
+use crate::{Disk, DiskFile};
+
+/// What claims the folder. Left behind on purpose: the operating system's lock counts, not the file.
+const LOCK_FILE: &str = "lock";
+
+/// A data folder on the machine's file system.
+#[derive(Debug)]
+pub struct RealDisk {
+    root: PathBuf,
+}
+
+impl RealDisk {
+    /// A disk whose data folder is `root`, made with its parents when it is not there.
+    pub fn new(root: PathBuf) -> io::Result<Self> {
+        create_dir_durably(&root)?;
+        Ok(Self { root })
+    }
+
+    /// The place of a relative path; refuses one that would leave the folder.
+    fn place(&self, path: &str) -> io::Result<PathBuf> {
+        let relative = Path::new(path);
+        if relative.components().any(|part| !matches!(part, Component::Normal(_))) {
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                format!("{path:?} is not a path below the data folder"),
+            ));
+        }
+        Ok(self.root.join(relative))
+    }
+}
+
+impl Disk for RealDisk {
+    fn open(&self, path: &str, create: bool) -> io::Result<Box<dyn DiskFile>> {
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(create)
+            .truncate(false)
+            .open(self.place(path)?)?;
+        Ok(Box::new(RealFile(file)))
+    }
+
+    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        let entries = match fs::read_dir(self.place(folder)?) {
+            Ok(entries) => entries,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) => return Err(error),
+        };
+        let mut names = Vec::new();
+        for entry in entries {
+            let entry = entry?;
+            if !entry.file_type()?.is_file() {
+                continue;
+            }
+            // Whatever is not UTF-8 is none of ours.
+            if let Ok(name) = entry.file_name().into_string() {
+                names.push(name);
+            }
+        }
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    fn create_dir(&self, folder: &str) -> io::Result<()> {
+        fs::create_dir_all(self.place(folder)?)
+    }
+
+    fn remove(&self, path: &str) -> io::Result<()> {
+        fs::remove_file(self.place(path)?)
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        fs::rename(self.place(from)?, self.place(to)?)
+    }
+
+    fn sync_dir(&self, folder: &str) -> io::Result<()> {
+        File::open(self.place(folder)?)?.sync_all()
+    }
+
+    fn free(&self) -> io::Result<u64> {
+        let told = rustix::fs::statvfs(&self.root)?;
+        Ok(told.f_bavail.saturating_mul(told.f_frsize))
+    }
+
+    fn lock(&self) -> io::Result<Box<dyn Send + Sync>> {
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(self.root.join(LOCK_FILE))?;
+        match file.try_lock() {
+            Ok(()) => Ok(Box::new(file)),
+            Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
+            Err(TryLockError::Error(error)) => Err(error),
+        }
+    }
+}
+
+/// Makes a folder and its missing parents so that they survive a power loss.
+pub fn create_dir_durably(folder: &Path) -> io::Result<()> {
+    let folder = std::path::absolute(Path::new(".").join(folder))?;
+    let missing = folder.ancestors().take_while(|ancestor| !ancestor.exists()).count();
+    fs::create_dir_all(&folder)?;
+    folder.ancestors().skip(1).take(missing).try_for_each(|parent| File::open(parent)?.sync_all())
+}
+
+/// Errors, naming the path, if this user cannot write to a data folder or to these entries of it.
+pub fn check_writable(root: &Path, entries: &[&str]) -> Result<(), String> {
+    use rustix::fs::{Access, AtFlags, CWD, accessat};
+    let mut own = ["", LOCK_FILE].iter().chain(entries).map(|name| root.join(name));
+    own.try_for_each(|path| match accessat(CWD, &path, Access::READ_OK | Access::WRITE_OK, AtFlags::EACCESS) {
+        Err(error @ (Errno::ACCESS | Errno::ROFS)) => Err(format!(
+            "{} is not writable by this user (uid {}): {error}. Give the whole data folder to the node's user with chown -R",
+            path.display(),
+            rustix::process::geteuid().as_raw()
+        )),
+        _ => Ok(()),
+    })
+}
+
+struct RealFile(File);
+
+impl DiskFile for RealFile {
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        self.0.read_exact_at(buffer, offset)
+    }
+
+    /// Into memory that is not filled with zeros first.
+    fn read(&self, mut offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
+        let mut buffer = Vec::with_capacity(bytes);
+        while buffer.len() < bytes {
+            match rustix::io::pread(&self.0, spare_capacity(&mut buffer), offset) {
+                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+                Ok(read) => offset += read as u64,
+                Err(Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        // There may have been room for more.
+        buffer.truncate(bytes);
+        Ok(buffer)
+    }
+
+    /// Not every file system can, and since Linux 6.12 the read of what is missing begins with this.
+    #[cfg(target_os = "linux")]
+    fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        let (bytes, flags) = (buffer.len(), rustix::io::ReadWriteFlags::NOWAIT);
+        rustix::io::preadv2(&self.0, &mut [io::IoSliceMut::new(buffer)], offset, flags) == Ok(bytes)
+    }
+
+    fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.0.write_all_at(data, offset)
+    }
+
+    fn next_data(&self, offset: u64) -> Option<u64> {
+        match rustix::fs::seek(&self.0, SeekFrom::Data(offset)) {
+            Ok(next) => Some(next),
+            Err(Errno::NXIO) => None,
+            // Not every file system knows.
+            Err(_) => Some(offset),
+        }
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.0.metadata()?.len())
+    }
+
+    fn written_unix_ms(&self) -> Option<u64> {
+        let written = self.0.metadata().ok()?.modified().ok()?;
+        written.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok()
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.0.set_len(len)
+    }
+
+    fn let_go(&self, offset: u64, bytes: u64) {
+        // What is not on the disk yet cannot be forgotten: Linux writes it then, and does not wait for that.
+        let _ = rustix::fs::fadvise(&self.0, offset, NonZeroU64::new(bytes), Advice::DontNeed);
+    }
+
+    /// Without the flags that wait: with those the system would tell of a failure here, and not again.
+    #[cfg(target_os = "linux")]
+    #[allow(unsafe_code, reason = "neither rustix nor nix has this call")]
+    fn write_back(&self) {
+        use std::os::fd::AsRawFd as _;
+
+        // SAFETY: it is given no memory, and the file is open. A length of 0 means up to the end.
+        unsafe { libc::sync_file_range(self.0.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.0.sync_data()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn disk() -> (tempfile::TempDir, RealDisk) {
+        let folder = tempfile::tempdir().unwrap();
+        let disk = RealDisk::new(folder.path().join("data")).unwrap();
+        (folder, disk)
+    }
+
+    #[test]
+    fn writes_are_read_back_at_their_place() {
+        let (_folder, disk) = disk();
+        disk.create_dir("a/b").unwrap();
+        assert_eq!(disk.open("a/b/f", false).err().unwrap().kind(), io::ErrorKind::NotFound);
+        let file = disk.open("a/b/f", true).unwrap();
+        file.write_at(3, b"xyz").unwrap();
+        file.sync_data().unwrap();
+        disk.sync_dir("a/b").unwrap();
+        let mut read = [9; 6];
+        file.read_at(0, &mut read).unwrap();
+        assert_eq!(&read, b"\0\0\0xyz");
+        assert_eq!(file.read_at(1, &mut read).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+        assert_eq!(file.read(2, 3).unwrap(), b"\0xy");
+        assert_eq!(file.read(2, 5).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+        file.set_len(4).unwrap();
+        assert_eq!(file.len().unwrap(), 4);
+        disk.rename("a/b/f", "a/b/e").unwrap();
+        disk.open("a/b/z", true).unwrap();
+        assert_eq!(disk.list("a/b").unwrap(), ["e", "z"]);
+        disk.remove("a/b/e").unwrap();
+        assert_eq!(disk.remove("a/b/e").unwrap_err().kind(), io::ErrorKind::NotFound);
+        assert_eq!(disk.list("no/such").unwrap(), [""; 0]);
+    }
+
+    #[test]
+    fn a_read_at_once_gives_all_or_says_no() {
+        let (_folder, disk) = disk();
+        let file = disk.open("f", true).unwrap();
+        file.write_at(0, b"abcdef").unwrap();
+        file.write_back();
+        let mut read = [0; 4];
+        // Whether it can depends on the file system.
+        assert!(!file.read_at_once(2, &mut read) || &read == b"cdef");
+        assert!(!file.read_at_once(3, &mut read));
+    }
+
+    #[test]
+    fn a_path_cannot_leave_the_folder() {
+        let (_folder, disk) = disk();
+        for path in ["../x", "/etc/passwd", "a/../../x"] {
+            assert_eq!(disk.open(path, true).err().unwrap().kind(), io::ErrorKind::InvalidInput, "{path}");
+        }
+    }
+
+    #[test]
+    fn a_folder_is_claimed_once() {
+        let (_folder, disk) = disk();
+        let guard = disk.lock().unwrap();
+        assert_eq!(disk.lock().err().unwrap().kind(), io::ErrorKind::WouldBlock);
+        drop(guard);
+        disk.lock().unwrap();
+    }
+}

@@ -1,0 +1,453 @@
+//! The client port's service: sorts requests, counts them, adds CORS.
+
+use std::convert::Infallible;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use holdfast_core::error::{Code, Error};
+use holdfast_proto::v1::chunks_server::ChunksServer;
+use holdfast_proto::v1::cluster_server::ClusterServer;
+use holdfast_proto::v1::objects_server::ObjectsServer;
+use holdfast_proto::v1::streams_server::StreamsServer;
+use http::header::{ACCEPT_RANGES, ALLOW, CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderName, ORIGIN};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Version, request};
+use http_body::Body as _;
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use node_env::Ambient;
+use node_objects::{AdminApi, ObjectApi, Operations};
+use tokio::time::Instant;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::service::Routes;
+use tower::{Layer as _, Service, ServiceExt};
+use tower_http::cors::{AllowHeaders, AllowMethods, Any, Cors, CorsLayer, ExposeHeaders};
+
+use super::body::{
+    Budget, Charge, Guarded, MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, ToItsEnd, read_pieces,
+};
+use super::framing::{expects_continue, has_unknown_coding};
+use super::object_path::Target;
+use super::pieces::Room;
+use super::route::{Route, Rpc, route};
+use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
+use super::{grpc, listing, probes, read, reply, write};
+use crate::metrics::{MethodMetrics, Metrics};
+use crate::page;
+use crate::service::{ClusterService, ObjectsService, context_of, with_chunk_body};
+
+/// Browsers ask again after this time whether they may call (Chromium's own bound).
+const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(7200);
+const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+/// Longest request id that is taken over from a client.
+const REQUEST_ID_BYTES_MAX: usize = 64;
+/// Lets pages of other origins see how a request travelled, so that they can adapt to HTTP/1.1's six connections.
+const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-origin");
+
+/// Tells whether the store works, for `/healthz`.
+pub type StoreCheck = Arc<dyn Fn() -> Result<(), Error> + Send + Sync>;
+
+/// The service behind the client port. Cheap to clone. `O` only records what [`Self::new`] was given.
+pub struct ClientPort<O = ()> {
+    backend: PhantomData<fn() -> O>,
+    sorter: Sorter,
+    cors: Cors<Sorter>,
+}
+
+impl<O> Clone for ClientPort<O> {
+    fn clone(&self) -> Self {
+        Self { backend: PhantomData, sorter: self.sorter.clone(), cors: self.cors.clone() }
+    }
+}
+
+impl<O: Operations> ClientPort<O> {
+    /// Over `operations`. `extra`: further gRPC services (health, reflection).
+    pub fn new(
+        operations: &O,
+        ambient: Arc<dyn Ambient>,
+        metrics: Metrics,
+        store_check: StoreCheck,
+        extra: Routes,
+    ) -> Self {
+        let api = Arc::new(ObjectApi::new(operations.clone(), ambient.clone()));
+        let admin = Arc::new(AdminApi::new(operations.clone()));
+        let ClientPort { sorter, cors, .. } =
+            ClientPort::over(api, admin, ambient, metrics, store_check, extra);
+        Self { backend: PhantomData, sorter, cors }
+    }
+}
+
+impl ClientPort {
+    /// Over the two APIs. `extra`: further gRPC services (health, reflection).
+    pub fn over(
+        api: Arc<ObjectApi>,
+        admin: Arc<AdminApi>,
+        ambient: Arc<dyn Ambient>,
+        metrics: Metrics,
+        store_check: StoreCheck,
+        extra: Routes,
+    ) -> Self {
+        let objects = ObjectsService::over(api.clone(), ambient.clone(), metrics.clone());
+        let server = ObjectsServer::new(objects.clone()).max_encoding_message_size(usize::MAX);
+        let (puts, large_answers) = (Room::default(), Budget::default());
+        let streams = StreamsService {
+            api: api.clone(),
+            metrics: metrics.clone(),
+            room: puts.clone(),
+            messages: Budget::default(),
+            answers: large_answers.clone(),
+        };
+        let parts = Parts {
+            streams: StreamsServer::new(streams).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX),
+            one: server.clone().max_decoding_message_size(MESSAGE_BYTES_MAX),
+            many: server.max_decoding_message_size(MANY_MESSAGE_BYTES_MAX),
+            chunks: ChunksServer::new(objects.clone())
+                .max_encoding_message_size(usize::MAX)
+                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+            others: extra.add_service(ClusterServer::new(ClusterService::over(admin.clone()))).prepare(),
+            rpcs: Rpc::ALL.map(|(_, name)| metrics.method(name)),
+            other_grpc: metrics.method("other-grpc"),
+            http: metrics.method("http"),
+            api,
+            admin,
+            ambient,
+            metrics,
+            answers: Budget::default(),
+            large_answers,
+            requests: Budget::default(),
+            puts,
+            store_check,
+        };
+        let sorter = Sorter { parts: Arc::new(parts) };
+        let cors = cors_layer().layer(sorter.clone());
+        Self { backend: PhantomData, sorter, cors }
+    }
+}
+
+impl<O> hyper::service::Service<Request<Incoming>> for ClientPort<O> {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+
+    fn call(&self, request: Request<Incoming>) -> Self::Future {
+        match request.version() {
+            Version::HTTP_2 => self.answer(request.map(|body| Body::new(ToItsEnd(body)))),
+            _ => self.answer(request.map(Body::new)),
+        }
+    }
+}
+
+impl<O> ClientPort<O> {
+    /// Answers one request.
+    pub fn answer(&self, request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
+        // Programs' gRPC calls have no Origin and skip what only browsers need.
+        let plain = request.version() == Version::HTTP_2
+            && request.method() == Method::POST
+            && !request.headers().contains_key(ORIGIN);
+        if plain {
+            return self.sorter.clone().call(request);
+        }
+        let mut cors = self.cors.clone();
+        Box::pin(async move {
+            let mut response = cors.call(request).await?;
+            response.headers_mut().insert(TIMING_ALLOW_ORIGIN, HeaderValue::from_static("*"));
+            Ok(response)
+        })
+    }
+}
+
+/// CORS: any origin for now, since there are no credentials that a foreign page could borrow.
+fn cors_layer() -> CorsLayer {
+    let exposed = [
+        Status::GRPC_STATUS,
+        Status::GRPC_MESSAGE,
+        Status::GRPC_STATUS_DETAILS,
+        ETAG,
+        CONTENT_RANGE,
+        CONTENT_LENGTH,
+        ACCEPT_RANGES,
+        read::HASH,
+        REQUEST_ID,
+        HeaderName::from_static("retry-after"),
+        // The names of metadata are not known in advance.
+        HeaderName::from_static("*"),
+    ];
+    CorsLayer::new()
+        .allow_origin(Any)
+        .allow_methods(AllowMethods::list([
+            Method::GET,
+            Method::HEAD,
+            Method::POST,
+            Method::PUT,
+            Method::DELETE,
+        ]))
+        .allow_headers(AllowHeaders::mirror_request())
+        .expose_headers(ExposeHeaders::list(exposed))
+        .max_age(PREFLIGHT_MAX_AGE)
+}
+
+struct Parts {
+    /// For messages with one body, and for those with many.
+    one: ObjectsServer<ObjectsService>,
+    many: ObjectsServer<ObjectsService>,
+    chunks: ChunksServer<ObjectsService>,
+    streams: StreamsServer<StreamsService>,
+    others: Routes,
+    api: Arc<ObjectApi>,
+    admin: Arc<AdminApi>,
+    ambient: Arc<dyn Ambient>,
+    metrics: Metrics,
+    /// What is held of reads, of those of large objects, and of everything else.
+    answers: Budget,
+    large_answers: Budget,
+    requests: Budget,
+    /// For the bodies of plain PUTs.
+    puts: Room,
+    rpcs: [MethodMetrics; Rpc::ALL.len()],
+    other_grpc: MethodMetrics,
+    http: MethodMetrics,
+    store_check: StoreCheck,
+}
+
+/// Everything but CORS.
+#[derive(Clone)]
+struct Sorter {
+    parts: Arc<Parts>,
+}
+
+impl Service<Request<Body>> for Sorter {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let parts = self.parts.clone();
+        Box::pin(async move { Ok(parts.answer(request).await) })
+    }
+}
+
+impl Parts {
+    async fn answer(&self, mut request: Request<Body>) -> Response<Body> {
+        let began = Instant::now();
+        let in_flight = self.metrics.begin_request();
+        let route = route(request.uri().path());
+        let budget = match &route {
+            Route::Objects(Rpc::ReadChunk | Rpc::GetStream) => &self.large_answers,
+            Route::Objects(rpc) if rpc.is_read() => &self.answers,
+            Route::Plain if request.method() == Method::GET => &self.answers,
+            _ => &self.requests,
+        };
+        let charge = budget.charge();
+        let request_id = request.headers().get(REQUEST_ID).cloned();
+        let is_head = request.method() == Method::HEAD;
+        let (mut response, method) = match route {
+            _ if has_unknown_coding(request.headers()) => {
+                let (parts, body) = request.into_parts();
+                discard(&parts, body, &charge).await;
+                let text = "only Transfer-Encoding: chunked is supported; to store compressed bytes, send Content-Encoding\n";
+                (reply::text(StatusCode::NOT_IMPLEMENTED, text), &self.http)
+            }
+            Route::Objects(rpc) if rpc.is_many() => {
+                let response = grpc::call(self.many.clone(), request, MANY_MESSAGE_BYTES_MAX, &charge).await;
+                (response, &self.rpcs[rpc as usize])
+            }
+            Route::Objects(rpc) if rpc.is_of_chunks() => {
+                let chunks = ServiceExt::<Request<Body>>::map_response(self.chunks.clone(), with_chunk_body);
+                let response = grpc::call(chunks, request, MESSAGE_BYTES_MAX, &charge).await;
+                (response, &self.rpcs[rpc as usize])
+            }
+            Route::Objects(rpc @ (Rpc::PutStream | Rpc::GetStream)) => {
+                if rpc == Rpc::PutStream {
+                    request.extensions_mut().insert(grpc::ClientStreaming);
+                }
+                let response = grpc::call(self.streams.clone(), request, MESSAGE_BYTES_MAX, &charge).await;
+                (response, &self.rpcs[rpc as usize])
+            }
+            Route::Objects(rpc) => {
+                let response = grpc::call(self.one.clone(), request, MESSAGE_BYTES_MAX, &charge).await;
+                (response, &self.rpcs[rpc as usize])
+            }
+            Route::OtherGrpc => {
+                (grpc::call(self.others.clone(), request, MESSAGE_BYTES_MAX, &charge).await, &self.other_grpc)
+            }
+            Route::Plain => (self.plain(request, &charge).await, &self.http),
+            probe_or_page => (self.fixed(probe_or_page, request, &charge).await, &self.http),
+        };
+        let code = code_label(&response);
+        if code != "OK" || request_id.is_some() {
+            self.name_request(&mut response, request_id, code);
+        }
+        method.answered(code, began.elapsed().as_secs_f64());
+        drop(in_flight);
+        if is_head {
+            return without_body(response);
+        }
+        // That of a large object has one already.
+        response.extensions_mut().get_or_insert(charge);
+        response
+    }
+
+    /// `/o/…`.
+    async fn plain(&self, request: Request<Body>, charge: &Arc<Charge>) -> Response<Body> {
+        let (parts, body) = request.into_parts();
+        let target = match Target::parse(parts.uri.path()) {
+            Ok(target) => target,
+            Err(error) => {
+                discard(&parts, body, charge).await;
+                return reply::error(&error);
+            }
+        };
+        if parts.method == Method::GET
+            && let Err(error) = charge.admit()
+        {
+            return reply::error(&error);
+        }
+        let context = &context_of(&parts.extensions);
+        let result = match (&parts.method, target) {
+            (&Method::GET, Target::Object(name)) => {
+                let read =
+                    read::read(&self.api, context, name, &parts, false, charge, &self.large_answers).await;
+                read.map(|response| response.map(|body| counted(body, self.metrics.clone())))
+            }
+            (&Method::HEAD, Target::Object(name)) => {
+                read::read(&self.api, context, name, &parts, true, charge, &self.large_answers).await
+            }
+            (&Method::PUT, Target::Object(name)) => {
+                write::put(&self.api, context, name, &parts, body, &self.puts, &self.metrics).await
+            }
+            (&Method::DELETE, Target::Object(name)) => write::delete(&self.api, context, name, &parts).await,
+            (&Method::GET | &Method::HEAD, Target::Bucket(bucket)) => {
+                listing::list(&self.api, context, &bucket, parts.uri.query()).await
+            }
+            _ => {
+                discard(&parts, body, charge).await;
+                let text = "use GET, HEAD, PUT or DELETE on /o/{bucket}/{key}, GET on /o/{bucket}\n";
+                let mut response = reply::text(StatusCode::METHOD_NOT_ALLOWED, text);
+                response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD, PUT, DELETE"));
+                return response;
+            }
+        };
+        result.unwrap_or_else(|error| reply::error(&error))
+    }
+
+    /// Probes and the page: read only.
+    async fn fixed(&self, route: Route, request: Request<Body>, charge: &Arc<Charge>) -> Response<Body> {
+        if !matches!(*request.method(), Method::GET | Method::HEAD) {
+            let (parts, body) = request.into_parts();
+            discard(&parts, body, charge).await;
+            let error = Error::new(
+                Code::Invalid,
+                "there is nothing to change here: objects are at /o/{bucket}/{key}",
+            );
+            let mut response = reply::error(&error);
+            *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
+            response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
+            return response;
+        }
+        match route {
+            Route::Health => probes::probe((self.store_check)()),
+            Route::Ready => probes::probe(self.admin.ready()),
+            Route::Metrics => probes::metrics(
+                &self.metrics,
+                &self.admin.status(&context_of(request.extensions()), false).await,
+            ),
+            _ => page::answer(request.uri().path(), request.headers()),
+        }
+    }
+
+    /// Gives the answer the client's request id, or one of ours when it is an error: to find it in the logs.
+    fn name_request(&self, response: &mut Response<Body>, given: Option<HeaderValue>, code: &'static str) {
+        let id = given.filter(|id| id.len() <= REQUEST_ID_BYTES_MAX).unwrap_or_else(|| {
+            let mut random = [0; 8];
+            self.ambient.random(&mut random);
+            reply::ascii(format!("{:016x}", u64::from_be_bytes(random)))
+        });
+        if matches!(code, "INTERNAL" | "DATA_LOSS" | "500") {
+            let id = id.to_str().unwrap_or_default();
+            tracing::warn!(request_id = id, code, "a request failed");
+        }
+        response.headers_mut().insert(REQUEST_ID, id);
+    }
+}
+
+/// The same headers, as HEAD wants them. Over HTTP/2 nobody else leaves the body out.
+fn without_body(mut response: Response<Body>) -> Response<Body> {
+    let bytes = response.body().size_hint().exact().filter(|bytes| *bytes > 0);
+    if let (None, Some(bytes)) = (response.headers().get(CONTENT_LENGTH), bytes) {
+        response.headers_mut().insert(CONTENT_LENGTH, bytes.into());
+    }
+    response.map(|_| Body::empty())
+}
+
+/// Counts an object's bytes as they leave.
+fn counted(body: Body, metrics: Metrics) -> Body {
+    Body::new(body.map_frame(move |frame| {
+        metrics.count_bytes_out(frame.data_ref().map_or(0, bytes::Bytes::len));
+        frame
+    }))
+}
+
+/// Reads what the client still sends, so that it gets to see the answer.
+async fn discard(parts: &request::Parts, body: Body, charge: &Arc<Charge>) {
+    if expects_continue(&parts.headers) {
+        return;
+    }
+    if parts.version < Version::HTTP_2 {
+        let _ = read_pieces(body, 0, charge).await;
+    } else {
+        drop(Guarded::new(body, charge));
+    }
+}
+
+/// A short, fixed list of labels: gRPC's code names, or HTTP statuses.
+fn code_label(response: &Response<Body>) -> &'static str {
+    const GRPC: [&str; 17] = [
+        "OK",
+        "CANCELLED",
+        "UNKNOWN",
+        "INVALID_ARGUMENT",
+        "DEADLINE_EXCEEDED",
+        "NOT_FOUND",
+        "ALREADY_EXISTS",
+        "PERMISSION_DENIED",
+        "RESOURCE_EXHAUSTED",
+        "FAILED_PRECONDITION",
+        "ABORTED",
+        "OUT_OF_RANGE",
+        "UNIMPLEMENTED",
+        "INTERNAL",
+        "UNAVAILABLE",
+        "DATA_LOSS",
+        "UNAUTHENTICATED",
+    ];
+    if let Some(code) = response.headers().get(Status::GRPC_STATUS) {
+        let number = code.to_str().ok().and_then(|text| text.parse::<usize>().ok());
+        return number.and_then(|number| GRPC.get(number).copied()).unwrap_or("UNKNOWN");
+    }
+    match response.status().as_u16() {
+        200..=399 => "OK",
+        400 => "400",
+        404 => "404",
+        405 => "405",
+        409 => "409",
+        412 => "412",
+        413 => "413",
+        415 => "415",
+        416 => "416",
+        429 => "429",
+        500 => "500",
+        502 => "502",
+        503 => "503",
+        504 => "504",
+        507 => "507",
+        401..=499 => "4xx",
+        _ => "5xx",
+    }
+}

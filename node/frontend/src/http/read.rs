@@ -1,0 +1,383 @@
+//! `GET` and `HEAD` of an object: what `<img src>`, `<video>` and `curl` use.
+
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::Bytes;
+use futures_util::stream::{BoxStream, FuturesOrdered};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::byte_range::ByteRange;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
+use holdfast_core::headers::STORED_HEADERS;
+use holdfast_core::ids::{ObjectKey, ObjectName};
+use holdfast_core::record::{Object, Record};
+use http::header::{
+    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE,
+    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, EXPIRES, HeaderName, IF_MATCH, IF_MODIFIED_SINCE,
+    IF_NONE_MATCH, IF_RANGE, IF_UNMODIFIED_SINCE, LAST_MODIFIED, RANGE, X_CONTENT_TYPE_OPTIONS,
+};
+use http::{HeaderMap, HeaderValue, Response, StatusCode, request};
+use http_body::Frame;
+use http_body_util::{Full, StreamBody};
+use node_objects::{LargeBody, ObjectApi, Proved, RequestContext, object_of};
+use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
+use tonic::body::Body;
+
+use super::body::{Budget, Charge};
+use super::conditional::{Tags, is_modified_since};
+use super::range::{Multipart, content_range, parse_ranges, wanted};
+use super::reply;
+use super::reply::ascii;
+use crate::service::slice_body;
+
+/// A chunk of a large object is read while the one before is sent, unless all such answers hold more than this. So
+/// many keep the disk busy as it is, and each that is taken slowly would hold twice the memory.
+const READ_AHEAD_BYTES_MAX: usize = 16 << 20;
+/// Prefix of the headers that carry metadata; values are UTF-8, percent-encoded where HTTP would not carry them.
+pub(super) const METADATA_PREFIX: &str = "x-holdfast-meta-";
+/// BLAKE3 of the whole body, in hex.
+pub(super) const HASH: HeaderName = HeaderName::from_static("x-holdfast-hash");
+/// Objects share the page's origin. An uploaded HTML or SVG file, opened by its address, must not act in its name.
+/// [`PDF`] goes without.
+const OBJECT_POLICY: HeaderValue = HeaderValue::from_static(
+    "sandbox; default-src 'none'; img-src 'self' data:; media-src 'self'; style-src 'unsafe-inline'",
+);
+/// Chrome's viewer does not run in a sandbox, and has one of its own. Only by this very name: of a longer one a browser
+/// might make another type.
+const PDF: &str = "application/pdf";
+/// What a metadata value's header cannot carry as it is; `%` because it marks the rest.
+const METADATA_ENCODED: &AsciiSet = &CONTROLS.add(b'%');
+
+/// Answers `GET` or `HEAD` of `name`. `charge`: what this request may hold. `chunks`: what all may hold of large objects.
+/// Each that is being read holds a chunk, however slowly it is taken.
+pub(super) async fn read(
+    api: &Arc<ObjectApi>,
+    context: &RequestContext,
+    name: ObjectName,
+    parts: &request::Parts,
+    head: bool,
+    charge: &Arc<Charge>,
+    chunks: &Budget,
+) -> Result<Response<Body>, Error> {
+    let if_match = Tags::parse(&parts.headers, &IF_MATCH)?;
+    let if_none_match = Tags::parse(&parts.headers, &IF_NONE_MATCH)?;
+    let record = match head {
+        true => api.head(context, name.clone()).await?,
+        false => api.get(context, name.clone()).await?,
+    };
+    let object = object_of(&record)?;
+    let version = record.version.to_text();
+    // Any other value is a page's own way to defeat caches.
+    let pinned = parameter(parts.uri.query(), "version").and_then(|text| text.parse().ok());
+    if pinned.is_some_and(|pinned| record.version != pinned) {
+        return Err(Error::new(
+            Code::NotFound,
+            "the object no longer has this version: old versions are not kept",
+        ));
+    }
+    // A date counts only where there is no tag.
+    let is_newer = |than| is_modified_since(&parts.headers, &than, object.modified_unix_ms);
+    let is_other = if_match.map(|tags| !tags.matches(&version, false));
+    if is_other.or_else(|| is_newer(IF_UNMODIFIED_SINCE)) == Some(true) {
+        let message = "the object has another version than If-Match or If-Unmodified-Since asks for";
+        return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
+    }
+    let is_known = if_none_match.map(|tags| tags.matches(&version, true));
+    if is_known.unwrap_or_else(|| is_newer(IF_MODIFIED_SINCE) == Some(false)) {
+        let mut response = reply::empty(StatusCode::NOT_MODIFIED);
+        cache_headers(response.headers_mut(), &record, object, pinned.is_some());
+        return Ok(response);
+    }
+    let spans = if head { None } else { wanted_spans(&parts.headers, &version) };
+    // A multipart answer as a whole is not in the object's encoding.
+    let spans = spans.filter(|spans| spans.len() == 1 || !object.headers.contains_key("content-encoding"));
+    let ranges = wanted(spans.as_deref(), object.size)?;
+    // What is in the record counts as it is taken from there, and not once more while it leaves.
+    let leaving = if object.upload.is_some() { chunks.charge() } else { Budget::default().charge() };
+    if !head {
+        let all = ranges
+            .as_deref()
+            .map_or(object.size, |ranges| ranges.iter().map(|one| one.end - one.start).sum());
+        // Of a large one a chunk is read ahead, while another one leaves.
+        let ahead = if object.upload.is_some() { all.min(CHUNK_BYTES) } else { 0 };
+        leaving.add(usize::try_from(ahead).expect("a chunk is short"))?;
+    }
+    let (api, context, charge) = (api.clone(), context.clone(), Arc::clone(charge));
+    let source =
+        Source { api, context, name: name.clone(), object: object.clone(), charge, chunks: chunks.clone() };
+    let mut response = match ranges.as_deref() {
+        _ if head => sized(Body::empty(), object.size),
+        None => sized(source.body(0..object.size)?, object.size),
+        Some([range]) => {
+            let mut response = sized(source.body(range.clone())?, range.end - range.start);
+            response.headers_mut().insert(CONTENT_RANGE, ascii(content_range(range, object.size)));
+            response
+        }
+        Some(ranges) => source.multipart(ranges)?,
+    };
+    if ranges.is_some() {
+        *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+    }
+    object_headers(response.headers_mut(), &name.key, object, parts.uri.query());
+    cache_headers(response.headers_mut(), &record, object, pinned.is_some());
+    response.extensions_mut().insert(leaving);
+    Ok(response)
+}
+
+/// The spans that `Range` asks for, unless `If-Range` names another version.
+fn wanted_spans(headers: &HeaderMap, version: &str) -> Option<Vec<ByteRange>> {
+    let spans = parse_ranges(headers.get(RANGE)?)?;
+    match headers.get(IF_RANGE) {
+        Some(tag) if tag.as_bytes() != format!("\"{version}\"").as_bytes() => None,
+        _ => Some(spans),
+    }
+}
+
+/// Where the bytes of an object come from.
+#[derive(Clone)]
+struct Source {
+    api: Arc<ObjectApi>,
+    context: RequestContext,
+    name: ObjectName,
+    object: Object,
+    /// Of a body that is in the record.
+    charge: Arc<Charge>,
+    /// What all answers hold of large objects.
+    chunks: Budget,
+}
+
+type Pieces = BoxStream<'static, Result<Bytes, Error>>;
+
+impl Source {
+    /// Some of them, as the body of an answer.
+    fn body(&self, bytes: Range<u64>) -> Result<Body, Error> {
+        Ok(match self.object.upload {
+            Some(_) => streamed(self.bytes(bytes)),
+            None => {
+                let bytes = slice_body(self.object.body.as_ref(), bytes)?;
+                Body::new(Full::new(self.charge.take_in(bytes)?))
+            }
+        })
+    }
+
+    /// Some of them: of a large object a chunk at a time, each verified before it leaves.
+    fn bytes(&self, bytes: Range<u64>) -> Pieces {
+        let Some(body) = LargeBody::of(&self.name, &self.object) else {
+            return stream::iter([slice_body(self.object.body.as_ref(), bytes)]).boxed();
+        };
+        read_chunks(self.api.clone(), self.context.clone(), body, bytes, self.chunks.clone())
+            .map_ok(|chunk| chunk.bytes)
+            .boxed()
+    }
+
+    fn multipart(mut self, ranges: &[Range<u64>]) -> Result<Response<Body>, Error> {
+        if let Some(body) = &mut self.object.body {
+            *body = self.charge.take_in(std::mem::take(body))?;
+        }
+        let texts =
+            Multipart::new(ranges, self.object.size, &self.object.content_type, &hex(&self.object.hash));
+        let length = texts.text_bytes() + ranges.iter().map(|range| range.end - range.start).sum::<u64>();
+        let content_type = ascii(texts.content_type());
+        let text = |text: String| stream::iter([Ok(Bytes::from(text))]);
+        let parts = stream::iter(texts.heads.into_iter().zip(ranges.to_vec()));
+        let pieces = parts.flat_map(move |(head, range)| text(head).chain(self.bytes(range)));
+        let mut response = sized(streamed(pieces.chain(text(texts.tail)).boxed()), length);
+        response.headers_mut().insert(CONTENT_TYPE, content_type);
+        Ok(response)
+    }
+}
+
+/// Some bytes of a large object, a chunk at a time, each verified. One that the range cuts has no proof. `all`: what all
+/// answers hold of large objects.
+pub(super) fn read_chunks(
+    api: Arc<ObjectApi>,
+    context: RequestContext,
+    body: LargeBody,
+    bytes: Range<u64>,
+    all: Budget,
+) -> impl Stream<Item = Result<Proved, Error>> + Send + 'static {
+    let (shape, body) = (body.shape(), Arc::new(body));
+    let chunks = shape.chunks_with(bytes.clone());
+    let read = move |index| {
+        let (api, context, body, bytes) = (api.clone(), context.clone(), body.clone(), bytes.clone());
+        async move {
+            let chunk = match api.read_chunk(&context.renewed(), &body, index).await {
+                // Nobody goes on with one that is read ahead while its client is slow, and its time runs all the same.
+                // Now it is its turn.
+                Err(error) if error.code.is_transient() => {
+                    api.read_chunk(&context.renewed(), &body, index).await?
+                }
+                chunk => chunk?,
+            };
+            let place = shape.bytes_of(index);
+            let wanted = bytes.start.max(place.start)..bytes.end.min(place.end);
+            if wanted == place {
+                return Ok(chunk);
+            }
+            let bytes = slice_body(Some(&chunk.bytes), wanted.start - place.start..wanted.end - place.start)?;
+            Ok(Proved { bytes, proof: Vec::new() })
+        }
+    };
+    read_ahead(chunks.map(read), all)
+}
+
+/// The results of `reads`, in order. See [`READ_AHEAD_BYTES_MAX`].
+fn read_ahead<F: Future>(reads: impl Iterator<Item = F>, all: Budget) -> impl Stream<Item = F::Output> {
+    stream::unfold((reads, FuturesOrdered::new()), move |(mut reads, mut under_way)| {
+        let width = if all.held_bytes() <= READ_AHEAD_BYTES_MAX { 2 } else { 1 };
+        // The one that was read ahead is the only one left.
+        under_way.extend(reads.by_ref().take(width - under_way.len()));
+        async move { Some((under_way.next().await?, (reads, under_way))) }
+    })
+}
+
+fn streamed(pieces: Pieces) -> Body {
+    Body::new(StreamBody::new(pieces.map_ok(Frame::data)))
+}
+
+fn sized(body: Body, length: u64) -> Response<Body> {
+    let mut response = Response::new(body);
+    response.headers_mut().insert(CONTENT_LENGTH, length.into());
+    response
+}
+
+/// What a 200 and a 206 say of the object.
+fn object_headers(headers: &mut HeaderMap, key: &ObjectKey, object: &Object, query: Option<&str>) {
+    for name in STORED_HEADERS {
+        headers.extend(stored(object, name).map(|value| (HeaderName::from_static(name), value)));
+    }
+    // Several ranges have one of their own.
+    headers.entry(CONTENT_TYPE).or_insert_with(|| {
+        let content_type = HeaderValue::from_str(&object.content_type);
+        content_type.unwrap_or(HeaderValue::from_static("application/octet-stream"))
+    });
+    headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+    headers.insert(HASH, ascii(hex(&object.hash)));
+    for (name, value) in &object.metadata {
+        // Names were checked to be header-safe when the object was put.
+        if let Ok(name) = HeaderName::from_bytes(format!("{METADATA_PREFIX}{name}").as_bytes()) {
+            headers.append(name, ascii(encode_metadata(value)));
+        }
+    }
+    if let Some(disposition) = disposition(key, query) {
+        headers.insert(CONTENT_DISPOSITION, disposition);
+    }
+}
+
+fn stored(object: &Object, name: &str) -> Option<HeaderValue> {
+    HeaderValue::from_str(object.headers.get(name)?).ok()
+}
+
+/// `is_pinned`: the URL names the version, so it never stands for other bytes.
+fn cache_control(object: &Object, is_pinned: bool) -> Option<HeaderValue> {
+    let says = |word| {
+        object.headers.get("cache-control").is_some_and(|value| value.to_ascii_lowercase().contains(word))
+    };
+    if is_pinned && !says("no-store") && !says("private") {
+        return Some(HeaderValue::from_static("max-age=31536000, immutable"));
+    }
+    // By default caches may keep it, and must ask each time whether it is still the one.
+    let default = (!object.headers.contains_key("expires")).then_some(HeaderValue::from_static("no-cache"));
+    stored(object, "cache-control").or(default)
+}
+
+fn parameter<'a>(query: Option<&'a str>, wanted: &str) -> Option<Cow<'a, str>> {
+    Some(form_urlencoded::parse(query?.as_bytes()).find(|(name, _)| name == wanted)?.1)
+}
+
+/// What a 304 carries too.
+fn cache_headers(headers: &mut HeaderMap, record: &Record, object: &Object, is_pinned: bool) {
+    headers.insert(ETAG, ascii(format!("\"{}\"", record.version)));
+    for (name, value) in
+        [(CACHE_CONTROL, cache_control(object, is_pinned)), (EXPIRES, stored(object, "expires"))]
+    {
+        if let Some(value) = value {
+            headers.insert(name, value);
+        }
+    }
+    let modified = UNIX_EPOCH.checked_add(Duration::from_millis(object.modified_unix_ms));
+    if let Some(modified) = modified.filter(|_| object.modified_unix_ms < YEAR_9999_UNIX_MS) {
+        headers.insert(LAST_MODIFIED, ascii(httpdate::fmt_http_date(modified)));
+    }
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    if !object.content_type.eq_ignore_ascii_case(PDF) {
+        headers.insert(CONTENT_SECURITY_POLICY, OBJECT_POLICY);
+    }
+    // Pages of other origins that isolate themselves may show it: who may read is decided elsewhere.
+    headers.insert("cross-origin-resource-policy", HeaderValue::from_static("cross-origin"));
+}
+
+/// `httpdate` panics from the year 9999 on.
+const YEAR_9999_UNIX_MS: u64 = 253_370_764_800_000;
+
+/// `?download` and `?download=name`: saved rather than shown, under the key's last segment or `name`.
+fn disposition(key: &ObjectKey, query: Option<&str>) -> Option<HeaderValue> {
+    let asked = parameter(query, "download")?;
+    let last = key.as_str().rsplit('/').find(|segment| !segment.is_empty()).unwrap_or("object");
+    let file_name = if asked.is_empty() { last } else { &asked };
+    let plain: String =
+        file_name
+            .chars()
+            .map(|c| {
+                if c.is_ascii_graphic() && !matches!(c, '"' | '\\' | '%' | '/') || c == ' ' { c } else { '_' }
+            })
+            .collect();
+    let full = utf8_percent_encode(file_name, NON_ALPHANUMERIC);
+    Some(ascii(format!("attachment; filename=\"{plain}\"; filename*=UTF-8''{full}")))
+}
+
+fn encode_metadata(value: &str) -> String {
+    let encoded = utf8_percent_encode(value, METADATA_ENCODED).to_string();
+    // HTTP strips spaces at both ends.
+    let inner = encoded.trim_start_matches(' ');
+    let leading = "%20".repeat(encoded.len() - inner.len());
+    let core = inner.trim_end_matches(' ');
+    format!("{leading}{core}{}", "%20".repeat(inner.len() - core.len()))
+}
+
+/// Lower-case hex.
+pub(super) fn hex(hash: &Hash) -> String {
+    blake3::Hash::from_bytes(*hash).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_chunk_is_read_ahead_only_while_little_is_held() {
+        let (all, begun) = (Budget::default(), std::cell::Cell::new(0));
+        let reads = (0..9).inspect(|_| begun.set(begun.get() + 1)).map(std::future::ready);
+        let mut chunks = Box::pin(read_ahead(reads, all.clone()));
+        let mut next = async || (chunks.next().await.unwrap(), begun.get());
+        assert_eq!([next().await, next().await], [(0, 2), (1, 3)]);
+        let others = all.charge();
+        others.add(READ_AHEAD_BYTES_MAX + 1).unwrap();
+        assert_eq!([next().await, next().await], [(2, 3), (3, 4)]);
+        drop(others);
+        assert_eq!(next().await, (4, 6));
+    }
+
+    #[test]
+    fn metadata_survives_headers() {
+        assert_eq!(encode_metadata("plain value"), "plain value");
+        assert_eq!(encode_metadata(" 5% é "), "%205%25 %C3%A9%20");
+        assert_eq!(encode_metadata("  "), "%20%20");
+    }
+
+    #[test]
+    fn dispositions() {
+        let key = ObjectKey::new("a/б \"x\".txt").unwrap();
+        let of = |query| disposition(&key, Some(query)).map(|value| value.to_str().unwrap().to_owned());
+        assert_eq!(of("x=1"), None);
+        assert_eq!(
+            of("download").unwrap(),
+            "attachment; filename=\"_ _x_.txt\"; filename*=UTF-8''%D0%B1%20%22x%22%2Etxt"
+        );
+        assert!(of("download=y.bin").unwrap().starts_with("attachment; filename=\"y.bin\""));
+        assert!(of("download=a%0d%0ab").unwrap().contains("filename=\"a__b\""));
+    }
+}

@@ -1,0 +1,193 @@
+//! The `Streams` service. It is here and not among the services because it is plain `PUT` and `GET` in gRPC's words: it
+//! shares their memory, and their patience with slow clients.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::byte_range::bytes_wanted;
+use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::hash_tree::Hash;
+use holdfast_core::ids::ObjectName;
+use holdfast_core::record::BODY_BYTES_MAX;
+use holdfast_proto::convert::{condition_from_wire, hash_from_slice, optional_version};
+use holdfast_proto::v1;
+use holdfast_proto::v1::put_stream_request::Part;
+use http_body::Frame;
+use http_body_util::StreamBody;
+use node_objects::{
+    LargeBody, ObjectApi, Proved, RequestContext, StreamedPut, check_head, object_info, object_of, op_id,
+    range_from_wire,
+};
+use tokio::task::coop::consume_budget;
+use tokio::time::timeout;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::body::{BEHIND_MAX, Budget, MESSAGE_BYTES_MAX, Refused, stalled};
+use super::grpc::too_large;
+use super::pieces::{FRAME_BYTES, Room, in_pieces};
+use super::read::read_chunks;
+use super::streamed_put::store_pieces;
+use crate::metrics::Metrics;
+use crate::service::{context_of, slice_body, to_status};
+
+/// Largest message of a put: a body as a connection hands it over, or a head. Nobody sees a message move before it is
+/// whole, and the slowest line that is allowed brings one of these in time.
+pub(super) const STREAM_MESSAGE_BYTES_MAX: usize = FRAME_BYTES + 64;
+
+const OUT_OF_ORDER: Invalid =
+    Invalid::new("a put is one `begin`, then `body` any number of times, then one `end`: nothing was stored");
+
+/// `Streams`, on top of the engine.
+pub(super) struct StreamsService {
+    pub(super) api: Arc<ObjectApi>,
+    pub(super) metrics: Metrics,
+    /// For the pieces of puts.
+    pub(super) room: Room,
+    /// For the messages that the pieces are made of.
+    pub(super) messages: Budget,
+    /// What all answers hold of large objects.
+    pub(super) answers: Budget,
+}
+
+impl StreamsService {
+    async fn put(
+        &self,
+        context: RequestContext,
+        mut messages: Streaming<v1::PutStreamRequest>,
+    ) -> Result<v1::PutResponse, Error> {
+        // tonic gathers each message before anybody can count it, and HTTP/2 a window of them.
+        let charge = self.messages.charge();
+        charge.add(MESSAGE_BYTES_MAX)?;
+        let Part::Begin(begin) = timeout(BEHIND_MAX, next(&mut messages)).await.map_err(|_| stalled())??
+        else {
+            return Err(OUT_OF_ORDER.into());
+        };
+        let put = checked(begin)?;
+        let (key, hash) = (put.name.key.clone(), Arc::new(OnceLock::new()));
+        let metrics = self.metrics.clone();
+        let body =
+            body_of(messages, hash.clone()).inspect_ok(move |bytes| metrics.count_bytes_in(bytes.len()));
+        let body = StreamBody::new(Box::pin(body.map_ok(Frame::data).map_err(Refused::boxed)));
+        let mut pieces = Box::pin(in_pieces(body, BODY_BYTES_MAX, &self.room));
+        let first = pieces.try_next().await?;
+        // A retry has to fence the tries before it.
+        if !put.retry && first.as_ref().is_some_and(|first| !first.is_last) {
+            self.api.check_condition(&context.renewed(), &put.name, put.condition).await?;
+        }
+        let record = store_pieces(&self.api, &context, put, first, pieces, &|| hash.get().copied()).await?;
+        Ok(v1::PutResponse { info: Some(object_info(&key, record.version, object_of(&record)?)) })
+    }
+
+    async fn get(
+        &self,
+        context: RequestContext,
+        request: v1::GetStreamRequest,
+    ) -> Result<impl Stream<Item = Result<v1::GetStreamResponse, Error>> + use<>, Error> {
+        let name = ObjectName::new(&request.bucket, &request.key)?;
+        let (range, if_version) = (range_from_wire(request.range)?, optional_version(&request.if_version)?);
+        // A chunk that is read while another one leaves, which counts by itself.
+        let charge = self.answers.charge();
+        charge.add(BODY_BYTES_MAX)?;
+        let record = self.api.get(&context, name.clone()).await?;
+        let object = object_of(&record)?;
+        if if_version.is_some_and(|version| version != record.version) {
+            let message = "the object has another version by now: read it from its start";
+            return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
+        }
+        let bytes = bytes_wanted(range, object.size)?;
+        let (info, mut offset) = (Some(object_info(&name.key, record.version, object)), bytes.start);
+        let head = v1::GetStreamResponse { info, offset, ..v1::GetStreamResponse::default() };
+        let chunks = match LargeBody::of(&name, object) {
+            Some(body) => read_chunks(self.api.clone(), context, body, bytes, self.answers.clone()).boxed(),
+            None if bytes.is_empty() => stream::empty().boxed(),
+            None => {
+                let bytes = slice_body(object.body.as_ref(), bytes)?;
+                stream::iter([Ok(Proved { bytes, proof: Vec::new() })]).boxed()
+            }
+        };
+        let metrics = self.metrics.clone();
+        let messages = chunks.map_ok(move |Proved { bytes: body, proof }| {
+            let _as_long_as_the_stream = &charge;
+            metrics.count_bytes_out(body.len());
+            let message = v1::GetStreamResponse { info: None, offset, proof: proof.concat().into(), body };
+            offset += message.body.len() as u64;
+            message
+        });
+        Ok(stream::iter([Ok(head)]).chain(messages))
+    }
+}
+
+#[tonic::async_trait]
+impl v1::streams_server::Streams for StreamsService {
+    type GetStream = BoxStream<'static, Result<v1::GetStreamResponse, Status>>;
+
+    async fn put(
+        &self,
+        request: Request<Streaming<v1::PutStreamRequest>>,
+    ) -> Result<Response<v1::PutResponse>, Status> {
+        Self::put(self, context_of(request.extensions()), request.into_inner())
+            .await
+            .map(Response::new)
+            .map_err(|error| to_status(&error))
+    }
+
+    async fn get(&self, request: Request<v1::GetStreamRequest>) -> Result<Response<Self::GetStream>, Status> {
+        let messages = Self::get(self, context_of(request.extensions()), request.into_inner())
+            .await
+            .map_err(|error| to_status(&error))?;
+        Ok(Response::new(messages.map_err(|error| to_status(&error)).boxed()))
+    }
+}
+
+fn checked(begin: v1::PutRequest) -> Result<StreamedPut, Error> {
+    if !begin.body.is_empty() || !begin.hash.is_empty() || begin.to_life.is_some() {
+        return Err(
+            Invalid::new("`begin` takes no `to_life`; send `body` after it, and `hash` with `end`").into()
+        );
+    }
+    let name = ObjectName::new(&begin.bucket, &begin.key)?;
+    Ok(StreamedPut {
+        op: op_id(&begin.op_id)?,
+        retry: begin.retry,
+        condition: condition_from_wire(begin.condition.as_ref())?,
+        head: check_head(&name, begin.content_type, begin.metadata, begin.headers)?,
+        name,
+    })
+}
+
+/// The bytes up to `end`, whose hash is left in `hash`. What follows it is not read.
+fn body_of(
+    messages: Streaming<v1::PutStreamRequest>,
+    hash: Arc<OnceLock<Hash>>,
+) -> impl Stream<Item = Result<Bytes, Error>> {
+    stream::try_unfold((messages, hash), |(mut messages, hash)| async move {
+        match next(&mut messages).await? {
+            // They would keep a call alive that brings nothing.
+            Part::Body(bytes) if bytes.is_empty() => {
+                Err(Invalid::new("a `body` has 1 byte to 64 KiB").into())
+            }
+            Part::Body(bytes) => Ok(Some((bytes, (messages, hash)))),
+            Part::End(end) if end.hash.is_empty() => Ok(None),
+            Part::End(end) => {
+                hash.set(hash_from_slice(&end.hash)?).expect("a body ends once");
+                Ok(None)
+            }
+            Part::Begin(_) => Err(OUT_OF_ORDER.into()),
+        }
+    })
+}
+
+/// Errors also at the stream's end: tonic takes a call that was cancelled for one that has ended.
+async fn next(messages: &mut Streaming<v1::PutStreamRequest>) -> Result<Part, Error> {
+    // One window holds very many short ones.
+    consume_budget().await;
+    match messages.message().await {
+        Ok(message) => message.and_then(|message| message.part).ok_or(OUT_OF_ORDER.into()),
+        Err(status) if status.code() == tonic::Code::OutOfRange => Err(too_large(FRAME_BYTES)),
+        Err(status) => {
+            Err(Error::owned(Code::Invalid, format!("the stream broke off: {}", status.message())))
+        }
+    }
+}

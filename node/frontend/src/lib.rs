@@ -1,0 +1,8 @@
+//! The client port: gRPC, grpc-web, plain HTTP, the page and the metrics. Reaches data only through
+//! [`node_objects::ObjectApi`] and [`node_objects::AdminApi`].
+
+pub mod health;
+pub mod http;
+pub mod metrics;
+pub mod page;
+pub mod service;

@@ -1,0 +1,78 @@
+//! The `Cluster` service: who the nodes are and how they do.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use holdfast_core::error::{Code, Error};
+use holdfast_proto::v1;
+use node_objects::{AdminApi, Operations};
+use tonic::{Request, Response, Status};
+
+use super::{context_of, to_status};
+
+/// `Cluster`, on top of [`AdminApi`]. Cheap to clone. `O` only records what [`Self::new`] was given.
+#[derive(Clone)]
+pub struct ClusterService<O = ()> {
+    admin: Arc<AdminApi>,
+    backend: PhantomData<fn() -> O>,
+}
+
+impl<O: Operations> ClusterService<O> {
+    /// Over `operations`.
+    pub fn new(operations: O) -> Self {
+        Self { admin: Arc::new(AdminApi::new(operations)), backend: PhantomData }
+    }
+}
+
+impl ClusterService {
+    pub(crate) fn over(admin: Arc<AdminApi>) -> Self {
+        Self { admin, backend: PhantomData }
+    }
+}
+
+#[tonic::async_trait]
+impl<O: 'static> v1::cluster_server::Cluster for ClusterService<O> {
+    async fn topology(
+        &self,
+        _request: Request<v1::TopologyRequest>,
+    ) -> Result<Response<v1::TopologyResponse>, Status> {
+        self.admin.topology().map(Response::new).ok_or_else(|| {
+            to_status(&Error::new(
+                Code::Unavailable,
+                "this node has no layout yet: it waits for the registry, or for more nodes to make the first one",
+            ))
+        })
+    }
+
+    async fn status(
+        &self,
+        request: Request<v1::StatusRequest>,
+    ) -> Result<Response<v1::StatusResponse>, Status> {
+        Ok(Response::new(
+            self.admin.status(&context_of(request.extensions()), request.get_ref().with_places).await,
+        ))
+    }
+
+    async fn change_layout(
+        &self,
+        request: Request<v1::ChangeLayoutRequest>,
+    ) -> Result<Response<v1::ChangeLayoutResponse>, Status> {
+        refuse_pages(&request)?;
+        let changed = self.admin.change_layout(&context_of(request.extensions()), request.into_inner()).await;
+        changed.map(Response::new).map_err(|error| to_status(&error))
+    }
+
+    async fn scrub(&self, request: Request<v1::ScrubRequest>) -> Result<Response<v1::ScrubResponse>, Status> {
+        refuse_pages(&request)?;
+        let told = self.admin.scrub(&context_of(request.extensions()), request.get_ref().id).await;
+        told.map(Response::new).map_err(|error| to_status(&error))
+    }
+}
+
+/// Browsers name the page that asks. Any page that is open where this port can be reached might.
+fn refuse_pages<T>(request: &Request<T>) -> Result<(), Status> {
+    if request.metadata().contains_key("origin") {
+        return Err(Status::permission_denied("a page may not operate the cluster: use `node cluster`"));
+    }
+    Ok(())
+}

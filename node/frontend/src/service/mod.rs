@@ -1,0 +1,27 @@
+//! The gRPC services: they check what comes from outside, call the APIs, and put its answers on the wire.
+//!
+//! Routing, replication and retries are the engine's. Transport (HTTP/1.1, grpc-web, plain HTTP) is [`crate::http`]'s.
+
+mod answer_room;
+mod arrivals;
+mod chunk_body;
+mod chunks;
+mod cluster;
+mod deadline;
+mod many;
+mod objects;
+mod status;
+
+pub use cluster::ClusterService;
+pub use deadline::deadline_of;
+pub use many::{MANY_BODY_BYTES_MAX, MANY_CONCURRENT_MAX, MANY_ENTRIES_MAX};
+pub use node_objects::{
+    DEADLINE_DEFAULT, DEADLINE_MAX, Operations, PAGE_TOKEN_BYTES_MAX, Put, check_hash, decode_page_token,
+    encode_page_token, list_query, object_info,
+};
+pub use objects::ObjectsService;
+pub use status::{grpc_code, http_status, to_status};
+
+pub(crate) use answer_room::AnswerRoom;
+pub(crate) use chunk_body::with_chunk_body;
+pub(crate) use objects::{context_of, slice_body};

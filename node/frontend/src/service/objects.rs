@@ -1,0 +1,303 @@
+//! The `Objects` service.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use holdfast_core::byte_range::bytes_wanted;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::ObjectName;
+use holdfast_core::term::Version;
+use holdfast_proto::convert::{condition_from_wire, upload_to_wire};
+use holdfast_proto::v1;
+use node_env::Ambient;
+use node_objects::{
+    CopyObject, ObjectApi, Operations, OutcomeAnswer, Put, RequestContext, encode_page_token, list_query,
+    object_info, object_infos, object_of, op_id, range_from_wire,
+};
+use tokio::time::Instant;
+use tonic::{Request, Response, Status};
+
+use super::arrivals::{Arrival, Arrivals, Attempt};
+use super::deadline::deadline_of;
+use super::many::{get_many, put_many};
+use super::{AnswerRoom, to_status};
+use crate::metrics::Metrics;
+
+/// `Objects` and `Chunks`, on top of [`ObjectApi`]. Cheap to clone. `O` only records what [`Self::new`] was given.
+#[derive(Clone)]
+pub struct ObjectsService<O = ()> {
+    pub(super) api: Arc<ObjectApi>,
+    ambient: Arc<dyn Ambient>,
+    arrivals: Arc<Arrivals>,
+    pub(super) metrics: Metrics,
+    backend: PhantomData<fn() -> O>,
+}
+
+impl<O: Operations> ObjectsService<O> {
+    /// Over `operations`, with op ids for clients that send none from `ambient`.
+    pub fn new(operations: O, ambient: Arc<dyn Ambient>, metrics: Metrics) -> Self {
+        Self::over(Arc::new(ObjectApi::new(operations, ambient.clone())), ambient, metrics)
+    }
+}
+
+impl<O: 'static> ObjectsService<O> {
+    pub(crate) fn over(api: Arc<ObjectApi>, ambient: Arc<dyn Ambient>, metrics: Metrics) -> Self {
+        Self { arrivals: Arc::new(Arrivals::new(api.life())), api, ambient, metrics, backend: PhantomData }
+    }
+
+    pub(super) async fn put_one(
+        &self,
+        mut request: v1::PutRequest,
+        arrival: Arrival,
+        context: &RequestContext,
+    ) -> Result<v1::ObjectInfo, Error> {
+        self.metrics.count_bytes_in(request.body.len());
+        arrival.check()?;
+        request.retry |= arrival.may_be_copy();
+        let carried_out = async {
+            let put = Put::from_wire(request)?;
+            let key = put.name.key.clone();
+            let record = self.api.put(context, put).await?;
+            Ok(object_info(&key, record.version, object_of(&record)?))
+        };
+        arrival.settle(carried_out.await, |_| false)
+    }
+
+    /// A put came: before any that came with it is carried out.
+    pub(super) fn note_put(&self, request: &v1::PutRequest) -> Arrival {
+        self.note(&request.op_id, request.to_life, request.attempt, request.retry)
+    }
+
+    pub(super) fn note(&self, op: &[u8], to_life: Option<u64>, number: u32, retry: bool) -> Arrival {
+        // One whose op id is broken is refused in a moment.
+        let attempt = Attempt { op: op_id(op).ok().flatten(), to_life, number, retry };
+        self.arrivals.note(attempt, Instant::now(), self.ambient.unix_ms())
+    }
+
+    async fn delete_one(
+        &self,
+        request: v1::DeleteRequest,
+        context: &RequestContext,
+    ) -> Result<v1::DeleteResponse, Error> {
+        let arrival = self.note(&request.op_id, request.to_life, request.attempt, request.retry);
+        arrival.check()?;
+        let retry = request.retry || arrival.may_be_copy();
+        let carried_out = async {
+            let name = ObjectName::new(&request.bucket, &request.key)?;
+            let op = op_id(&request.op_id)?;
+            let condition = condition_from_wire(request.condition.as_ref())?;
+            let deleted = self.api.delete(context, name, op, condition, retry).await?;
+            Ok(deleted.to_wire())
+        };
+        arrival.settle(carried_out.await, |answer| !answer.deleted)
+    }
+
+    pub(super) async fn get_one(
+        &self,
+        request: v1::GetRequest,
+        body_bytes_max: u64,
+        context: &RequestContext,
+        room: &AnswerRoom,
+    ) -> Result<v1::GetResponse, Error> {
+        let name = ObjectName::new(&request.bucket, &request.key)?;
+        let range = range_from_wire(request.range)?;
+        let if_none_match: Option<Version> = match request.if_none_match.as_str() {
+            "" => None,
+            version => Some(version.parse()?),
+        };
+        let key = name.key.clone();
+        let record = self.api.get(context, name).await?;
+        let object = object_of(&record)?;
+        let info = Some(object_info(&key, record.version, object));
+        if if_none_match == Some(record.version) {
+            return Ok(v1::GetResponse { info, not_modified: true, ..v1::GetResponse::default() });
+        }
+        let span = bytes_wanted(range, object.size)?;
+        let offset = span.start;
+        if object.upload.is_some() {
+            let upload = upload_to_wire(object.upload);
+            return Ok(v1::GetResponse { info, offset, upload, ..v1::GetResponse::default() });
+        }
+        if span.end - span.start > body_bytes_max {
+            return Err(Error::new(
+                Code::TooLarge(body_bytes_max),
+                "the body is over body_bytes_max: get it by itself",
+            ));
+        }
+        let body = room.take_in(slice_body(object.body.as_ref(), span)?)?;
+        self.metrics.count_bytes_out(body.len());
+        Ok(v1::GetResponse { info, offset, body, ..v1::GetResponse::default() })
+    }
+
+    async fn copy_one(
+        &self,
+        request: v1::CopyRequest,
+        original: Original,
+        context: &RequestContext,
+    ) -> Result<v1::PutResponse, Error> {
+        let arrival = self.note(&request.op_id, request.to_life, request.attempt, request.retry);
+        arrival.check()?;
+        let retry = request.retry || arrival.may_be_copy();
+        let carried_out = async {
+            let copy = CopyObject::from_wire(&request, retry)?;
+            let key = copy.to.key.clone();
+            let record = match original {
+                Original::Stays => self.api.copy(context, copy).await?,
+                Original::Goes => self.api.rename(context, copy).await?,
+            };
+            Ok(v1::PutResponse { info: Some(object_info(&key, record.version, object_of(&record)?)) })
+        };
+        arrival.settle(carried_out.await, |_| false)
+    }
+
+    async fn list_page(
+        &self,
+        request: v1::ListRequest,
+        context: &RequestContext,
+    ) -> Result<v1::ListResponse, Error> {
+        let v1::ListRequest { bucket, prefix, delimiter, page_token, page_size } = request;
+        let query = list_query(&bucket, &prefix, &delimiter, &page_token, page_size)?;
+        let page = self.api.list(context, query).await?;
+        Ok(v1::ListResponse {
+            objects: object_infos(page.objects),
+            prefixes: page.prefixes,
+            next_page_token: page
+                .next_after
+                .map(|after| encode_page_token(&bucket, &prefix, &delimiter, &after))
+                .unwrap_or_default(),
+        })
+    }
+}
+
+/// What becomes of the object that is copied.
+#[derive(Clone, Copy)]
+enum Original {
+    Stays,
+    Goes,
+}
+
+/// A span of a body. Errors with `Internal` when the engine gave a head where a body was asked for.
+pub(crate) fn slice_body(body: Option<&Bytes>, span: std::ops::Range<u64>) -> Result<Bytes, Error> {
+    const NO_BODY: Error = Error::new(Code::Internal, "the record came without its body: report this");
+    let body = body.ok_or(NO_BODY)?;
+    let start = usize::try_from(span.start).map_err(|_| NO_BODY)?;
+    let end = usize::try_from(span.end).map_err(|_| NO_BODY)?;
+    if start > end || end > body.len() {
+        return Err(NO_BODY);
+    }
+    // A few bytes of a large body must not keep all of it in memory.
+    let is_small = (end - start) * 2 < body.len();
+    Ok(if is_small { Bytes::copy_from_slice(&body[start..end]) } else { body.slice(start..end) })
+}
+
+/// The context of a request, from its extensions, with the default deadline.
+pub(crate) fn context_of(extensions: &http::Extensions) -> RequestContext {
+    RequestContext::new(extensions.get().cloned().unwrap_or_default())
+}
+
+/// Takes a request apart: the message, and its context with the deadline that it asks for.
+pub(super) fn open<T>(request: Request<T>) -> Result<(T, RequestContext), Status> {
+    let deadline =
+        deadline_of(request.metadata().as_ref(), Instant::now()).map_err(|error| to_status(&error))?;
+    let context = context_of(request.extensions()).until(deadline);
+    Ok((request.into_inner(), context))
+}
+
+/// Puts an answer into gRPC's form.
+pub(super) fn answer<T>(result: Result<T, Error>) -> Result<Response<T>, Status> {
+    result.map(Response::new).map_err(|error| to_status(&error))
+}
+
+#[tonic::async_trait]
+impl<O: 'static> v1::objects_server::Objects for ObjectsService<O> {
+    async fn put(&self, request: Request<v1::PutRequest>) -> Result<Response<v1::PutResponse>, Status> {
+        let (request, ref context) = open(request)?;
+        let arrival = self.note_put(&request);
+        answer(self.put_one(request, arrival, context).await.map(|info| v1::PutResponse { info: Some(info) }))
+    }
+
+    async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::GetResponse>, Status> {
+        let room = AnswerRoom::of(&request);
+        let (request, ref context) = open(request)?;
+        answer(self.get_one(request, u64::MAX, context, &room).await)
+    }
+
+    async fn head(&self, request: Request<v1::HeadRequest>) -> Result<Response<v1::HeadResponse>, Status> {
+        let (request, ref context) = open(request)?;
+        answer(
+            async {
+                let name = ObjectName::new(&request.bucket, &request.key)?;
+                let replicas = self.api.replicas(&name);
+                let key = name.key.clone();
+                let record = self.api.head(context, name).await?;
+                let info = object_info(&key, record.version, object_of(&record)?);
+                let replicas = replicas.iter().map(ToString::to_string).collect();
+                Ok(v1::HeadResponse { info: Some(info), replicas })
+            }
+            .await,
+        )
+    }
+
+    async fn delete(
+        &self,
+        request: Request<v1::DeleteRequest>,
+    ) -> Result<Response<v1::DeleteResponse>, Status> {
+        let (request, ref context) = open(request)?;
+        answer(self.delete_one(request, context).await)
+    }
+
+    async fn copy(&self, request: Request<v1::CopyRequest>) -> Result<Response<v1::PutResponse>, Status> {
+        let (request, ref context) = open(request)?;
+        answer(self.copy_one(request, Original::Stays, context).await)
+    }
+
+    async fn rename(&self, request: Request<v1::CopyRequest>) -> Result<Response<v1::PutResponse>, Status> {
+        let (request, ref context) = open(request)?;
+        answer(self.copy_one(request, Original::Goes, context).await)
+    }
+
+    async fn list(&self, request: Request<v1::ListRequest>) -> Result<Response<v1::ListResponse>, Status> {
+        let (request, ref context) = open(request)?;
+        answer(self.list_page(request, context).await)
+    }
+
+    async fn outcome(
+        &self,
+        request: Request<v1::OutcomeRequest>,
+    ) -> Result<Response<v1::OutcomeResponse>, Status> {
+        use v1::outcome_response::Kind;
+        let (request, ref context) = open(request)?;
+        answer(
+            async {
+                let name = ObjectName::new(&request.bucket, &request.key)?;
+                let op = op_id(&request.op_id)?
+                    .ok_or(Error::new(Code::Invalid, "op_id is empty: name the operation to settle"))?;
+                let (kind, version) = match self.api.outcome(context, name, op).await? {
+                    OutcomeAnswer::Committed(version) => (Kind::Committed, version.to_text()),
+                    OutcomeAnswer::Fenced => (Kind::Fenced, String::new()),
+                    OutcomeAnswer::Unknown => (Kind::Unknown, String::new()),
+                };
+                Ok(v1::OutcomeResponse { kind: kind.into(), version })
+            }
+            .await,
+        )
+    }
+
+    async fn put_many(
+        &self,
+        request: Request<v1::PutManyRequest>,
+    ) -> Result<Response<v1::PutManyResponse>, Status> {
+        let (request, ref context) = open(request)?;
+        answer(put_many(self, request, context).await)
+    }
+
+    async fn get_many(
+        &self,
+        request: Request<v1::GetManyRequest>,
+    ) -> Result<Response<v1::GetManyResponse>, Status> {
+        let room = AnswerRoom::of(&request);
+        let (request, ref context) = open(request)?;
+        answer(get_many(self, request, context, &room).await)
+    }
+}

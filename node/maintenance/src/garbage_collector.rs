@@ -1,0 +1,235 @@
+//! Has the tombstones of deleted keys go once they are old.
+//!
+//! Each leader does it for its partitions: `core::register::purge` says when it may, and why that is safe.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
+use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
+use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::register::{Purge, Quorum};
+use holdfast_core::sometimes;
+use holdfast_core::term::{Ballot, Term};
+use holdfast_proto::v1;
+use holdfast_proto::v1::peer_reply::Body as Reply;
+use holdfast_proto::v1::peer_request::Body as Ask;
+use node_cluster::Cluster;
+use node_env::Ambient;
+use node_replication::{Acceptor, Proposer};
+use node_storage::storage_key;
+use node_storage::store::{Store, Tombstone, TombstonePage};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::fencer::Fencer;
+
+/// A round begins so often within the time that tombstones are kept for.
+const ROUNDS: u32 = 4;
+const EVERY_MIN: Duration = Duration::from_millis(500);
+/// After a look at some records it rests so many times as long.
+const RESTS: u32 = 10;
+/// Tombstones that are seen to together, about: what is kept of them in memory.
+const KEYS_MAX: usize = 100_000;
+/// Keys in one message: what one commit of the store is held up by.
+const KEYS_AT_ONCE: usize = 128;
+/// Partitions that are seen to at the same time.
+const PARTITIONS_AT_ONCE: usize = 8;
+/// How often it is tried, until a term has ended in which tombstones were written.
+const TRIES: u32 = 5;
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// How long a replica may take.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// What may go, by partition.
+type Old = BTreeMap<Partition, Vec<Tombstone>>;
+
+/// Purges old tombstones from the partitions that this node leads.
+pub(crate) struct GarbageCollector {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) store: Store,
+    pub(crate) ambient: Arc<dyn Ambient>,
+    pub(crate) proposer: Arc<Proposer>,
+    pub(crate) acceptor: Arc<Acceptor>,
+    pub(crate) fencer: Arc<Fencer>,
+}
+
+impl GarbageCollector {
+    pub(crate) async fn run(self, expiry: Duration) {
+        loop {
+            sleep((expiry / ROUNDS).max(EVERY_MIN)).await;
+            if self.store.failed().is_some() {
+                return;
+            }
+            self.purge_once(expiry).await;
+        }
+    }
+
+    async fn purge_once(&self, expiry: Duration) {
+        let expiry_ms = u64::try_from(expiry.as_millis()).unwrap_or(u64::MAX);
+        let until = OpId::from_parts(self.ambient.unix_ms().saturating_sub(expiry_ms), [u8::MAX; 10]);
+        let is_there = |node: &NodeId| *node == self.cluster.me || self.cluster.peers.links.is_healthy(*node);
+        let is_possible = |partition: &Partition| {
+            let led = self.proposer.leads(*partition);
+            led.is_some_and(|(_, quorum)| !quorum.is_moving() && quorum.voters().iter().all(is_there))
+        };
+        let (mut after, mut purged) = (Some(Bytes::new()), 0);
+        while let Some(from) = after {
+            let held = self.cluster.view().map(|view| view.held_by(self.cluster.me)).unwrap_or_default();
+            let partitions: PartitionSet = held.iter().filter(is_possible).collect();
+            if partitions.is_empty() {
+                break;
+            }
+            let mut old;
+            (old, after) = self.old_tombstones(&partitions, from, until).await;
+            for left in (0..TRIES).rev() {
+                self.begin_terms(&old, left == 1);
+                purged += self.purge(&mut old).await;
+                if old.is_empty() {
+                    break;
+                }
+                sleep(RETRY_AFTER).await;
+            }
+        }
+        sometimes!(purged > 0, "the tombstones of keys that were deleted long ago go");
+        if purged > 0 {
+            tracing::info!(keys = purged, "the tombstones of keys that were deleted long ago have gone");
+        }
+    }
+
+    /// What the own replica holds of them after a stored key. And how far it has looked; `None`: to the end.
+    async fn old_tombstones(
+        &self,
+        partitions: &PartitionSet,
+        mut after: Bytes,
+        until: OpId,
+    ) -> (Old, Option<Bytes>) {
+        let (mut old, mut found) = (Old::new(), 0);
+        while found < KEYS_MAX {
+            let began = Instant::now();
+            let partitions = partitions.clone();
+            let page = self.store.ask_aside(move |store| store.tombstones(&partitions, &after, until)).await;
+            let Ok(Ok(TombstonePage { entries, reached })) = page else { return (old, None) };
+            found += entries.len();
+            for tombstone in entries {
+                old.entry(tombstone.name.partition()).or_default().push(tombstone);
+            }
+            let Some(reached) = reached else { return (old, None) };
+            after = reached;
+            sleep(RESTS * began.elapsed()).await;
+        }
+        (old, Some(after))
+    }
+
+    /// Tombstones go in a later term than they were written in. Where that still lasts, another one begins: when
+    /// nothing is under way, or `at_once`.
+    fn begin_terms(&self, old: &Old, at_once: bool) {
+        let lasts = |(partition, tombstones): &(&Partition, &Vec<Tombstone>)| {
+            let led = self.proposer.leads(**partition);
+            led.is_some_and(|(term, _)| tombstones.iter().any(|tombstone| tombstone.ballot.term >= term))
+        };
+        let ended = old.iter().filter(lasts).map(|(partition, _)| *partition);
+        self.proposer.campaign(
+            ended.filter(|partition| self.proposer.end_term(*partition, at_once)).collect::<Vec<_>>(),
+        );
+    }
+
+    /// Has the tombstones go where that is possible now. Those stay in `old` for which another term has just begun, or
+    /// must. Answers how many went.
+    async fn purge(&self, old: &mut Old) -> usize {
+        old.retain(|partition, _| self.proposer.leadership(*partition).active);
+        let Some(view) = self.cluster.view() else { return 0 };
+        let led: BTreeMap<Partition, (Term, Arc<Quorum>)> =
+            old.keys().filter_map(|partition| Some((*partition, self.proposer.leads(*partition)?))).collect();
+        // Some may not have heard of the leader yet.
+        let terms = led.iter().map(|(partition, (term, _))| (*partition, *term)).collect();
+        self.fencer.ask_others(&view, &terms).await;
+        let mut due = Vec::new();
+        for (partition, (term, quorum)) in led {
+            let tombstones = old.remove(&partition).unwrap_or_default();
+            let (earlier, own): (Vec<_>, _) =
+                tombstones.into_iter().partition(|tombstone| tombstone.ballot.term < term);
+            if !own.is_empty() {
+                old.insert(partition, own);
+            }
+            due.push(self.purge_partition(partition, term, quorum, earlier));
+        }
+        futures_util::stream::iter(due)
+            .buffer_unordered(PARTITIONS_AT_ONCE)
+            .fold(0, async |purged, some| purged + some)
+            .await
+    }
+
+    /// As long as every voter takes part: one that has missed it would have the tombstones still, and they would be
+    /// written again everywhere.
+    async fn purge_partition(
+        &self,
+        partition: Partition,
+        term: Term,
+        quorum: Arc<Quorum>,
+        tombstones: Vec<Tombstone>,
+    ) -> usize {
+        let mut purged = 0;
+        for some in tombstones.chunks(KEYS_AT_ONCE) {
+            let forgotten = some.iter().map(|tombstone| tombstone.newest).max().unwrap_or_default();
+            let purge = Purge { term, forgotten };
+            let some: Vec<_> =
+                some.iter().map(|tombstone| (tombstone.name.clone(), tombstone.ballot)).collect();
+            let Some(lacking) = self.ask_to_purge(&quorum, partition, purge, &some, true).await else {
+                break;
+            };
+            let held = some.into_iter().zip(0..).filter(|(_, at)| !lacking.contains(at));
+            let held = held.map(|(tombstone, _)| tombstone).collect();
+            let Some(held) = self.proposer.may_purge(partition, purge, held) else { break };
+            if held.is_empty() {
+                continue;
+            }
+            if self.ask_to_purge(&quorum, partition, purge, &held, false).await.is_none() {
+                sometimes!("a replica does not say that it has dropped its tombstones");
+                break;
+            }
+            purged += held.len();
+        }
+        purged
+    }
+
+    /// Asks every voter whether it holds these tombstones (`only_ask`), or has it drop them. Answers which of them some
+    /// voter does not hold; `None`: not every voter has answered, or follows this leader.
+    async fn ask_to_purge(
+        &self,
+        quorum: &Quorum,
+        partition: Partition,
+        purge: Purge,
+        tombstones: &[(ObjectName, Ballot)],
+        only_ask: bool,
+    ) -> Option<Vec<u32>> {
+        let tombstone = |(name, ballot): &(ObjectName, Ballot)| v1::purge::Tombstone {
+            key: storage_key(name).into(),
+            ballot: Some((*ballot).into()),
+        };
+        let message = v1::Purge {
+            partition: u32::from(partition.number()),
+            term: Some(purge.term.into()),
+            forgotten: Bytes::copy_from_slice(&purge.forgotten.to_bytes()),
+            tombstones: tombstones.iter().map(tombstone).collect(),
+            only_ask,
+        };
+        let asks = quorum.voters().iter().map(async |node| {
+            let reply = if *node == self.cluster.me {
+                let (sender, receiver) = oneshot::channel();
+                self.acceptor.on_purge(message.clone(), move |reply| drop(sender.send(reply)));
+                receiver.await.ok()?
+            } else {
+                let link = self.cluster.peers.links.get(*node)?;
+                timeout(PATIENCE, link.ask(Ask::Purge(message.clone()))).await.ok()?.ok()?
+            };
+            let Reply::Purge(reply) = reply else { return None };
+            Some(reply.lacking)
+        });
+        let lacking: Option<Vec<_>> = join_all(asks).await.into_iter().collect();
+        Some(lacking?.concat())
+    }
+}

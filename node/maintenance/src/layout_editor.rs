@@ -1,0 +1,291 @@
+//! What operators want of the layout.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use holdfast_core::background::{Amount, copy_time};
+use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::placement::{Crowding, Layout, Leaving, Loss, Member, PlanError, next_layout_sparing};
+use holdfast_proto::v1;
+use node_cluster::registry::{LayoutWrite, RegistryError, RegistryView};
+use node_cluster::{Cluster, no_layout};
+use node_replication::in_ms;
+
+use crate::controller::LOOK_EVERY;
+use crate::members::{follow, new_member, refuse_zones};
+use crate::reporter::{Holdings, Reporter};
+use crate::survey::Survey;
+
+/// Plans and applies operators' layout changes.
+pub struct LayoutEditor {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) survey: Arc<Survey>,
+    pub(crate) reporter: Arc<Reporter>,
+    pub(crate) wave: u16,
+}
+
+impl LayoutEditor {
+    /// Plans what an operator wants, and has it begin.
+    pub async fn change_layout(
+        &self,
+        change: &v1::ChangeLayoutRequest,
+    ) -> Result<v1::ChangeLayoutResponse, Error> {
+        let held = self.cluster.registry.layout().await.map_err(away)?;
+        let (layout, revision) = held.ok_or_else(no_layout)?;
+        if change.layout_version != 0 && change.layout_version != layout.version {
+            return Err(Invalid::owned(format!(
+                "this was planned for layout {}, and layout {} is in force now: look at it, and plan again",
+                change.layout_version, layout.version
+            ))
+            .into());
+        }
+        let lost = change.lost.iter().map(|id| id.parse()).collect::<Result<BTreeSet<NodeId>, _>>()?;
+        let (mut next, loss) = match change {
+            change if !lost.is_empty() => self.without_lost(&layout, change, &lost).await?,
+            // Nothing else is wanted, not even what is due.
+            v1::ChangeLayoutRequest { paused: Some(_), drain, undrain, replication: 0, .. }
+                if drain.is_empty() && undrain.is_empty() =>
+            {
+                (Layout::clone(&layout), Loss::default())
+            }
+            change => (self.planned(&layout, change)?, Loss::default()),
+        };
+        if let Some(paused) = change.paused.filter(|paused| *paused != next.paused) {
+            next.paused = paused;
+            next.version = layout.version + 1;
+        }
+        if !change.dry_run && next != *layout {
+            let Some(left) =
+                self.survey.undisputed(&layout, next, &lost).await.filter(|left| *left != *layout)
+            else {
+                return Err(Error::new(
+                    Code::Unavailable,
+                    "too few nodes answer, or one knows a newer layout than the registry has: this change was not made. \
+                     Try again in a moment, or start more nodes",
+                ));
+            };
+            next = left;
+            match self.cluster.registry.replace_layout(revision, &next).await.map_err(away)? {
+                LayoutWrite::Done(_) => {
+                    tracing::info!(version = next.version, "an operator has changed the layout");
+                }
+                LayoutWrite::Conflict(_) => {
+                    return Err(Error::new(
+                        Code::Unavailable,
+                        "somebody else changed the layout at the same moment, and this change was not made: try again",
+                    ));
+                }
+            }
+        }
+        let holdings = self.reporter.ask_holdings(next.nodes.keys().copied()).await;
+        let version = if change.dry_run { layout.version } else { next.version };
+        Ok(v1::ChangeLayoutResponse { layout_version: version, ..told(&next, &holdings, self.wave, loss) })
+    }
+
+    /// The layout that an operator's change leads to, with all nodes that are registered.
+    fn planned(&self, layout: &Layout, change: &v1::ChangeLayoutRequest) -> Result<Layout, Invalid> {
+        let seen = self.cluster.registry.view().borrow().clone();
+        let mut nodes = with_registered(layout, &seen);
+        for (id, entry) in &seen.nodes {
+            nodes.entry(*id).and_modify(|member| follow(member, entry));
+        }
+        for (ids, leaving) in [(&change.drain, Some(Leaving::Drained)), (&change.undrain, None)] {
+            for id in ids {
+                let id = id.parse::<NodeId>()?;
+                nodes.get_mut(&id).ok_or_else(|| no_such_node(id))?.leaving = leaving;
+            }
+        }
+        let replication = match change.replication {
+            0 => layout.replication,
+            copies => u8::try_from(copies).unwrap_or(u8::MAX),
+        };
+        let refused = if change.share_zones { None } else { refuse_zones(layout, &mut nodes, replication) };
+        // A drain goes on with the old zones: a failing disk must not wait for another node's settings.
+        if change.drain.is_empty()
+            && change.undrain.is_empty()
+            && let Some(refusal) = refused
+        {
+            return Err(Invalid::owned(refusal));
+        }
+        let answering = self.survey.nodes_answering(layout, &seen);
+        let is_there = |node| answering.contains(&node);
+        let full = self.survey.full_nodes(&seen);
+        let next = match next_layout_sparing(layout, &nodes, replication, &full, is_there) {
+            Err(PlanError::TooFewNodes { needed, have }) if !change.drain.is_empty() => {
+                return Err(Invalid::owned(format!(
+                    "after this drain {have} nodes would be left for {needed} copies of every object: start {} more \
+                     first{}",
+                    needed - have,
+                    if have == 0 {
+                        String::new()
+                    } else {
+                        format!(", or `node cluster apply --replication {have}`")
+                    }
+                )));
+            }
+            next => next.map_err(|error| Invalid::owned(error.to_string()))?,
+        };
+        // What is so already is not this change's doing.
+        let (before, after) = (Crowding::of(layout), Crowding::of(&next));
+        if !change.share_zones && after.is_worse_than(before) {
+            // That word would count for them too.
+            let besides = refused.map(|refusal| format!(". Before you do: {refusal}")).unwrap_or_default();
+            return Err(Invalid::owned(crowded(replication, before, after) + &besides));
+        }
+        Ok(next.in_waves(layout, self.wave, is_there, |node| !is_there(node) || full.contains(&node)))
+    }
+
+    /// The layout that goes on without nodes whose disks are gone for good. What is left is copied later: that is the
+    /// planner's part.
+    async fn without_lost(
+        &self,
+        layout: &Layout,
+        change: &v1::ChangeLayoutRequest,
+        lost: &BTreeSet<NodeId>,
+    ) -> Result<(Layout, Loss), Invalid> {
+        let is_all = change.drain.is_empty() && change.undrain.is_empty() && change.replication == 0;
+        if !is_all || change.paused.is_some() {
+            return Err(Invalid::new("tell which nodes are lost first, and change the layout after that"));
+        }
+        let seen = self.cluster.registry.view().borrow().clone();
+        for id in lost {
+            if !layout.nodes.contains_key(id) {
+                return Err(no_such_node(*id));
+            }
+            if *id == self.cluster.me
+                || seen.nodes.contains_key(id)
+                || self.cluster.peers.links.is_healthy(*id)
+            {
+                return Err(Invalid::owned(format!(
+                    "node {id} is not lost, it is there, or was a moment ago. If its disk works, `node cluster drain` \
+                     moves away what it holds; else stop it, and try again when `node cluster status` says `down`"
+                )));
+            }
+        }
+        let there = self.survey.nodes_there(&seen);
+        // It may have the last writes of what the lost ones held, or know where that has gone since.
+        let is_silent = |id: &&NodeId| {
+            let holds = || layout.partitions.iter().any(|place| place.counts_on(**id));
+            !lost.contains(id) && !there.contains(id) && holds()
+        };
+        if let Some(silent) = layout.nodes.keys().find(is_silent) {
+            return Err(Invalid::owned(format!(
+                "node {silent} does not answer either, and may have what the others lack: start it, or name it too"
+            )));
+        }
+        let known = Layout { nodes: with_registered(layout, &seen), ..layout.clone() };
+        let heirs: Vec<NodeId> = there.into_iter().collect();
+        let caught_up = self.survey.all_caught_up(layout).await;
+        let has_all = |node: NodeId, partition: Partition| {
+            caught_up.get(&node).is_some_and(|partitions| partitions.contains(partition))
+        };
+        let (mut next, loss) = known.without(lost, &heirs, has_all);
+        next.version += u64::from(next != *layout);
+        Ok((next, loss))
+    }
+}
+
+/// The layout's members, and who is registered besides: whoever changes the layout by hand does not want new nodes to
+/// wait.
+fn with_registered(layout: &Layout, seen: &RegistryView) -> BTreeMap<NodeId, Member> {
+    let mut nodes = layout.nodes.clone();
+    for (id, entry) in &seen.nodes {
+        nodes.entry(*id).or_insert_with(|| new_member(entry));
+    }
+    nodes
+}
+
+/// Why a change that brings copies together is refused, and what to do instead.
+fn crowded(replication: u8, before: Crowding, after: Crowding) -> String {
+    let zones = usize::from(replication) - after.zones_lacking;
+    let instead = match after.zones_lacking.saturating_sub(before.zones_lacking) {
+        0 => "start a node in one of the smaller zones".to_owned(),
+        more => format!("start nodes in {more} more"),
+    };
+    format!(
+        "{replication} copies would lie in {zones} zone{}, so that the loss of one takes {} copies: {instead}, choose \
+         fewer copies, or add --share-zones",
+        if zones == 1 { "" } else { "s" },
+        after.most_in_a_zone
+    )
+}
+
+fn no_such_node(id: NodeId) -> Invalid {
+    Invalid::owned(format!("the cluster has no node {id}: `node cluster status` shows its nodes"))
+}
+
+/// What a layout has move, for people.
+fn told(
+    layout: &Layout,
+    holdings: &BTreeMap<NodeId, Holdings>,
+    wave: u16,
+    loss: Loss,
+) -> v1::ChangeLayoutResponse {
+    let (mut copies, mut copies_unmeasured) = (0, 0);
+    let mut arriving: BTreeMap<NodeId, Amount> = BTreeMap::new();
+    for partition in Partition::all() {
+        let place = layout.partition(partition);
+        let held_by = |node: &NodeId| Some(holdings.get(node)?.amounts[partition.index()]);
+        let amount = place.replicas.iter().filter_map(held_by).max_by_key(|amount| amount.cost());
+        for node in layout.goal_of(partition).iter().filter(|node| !place.replicas.contains(node)) {
+            copies += 1;
+            copies_unmeasured += u32::from(amount.is_none());
+            // Of a move that is under way, a part is there.
+            let lacking = amount.unwrap_or_default() - held_by(node).unwrap_or_default();
+            let all = arriving.entry(*node).or_default();
+            *all = *all + lacking;
+        }
+    }
+    let rate_of = |node| holdings.get(node).and_then(|holdings| holdings.copy_rate_max);
+    let time = copy_time(arriving.iter().map(|(node, amount)| (*amount, rate_of(node))));
+    let Amount { records, bytes } = arriving.values().copied().sum();
+    let count = |is_so: &dyn Fn(Partition) -> bool| Partition::all().map(|at| u32::from(is_so(at))).sum();
+    // Each wave that is queued begins at a look of the controller.
+    let between = LOOK_EVERY * u32::div_ceil(count(&|at| layout.queued.contains_key(&at)), wave.into());
+    let nodes = layout.nodes.keys().map(|id| v1::NodeShare {
+        node_id: id.to_string(),
+        holds: count(&|at| layout.partition(at).replicas.contains(id)),
+        will_hold: count(&|at| layout.goal_of(at).contains(id)),
+    });
+    v1::ChangeLayoutResponse {
+        layout_version: layout.version,
+        moving: count(&|at| layout.is_to_move(at)),
+        copies,
+        nodes: nodes.collect(),
+        outdated: loss.outdated,
+        gone: loss.gone,
+        records,
+        bytes,
+        copies_unmeasured,
+        idle_ms: in_ms(time.idle.saturating_add(between)),
+        busy_ms: in_ms(time.busy.saturating_add(between)),
+    }
+}
+
+fn away(error: RegistryError) -> Error {
+    match error {
+        RegistryError::Invalid(invalid) => invalid.into(),
+        error => Error::owned(Code::Unavailable, error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_asks_for_no_more_zones_than_there_were() {
+        let crowding = |zones_lacking, most_in_a_zone| Crowding { zones_lacking, most_in_a_zone };
+        let said = crowded(5, crowding(2, 2), crowding(2, 3));
+        assert!(
+            said.contains("3 zones, so that the loss of one takes 3 copies: start a node in one"),
+            "{said}"
+        );
+        let said = crowded(5, crowding(2, 2), crowding(3, 3));
+        assert!(
+            said.contains("2 zones, so that the loss of one takes 3 copies: start nodes in 1 more"),
+            "{said}"
+        );
+    }
+}

@@ -1,0 +1,212 @@
+//! A node's background workers: anti-entropy, rebalancing, scrubbing, garbage collection and layout planning, and the
+//! status that reports on them. No client operation depends on this crate.
+//!
+//! [`Maintenance::start`] builds each type from those before it, so none can call back into a later one.
+
+mod anti_entropy;
+mod bootstrap;
+mod controller;
+mod fencer;
+mod garbage_collector;
+mod layout_editor;
+mod leader_balancer;
+mod members;
+mod presence;
+mod progress;
+mod range_diff;
+mod rebalancer;
+mod record_copier;
+mod refiller;
+mod reporter;
+mod scrub;
+mod status;
+mod survey;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use holdfast_proto::v1;
+use node_cluster::Cluster;
+use node_env::{Env, Workers};
+use node_replication::Replication;
+use node_storage::store::Store;
+
+use crate::anti_entropy::AntiEntropy;
+use crate::bootstrap::Bootstrap;
+use crate::controller::Controller;
+use crate::fencer::Fencer;
+use crate::garbage_collector::GarbageCollector;
+use crate::leader_balancer::LeaderBalancer;
+use crate::range_diff::RangeDiff;
+use crate::rebalancer::Rebalancer;
+use crate::record_copier::RecordCopier;
+use crate::refiller::Refiller;
+use crate::reporter::Reporter;
+use crate::scrub::Scrubber;
+use crate::scrub::on_demand::OnDemandScrub;
+use crate::survey::Survey;
+
+pub use controller::Patience;
+pub use layout_editor::LayoutEditor;
+pub use status::Status;
+
+/// The workers' settings.
+pub struct MaintenanceOptions {
+    /// The first layout is made when so many nodes are registered.
+    pub bootstrap_nodes: usize,
+    /// The first layout's replication factor.
+    pub replication: u8,
+    /// How long a tombstone is kept.
+    pub tombstone_expiry: Duration,
+    /// The period of the scrub.
+    pub scrub_every: Duration,
+    /// Whether to give up records that too few replicas can restore. Cleared after one use.
+    pub accept_loss: Arc<AtomicBool>,
+    /// The planner's delays.
+    pub patience: Patience,
+}
+
+/// The running workers. Dropping it stops them.
+pub struct Maintenance {
+    /// Topology, status and scrub results.
+    pub status: Status,
+    /// Operators' layout changes.
+    pub editor: LayoutEditor,
+    _workers: Workers,
+}
+
+impl Maintenance {
+    /// Starts all workers.
+    pub fn start(
+        env: &Env,
+        cluster: &Arc<Cluster>,
+        store: &Store,
+        replication: &Replication,
+        options: MaintenanceOptions,
+    ) -> Self {
+        let Replication { acceptor, proposer, router, reader, blobs, blob_repair, pacer, reports, .. } =
+            replication;
+        let (cluster, store) = (|| cluster.clone(), || store.clone());
+        let mut workers = Workers::default();
+
+        let fencer = Arc::new(Fencer { cluster: cluster(), store: store() });
+        let copier = Arc::new(RecordCopier {
+            cluster: cluster(),
+            store: store(),
+            acceptor: acceptor.clone(),
+            reader: reader.clone(),
+            router: router.clone(),
+            pacer: pacer.clone(),
+        });
+        let rebalancer = Arc::new(Rebalancer::new(
+            cluster(),
+            store(),
+            fencer.clone(),
+            copier.clone(),
+            pacer.clone(),
+            blob_repair.clone(),
+        ));
+        cluster().observe(&rebalancer, Rebalancer::on_layout);
+        workers.spawn(rebalancer.clone().run());
+
+        let ranges = RangeDiff { cluster: cluster(), store: store() };
+        let anti_entropy = Arc::new(AntiEntropy::new(
+            cluster(),
+            store(),
+            ranges,
+            copier,
+            rebalancer.clone(),
+            blob_repair.clone(),
+        ));
+        workers.spawn(anti_entropy.clone().run());
+        workers.spawn(anti_entropy.clone().watch_damage());
+
+        let balancer = LeaderBalancer {
+            cluster: cluster(),
+            store: store(),
+            proposer: proposer.clone(),
+            anti_entropy: anti_entropy.clone(),
+        };
+        workers.spawn(balancer.run());
+
+        let bootstrap = Arc::new(Bootstrap::new(cluster(), options.bootstrap_nodes, options.replication));
+        cluster().observe(&bootstrap, Bootstrap::on_layout);
+        workers.spawn(bootstrap.run());
+
+        let survey = Arc::new(Survey { cluster: cluster(), anti_entropy: anti_entropy.clone() });
+        let controller =
+            Controller { cluster: cluster(), survey: survey.clone(), anti_entropy: anti_entropy.clone() };
+        workers.spawn(controller.run(options.patience));
+
+        let scrubber =
+            Arc::new(Scrubber::new(env.clone(), store(), blob_repair.clone(), options.scrub_every));
+        let on_demand = Arc::new(OnDemandScrub::new(
+            store(),
+            scrubber.clone(),
+            anti_entropy.clone(),
+            blob_repair.clone(),
+        ));
+        workers.spawn(scrubber.clone().run());
+        workers.spawn(on_demand.clone().run());
+
+        let refiller = Refiller {
+            cluster: cluster(),
+            store: store(),
+            proposer: proposer.clone(),
+            router: router.clone(),
+            fencer: fencer.clone(),
+            blobs: blobs.clone(),
+            accept_loss: options.accept_loss,
+        };
+        workers.spawn(refiller.run());
+
+        let collector = GarbageCollector {
+            cluster: cluster(),
+            store: store(),
+            ambient: env.ambient.clone(),
+            proposer: proposer.clone(),
+            acceptor: acceptor.clone(),
+            fencer,
+        };
+        workers.spawn(collector.run(options.tombstone_expiry));
+
+        let reporter = Arc::new(Reporter {
+            cluster: cluster(),
+            store: store(),
+            disk: env.disk.clone(),
+            proposer: proposer.clone(),
+            pacer: pacer.clone(),
+            reports: reports.clone(),
+            anti_entropy: anti_entropy.clone(),
+            scrubber,
+            on_demand,
+        });
+        let editor = LayoutEditor {
+            cluster: cluster(),
+            survey,
+            reporter: reporter.clone(),
+            wave: options.patience.wave,
+        };
+        let status = Status {
+            cluster: cluster(),
+            ambient: env.ambient.clone(),
+            proposer: proposer.clone(),
+            reports: reports.clone(),
+            reporter,
+            anti_entropy,
+            rebalancer,
+        };
+        Self { status, editor, _workers: workers }
+    }
+
+    /// Answers a peer's anti-entropy round.
+    pub fn on_census(&self, asked: &v1::Census) -> v1::CensusReply {
+        self.status.anti_entropy.on_census(asked)
+    }
+
+    /// Answers a peer's request for this node's report.
+    pub fn on_report(&self, asked: v1::Report) -> v1::ReportReply {
+        self.status.reporter.on_report(asked)
+    }
+}

@@ -1,0 +1,275 @@
+//! Copies partitions that move to this node: what it must hold before their moves may end.
+//!
+//! First more than half of the old replicas promise to follow no leader of an older config any more. From then on all
+//! that was chosen before the move is on one of these, and all that is chosen since comes here by itself. So this node
+//! compares what it holds with what they list, and fetches what it lacks ([`RecordCopier`]).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_core::background::Amount;
+use holdfast_core::ids::Partition;
+use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::register::Digest;
+use holdfast_core::register::ranges::KeyRange;
+use holdfast_core::sometimes;
+use holdfast_core::term::{ConfigVersion, Term};
+use node_cluster::{Cluster, ClusterView};
+use node_replication::{BlobRepair, CopyPacer};
+use node_storage::name_of;
+use node_storage::store::{ReplicaOp, Store};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+
+use crate::fencer::Fencer;
+use crate::progress::Progress;
+use crate::record_copier::{RETRY_EVERY, RecordCopier, Refusals, Sources};
+
+/// A replica that stays compares digests so often, with such pauses, before it walks over all keys: mostly they differ
+/// only by a write that is under way.
+const LOOKS: usize = 4;
+const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(30);
+/// Partitions that are copied together. All keys are walked over for them; and what has arrived counts at once, also
+/// when the rest is broken off.
+const PARTITIONS_MAX: usize = 128;
+
+/// Keys given up in one commit.
+const KEYS_AT_ONCE: usize = 32;
+/// So many are given up for what one costs to copy.
+const KEYS_PER_COPY: u64 = 8;
+
+/// Copies partitions that move here, and drops those that have moved away.
+pub(crate) struct Rebalancer {
+    cluster: Arc<Cluster>,
+    store: Store,
+    fencer: Arc<Fencer>,
+    copier: Arc<RecordCopier>,
+    pacer: Arc<CopyPacer>,
+    blob_repair: Arc<BlobRepair>,
+    /// There may be something to copy or drop.
+    moving: Notify,
+    progress: Mutex<Progress>,
+    /// The configs in which this node holds everything of partitions that move here.
+    caught_up: Mutex<BTreeMap<Partition, ConfigVersion>>,
+}
+
+impl Rebalancer {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        store: Store,
+        fencer: Arc<Fencer>,
+        copier: Arc<RecordCopier>,
+        pacer: Arc<CopyPacer>,
+        blob_repair: Arc<BlobRepair>,
+    ) -> Self {
+        Self {
+            moving: Notify::default(),
+            progress: Mutex::default(),
+            caught_up: Mutex::default(),
+            cluster,
+            store,
+            fencer,
+            copier,
+            pacer,
+            blob_repair,
+        }
+    }
+
+    pub(crate) fn on_layout(&self, view: &ClusterView) {
+        self.progress.lock().on_layout(&view.layout, Instant::now());
+        self.wake();
+    }
+
+    pub(crate) fn wake(&self) {
+        self.moving.notify_one();
+    }
+
+    /// See [`Progress::told`].
+    pub(crate) fn progress(&self) -> (u32, u64) {
+        self.progress.lock().told(Instant::now())
+    }
+
+    /// Goes on as long as partitions move here.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let mut refusals = Refusals::default();
+        loop {
+            self.moving.notified().await;
+            loop {
+                if self.store.failed().is_some() {
+                    return;
+                }
+                // One after the other: what is given up is never what was just copied. What cannot arrive for want of room
+                // may be able to then.
+                let arriving = self.arriving();
+                if refusals.is_over() {
+                    let mut is_refused = false;
+                    for some in arriving.chunks(PARTITIONS_MAX) {
+                        is_refused |= self.catch_up(some).await;
+                    }
+                    refusals.on_fetched(is_refused);
+                }
+                if self.give_up_left_behind().await && arriving.is_empty() {
+                    break;
+                }
+                sleep(RETRY_EVERY).await;
+            }
+        }
+    }
+
+    pub(crate) fn left_behind(&self, view: &ClusterView) -> Vec<Partition> {
+        let digests = self.store.digests();
+        let is_left = |partition: &Partition| {
+            digests[partition.index()] != Digest::default()
+                && !view.quorum(*partition).contains(self.cluster.me)
+        };
+        Partition::all().filter(is_left).collect()
+    }
+
+    /// Gives up all that it may. `false`: more later, once a majority of a partition's new replicas follows no older
+    /// config: until then somebody who does not know of the move yet may read here.
+    async fn give_up_left_behind(&self) -> bool {
+        let Some(view) = self.cluster.view() else { return true };
+        let left = self.left_behind(&view);
+        if left.is_empty() {
+            return true;
+        }
+        let promised = self.fencer.close_older_configs(&view, &left).await;
+        let is_free = |partition: &Partition| {
+            let by = promised.get(partition).map_or(0, |digests| digests.len());
+            by * 2 > view.layout.partition(*partition).replicas.len()
+        };
+        let free: Vec<Partition> = left.iter().copied().filter(is_free).collect();
+        // A registry that forgets this layout can give a partition back under a lower config. Who has given up what was
+        // there must not vote on it then.
+        let opening = |partition: Partition| Term::opening(view.layout.partition(partition).config);
+        let own = self
+            .fencer
+            .promise(free.into_iter().map(|partition| (partition, opening(partition))).collect())
+            .await;
+        let free: PartitionSet = own.into_iter().map(|own| own.partition).collect();
+        if free.is_empty() {
+            return false;
+        }
+        let (mut after, mut keys) = (Bytes::new(), 0);
+        while let Some(page) = self.copier.ballots_here(free.clone(), after, None).await {
+            let forget = |(key, ballot): &(Bytes, Option<_>)| {
+                let config = view.layout.partition(Partition::of_name(key)).config;
+                Some(ReplicaOp::Forget { name: name_of(key)?, ballot: (*ballot)?, config })
+            };
+            let forgotten: Vec<_> = page.entries.iter().filter_map(forget).collect();
+            keys += forgotten.len();
+            for some in forgotten.chunks(KEYS_AT_ONCE) {
+                self.pacer
+                    .pace_copy(Amount { records: some.len() as u64 / KEYS_PER_COPY, bytes: 0 }, false)
+                    .await;
+                self.store.apply_all(some.to_vec()).await;
+            }
+            let Some(reached) = page.reached else { break };
+            after = reached;
+        }
+        sometimes!(keys > 0, "a node gives up what it keeps of partitions that have moved away");
+        tracing::info!(keys, "given up: their partitions have moved to other nodes");
+        left.iter().all(|partition| free.contains(*partition))
+    }
+
+    /// Partitions that move here and of which this node does not hold everything yet.
+    fn arriving(&self) -> Vec<Partition> {
+        let Some(view) = self.cluster.view().filter(|view| !view.layout.paused) else { return Vec::new() };
+        let caught_up = self.caught_up.lock();
+        let is_arriving = |partition: &Partition| {
+            let place = view.layout.partition(*partition);
+            place.next.as_ref().is_some_and(|next| next.contains(&self.cluster.me))
+                && caught_up.get(partition) != Some(&place.config)
+        };
+        Partition::all().filter(is_arriving).collect()
+    }
+
+    /// The moving partitions that this node holds everything of, under that layout.
+    pub(crate) fn has_caught_up(&self, view: &ClusterView) -> PartitionSet {
+        if self.store.has_damage() {
+            return PartitionSet::default();
+        }
+        let caught_up = self.caught_up.lock();
+        let has = |partition: &Partition| {
+            let place = view.layout.partition(*partition);
+            place.next.is_some() && caught_up.get(partition) == Some(&place.config)
+        };
+        // What moves here has arrived when the bytes of its large objects are whole, too: others remove theirs then.
+        &caught_up.keys().copied().filter(has).collect() - &self.blob_repair.damage.partitions()
+    }
+
+    /// Copies what is lacking of these partitions, as far as that is possible now. Answers whether the disk has refused
+    /// some of it for lack of room.
+    async fn catch_up(&self, partitions: &[Partition]) -> bool {
+        let Some(view) = self.cluster.view() else { return false };
+        let began = Instant::now();
+        // Others may have taken the time until there was another layout.
+        let still = self.arriving();
+        let partitions: Vec<_> = partitions.iter().copied().filter(|one| still.contains(one)).collect();
+        // From before the move it follows nobody either, though it may have had the partition then.
+        let opening =
+            |partition: &Partition| (*partition, Term::opening(view.layout.partition(*partition).config));
+        let promised = self.fencer.promise(partitions.iter().map(opening).collect()).await;
+        let partitions: Vec<_> = promised.into_iter().map(|promise| promise.partition).collect();
+        let (mut held, sources) = self.sort_out(&view, partitions).await;
+        let (copied, mut is_refused) = (sources.len(), false);
+        if copied > 0 {
+            // All keys: others give up their copies on this word, which short digests are not good enough for.
+            let copied = self.copier.copy(&view, sources, vec![KeyRange::default()]).await;
+            held.extend(copied.complete);
+            is_refused = copied.is_refused;
+        }
+        if !held.is_empty() {
+            tracing::info!(
+                partitions = held.len(),
+                compared = copied,
+                ms = began.elapsed().as_millis(),
+                "this node holds everything of partitions that move here"
+            );
+        }
+        let config = |partition: Partition| view.layout.partition(partition).config;
+        self.caught_up.lock().extend(held.into_iter().map(|partition| (partition, config(partition))));
+        is_refused
+    }
+
+    /// Those of which this node holds what the old replicas do, and whom it must compare the others with. In neither:
+    /// too few of them answer.
+    async fn sort_out(
+        &self,
+        view: &ClusterView,
+        mut partitions: Vec<Partition>,
+    ) -> (Vec<Partition>, Sources) {
+        let (mut held, mut sources) = (Vec::new(), Sources::new());
+        for looks_left in (0..LOOKS).rev() {
+            for (partition, digests) in
+                self.fencer.close_older_configs(view, &std::mem::take(&mut partitions)).await
+            {
+                let replicas = &view.layout.partition(partition).replicas;
+                if digests.len() * 2 <= replicas.len() {
+                    sometimes!("too few of a moving partition's replicas answer for it to be copied");
+                    continue;
+                }
+                // The own digest last: it may have more by then, never less.
+                let own = self.store.digest(partition);
+                if digests.values().all(|digest| *digest == own) {
+                    held.push(partition);
+                } else if looks_left > 0
+                    && digests.len() == replicas.len()
+                    && replicas.contains(&self.cluster.me)
+                {
+                    partitions.push(partition);
+                } else {
+                    sources.insert(partition, digests.into_keys().collect());
+                }
+            }
+            if partitions.is_empty() {
+                break;
+            }
+            sleep(LOOK_AGAIN_AFTER).await;
+        }
+        (held, sources)
+    }
+}

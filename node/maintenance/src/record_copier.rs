@@ -1,0 +1,372 @@
+//! Compares this replica's keys with what others list, page by page, and fetches what it lacks: for a partition that
+//! moves here, and where the census has found a difference. Where the digest of a page is theirs, nothing is listed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
+use holdfast_core::background::Amount;
+use holdfast_core::ids::{NodeId, ObjectName, Partition};
+use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::record::Record;
+use holdfast_core::register::Digest;
+use holdfast_core::register::compare::{Lack, Listed, Told, compare};
+use holdfast_core::register::ranges::KeyRange;
+use holdfast_core::sometimes;
+use holdfast_core::term::{Ballot, Term};
+use holdfast_proto::v1;
+use holdfast_proto::v1::peer_reply::Body as Reply;
+use holdfast_proto::v1::peer_request::Body as Ask;
+use node_cluster::{Cluster, ClusterView};
+use node_replication::{Acceptor, CopyPacer, Found, QuorumReader, Router, copy_of, digest_of};
+use node_storage::name_of;
+use node_storage::store::{BallotPage, ReplicaAnswer, ReplicaOp, Store, StoreError};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long a replica may take for a page, or a record.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Pause before what could not be copied is tried again.
+pub(crate) const RETRY_EVERY: Duration = Duration::from_millis(500);
+/// Where there was no room for it, the pause is twice as long each time, up to this: every look fetches records that
+/// are then refused.
+const RETRY_MAX: Duration = Duration::from_secs(60);
+/// What a full page of keys takes of the nodes that walk over it, beside copies. Only moves give way for it.
+const PAGE_COSTS: Amount = Amount { records: 16, bytes: 0 };
+/// Records on their way here at a time.
+const FETCHES_MAX: usize = 16;
+/// How often a record that cannot be judged is looked at in a row.
+const TRIES: usize = 5;
+
+/// The replicas that a partition is copied from, of a move the old ones. More than half, this node counted where it is
+/// one of them.
+pub(crate) type Sources = BTreeMap<Partition, Vec<NodeId>>;
+
+/// What became of a comparison of keys.
+pub(crate) struct Copied {
+    /// The partitions of which nothing is lacking any more.
+    pub(crate) complete: Vec<Partition>,
+    /// Pages of keys that were walked over: what it cost, however long some disk or peer was waited for.
+    pub(crate) pages: u32,
+    /// The disk has refused a record for lack of room.
+    pub(crate) is_refused: bool,
+}
+
+/// For what the disk had no room.
+#[derive(Default)]
+struct NoRoom {
+    records: AtomicBool,
+    /// Those of large objects. Small records may still fit.
+    files: AtomicBool,
+}
+
+impl NoRoom {
+    fn is_for_records(&self) -> bool {
+        self.records.load(Ordering::Relaxed)
+    }
+
+    fn is_for_some(&self) -> bool {
+        self.is_for_records() || self.files.load(Ordering::Relaxed)
+    }
+}
+
+/// When records are fetched again for which there was no room.
+#[derive(Default)]
+pub(crate) struct Refusals {
+    pause: Duration,
+    until: Option<Instant>,
+}
+
+impl Refusals {
+    pub(crate) fn is_over(&self) -> bool {
+        self.until.is_none_or(|until| Instant::now() >= until)
+    }
+
+    /// Records were fetched, and there was no room for one, or there was for all.
+    pub(crate) fn on_fetched(&mut self, is_refused: bool) {
+        if !is_refused {
+            *self = Self::default();
+            return;
+        }
+        self.pause = (2 * self.pause).clamp(RETRY_EVERY, RETRY_MAX);
+        self.until = Some(Instant::now() + self.pause);
+    }
+}
+
+/// Copies the records that this replica lacks.
+pub(crate) struct RecordCopier {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) store: Store,
+    pub(crate) acceptor: Arc<Acceptor>,
+    pub(crate) reader: Arc<QuorumReader>,
+    pub(crate) router: Arc<Router>,
+    pub(crate) pacer: Arc<CopyPacer>,
+}
+
+impl RecordCopier {
+    /// Walks over the keys of the partitions within `ranges`, and fetches what this node lacks of them. Once the disk
+    /// has refused a record for lack of room, only tombstones of what it holds: these give room.
+    pub(crate) async fn copy(
+        &self,
+        view: &ClusterView,
+        mut sources: Sources,
+        mut ranges: Vec<KeyRange>,
+    ) -> Copied {
+        let (no_room, mut missed, mut pages) = (&NoRoom::default(), BTreeSet::new(), 0);
+        ranges.reverse();
+        let complete = loop {
+            let Some(range) = ranges.pop() else {
+                break sources.into_keys().filter(|partition| !missed.contains(partition)).collect();
+            };
+            let Some(now) = self.cluster.view() else { break Vec::new() };
+            // Of what damage has taken, this node cannot tell what it lacks: that comes back another way, or waits.
+            let lost = self.store.lost();
+            sources.retain(|partition, _| {
+                if lost.as_ref().is_some_and(|lost| lost.partitions.contains(*partition)) {
+                    return false;
+                }
+                let (place, planned) = (now.layout.partition(*partition), view.layout.partition(*partition));
+                place.config == planned.config && !(now.layout.paused && place.next.is_some())
+            });
+            if sources.is_empty() {
+                break Vec::new();
+            }
+            pages += 1;
+            let wanted: PartitionSet = sources.keys().copied().collect();
+            // What is listed from here on is not from before these.
+            let purged: BTreeMap<Partition, Term> =
+                wanted.iter().map(|partition| (partition, self.store.purged(partition).term)).collect();
+            let purged = &purged;
+            let own = self.ballots_here(wanted, range.after.clone(), range.until.clone());
+            let Some(own) = own.await else { break Vec::new() };
+            let told = self.ask_ballots(&mut sources, view, &range, &own).await;
+            let quorum = |key: &[u8]| &**view.quorum(Partition::of_name(key));
+            let (reached, lacks) = compare(self.cluster.me, &own.entries, &told, quorum);
+            let lacks = lacks.into_iter().filter(|lack| sources.contains_key(&Partition::of_name(&lack.key)));
+            let own_keys = &own.entries;
+            let bring = |lack: Lack| async move {
+                let partition = Partition::of_name(&lack.key);
+                let is_held = || own_keys.binary_search_by(|(key, _)| key.cmp(&lack.key)).is_ok();
+                if no_room.is_for_records() && !is_held() {
+                    return (partition, false);
+                }
+                (partition, self.bring(&lack, purged[&partition], no_room).await)
+            };
+            let mut brought = futures_util::stream::iter(lacks.map(bring)).buffer_unordered(FETCHES_MAX);
+            while let Some((partition, is_here)) = brought.next().await {
+                if !is_here {
+                    missed.insert(partition);
+                }
+            }
+            drop(brought);
+            sometimes!(!missed.is_empty(), "a record that a replica lacks cannot be copied yet");
+            // There may be tombstones further on, and small records.
+            let goes_on = |partition| match no_room.is_for_records() {
+                true => self.store.digest(partition) != Digest::default(),
+                false => no_room.is_for_some(),
+            };
+            sources.retain(|partition, _| !missed.contains(partition) || goes_on(*partition));
+            let Some(after) = reached.or(own.reached) else { continue };
+            ranges.push(KeyRange { after, ..range });
+            if sources.keys().all(|partition| view.layout.partition(*partition).next.is_some()) {
+                self.pacer.pace_copy(PAGE_COSTS, false).await;
+            }
+        };
+        Copied { complete, pages, is_refused: no_room.is_for_some() }
+    }
+
+    pub(crate) async fn ballots_here(
+        &self,
+        partitions: PartitionSet,
+        after: Bytes,
+        until: Option<Bytes>,
+    ) -> Option<BallotPage> {
+        self.store
+            .ask_aside(move |store| store.ballots(&partitions, &after, until.as_deref(), false))
+            .await
+            .ok()?
+            .ok()
+    }
+
+    /// What the sources hold of a range, as far as `own` reaches. Partitions of which too few answer are given up.
+    async fn ask_ballots(
+        &self,
+        sources: &mut Sources,
+        view: &ClusterView,
+        range: &KeyRange,
+        own: &BallotPage,
+    ) -> Vec<(NodeId, Told)> {
+        let asks = asked_of(sources, self.cluster.me).into_iter().map(async |(node, partitions)| {
+            let list = v1::ListBallots {
+                digest: Bytes::copy_from_slice(&digest_of(&own.entries, &partitions).0.to_be_bytes()),
+                partitions: Bytes::copy_from_slice(partitions.as_bytes()),
+                after: range.after.clone(),
+                until: own.reached.clone().or_else(|| range.until.clone()).unwrap_or_default(),
+                despite_loss: false,
+            };
+            let Some(link) = self.cluster.peers.byte_links.get(node) else { return (node, None) };
+            match timeout(PATIENCE, link.ask(Ask::ListBallots(list))).await {
+                Ok(Ok(Reply::ListBallots(reply))) => (node, told(reply)),
+                _ => (node, None),
+            }
+        });
+        without_silent(sources, view, join_all(asks).await)
+    }
+
+    /// Gives the own replica what is chosen for a key. `known`: the last purge that was known before the look.
+    /// `false`: that is not possible now.
+    async fn bring(&self, lack: &Lack, known: Term, no_room: &NoRoom) -> bool {
+        let Some(name) = name_of(&lack.key) else { return false };
+        let (holder, ballot) = lack.highest;
+        if no_room.is_for_records() {
+            let head = self.copy_from(holder, &name, ballot, false).await;
+            if head.is_none_or(|head| head.object().is_some()) {
+                return false;
+            }
+        }
+        if lack.is_chosen
+            && let Some(record) = self.copy_from(holder, &name, ballot, true).await
+        {
+            return self.install(&name, ballot, record, known, no_room).await;
+        }
+        sometimes!("a record that a replica lacks is half written, or changes while it is copied");
+        for _ in 0..TRIES {
+            let Some(view) = self.cluster.view() else { return false };
+            let quorum = view.quorum(name.partition());
+            let deadline = Instant::now() + PATIENCE;
+            let known = self.store.purged(name.partition()).term;
+            match self.reader.quorum_read(quorum, &name, false, deadline).await {
+                Found::Chosen(Some((chosen, record))) if chosen >= ballot => {
+                    return self.install(&name, chosen, record, known, no_room).await;
+                }
+                // What a minority holds would stay there, and each look find it again.
+                Found::Chosen(_) | Found::Resolve => {
+                    sometimes!("a half written record is written again, so that every replica gets it");
+                    // Whatever comes of it, the next look tells.
+                    let _ = self.router.renew(&name, deadline).await;
+                }
+                Found::Unavailable => sleep(RETRY_EVERY).await,
+            }
+        }
+        false
+    }
+
+    async fn copy_from(
+        &self,
+        node: NodeId,
+        name: &ObjectName,
+        ballot: Ballot,
+        with_body: bool,
+    ) -> Option<Record> {
+        let read = v1::Read {
+            bucket: name.bucket.as_str().to_owned(),
+            key: name.key.as_str().to_owned(),
+            config: u64::MAX,
+            term: None,
+            with_body,
+        };
+        let reply = timeout(PATIENCE, self.cluster.peers.byte_links.get(node)?.ask(Ask::Read(read)))
+            .await
+            .ok()?
+            .ok()?;
+        let Reply::Read(reply) = reply else { return None };
+        let (held, record) = copy_of(reply).ok()??;
+        (held == ballot && (record.is_whole() || !with_body)).then_some(record)
+    }
+
+    async fn install(
+        &self,
+        name: &ObjectName,
+        ballot: Ballot,
+        record: Record,
+        known: Term,
+        no_room: &NoRoom,
+    ) -> bool {
+        self.pacer.pace_copy(Amount::record(record.body_len() as u64), false).await;
+        let (sender, receiver) = oneshot::channel();
+        let op = ReplicaOp::Install { name: name.clone(), ballot, record: Arc::new(record), known };
+        self.acceptor.submit_record(op, move |answer| {
+            let _ = sender.send(answer);
+        });
+        match receiver.await {
+            Ok(Ok(ReplicaAnswer::Stored)) => true,
+            // Of a large object it is the bytes that have no room, and the answer does not say why they are not here.
+            Ok(Err(StoreError::NotWhole(_))) => {
+                no_room.files.fetch_or(!self.store.has_room_for_files(), Ordering::Relaxed);
+                false
+            }
+            Ok(Err(StoreError::DiskFull)) => {
+                no_room.records.store(true, Ordering::Relaxed);
+                false
+            }
+            _ => false,
+        }
+    }
+}
+
+/// The partitions that each other node is a source of.
+pub(crate) fn asked_of(sources: &Sources, me: NodeId) -> BTreeMap<NodeId, PartitionSet> {
+    let mut asked: BTreeMap<NodeId, PartitionSet> = BTreeMap::new();
+    for (partition, nodes) in sources {
+        nodes.iter().for_each(|node| asked.entry(*node).or_default().insert(*partition));
+    }
+    asked.remove(&me);
+    asked
+}
+
+/// The answers that there are. Who gave none is no source any more, and partitions that have too few then are given up.
+pub(crate) fn without_silent<T>(
+    sources: &mut Sources,
+    view: &ClusterView,
+    answers: Vec<(NodeId, Option<T>)>,
+) -> Vec<(NodeId, T)> {
+    let mut told = Vec::new();
+    for (node, answer) in answers {
+        match answer {
+            Some(answer) => told.push((node, answer)),
+            None => sources.values_mut().for_each(|nodes| nodes.retain(|source| *source != node)),
+        }
+    }
+    sources.retain(|partition, nodes| nodes.len() * 2 > view.layout.partition(*partition).replicas.len());
+    told
+}
+
+fn told(reply: v1::ListBallotsReply) -> Option<Told> {
+    if reply.same {
+        return Some(Told::Same);
+    }
+    let entry = |entry: v1::list_ballots_reply::Entry| match entry.ballot {
+        Some(ballot) => Some((entry.key, Some(Ballot::try_from(ballot).ok()?))),
+        None => Some((entry.key, None)),
+    };
+    let entries: Option<Vec<Listed>> = reply.entries.into_iter().map(entry).collect();
+    Some(Told::Holds(entries?, (!reply.reached.is_empty()).then_some(reply.reached)))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_pause_doubles_up_to_a_minute_while_there_is_no_room() {
+        let mut refusals = Refusals::default();
+        assert!(refusals.is_over());
+        for ms in [500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000] {
+            refusals.on_fetched(true);
+            advance(Duration::from_millis(ms - 1)).await;
+            assert!(!refusals.is_over(), "{ms}");
+            advance(Duration::from_millis(1)).await;
+            assert!(refusals.is_over(), "{ms}");
+        }
+        refusals.on_fetched(false);
+        refusals.on_fetched(true);
+        advance(RETRY_EVERY).await;
+        assert!(refusals.is_over(), "it begins anew once there was room");
+    }
+}

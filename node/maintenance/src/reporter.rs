@@ -1,0 +1,107 @@
+//! What nodes tell of themselves when they are asked: how much they hold, when they have checked it, how their clients
+//! fare. For people and for the pace of copying; nothing that is safe or unsafe depends on it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use holdfast_core::background::Amount;
+use holdfast_core::ids::{NodeId, Partition};
+use holdfast_proto::v1;
+use node_cluster::Cluster;
+use node_env::Disk;
+use node_replication::{CopyPacer, PeerReports, Proposer, in_ms};
+use node_storage::store::Store;
+
+use crate::anti_entropy::AntiEntropy;
+use crate::scrub::Scrubber;
+use crate::scrub::on_demand::OnDemandScrub;
+
+/// What a node holds, and how fast it takes more.
+pub(crate) struct Holdings {
+    /// By partition.
+    pub(crate) amounts: Vec<Amount>,
+    /// Bytes a second that it copies at most.
+    pub(crate) copy_rate_max: Option<u64>,
+}
+
+/// Makes this node's report, and collects those of all nodes.
+pub(crate) struct Reporter {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) store: Store,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) proposer: Arc<Proposer>,
+    pub(crate) pacer: Arc<CopyPacer>,
+    pub(crate) reports: Arc<PeerReports>,
+    pub(crate) anti_entropy: Arc<AntiEntropy>,
+    pub(crate) scrubber: Arc<Scrubber>,
+    pub(crate) on_demand: Arc<OnDemandScrub>,
+}
+
+impl Reporter {
+    /// What a peer asks.
+    pub(crate) fn on_report(&self, asked: v1::Report) -> v1::ReportReply {
+        if asked.copying {
+            self.pacer.on_copying();
+        }
+        let amounts = self.store.amounts();
+        let Amount { records, bytes } = amounts.iter().copied().sum();
+        let strain = self.pacer.strain();
+        let scrubbed = self.scrubber.scrub_status();
+        let report = v1::NodeReport {
+            records,
+            bytes,
+            // A disk that does not tell has failed, and so will the node.
+            free_bytes: self.disk.free().unwrap_or(0),
+            census_ms_ago: self.anti_entropy.last_round().map(|at| in_ms(at.elapsed())),
+            scrubbed_ms_ago: scrubbed.ended_ms_ago,
+            scrub_percent: scrubbed.percent,
+            scrub_late: scrubbed.is_late,
+            copied_bytes: self.pacer.copied_bytes(),
+            copy_rate_max: self.pacer.bytes_per_s_max(),
+            operations: strain.operations,
+            slow_operations: strain.slow,
+            leads: Some(
+                Partition::all().map(|partition| u32::from(self.proposer.is_leader(partition))).sum(),
+            ),
+        };
+        let each = amounts.iter().filter(|_| asked.by_partition);
+        let (records, bytes) = each.map(|amount| (amount.records, amount.bytes)).unzip();
+        let scrub = (asked.scrub != 0).then(|| self.on_demand.on_scrub(asked.scrub));
+        v1::ReportReply { report: Some(report), records, bytes, scrub }
+    }
+
+    /// Of those of these nodes that answer.
+    pub(crate) async fn ask_holdings(
+        &self,
+        nodes: impl Iterator<Item = NodeId>,
+    ) -> BTreeMap<NodeId, Holdings> {
+        let asked = nodes.map(async |node| {
+            let v1::ReportReply { report, records, bytes, .. } =
+                self.ask_report(node, v1::Report { by_partition: true, ..v1::Report::default() }).await?;
+            let amounts: Vec<_> =
+                records.into_iter().zip(bytes).map(|(records, bytes)| Amount { records, bytes }).collect();
+            let copy_rate_max = report?.copy_rate_max;
+            (amounts.len() == usize::from(Partition::COUNT))
+                .then_some((node, Holdings { amounts, copy_rate_max }))
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// Has all nodes scrub for this request, unless they do already. Answers how far those are that tell.
+    pub(crate) async fn ask_scrubs(&self, request: u64) -> BTreeMap<NodeId, v1::ScrubProgress> {
+        let nodes = self.cluster.view().map(|view| view.known_nodes()).unwrap_or_default();
+        let asked = nodes.into_iter().map(async |node| {
+            let reply = self.ask_report(node, v1::Report { scrub: request, ..v1::Report::default() }).await?;
+            Some((node, reply.scrub?))
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    async fn ask_report(&self, node: NodeId, asked: v1::Report) -> Option<v1::ReportReply> {
+        if node == self.cluster.me {
+            return Some(self.on_report(asked));
+        }
+        self.reports.ask_peer_report(node, asked).await
+    }
+}

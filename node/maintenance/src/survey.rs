@@ -1,0 +1,103 @@
+//! What a planner must know of the other nodes: who answers, who has caught up, and who knows a newer layout.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::placement::{Layout, PartitionLayout, has_majority};
+use holdfast_core::sometimes;
+use holdfast_proto::v1;
+use node_cluster::Cluster;
+use node_cluster::registry::RegistryView;
+
+use crate::anti_entropy::AntiEntropy;
+
+/// Asks the nodes on behalf of the controller and of operators.
+pub(crate) struct Survey {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) anti_entropy: Arc<AntiEntropy>,
+}
+
+impl Survey {
+    /// Registered nodes that answer: a registration outlives its node by seconds.
+    pub(crate) fn nodes_there(&self, seen: &RegistryView) -> BTreeSet<NodeId> {
+        let answers = |node: &NodeId| *node == self.cluster.me || self.cluster.peers.links.is_healthy(*node);
+        seen.nodes.keys().copied().filter(answers).collect()
+    }
+
+    /// Members and registered nodes that answer. One that has only lost its lease serves on, and copies on.
+    pub(crate) fn nodes_answering(&self, layout: &Layout, seen: &RegistryView) -> BTreeSet<NodeId> {
+        let known = layout.nodes.keys().chain(seen.nodes.keys()).copied();
+        known.filter(|node| self.cluster.peers.links.is_healthy(*node)).collect()
+    }
+
+    /// Those whose disks are full, or were when they were registered last.
+    pub(crate) fn full_nodes(&self, seen: &RegistryView) -> BTreeSet<NodeId> {
+        let view = self.cluster.view();
+        let gone = view.iter().flat_map(|view| &view.nodes).filter(|(id, _)| !seen.nodes.contains_key(id));
+        seen.nodes.iter().chain(gone).filter(|(_, entry)| entry.full).map(|(id, _)| *id).collect()
+    }
+
+    /// What of `next` may follow `layout`. `None`: nothing, since a node knows a later layout, of those that answer, or
+    /// these are not most of each partition's replicas. Else the registry was emptied or restored from an older copy,
+    /// and two layouts would have the same version. A partition of which a node knows another place that is as new
+    /// stays as it is: see [`Layout::rejoined`]. `lost`: who will never tell.
+    pub(crate) async fn undisputed(
+        &self,
+        layout: &Layout,
+        next: Layout,
+        lost: &BTreeSet<NodeId>,
+    ) -> Option<Layout> {
+        let mut asked: BTreeSet<NodeId> = next.nodes.keys().copied().collect();
+        asked.extend(self.cluster.registry.view().borrow().nodes.keys());
+        let asked = asked.into_iter().map(async |node| Some((node, self.ask_census(node).await?)));
+        let known: BTreeMap<_, _> = join_all(asked).await.into_iter().flatten().collect();
+        let is_known = |(now, then): (&PartitionLayout, &PartitionLayout)| {
+            now == then
+                || has_majority(&now.replicas, |node| known.contains_key(&node) || lost.contains(&node))
+        };
+        let is_newest = known.values().all(|reply| reply.layout_version <= layout.version)
+            && layout.partitions.iter().zip(&next.partitions).all(is_known);
+        sometimes!(!is_newest, "a layout is not written: too few nodes answer, or some knows a newer one");
+        if !is_newest {
+            return None;
+        }
+        let placement_id = layout.placement_id();
+        // A new node knows none.
+        let others =
+            known.iter().filter(|(_, reply)| reply.layout_version > 0 && reply.placement_id != placement_id);
+        let others = join_all(others.map(async |(node, _)| self.cluster.ask_layout(*node).await)).await;
+        let others: Vec<_> = others.into_iter().collect::<Option<_>>()?;
+        let is_disputed = |partition: Partition| {
+            let config = layout.partition(partition).config;
+            let mut theirs = others.iter().map(|other| other.partition(partition).config);
+            theirs.any(|other| other != config && other.changes() >= config.changes())
+        };
+        Some(next.but_for(layout, is_disputed))
+    }
+
+    /// By next replica, the moving partitions of which it holds everything.
+    pub(crate) async fn all_caught_up(&self, layout: &Layout) -> BTreeMap<NodeId, PartitionSet> {
+        let asked: BTreeSet<NodeId> =
+            layout.partitions.iter().flat_map(|place| place.next.iter().flatten()).copied().collect();
+        let placement_id = layout.placement_id();
+        let answers =
+            asked.into_iter().map(async |node| (node, self.ask_caught_up(node, placement_id).await));
+        join_all(answers).await.into_iter().collect()
+    }
+
+    /// Nothing, where the node counts by another layout.
+    async fn ask_caught_up(&self, node: NodeId, placement_id: u64) -> PartitionSet {
+        let current = self.ask_census(node).await.filter(|reply| reply.placement_id == placement_id);
+        current.and_then(|reply| PartitionSet::from_bytes(&reply.caught_up).ok()).unwrap_or_default()
+    }
+
+    async fn ask_census(&self, node: NodeId) -> Option<v1::CensusReply> {
+        if node == self.cluster.me {
+            return Some(self.anti_entropy.on_census(&v1::Census::default()));
+        }
+        self.cluster.peers.census_of(node).await
+    }
+}

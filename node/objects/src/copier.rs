@@ -1,0 +1,255 @@
+//! `Objects.Copy` and `Objects.Rename`: an object under another key of its bucket, without its bytes coming to the client.
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::ids::{ObjectName, OpId, UploadId};
+use holdfast_core::record::{Object, Record};
+use holdfast_core::sometimes;
+use holdfast_core::term::Version;
+use holdfast_proto::convert::{condition_from_wire, optional_version};
+use holdfast_proto::v1;
+use node_replication::{NewChunk, NewObject};
+use node_storage::LargeBody;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
+
+use crate::context::DEADLINE_DEFAULT;
+use crate::request::{Put, object_of, op_id};
+use crate::writer::Writer;
+
+/// Chunks that a node copies at a time, of all objects; more wait for their turn.
+const CHUNKS_MAX: usize = 32;
+/// And of one.
+const CHUNKS: usize = 4;
+
+/// A checked request.
+pub struct CopyObject {
+    pub(crate) from: ObjectName,
+    /// `None`: whichever it has.
+    from_version: Option<Version>,
+    /// The copy's name.
+    pub to: ObjectName,
+    op: Option<OpId>,
+    retry: bool,
+    condition: Condition,
+}
+
+impl CopyObject {
+    /// Checks a request.
+    pub fn from_wire(request: &v1::CopyRequest, retry: bool) -> Result<Self, Error> {
+        let to = ObjectName::new(&request.bucket, &request.key)?;
+        let from = ObjectName::new(&request.bucket, &request.from_key)?;
+        if from == to {
+            return Err(Invalid::new("the copy needs another key than the object that it is made of").into());
+        }
+        Ok(Self {
+            from,
+            from_version: optional_version(&request.from_version)?,
+            to,
+            op: op_id(&request.op_id)?,
+            retry,
+            condition: condition_from_wire(request.condition.as_ref())?,
+        })
+    }
+}
+
+/// Copies and renames objects.
+pub(crate) struct Copier {
+    writer: Writer,
+    /// Bounds the chunks in flight, of all copies.
+    copied: Semaphore,
+}
+
+impl Copier {
+    pub(crate) fn new(writer: Writer) -> Self {
+        Self { writer, copied: Semaphore::new(CHUNKS_MAX) }
+    }
+
+    /// What somebody else writes to the old key meanwhile stays.
+    pub(crate) async fn rename(&self, copy: CopyObject, deadline: Instant) -> Result<Record, Error> {
+        let version = match (copy.from_version, copy.op) {
+            (Some(version), _) => version,
+            (None, None) => self.writer.backend.head(copy.from.clone(), deadline).await?.version,
+            // The try that took effect may have copied an older version than a later one finds.
+            (None, Some(_)) => {
+                return Err(
+                    Invalid::new("a rename with an op id needs from_version: get the head first").into()
+                );
+            }
+        };
+        let copy = CopyObject { from_version: Some(version), ..copy };
+        let record = self.copy(&copy, deadline).await?;
+        // Its condition makes it the same however often it comes, so it needs no op id of the client's.
+        match self
+            .writer
+            .delete(copy.from.clone(), None, Condition::IfVersion(version), false, deadline)
+            .await
+        {
+            Err(error) if !matches!(error.code, Code::ConditionFailed(_)) => {
+                let (from, to) = (copy.from.key.as_str(), copy.to.key.as_str());
+                let message = format!("{to} is there, but {from} may be, too: {}", error.message);
+                Err(Error::owned(Code::OutcomeUnknown, message))
+            }
+            _ => Ok(record),
+        }
+    }
+
+    pub(crate) async fn copy(&self, copy: &CopyObject, deadline: Instant) -> Result<Record, Error> {
+        let source = match self.source(copy, deadline).await {
+            Ok(source) => source,
+            Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
+        };
+        let object = object_of(&source)?;
+        let upload = match LargeBody::of(&copy.from, object) {
+            None => None,
+            Some(body) => {
+                // A retry has to fence the tries before it.
+                if !copy.retry {
+                    self.writer.check_condition(&copy.to, copy.condition, deadline).await?;
+                }
+                match self.copy_bytes(copy, &body, source.version, deadline).await {
+                    Ok(upload) => Some((upload, object.size)),
+                    Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
+                }
+            }
+        };
+        let put = Put {
+            name: copy.to.clone(),
+            op: copy.op,
+            retry: copy.retry,
+            condition: copy.condition,
+            object: new_object(object, upload),
+        };
+        let written = self.writer.put(put, deadline).await.map_err(|error| match error.code {
+            // What a replica lacks of the bytes is copied once more.
+            Code::Invalid | Code::ChecksumMismatch if upload.is_some() => not_yet(&error.message),
+            _ => error,
+        });
+        if let (Err(error), Some((upload, _))) = (&written, upload) {
+            self.give_up_after(copy, upload, error).await;
+        }
+        let written = written?;
+        if !copy.retry && copy.from_version.is_some() {
+            return Ok(written);
+        }
+        // Another try may have been the one that took effect, and have found another object: an earlier one, or a later
+        // one that has overtaken this.
+        let record = match self.writer.written(&copy.to, written.version, deadline).await {
+            // It cannot be shown. With the version given, all tries have found the same.
+            Err(_) if !copy.retry || copy.from_version.is_some() => return Ok(written),
+            record => record?,
+        };
+        if let Some((upload, _)) = upload {
+            self.writer.give_up_if_spare(&copy.to, upload, &record).await;
+        }
+        Ok(record)
+    }
+
+    /// What is to be copied. Errors when there is no such object.
+    async fn source(&self, copy: &CopyObject, deadline: Instant) -> Result<Record, Error> {
+        let record = self.writer.backend.get(copy.from.clone(), deadline).await?;
+        if copy.from_version.is_some_and(|version| version != record.version) {
+            let message = "the object to be copied has been written to since: it has another version";
+            return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
+        }
+        Ok(record)
+    }
+
+    /// There is nothing to copy, or no room. An earlier try may have come further.
+    async fn copied_before(
+        &self,
+        copy: &CopyObject,
+        refusal: Error,
+        deadline: Instant,
+    ) -> Result<Record, Error> {
+        match copy.op {
+            Some(op) if copy.retry && !refusal.code.is_transient() => {
+                self.writer.written_before(&copy.to, op, refusal, deadline).await
+            }
+            _ => Err(refusal),
+        }
+    }
+
+    /// Has the new key's replicas take over a large object's bytes: the upload that they are in then.
+    async fn copy_bytes(
+        &self,
+        copy: &CopyObject,
+        body: &LargeBody,
+        version: Version,
+        deadline: Instant,
+    ) -> Result<UploadId, Error> {
+        let upload = self.upload_id(copy, version);
+        let copied = timeout_at(deadline, self.copy_chunks(body, &copy.to, upload, deadline)).await;
+        match copied.unwrap_or_else(|_| Err(not_yet("it takes longer"))) {
+            Ok(()) => Ok(upload),
+            Err(error) => {
+                self.give_up_after(copy, upload, &error).await;
+                // That the object is another one by now, or that an earlier try has come to its end, the next one finds
+                // out.
+                Err(if error.code.retryable() { error } else { not_yet(&error.message) })
+            }
+        }
+    }
+
+    /// The same for each try, so that a later one goes on where the one before was; another one once the object is
+    /// another.
+    fn upload_id(&self, copy: &CopyObject, version: Version) -> UploadId {
+        let mut seed = [0; 16];
+        match copy.op {
+            Some(op) => seed = op.to_bytes(),
+            None => self.writer.ambient.random(&mut seed),
+        }
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&seed).update(version.to_text().as_bytes()).update(copy.from.key.as_str().as_bytes());
+        let bytes = *hasher.finalize().as_bytes().first_chunk().expect("a hash is longer");
+        UploadId(u128::from_be_bytes(bytes)).of_object(&copy.to)
+    }
+
+    async fn copy_chunks(
+        &self,
+        body: &LargeBody,
+        to: &ObjectName,
+        upload: UploadId,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let there = self.writer.backend.uploaded(to.clone(), upload, deadline).await?;
+        sometimes!(!there.is_empty(), "a copy goes on where an earlier try was");
+        let chunks = 0..body.shape().chunks();
+        let missing = chunks.filter(|index| !there.iter().any(|range| range.contains(index)));
+        let copy = |index| async move {
+            let closed = |_| Error::new(Code::Unavailable, "this node is stopping");
+            let _turn = self.copied.acquire().await.map_err(closed)?;
+            // Whoever cannot go on gives its turn to others.
+            let deadline = deadline.min(Instant::now() + DEADLINE_DEFAULT);
+            let bytes = self.writer.backend.read_chunk(body, index, deadline).await?.bytes;
+            let chunk = NewChunk { index, bytes, hash: None };
+            self.writer.backend.write_chunk(to.clone(), upload, chunk, deadline).await
+        };
+        stream::iter(missing).map(copy).buffer_unordered(CHUNKS).try_for_each(|_| async { Ok(()) }).await
+    }
+
+    /// What was copied is of no use when nobody can go on with it, and in the way where the disks are full.
+    async fn give_up_after(&self, copy: &CopyObject, upload: UploadId, error: &Error) {
+        let goes_on = error.code.is_transient() && copy.op.is_some();
+        if !goes_on && error.code != Code::OutcomeUnknown {
+            self.writer.give_up(&copy.to, upload).await;
+        }
+    }
+}
+
+fn not_yet(why: &str) -> Error {
+    Error::owned(Code::Unavailable, format!("not all is copied yet, ask again and it goes on: {why}"))
+}
+
+/// The same object once more.
+fn new_object(object: &Object, upload: Option<(UploadId, u64)>) -> NewObject {
+    NewObject {
+        content_type: object.content_type.clone(),
+        metadata: object.metadata.clone(),
+        headers: object.headers.clone(),
+        body: object.body.clone().unwrap_or_default(),
+        upload,
+        hash: object.hash,
+    }
+}

@@ -1,0 +1,204 @@
+//! Stores a body that arrives as one stream of unknown length.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{Either, ready};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::{CHUNK_BYTES, Hash, HashTree};
+use holdfast_core::ids::{ObjectName, OpId, UploadId};
+use holdfast_core::record::Record;
+use holdfast_core::upload::OBJECT_BYTES_MAX;
+use node_env::tasks;
+use node_replication::NewChunk;
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep};
+
+use crate::context::{DEADLINE_DEFAULT, DEADLINE_MAX};
+use crate::request::{Head, Put, Uploaded, damaged_body, new_upload, object_too_large};
+use crate::writer::Writer;
+
+/// Chunks of one stream that are being written at a time.
+const WRITES: usize = 4;
+/// Chunks of all streams that are being written while their streams are read on. Beyond them a stream holds one chunk.
+const WRITES_BEHIND: usize = 16;
+/// A chunk of a stream has so long to be taken: the stream cannot be had again, and a replica that has just started
+/// hashes what it has first. Browsers have as much patience.
+const CHUNK_PATIENCE: Duration = Duration::from_secs(300);
+/// Before a chunk that was refused at once is tried again.
+const CHUNK_PAUSE: Duration = Duration::from_secs(1);
+/// A slow disk makes so many bytes durable in a millisecond: what the client library counts on too.
+const SEALED_BYTES_PER_MS: u64 = 8 << 10;
+
+/// A checked put without its body.
+#[allow(missing_docs, reason = "the fields are those of `Put`")]
+pub struct StreamedPut {
+    pub name: ObjectName,
+    pub op: Option<OpId>,
+    pub retry: bool,
+    pub condition: Condition,
+    pub head: Head,
+}
+
+/// Turns streams into uploads.
+pub(crate) struct StreamWriter {
+    writer: Writer,
+    /// See [`WRITES_BEHIND`].
+    behind: Semaphore,
+}
+
+impl StreamWriter {
+    pub(crate) fn new(writer: Writer) -> Self {
+        Self { writer, behind: Semaphore::new(WRITES_BEHIND) }
+    }
+
+    /// See [`crate::ObjectApi::put_stream`].
+    pub(crate) async fn put(
+        &self,
+        put: StreamedPut,
+        pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
+        expected: impl FnOnce() -> Option<Hash>,
+    ) -> Result<Record, Error> {
+        let (StreamedPut { name, op, retry, condition, head }, writer) = (put, &self.writer);
+        let (uploaded, upload) = match (self.upload(&name, pieces).await, op) {
+            (Err(refusal), Some(op)) if retry && refusal.code == Code::DiskFull => {
+                return writer.written_before(&name, op, refusal, Instant::now() + DEADLINE_DEFAULT).await;
+            }
+            (uploaded, _) => uploaded?,
+        };
+        if expected().is_some_and(|expected| expected != uploaded.hash) {
+            return Err(damaged_body());
+        }
+        let object = new_upload(head, uploaded);
+        // It takes long to make much durable, and twice as long where a replica has to hash it first, after a start.
+        let time = DEADLINE_MAX.max(Duration::from_millis(2 * uploaded.size / SEALED_BYTES_PER_MS));
+        let outcome =
+            writer.put_uploaded(Put { name, op, retry, condition, object }, Instant::now() + time).await;
+        if outcome.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {
+            upload.keep();
+        }
+        outcome
+    }
+
+    /// Takes in a body of more than one chunk. Each piece is 1 MiB, but for the last. What has come of one that breaks
+    /// off is given up.
+    async fn upload(
+        &self,
+        name: &ObjectName,
+        pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
+    ) -> Result<(Uploaded, Unnamed), Error> {
+        let upload = self.writer.fresh_upload_id();
+        let unnamed = Unnamed { writer: self.writer.clone(), upload: Some((name.clone(), upload)) };
+        let write = |(index, bytes): (u64, Result<Bytes, Error>)| async move {
+            let bytes = bytes?;
+            if index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
+                return Err(object_too_large());
+            }
+            let len = bytes.len() as u64;
+            let chunk = NewChunk { index, bytes, hash: None };
+            Ok((len, self.write_chunk(name, upload, chunk).await?))
+        };
+        let numbered = pieces.enumerate().map(|(index, bytes)| (index as u64, bytes));
+        let written = write_behind(numbered.map(write), &self.behind).try_collect().await;
+        let chunks: Vec<(u64, Hash)> = written?;
+        let size = chunks.iter().map(|(len, _)| len).sum();
+        let mut tree = chunks.into_iter().map(|(_, hash)| hash).collect();
+        HashTree::new(size).grow(&mut tree);
+        let hash = *tree.last().expect("a tree has a root");
+        Ok((Uploaded { upload, size, hash }, unnamed))
+    }
+
+    /// Again and again, while only time is wanting.
+    async fn write_chunk(&self, name: &ObjectName, upload: UploadId, chunk: NewChunk) -> Result<Hash, Error> {
+        let until = Instant::now() + CHUNK_PATIENCE;
+        loop {
+            let deadline = until.min(Instant::now() + DEADLINE_MAX);
+            match self.writer.backend.write_chunk(name.clone(), upload, chunk.clone(), deadline).await {
+                Err(error) if error.code.is_transient() && Instant::now() + CHUNK_PAUSE < until => {}
+                written => return written,
+            }
+            sleep(CHUNK_PAUSE).await;
+        }
+    }
+}
+
+/// An upload that is given up when this is dropped: also where the client goes, and nobody goes on with its request.
+struct Unnamed {
+    writer: Writer,
+    upload: Option<(ObjectName, UploadId)>,
+}
+
+impl Unnamed {
+    /// It has become an object, perhaps.
+    fn keep(mut self) {
+        self.upload = None;
+    }
+}
+
+impl Drop for Unnamed {
+    fn drop(&mut self) {
+        if let Some((name, upload)) = self.upload.take()
+            && Handle::try_current().is_ok()
+        {
+            let writer = self.writer.clone();
+            tasks::spawn(async move { writer.give_up(&name, upload).await });
+        }
+    }
+}
+
+/// The results of `writes`, in order. The next one is fetched beside one that is under way only while that has one of
+/// the `turns`. Nobody waits for a turn: it may be held for replicas that are away.
+#[allow(clippy::async_yields_async, reason = "a write that has a turn is handed on unfinished")]
+fn write_behind<F: Future<Output: Send> + Send>(
+    writes: impl Stream<Item = F> + Send,
+    turns: &Semaphore,
+) -> impl Stream<Item = F::Output> + Send {
+    let begin = move |write: F| async move {
+        match turns.try_acquire() {
+            Ok(turn) => Either::Left(async move {
+                let _turn = turn;
+                write.await
+            }),
+            Err(_) => Either::Right(ready(write.await)),
+        }
+    };
+    writes.then(begin).buffered(WRITES)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    use futures_util::future::join_all;
+    use futures_util::stream;
+
+    use super::*;
+
+    /// The most chunks that so many streams hold at a time.
+    async fn held_by(streams: usize, turns: usize) -> usize {
+        let (turns, held, most) = (Semaphore::new(turns), &AtomicUsize::new(0), AtomicUsize::new(0));
+        let write = |index: u64| {
+            most.fetch_max(held.fetch_add(1, Relaxed) + 1, Relaxed);
+            async move {
+                sleep(Duration::from_millis(10 - index % 3)).await;
+                held.fetch_sub(1, Relaxed);
+                index
+            }
+        };
+        let put = |_| write_behind(stream::iter(0..20).map(write), &turns).collect::<Vec<_>>();
+        for written in join_all((0..streams).map(put)).await {
+            assert!(written.into_iter().eq(0..20));
+        }
+        most.into_inner()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn many_streams_hold_one_chunk_each_and_share_a_few_more() {
+        assert_eq!(held_by(1, WRITES_BEHIND).await, WRITES);
+        assert!(held_by(64, WRITES_BEHIND).await <= 64 + WRITES_BEHIND);
+        assert_eq!(held_by(3, 0).await, 3);
+    }
+}

@@ -1,0 +1,171 @@
+//! Puts and deletes on behalf of a client, and the clean-up after attempts that lost.
+
+use std::sync::Arc;
+
+use holdfast_core::client::OpClock;
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{ObjectName, OpId, UploadId};
+use holdfast_core::record::Record;
+use holdfast_core::sometimes;
+use holdfast_core::term::Version;
+use node_env::{Ambient, tasks};
+use node_replication::{Deleted, Mutation};
+use tokio::time::Instant;
+
+use crate::backend::Backend;
+use crate::context::DEADLINE_DEFAULT;
+use crate::request::Put;
+
+/// Attempts with a fresh op id for a client that sent none, when a key's history has moved past the node's clock.
+const OWN_OP_ATTEMPTS_MAX: u32 = 8;
+
+/// Carries out mutations, with an op id of the node's own where the client sent none.
+#[derive(Clone)]
+pub(crate) struct Writer {
+    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) ambient: Arc<dyn Ambient>,
+}
+
+impl Writer {
+    /// Writes an object; the new record's head.
+    pub(crate) async fn put(&self, put: Put, deadline: Instant) -> Result<Record, Error> {
+        let Put { name, op, retry, condition, object } = put;
+        if let Some(op) = op {
+            return self.backend.put(name, Mutation { op, condition, retry }, object, deadline).await;
+        }
+        self.with_own_op(|op| {
+            let mutation = Mutation { op, condition, retry: false };
+            self.backend.put(name.clone(), mutation, object.clone(), deadline)
+        })
+        .await
+    }
+
+    /// Deletes.
+    pub(crate) async fn delete(
+        &self,
+        name: ObjectName,
+        op: Option<OpId>,
+        condition: Condition,
+        retry: bool,
+        deadline: Instant,
+    ) -> Result<Deleted, Error> {
+        if let Some(op) = op {
+            return self.backend.delete(name, Mutation { op, condition, retry }, deadline).await;
+        }
+        self.with_own_op(|op| {
+            let mutation = Mutation { op, condition, retry: false };
+            self.backend.delete(name.clone(), mutation, deadline)
+        })
+        .await
+    }
+
+    /// A retry came to nothing before it could fence the attempts before it. One of them may have taken effect: then
+    /// what it wrote is the answer. Else it never will, and `refusal` is certain.
+    pub(crate) async fn written_before(
+        &self,
+        name: &ObjectName,
+        op: OpId,
+        refusal: Error,
+        deadline: Instant,
+    ) -> Result<Record, Error> {
+        let version = self.backend.outcome(name.clone(), op, deadline).await?.or(refusal)?;
+        sometimes!("a retry can no more be carried out, and an attempt before it took effect");
+        self.written(name, version, deadline).await
+    }
+
+    /// The object that was written with this version.
+    pub(crate) async fn written(
+        &self,
+        name: &ObjectName,
+        version: Version,
+        deadline: Instant,
+    ) -> Result<Record, Error> {
+        let record = self.backend.head(name.clone(), deadline).await;
+        record.ok().filter(|record| record.version == version).ok_or(Error::new(
+            Code::OutcomeUnknown,
+            "it was written, but cannot be shown: it has been replaced or deleted since, or its nodes do not answer",
+        ))
+    }
+
+    /// "Stale" says that this attempt did nothing, so one who sent an op id only once may take a larger one.
+    async fn with_own_op<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        attempt: impl Fn(OpId) -> F,
+    ) -> Result<T, Error> {
+        // For this request only: one key's wrong clock must not come to others through this node.
+        let mut clock = OpClock::new();
+        let mut fresh = |above| {
+            let mut random = [0; 10];
+            self.ambient.random(&mut random);
+            // A clock that is centuries ahead would close the key to all others.
+            let now = self.ambient.unix_ms();
+            clock.op_id(if now > OpId::UNIX_MS_MAX { 0 } else { now }, random, above)
+        };
+        let mut op = fresh(OpId::default());
+        for _ in 1..OWN_OP_ATTEMPTS_MAX {
+            match attempt(op).await {
+                Err(Error { code: Code::StaleOpId(floor), .. }) => op = fresh(floor),
+                answer => return answer,
+            }
+        }
+        attempt(op).await
+    }
+
+    pub(crate) fn fresh_upload_id(&self) -> UploadId {
+        let mut random = [0; 16];
+        self.ambient.random(&mut random);
+        UploadId(u128::from_be_bytes(random))
+    }
+
+    /// Refuses before any byte is moved what would be refused after all of them. What decides is the look at the end.
+    pub(crate) async fn check_condition(
+        &self,
+        name: &ObjectName,
+        condition: Condition,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        if condition == Condition::Always {
+            return Ok(());
+        }
+        let (current, tombstone) = match self.backend.head(name.clone(), deadline).await {
+            Ok(record) => (Some(record.version), None),
+            Err(error) if error.code == Code::NotFound => (None, error.tombstone.map(|version| *version)),
+            Err(error) => return Err(error),
+        };
+        if condition.holds(current) {
+            return Ok(());
+        }
+        // A copy has two keys.
+        let message = format!("the condition on {} does not hold: nothing was stored", name.key.as_str());
+        Err(Error::owned(Code::ConditionFailed(current), message).with_tombstone(tombstone))
+    }
+
+    /// Makes an upload an object. An attempt before this one may have done so with an upload of its own: then this one
+    /// is given up, and nobody waits for that.
+    pub(crate) async fn put_uploaded(&self, put: Put, deadline: Instant) -> Result<Record, Error> {
+        let repeated = put.object.upload.filter(|_| put.retry).map(|(upload, _)| (put.name.clone(), upload));
+        let record = self.put(put, deadline).await?;
+        if let Some((name, upload)) = repeated {
+            let (writer, version) = (self.clone(), record.version);
+            tasks::spawn(async move {
+                if let Ok(written) = writer.written(&name, version, Instant::now() + DEADLINE_DEFAULT).await {
+                    writer.give_up_if_spare(&name, upload, &written).await;
+                }
+            });
+        }
+        Ok(record)
+    }
+
+    /// Gives an upload up if the record that its operation has written names another.
+    pub(crate) async fn give_up_if_spare(&self, name: &ObjectName, upload: UploadId, written: &Record) {
+        if written.object().is_some_and(|object| object.upload != Some(upload)) {
+            self.give_up(name, upload).await;
+        }
+    }
+
+    /// Best effort: what stays goes by itself, later.
+    pub(crate) async fn give_up(&self, name: &ObjectName, upload: UploadId) {
+        drop(self.backend.abort(name.clone(), upload, Instant::now() + DEADLINE_DEFAULT).await);
+    }
+}

@@ -1,0 +1,276 @@
+//! The replica's part in large objects: their bytes are here, durably, before a record that names them is accepted, and
+//! go when no record names them any more.
+//!
+//! Nobody counts references. An upload that comes in is given up when nobody went on with it for a day; one whose
+//! record was replaced stays for a moment, for those who read it. Whatever a crash leaves behind goes the same way,
+//! found at the start.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::error::Error;
+use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::sometimes;
+use node_env::Ambient;
+use node_env::pulse::Pulse;
+use node_storage::LargeBody;
+use node_storage::store::{Store, StoreError};
+use node_storage::uploads::{Footer, UploadError, Uploads};
+use parking_lot::Mutex;
+use tokio::sync::RwLock;
+use tokio::time::Instant;
+
+use crate::blobs::LOOK_AGAIN;
+
+/// Bytes that a record has named stay so long after anybody read them: whoever reads a large object comes again for
+/// each chunk.
+const READERS_FOR: Duration = Duration::from_secs(30);
+/// The file of an upload that nobody goes on with is closed after this time.
+const IDLE_FOR: Duration = Duration::from_secs(600);
+/// The same for a small one where many are open: clients that have vanished must not keep others out.
+const IDLE_IN_THE_WAY_FOR: Duration = Duration::from_secs(5);
+/// One that is found at a start stays for this part of the expiry at least: a quarter of an hour, of a day.
+const FOUND_FOR_PART: u32 = 96;
+/// How often it is looked whether some are to go.
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
+/// Claims that nobody has any more are forgotten when there are so many.
+const CLAIMS_KEPT: usize = 64;
+
+/// The bytes of large objects on this node, and which of them are to go.
+pub struct LocalBlobs {
+    pub(super) files: Uploads,
+    store: Store,
+    ambient: Arc<dyn Ambient>,
+    /// How long an upload that nobody goes on with is kept.
+    expiry: Duration,
+    /// [`READERS_FOR`], or less where uploads are kept shorter.
+    readers_for: Duration,
+    /// Those that no record here names.
+    unnamed: Mutex<BTreeMap<UploadId, Unnamed>>,
+
+    /// Ticks while there are some.
+    pulse: Arc<Pulse>,
+    /// See [`Self::claim_of`].
+    claims: Mutex<BTreeMap<UploadId, Arc<RwLock<()>>>>,
+}
+
+#[derive(Clone, Copy)]
+struct Unnamed {
+    goes_at: Instant,
+    used_at: Instant,
+}
+
+impl LocalBlobs {
+    pub(crate) fn new(files: Uploads, store: Store, ambient: Arc<dyn Ambient>, expiry: Duration) -> Self {
+        let pulse = Arc::new(Pulse::new(SWEEP_EVERY.min(expiry)));
+        let readers_for = READERS_FOR.min(expiry);
+        Self {
+            files,
+            expiry,
+            readers_for,
+            unnamed: Mutex::default(),
+            store,
+            ambient,
+            pulse,
+            claims: Mutex::default(),
+        }
+    }
+
+    /// Held by whoever seals, names, mends or removes an upload; shared by those who write its chunks.
+    pub(crate) fn claim_of(&self, id: UploadId) -> Arc<RwLock<()>> {
+        let mut claims = self.claims.lock();
+        if claims.len() >= CLAIMS_KEPT {
+            claims.retain(|_, claim| Arc::strong_count(claim) > 1);
+        }
+        claims.entry(id).or_default().clone()
+    }
+
+    /// Whether somebody waits for its claim: an accept, say, without which the object cannot be read.
+    pub(crate) fn is_awaited(&self, id: UploadId) -> bool {
+        // The map has one, and so has who holds it.
+        self.claims.lock().get(&id).is_some_and(|claim| Arc::strong_count(claim) > 2)
+    }
+
+    /// No record names it, and somebody goes on with it now: it stays for so long from now.
+    fn keep_for(&self, id: UploadId, time: Duration) {
+        let now = Instant::now();
+        self.unnamed.lock().insert(id, Unnamed { goes_at: now + time, used_at: now });
+        self.pulse.start();
+    }
+
+    /// Somebody goes on with one that comes in. Of what is not here nothing is written down: anybody may ask for any.
+    pub(crate) fn on_used(&self, id: UploadId) {
+        if self.files.is_coming(id) || self.unnamed.lock().contains_key(&id) {
+            self.keep_for(id, self.expiry);
+        }
+    }
+
+    /// If it is to go, then so soon.
+    pub(crate) fn hurry(&self, id: UploadId, time: Duration) {
+        if let Some(unnamed) = self.unnamed.lock().get_mut(&id) {
+            unnamed.goes_at = unnamed.goes_at.min(Instant::now() + time);
+        }
+    }
+
+    /// Somebody reads it: if it is to go, then later.
+    pub(crate) fn on_read(&self, id: UploadId) {
+        if let Some(unnamed) = self.unnamed.lock().get_mut(&id) {
+            unnamed.goes_at = unnamed.goes_at.max(Instant::now() + self.readers_for);
+        }
+    }
+
+    /// A record names it now.
+    fn release(&self, id: UploadId) {
+        self.unnamed.lock().remove(&id);
+        self.files.on_named(id);
+    }
+
+    /// Whether it is still to go now. Whoever uses it from here on writes down anew that it is to go.
+    fn take_due(&self, id: UploadId) -> bool {
+        let mut unnamed = self.unnamed.lock();
+        let is_due = unnamed.get(&id).is_some_and(|unnamed| Instant::now() >= unnamed.goes_at);
+        is_due && unnamed.remove(&id).is_some()
+    }
+
+    /// Those that are to go now. Closes what is idle.
+    fn due(&self) -> Vec<UploadId> {
+        let (now, unnamed) = (Instant::now(), self.unnamed.lock());
+        let is_idle =
+            |id, idle| idle >= IDLE_FOR || idle >= IDLE_IN_THE_WAY_FOR && self.files.is_in_the_way(id);
+        for (id, _) in unnamed.iter().filter(|(id, unnamed)| is_idle(**id, now - unnamed.used_at)) {
+            self.files.close(*id);
+        }
+        unnamed.iter().filter(|(_, unnamed)| now >= unnamed.goes_at).map(|(id, _)| *id).collect()
+    }
+
+    /// The bytes that the own replica's record of an object names.
+    pub(crate) async fn body_of(&self, name: &ObjectName) -> Result<Option<LargeBody>, StoreError> {
+        let held = self.store.read_aside(name, false).await?;
+        Ok(held.and_then(|(_, record)| LargeBody::of(name, record.object()?)))
+    }
+
+    /// Removes the bytes that nobody needs.
+    pub(crate) async fn sweep(self: Arc<Self>) {
+        self.find_unnamed(true).await;
+        loop {
+            self.pulse.tick().await;
+            for id in self.due() {
+                self.remove_unnamed(id).await;
+            }
+            if !self.unnamed.lock().is_empty() {
+                self.pulse.start();
+            }
+        }
+    }
+
+    /// Schedules the removal of the uploads whose records the store replaces.
+    pub(crate) async fn follow_unnamed(self: Arc<Self>) {
+        loop {
+            self.on_unnamed(self.store.unnamed_uploads().await);
+        }
+    }
+
+    /// A record names it, or did a moment ago.
+    pub(crate) async fn on_named(&self, body: &LargeBody) {
+        // In this order: another record may replace it at any moment.
+        self.release(body.upload);
+        if !self.names(body).await {
+            sometimes!("a record with an upload comes to a replica that has a newer one");
+            self.keep_for(body.upload, self.readers_for);
+        }
+    }
+
+    /// Whether the own replica's record names these bytes: then they are here, or were.
+    pub(crate) async fn names(&self, body: &LargeBody) -> bool {
+        self.body_of(&body.name).await.is_ok_and(|named| named.as_ref() == Some(body))
+    }
+
+    /// The next uploads that no record names any more.
+    fn on_unnamed(&self, ids: Vec<UploadId>) {
+        for id in ids {
+            self.keep_for(id, self.readers_for);
+        }
+    }
+
+    /// An error for others. A disk that has failed stops the node.
+    pub(crate) fn judged(&self, error: UploadError) -> Error {
+        if let UploadError::Failed(why) = &error {
+            self.store.fail(why);
+        }
+        error.into()
+    }
+
+    /// What no record names and nobody has told of: uploads that were coming in in earlier lives of this node, and some
+    /// whose records were replaced. Unless `is_start` their time begins now: records may have been given up a moment
+    /// ago, and an operator may still want those bytes.
+    pub async fn find_unnamed(&self, is_start: bool) {
+        let all = match self.files.all().await {
+            Ok(all) => all,
+            Err(error) => return drop(self.judged(error)),
+        };
+        for (id, footer) in all {
+            if !self.is_named(id, footer.as_ref()).await {
+                sometimes!("a node finds an upload that its last life has left");
+                let left = if is_start { self.time_left(id).await } else { self.expiry };
+                let now = Instant::now();
+                self.unnamed.lock().entry(id).or_insert(Unnamed { goes_at: now + left, used_at: now });
+                self.pulse.start();
+            }
+        }
+    }
+
+    /// How long an upload stays that was found at a start. Its time runs on over starts: a node that is started every night would
+    /// keep it for ever. But whoever goes on with it may have waited for this node, and clocks may be wrong.
+    async fn time_left(&self, id: UploadId) -> Duration {
+        let (expiry, now) = (self.expiry, self.ambient.unix_ms());
+        let written = self.files.written_unix_ms(id).await.unwrap_or(now);
+        expiry.saturating_sub(Duration::from_millis(now.saturating_sub(written))).max(expiry / FOUND_FOR_PART)
+    }
+
+    /// Whether the record of its owner names an upload. Also when that cannot be read.
+    pub(crate) async fn is_named(&self, id: UploadId, footer: Option<&Footer>) -> bool {
+        let Some(footer) = footer else { return false };
+        match self.store.read_aside(&footer.owner, false).await {
+            Ok(held) => held
+                .is_some_and(|(_, record)| record.object().is_some_and(|object| object.upload == Some(id))),
+            Err(_) => true,
+        }
+    }
+
+    /// How large the object is that an upload has become here; `None`: it comes in, or there is none.
+    pub(crate) async fn size_of_object(&self, id: UploadId) -> Option<u64> {
+        if self.files.is_coming(id) {
+            return None;
+        }
+        let footer = self.files.footer(id).await.ok()??;
+        self.is_named(id, Some(&footer)).await.then_some(footer.size)
+    }
+
+    async fn remove_unnamed(&self, id: UploadId) {
+        // Whoever has it will use it: it is looked at again.
+        let Ok(_claim) = self.claim_of(id).try_write_owned() else { return };
+        if !self.take_due(id) {
+            return;
+        }
+        let footer = match self.files.footer(id).await {
+            Ok(footer) => footer,
+            Err(UploadError::Absent) => None,
+            Err(error) => return self.remove_later(id, error),
+        };
+        if self.is_named(id, footer.as_ref()).await {
+            return self.files.on_named(id);
+        }
+        match self.files.remove(id).await {
+            Ok(()) => sometimes!("the bytes of an upload that no record names are removed"),
+            Err(error) => self.remove_later(id, error),
+        }
+    }
+
+    fn remove_later(&self, id: UploadId, error: UploadError) {
+        // No file can be opened now, or the disk is busy with a bad sector each time.
+        let pause = if error == UploadError::Overloaded { SWEEP_EVERY } else { LOOK_AGAIN };
+        self.keep_for(id, pause);
+        drop(self.judged(error));
+    }
+}

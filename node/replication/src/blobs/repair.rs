@@ -1,0 +1,285 @@
+//! Chunks of large objects that are damaged on this node, or gone: known until another replica's have taken their
+//! place, so that nobody is told meanwhile that all is whole.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::sometimes;
+use node_env::{Disk, checked_file, tasks};
+use node_storage::LargeBody;
+use node_storage::store::Store;
+use node_storage::uploads::UploadError;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::{Instant, sleep};
+
+use crate::blobs::LOOK_AGAIN;
+use crate::blobs::fetcher::ChunkFetcher;
+use crate::blobs::local::LocalBlobs;
+use crate::blobs::sealer::Sealer;
+
+/// What cannot be mended is tried again after this time, and then twice as late each time, up to the other.
+const AGAIN: Duration = Duration::from_millis(500);
+const AGAIN_MAX: Duration = Duration::from_secs(10);
+const MENDED_AT_A_TIME: usize = 4;
+/// More are found again by the next who reads them.
+const KNOWN_MAX: usize = 10_000;
+/// For the node's next life: buckets, keys and chunks.
+const FILE: &str = "damaged.json";
+const FILE_BYTES_MAX: u64 = 64 << 20;
+
+/// What is known to be damaged.
+#[derive(Default)]
+pub struct Damage {
+    chunks: Mutex<BTreeMap<(UploadId, u64), LargeBody>>,
+    /// There is something that could not be mended at once.
+    remains: Notify,
+}
+
+impl Damage {
+    /// Whether it is news.
+    fn add(&self, body: &LargeBody, index: u64) -> bool {
+        let mut chunks = self.chunks.lock();
+        chunks.len() < KNOWN_MAX && chunks.insert((body.upload, index), body.clone()).is_none()
+    }
+
+    /// Of one upload nothing is damaged any more.
+    fn forget(&self, upload: UploadId) {
+        self.chunks.lock().retain(|(damaged, _), _| *damaged != upload);
+    }
+
+    /// Whether no chunk waits for repair.
+    pub fn is_nothing(&self) -> bool {
+        self.chunks.lock().is_empty()
+    }
+
+    /// The partitions that lack something here.
+    pub fn partitions(&self) -> PartitionSet {
+        self.chunks.lock().values().map(|body| body.name.partition()).collect()
+    }
+}
+
+/// Tracks damaged chunks, and replaces them from other replicas.
+pub struct BlobRepair {
+    disk: Arc<dyn Disk>,
+    store: Store,
+    blobs: Arc<LocalBlobs>,
+    sealer: Arc<Sealer>,
+    fetcher: Arc<ChunkFetcher>,
+    repairs: Arc<Semaphore>,
+    /// The chunks that wait for repair.
+    pub damage: Damage,
+    /// New damage was found.
+    pub found: Notify,
+}
+
+impl BlobRepair {
+    pub(crate) fn new(
+        disk: Arc<dyn Disk>,
+        store: Store,
+        blobs: Arc<LocalBlobs>,
+        sealer: Arc<Sealer>,
+        fetcher: Arc<ChunkFetcher>,
+        repairs: Arc<Semaphore>,
+    ) -> Self {
+        Self {
+            damage: Damage::default(),
+            found: Notify::default(),
+            disk,
+            store,
+            blobs,
+            sealer,
+            fetcher,
+            repairs,
+        }
+    }
+
+    /// Mends what could not be mended when it was found, in this life or an earlier one.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let mut kept = self.load_damage().await;
+        loop {
+            let (mut pause, mut looked) = (AGAIN, None);
+            loop {
+                if self.store.failed().is_some() {
+                    return;
+                }
+                let known: Vec<_> = self
+                    .damage
+                    .chunks
+                    .lock()
+                    .iter()
+                    .map(|((_, index), body)| (body.clone(), *index))
+                    .collect();
+                let looks = looked.is_none_or(|at: Instant| at.elapsed() >= LOOK_AGAIN);
+                if looks {
+                    looked = Some(Instant::now());
+                }
+                let mend = |(body, index)| {
+                    let this = self.clone();
+                    async move { this.mend_chunk(&body, index, looks).await }
+                };
+                let mends = stream::iter(known).map(mend).buffer_unordered(MENDED_AT_A_TIME);
+                let is_any = mends.fold(false, async |any, one| any | one).await;
+                self.keep_damage(&mut kept).await;
+                if kept.is_empty() && self.damage.is_nothing() {
+                    break;
+                }
+                pause = if is_any { AGAIN } else { (2 * pause).min(AGAIN_MAX) };
+                sleep(pause).await;
+            }
+            self.damage.remains.notified().await;
+        }
+    }
+
+    /// Reads a chunk that nobody asks for, and mends it if it is damaged. Answers how long the disk took, and what it
+    /// gave before anything was mended.
+    pub async fn check_chunk(
+        self: &Arc<Self>,
+        body: &LargeBody,
+        index: u64,
+    ) -> (Duration, Result<(), UploadError>) {
+        let began = Instant::now();
+        let read = self.blobs.files.read_from_disk(body, index).await.map(drop);
+        let took = began.elapsed();
+        match &read {
+            Ok(()) => {}
+            Err(error @ (UploadError::Absent | UploadError::Damaged(_))) => {
+                if self.blobs.names(body).await {
+                    sometimes!("a scrub finds damaged bytes");
+                    self.note_damage(body, index, error);
+                    if !self.mend_chunk(body, index, false).await {
+                        self.damage.remains.notify_one();
+                    }
+                }
+            }
+            Err(error) => drop(self.blobs.judged(error.clone())),
+        }
+        (took, read)
+    }
+
+    /// The same for what the file says of its owner. Answers whether that is known to be right now.
+    pub async fn check_end(&self, body: &LargeBody) -> bool {
+        let _claim = self.blobs.claim_of(body.upload).write_owned().await;
+        if !self.blobs.names(body).await {
+            return false;
+        }
+        let checked = self.blobs.files.mend_end(body).await.map_err(|error| self.blobs.judged(error));
+        sometimes!(matches!(checked, Ok(true)), "a scrub mends what says whose an upload's bytes are");
+        checked.is_ok()
+    }
+
+    /// Whether the own replica's record is known to name other bytes by now, or none.
+    pub async fn is_replaced(&self, body: &LargeBody) -> bool {
+        self.blobs.body_of(&body.name).await.is_ok_and(|named| named.as_ref() != Some(body))
+    }
+
+    /// Somebody has asked for a chunk that is damaged here.
+    pub(crate) fn on_damaged(self: &Arc<Self>, body: LargeBody, index: u64, error: &UploadError) {
+        if !self.note_damage(&body, index, error) {
+            return;
+        }
+        let Ok(permit) = self.repairs.clone().try_acquire_owned() else {
+            return self.damage.remains.notify_one();
+        };
+        let this = self.clone();
+        tasks::spawn(async move {
+            if !this.mend_chunk(&body, index, false).await {
+                this.damage.remains.notify_one();
+            }
+            drop(permit);
+        });
+    }
+
+    /// Whether it is news.
+    fn note_damage(&self, body: &LargeBody, index: u64, error: &UploadError) -> bool {
+        let is_news = self.damage.add(body, index);
+        if is_news {
+            sometimes!("a replica finds its own bytes of a large object damaged");
+            self.store.count_damage();
+            tracing::error!(name = %body.name, chunk = index, %error, "the bytes of a large object are damaged: they are fetched anew");
+            // The others are told.
+            self.found.notify_one();
+        }
+        is_news
+    }
+
+    /// Replaces a chunk that is damaged here by another replica's. `looks`: where nobody has it, the own one is read
+    /// again. Answers whether nothing is wrong with it any more.
+    async fn mend_chunk(self: &Arc<Self>, body: &LargeBody, index: u64, looks: bool) -> bool {
+        // Whoever has it may be restoring the whole file.
+        let Ok(_claim) = self.blobs.claim_of(body.upload).try_write_owned() else { return false };
+        match self.blobs.body_of(&body.name).await {
+            Ok(named) if named.as_ref() == Some(body) => {}
+            Ok(_) => {
+                self.damage.forget(body.upload);
+                return true;
+            }
+            Err(_) => return false,
+        }
+        if let Some(good) = self.fetcher.fetch_chunk(body, index, true, Duration::ZERO).await {
+            let mended = match self.blobs.files.mend(body, index, good).await {
+                // The file itself is gone, or a part of it.
+                Err(UploadError::Absent) => {
+                    let restored = self.sealer.restore(body, true).await;
+                    if restored.is_ok() {
+                        self.blobs.on_named(body).await;
+                        self.damage.forget(body.upload);
+                    }
+                    restored
+                }
+                mended => mended,
+            };
+            if let Err(error) = mended {
+                drop(self.blobs.judged(error));
+                return false;
+            }
+            sometimes!("a damaged chunk is replaced by another replica's");
+        } else if !looks || self.blobs.files.read(body, index).await.is_err() {
+            return false;
+        }
+        self.damage.chunks.lock().remove(&(body.upload, index));
+        true
+    }
+
+    /// What an earlier life could not mend. Answers the file's text.
+    async fn load_damage(&self) -> String {
+        let disk = self.disk.clone();
+        let text = self.store.ask_aside(move |_| checked_file::read(&*disk, FILE, FILE_BYTES_MAX)).await;
+        // Best effort: without it the next scrub finds the same.
+        let text = text.ok().and_then(Result::ok).flatten().unwrap_or_default();
+        let known: Vec<(String, String, u64)> = serde_json::from_str(&text).unwrap_or_default();
+        for (bucket, key, index) in known {
+            if let Ok(name) = ObjectName::new(&bucket, &key)
+                && let Ok(Some(body)) = self.blobs.body_of(&name).await
+                && index < body.shape().chunks()
+            {
+                self.damage.add(&body, index);
+            }
+        }
+        text
+    }
+
+    /// Writes down what is known, if that is not `kept`.
+    async fn keep_damage(&self, kept: &mut String) {
+        let text = {
+            let chunks = self.damage.chunks.lock();
+            let known: Vec<_> = chunks
+                .iter()
+                .map(|((_, index), body)| (body.name.bucket.as_str(), body.name.key.as_str(), index))
+                .collect();
+            if known.is_empty() { String::new() } else { serde_json::to_string(&known).expect("it is text") }
+        };
+        if text != *kept {
+            let (disk, written) = (self.disk.clone(), text.clone());
+            match self.store.ask_aside(move |_| checked_file::write(&*disk, FILE, &written)).await {
+                Ok(Ok(())) => *kept = text,
+                Ok(Err(error)) => tracing::warn!(%error, "what is damaged could not be written down"),
+                Err(_) => {}
+            }
+        }
+    }
+}

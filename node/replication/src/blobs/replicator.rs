@@ -1,0 +1,204 @@
+//! Chunks of large objects, asked of any node: it has the key's replicas write, seal and read them.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::{ChunkHasher, Hash};
+use holdfast_core::ids::{NodeId, ObjectName, UploadId};
+use holdfast_core::sometimes;
+use holdfast_core::upload::held_by_majority;
+use holdfast_proto::v1;
+use holdfast_proto::v1::peer_reply::Body as Reply;
+use holdfast_proto::v1::peer_request::Body as Ask;
+use node_cluster::peer::LinkError;
+use node_cluster::{Cluster, no_layout};
+use node_storage::{LargeBody, Proved};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, sleep};
+
+use crate::blobs::asking::ask_majority;
+use crate::blobs::fetcher::{ChunkFetcher, Lacks};
+use crate::blobs::server::{Asker, BlobServer};
+use crate::blobs::{Asked, RETRY_PAUSE, RETRY_PAUSE_MAX};
+
+/// Once a majority has told what it has, the others are waited for so long.
+const LIST_PATIENCE: Duration = Duration::from_millis(500);
+
+/// A chunk that comes in.
+#[derive(Clone, Debug)]
+pub struct NewChunk {
+    /// Its place in the object, in MiB.
+    pub index: u64,
+    /// 1 MiB at most, which was checked.
+    pub bytes: bytes::Bytes,
+    /// The value of its subtree, which came with it. `None`: made here.
+    pub hash: Option<Hash>,
+}
+
+/// Chunks that this node's clients have sent and its own disk has not taken yet: as many as for another node.
+const OWN_WRITES_MAX: usize = 64;
+
+/// Writes, seals and reads chunks on a quorum of their key's replicas.
+pub struct BlobReplicator {
+    cluster: Arc<Cluster>,
+    server: Arc<BlobServer>,
+    fetcher: Arc<ChunkFetcher>,
+    /// Bounds the memory of chunks that wait for the own disk.
+    own_writes: Arc<Semaphore>,
+}
+
+impl BlobReplicator {
+    pub(crate) fn new(cluster: Arc<Cluster>, server: Arc<BlobServer>, fetcher: Arc<ChunkFetcher>) -> Self {
+        Self { own_writes: Arc::new(Semaphore::new(OWN_WRITES_MAX)), cluster, server, fetcher }
+    }
+
+    /// Takes in one chunk of an upload: a majority of the key's replicas has it then, not yet durably. Its hash.
+    pub async fn write_chunk(
+        &self,
+        name: ObjectName,
+        upload: UploadId,
+        chunk: NewChunk,
+        deadline: Instant,
+    ) -> Result<Hash, Error> {
+        let NewChunk { index, bytes, hash } = chunk;
+        let hash = hash.unwrap_or_else(|| ChunkHasher::new(index).update(&bytes).finish(false));
+        let ask = Ask::WriteChunk(v1::WriteChunkRequest {
+            bucket: name.bucket.as_str().to_owned(),
+            key: name.key.as_str().to_owned(),
+            upload: upload.to_bytes().to_vec().into(),
+            index,
+            hash: hash.to_vec().into(),
+            body: bytes,
+        });
+        self.ask_majority(&name, &ask, deadline).await?;
+        Ok(hash)
+    }
+
+    /// The chunks of an upload that a majority has.
+    pub async fn uploaded(
+        &self,
+        name: ObjectName,
+        upload: UploadId,
+        deadline: Instant,
+    ) -> Result<Vec<Range<u64>>, Error> {
+        let upload = upload.to_bytes().to_vec().into();
+        let ask = Ask::ListChunks(v1::ListChunksRequest { upload, ..v1::ListChunksRequest::default() });
+        // What two of three have, no two of them need show: all are heard, if they answer soon.
+        let replies = self.ask_replicas(&name, &ask, LIST_PATIENCE, deadline).await?;
+        let held = replies.into_iter().filter_map(|(node, reply)| {
+            let Reply::ListChunks(list) = reply else { return None };
+            let ranges = list.chunks.iter().map(|range| range.first..range.first.saturating_add(range.count));
+            Some((node, ranges.collect()))
+        });
+        let view = self.cluster.view().ok_or_else(no_layout)?;
+        Ok(held_by_majority(view.quorum(name.partition()), &held.collect()))
+    }
+
+    /// Gives an upload's space back, unless it has become an object.
+    pub async fn abort(&self, name: ObjectName, upload: UploadId, deadline: Instant) -> Result<(), Error> {
+        let upload = upload.to_bytes().to_vec().into();
+        let ask = Ask::Abort(v1::AbortRequest { upload, ..v1::AbortRequest::default() });
+        self.ask_majority(&name, &ask, deadline).await.map(drop)
+    }
+
+    /// Makes a body durable on a majority of its key's replicas: before any record names it.
+    pub async fn seal_everywhere(&self, body: &LargeBody, deadline: Instant) -> Result<(), Error> {
+        let ask = Ask::Seal(v1::Seal {
+            bucket: body.name.bucket.as_str().to_owned(),
+            key: body.name.key.as_str().to_owned(),
+            upload: body.upload.to_bytes().to_vec().into(),
+            size: body.size,
+            hash: body.hash.to_vec().into(),
+        });
+        self.ask_majority(&body.name, &ask, deadline).await.map(drop)
+    }
+
+    /// Has the replicas of a key do something about its bytes: at least a majority has when this ends well. The others
+    /// are asked too, and not waited for.
+    async fn ask_majority(
+        &self,
+        name: &ObjectName,
+        ask: &Ask,
+        deadline: Instant,
+    ) -> Result<Vec<(NodeId, Reply)>, Error> {
+        self.ask_replicas(name, ask, Duration::ZERO, deadline).await
+    }
+
+    /// The same, waiting so long for the others.
+    async fn ask_replicas(
+        &self,
+        name: &ObjectName,
+        ask: &Ask,
+        patience: Duration,
+        deadline: Instant,
+    ) -> Result<Vec<(NodeId, Reply)>, Error> {
+        let quorum = || Ok(self.cluster.view().ok_or_else(no_layout)?.quorum(name.partition()).clone());
+        let ask = |node| {
+            let asked = self.ask_replica(node, ask.clone());
+            async move { asked.await.unwrap_or(Err(LinkError)) }
+        };
+        ask_majority(quorum, ask, patience, deadline).await
+    }
+
+    /// Asks a replica, perhaps the own one, about bytes. It carries on when nobody waits for its answer any more.
+    fn ask_replica(&self, node: NodeId, ask: Ask) -> Asked {
+        if node != self.cluster.me {
+            return self.fetcher.ask_peer(node, ask);
+        }
+        let (sender, receiver) = oneshot::channel();
+        let is_chunk = matches!(ask, Ask::WriteChunk(_));
+        let turn = is_chunk.then(|| self.own_writes.clone().try_acquire_owned());
+        if !matches!(turn, Some(Err(_))) {
+            self.server.on_bytes(Asker::Me, ask, move |reply| {
+                drop(turn);
+                drop(sender.send(Ok(reply)));
+            });
+        }
+        receiver
+    }
+
+    /// One chunk, verified, from whichever replica has it.
+    pub async fn read_chunk(&self, body: &LargeBody, index: u64, deadline: Instant) -> Result<Proved, Error> {
+        if index >= body.shape().chunks() {
+            return Err(Error::new(Code::Range(body.size), "the object has no such chunk"));
+        }
+        let mut pause = RETRY_PAUSE;
+        loop {
+            let view = self.cluster.view().ok_or_else(no_layout)?;
+            let quorum = view.quorum(body.name.partition());
+            let here = Some(self.cluster.me).filter(|me| quorum.contains(*me));
+            let order = here.into_iter().chain(self.fetcher.chunk_order(&view, quorum)).collect();
+            let is_good = |chunk: &Proved| {
+                let is_proved = body.is_proved(index, chunk);
+                sometimes!(!is_proved, "a node is sent a chunk that is not the object's");
+                is_proved
+            };
+            let lacks = match self
+                .fetcher
+                .chunk_from(&|node, ask| self.ask_replica(node, ask), order, body, index, is_good, deadline)
+                .await
+            {
+                Ok(chunk) => return Ok(chunk),
+                Err(Lacks { nodes, .. }) => nodes,
+            };
+            if quorum.is_majority(|node| lacks.contains(&node)) {
+                return Err(gone());
+            }
+            if Instant::now() + pause >= deadline {
+                return Err(Error::new(
+                    Code::Unavailable,
+                    "no replica has good bytes of this chunk, or answers",
+                ));
+            }
+            sleep(pause).await;
+            pause = (2 * pause).min(RETRY_PAUSE_MAX);
+        }
+    }
+}
+
+/// The refusal of bytes that nobody has any more.
+fn gone() -> Error {
+    Error::new(Code::NotFound, "these bytes are gone: the object was replaced or deleted, get it again")
+}

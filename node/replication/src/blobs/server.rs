@@ -1,0 +1,219 @@
+//! What a replica answers when it is asked about the bytes of large objects.
+
+use std::iter;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::hash_tree::HashTree;
+use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::sometimes;
+use holdfast_core::upload::ranges;
+use holdfast_proto::convert::hash_from_slice;
+use holdfast_proto::v1;
+use holdfast_proto::v1::peer_reply::Body as Reply;
+use holdfast_proto::v1::peer_request::Body as Ask;
+use node_env::tasks;
+use node_storage::store::Store;
+use node_storage::uploads::UploadError;
+use node_storage::{LargeBody, Proved};
+
+use crate::blobs::aborted::Aborted;
+use crate::blobs::fetcher::ChunkFetcher;
+use crate::blobs::local::LocalBlobs;
+use crate::blobs::repair::BlobRepair;
+use crate::blobs::sealer::{Fetching, Sealer};
+
+/// A sealed upload that its client gives up stays so long: the record that names it may be on its way.
+const SEALED_FOR: Duration = Duration::from_secs(120);
+/// What no record names yet its client can send again.
+const UNNAMED_PATIENCE: Duration = Duration::from_millis(500);
+
+/// Who asks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Asker {
+    /// This node, for a client of its own.
+    Me,
+    Peer,
+}
+
+/// Answers requests about the chunks on this replica.
+pub(crate) struct BlobServer {
+    store: Store,
+    blobs: Arc<LocalBlobs>,
+    sealer: Arc<Sealer>,
+    fetcher: Arc<ChunkFetcher>,
+    blob_repair: Arc<BlobRepair>,
+    aborted: Aborted,
+}
+
+impl BlobServer {
+    pub(crate) fn new(
+        store: Store,
+        blobs: Arc<LocalBlobs>,
+        sealer: Arc<Sealer>,
+        fetcher: Arc<ChunkFetcher>,
+        blob_repair: Arc<BlobRepair>,
+    ) -> Self {
+        Self { aborted: Aborted::default(), store, blobs, sealer, fetcher, blob_repair }
+    }
+
+    /// Answers in a task of its own.
+    pub(crate) fn on_bytes(
+        self: &Arc<Self>,
+        asker: Asker,
+        ask: Ask,
+        reply: impl FnOnce(Reply) + Send + 'static,
+    ) {
+        let this = self.clone();
+        tasks::spawn(async move {
+            let answer = match ask {
+                Ask::WriteChunk(asked) => this.on_write_chunk(asker, asked).await,
+                Ask::ListChunks(asked) => this.on_list_chunks(&asked).await,
+                Ask::ReadChunk(asked) => this.on_read_chunk(&asked).await,
+                Ask::Abort(asked) => this.on_abort(&asked).await,
+                Ask::Seal(asked) => this.on_seal(&asked).await,
+                _ => Err(Invalid::new("this is no question about bytes").into()),
+            };
+            reply(answer.unwrap_or_else(|error| Reply::Error((&error).into())));
+        });
+    }
+
+    async fn on_write_chunk(&self, asker: Asker, asked: v1::WriteChunkRequest) -> Result<Reply, Error> {
+        let id = UploadId::from_slice(&asked.upload)?;
+        let expected = (!asked.hash.is_empty()).then(|| hash_from_slice(&asked.hash)).transpose()?;
+        let _claim = self.blobs.claim_of(id).read_owned().await;
+        if self.blobs.size_of_object(id).await.is_some() {
+            sometimes!("a chunk comes when its upload has become an object");
+            return Err(Error::new(Code::Invalid, "the upload is complete: begin another"));
+        }
+        if !self.store.has_room_for_files() {
+            sometimes!("a chunk comes to a node whose disk is nearly full");
+            return Err(UploadError::DiskFull.into());
+        }
+        self.blobs.on_used(id);
+        let hash = self.blobs.files.write(id, asked.index, asked.body, expected).await;
+        self.blobs.on_used(id);
+        self.hurry_if_aborted(id);
+        if matches!(hash, Err(UploadError::Corrupt(_))) {
+            self.fetcher.wrong_chunks.inc();
+        }
+        let hash = hash.map_err(|error| self.blobs.judged(error))?;
+        // Who has no topology reads where it has written. Older nodes do not say whose chunk it is.
+        if let (Asker::Peer, Ok(name)) = (asker, ObjectName::new(&asked.bucket, &asked.key)) {
+            self.sealer.uncache_unless_home(&name, id, asked.index);
+        }
+        Ok(Reply::WriteChunk(v1::WriteChunkResponse { hash: hash.to_vec().into() }))
+    }
+
+    async fn on_list_chunks(&self, asked: &v1::ListChunksRequest) -> Result<Reply, Error> {
+        let id = UploadId::from_slice(&asked.upload)?;
+        let _claim = self.blobs.claim_of(id).read_owned().await;
+        self.aborted.on_listed(id);
+        let chunks = match self.blobs.size_of_object(id).await {
+            Some(size) => iter::once(0..HashTree::new(size).chunks()).collect(),
+            None => match self.blobs.files.chunks(id).await {
+                Err(UploadError::Absent) => Vec::new(),
+                chunks => {
+                    let chunks = chunks.map_err(|error| self.blobs.judged(error))?;
+                    // Whoever asks goes on with it: what it counts on stays.
+                    self.blobs.on_used(id);
+                    ranges(chunks.into_iter().map(|(index, _)| index))
+                }
+            },
+        };
+        let chunks = chunks.into_iter().map(|range| v1::list_chunks_response::Range {
+            first: range.start,
+            count: range.end - range.start,
+        });
+        Ok(Reply::ListChunks(v1::ListChunksResponse { chunks: chunks.collect() }))
+    }
+
+    async fn on_seal(self: &Arc<Self>, asked: &v1::Seal) -> Result<Reply, Error> {
+        let name = (&*asked.bucket, &*asked.key);
+        let body = LargeBody::from_wire(name, &asked.upload, asked.size, &asked.hash)?;
+        let _claim = self.blobs.claim_of(body.upload).write_owned().await;
+        // Another try of the same put may have come as far as its record.
+        if !self.blobs.names(&body).await {
+            let sealed = self.seal_or_replace(&body).await;
+            self.hurry_if_aborted(body.upload);
+            sealed.map_err(|error| self.blobs.judged(error))?;
+        }
+        Ok(Reply::Seal(v1::SealReply {}))
+    }
+
+    /// A chunk that a loss of power has torn looks like any other, until all of them are not the object. Where another
+    /// replica has that, the mistake is here.
+    async fn seal_or_replace(self: &Arc<Self>, body: &LargeBody) -> Result<(), UploadError> {
+        let (files, id) = (&self.blobs.files, body.upload);
+        let fetching = Fetching { patience: UNNAMED_PATIENCE, is_copy: false, needs_proof: false };
+        let sealed = self.sealer.seal(body, fetching).await;
+        if sealed != Err(UploadError::Mismatch) || !files.is_unsealed(id) {
+            return sealed;
+        }
+        // A damaged file of an object looks the same.
+        let is_named = self.blobs.is_named(id, files.footer(id).await?.as_ref()).await;
+        if is_named || self.fetcher.fetch_chunk(body, 0, true, Duration::ZERO).await.is_none() {
+            return sealed;
+        }
+        tracing::warn!(name = %body.name, "an upload has other bytes here than elsewhere, and is fetched anew");
+        files.remove(id).await?;
+        self.sealer.seal(body, Fetching { needs_proof: true, ..fetching }).await
+    }
+
+    /// What comes late for an upload that was aborted is not refused: it may be of another try under the same id.
+    fn hurry_if_aborted(&self, id: UploadId) {
+        if self.aborted.contains(id) {
+            self.blobs.hurry(id, SEALED_FOR);
+        }
+    }
+
+    async fn on_abort(&self, asked: &v1::AbortRequest) -> Result<Reply, Error> {
+        let id = UploadId::from_slice(&asked.upload)?;
+        let _claim = self.blobs.claim_of(id).write_owned().await;
+        self.aborted.on_aborted(id);
+        match self.blobs.files.footer(id).await {
+            Err(UploadError::Absent) => {}
+            Ok(None) => {
+                sometimes!("a client gives up an upload that is not sealed");
+                self.blobs.files.remove(id).await.map_err(|error| self.blobs.judged(error))?;
+            }
+            // Its record may be on its way. It takes the place of none that comes in until then.
+            Ok(Some(_)) => {
+                sometimes!("a client gives up an upload that is sealed");
+                self.blobs.hurry(id, SEALED_FOR);
+                self.blobs.files.close(id);
+            }
+            Err(error) => return Err(self.blobs.judged(error)),
+        }
+        Ok(Reply::Abort(v1::AbortResponse {}))
+    }
+
+    async fn on_read_chunk(self: &Arc<Self>, asked: &v1::ReadChunkRequest) -> Result<Reply, Error> {
+        let name = (&*asked.bucket, &*asked.key);
+        let body = LargeBody::from_wire(name, &asked.upload, asked.size, &asked.hash)?;
+        self.blobs.on_read(body.upload);
+        let chunk = match self.blobs.files.read(&body, asked.index).await {
+            Ok(chunk) => return Ok(Reply::ReadChunk(chunk_to_wire(chunk))),
+            Err(error @ (UploadError::Absent | UploadError::Damaged(_))) if self.blobs.names(&body).await => {
+                self.blob_repair.on_damaged(body, asked.index, &error);
+                // Also where the file is missing: "not found" would say that the object is no more.
+                Err(UploadError::Damaged(asked.index))
+            }
+            // It is no object yet: the hash tree is not there.
+            Err(UploadError::Damaged(_))
+                if self.blobs.files.footer(body.upload).await.is_ok_and(|footer| footer.is_none()) =>
+            {
+                self.blobs.files.read_coming(body.upload, asked.index).await
+            }
+            Err(error) => Err(error),
+        };
+        let (bytes, hash) = chunk.map_err(|error| self.blobs.judged(error))?;
+        let hash = hash.to_vec().into();
+        Ok(Reply::ReadChunk(v1::ReadChunkResponse { proof: bytes::Bytes::new(), hash, body: bytes }))
+    }
+}
+
+fn chunk_to_wire(chunk: Proved) -> v1::ReadChunkResponse {
+    v1::ReadChunkResponse { proof: chunk.proof.concat().into(), hash: bytes::Bytes::new(), body: chunk.bytes }
+}

@@ -1,0 +1,194 @@
+//! CASPaxos with per-partition terms, and the replication of large objects' bytes. The decisions are in
+//! [`holdfast_core::register`]; the types here perform them on the store and the peer links.
+//!
+//! [`Replication::start`] builds each type from those before it, so none can call back into a later one.
+
+mod acceptor;
+mod audit;
+mod blobs;
+mod copies;
+mod forward;
+mod inventory;
+mod lister;
+mod mutation;
+mod pacer;
+mod peer_service;
+mod promise;
+mod proposer;
+mod quorum_reader;
+mod read_repair;
+mod reports;
+mod router;
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use node_cluster::Cluster;
+use node_env::pace::Pace;
+use node_env::{Env, Workers};
+use node_storage::store::Store;
+use node_storage::uploads::Uploads;
+use prometheus_client::metrics::counter::Counter;
+use tokio::sync::Semaphore;
+
+use crate::audit::Audit;
+use crate::blobs::fetcher::ChunkFetcher;
+use crate::blobs::sealer::Sealer;
+use crate::blobs::server::BlobServer;
+use crate::copies::CopyReader;
+use crate::read_repair::ReadRepair;
+
+pub use acceptor::{Acceptor, Tombstones};
+pub use blobs::local::LocalBlobs;
+pub use blobs::repair::{BlobRepair, Damage};
+pub use blobs::replicator::{BlobReplicator, NewChunk};
+pub use copies::{Held, copy_of};
+pub use inventory::digest_of;
+pub use lister::Lister;
+pub use mutation::{Deleted, Mutation, NewObject, OutcomeAnswer};
+pub use pacer::CopyPacer;
+pub use peer_service::PeerService;
+pub use promise::Promise;
+pub use proposer::{Leadership, Proposer};
+pub use quorum_reader::{Found, QuorumReader};
+pub use reports::{PeerReports, in_ms};
+pub use router::Router;
+
+/// Records and chunks under repair at a time.
+const REPAIRS_MAX: usize = 64;
+
+/// The parts that higher layers use. Dropping it stops their background tasks.
+#[allow(missing_docs, reason = "each field's type says what it is")]
+pub struct Replication {
+    pub acceptor: Arc<Acceptor>,
+    pub proposer: Arc<Proposer>,
+    pub router: Arc<Router>,
+    pub reader: Arc<QuorumReader>,
+    pub lister: Arc<Lister>,
+    pub replicator: BlobReplicator,
+    pub blobs: Arc<LocalBlobs>,
+    pub blob_repair: Arc<BlobRepair>,
+    pub pacer: Arc<CopyPacer>,
+    pub reports: Arc<PeerReports>,
+    pub peer_service: Arc<PeerService>,
+    /// Chunks that arrived with a wrong hash.
+    pub wrong_chunks: Counter,
+    repairs: Arc<Semaphore>,
+    _workers: Workers,
+}
+
+impl Replication {
+    /// `upload_expiry`: how long an abandoned upload is kept. `copy_rate`: the limit of background copying, in bytes
+    /// per second. Errors if the uploads folder cannot be made.
+    pub fn start(
+        env: &Env,
+        cluster: &Arc<Cluster>,
+        store: &Store,
+        upload_expiry: Duration,
+        copy_rate: Option<u64>,
+    ) -> io::Result<Self> {
+        let (cluster, store, audit) = (|| cluster.clone(), || store.clone(), || Audit(env.witness.clone()));
+        let (repairs, wrong_chunks) = (Arc::new(Semaphore::new(REPAIRS_MAX)), Counter::default());
+        let reports = Arc::new(PeerReports::new(cluster()));
+        let pacer = Arc::new(CopyPacer::new(cluster().me, reports.clone(), Pace::new(copy_rate)));
+
+        let blobs =
+            Arc::new(LocalBlobs::new(Uploads::open(env)?, store(), env.ambient.clone(), upload_expiry));
+        let fetcher = Arc::new(ChunkFetcher { cluster: cluster(), wrong_chunks: wrong_chunks.clone() });
+        let sealer = Arc::new(Sealer {
+            cluster: cluster(),
+            store: store(),
+            blobs: blobs.clone(),
+            fetcher: fetcher.clone(),
+            pacer: pacer.clone(),
+        });
+        let blob_repair = Arc::new(BlobRepair::new(
+            env.disk.clone(),
+            store(),
+            blobs.clone(),
+            sealer.clone(),
+            fetcher.clone(),
+            repairs.clone(),
+        ));
+        let server =
+            BlobServer::new(store(), blobs.clone(), sealer.clone(), fetcher.clone(), blob_repair.clone());
+        let server = Arc::new(server);
+        let replicator = BlobReplicator::new(cluster(), server.clone(), fetcher);
+
+        let acceptor = Arc::new(Acceptor {
+            cluster: cluster(),
+            store: store(),
+            blobs: blobs.clone(),
+            sealer,
+            pacer: pacer.clone(),
+            audit: audit(),
+        });
+        let proposer = Arc::new(Proposer::new(cluster(), store(), acceptor.clone(), audit()));
+        let copies = Arc::new(CopyReader { cluster: cluster(), store: store() });
+        let router = Arc::new(Router {
+            cluster: cluster(),
+            store: store(),
+            ambient: env.ambient.clone(),
+            proposer: proposer.clone(),
+            copies: copies.clone(),
+            audit: audit(),
+        });
+        let read_repair = Arc::new(ReadRepair {
+            cluster: cluster(),
+            store: store(),
+            copies: copies.clone(),
+            acceptor: acceptor.clone(),
+            repairs: repairs.clone(),
+        });
+        let reader = Arc::new(QuorumReader {
+            cluster: cluster(),
+            store: store(),
+            copies,
+            router: router.clone(),
+            read_repair,
+            audit: audit(),
+        });
+        let lister =
+            Arc::new(Lister { cluster: cluster(), store: store(), reader: reader.clone(), audit: audit() });
+        let peer_service = Arc::new(PeerService {
+            cluster: cluster(),
+            store: store(),
+            acceptor: acceptor.clone(),
+            proposer: proposer.clone(),
+            router: router.clone(),
+            reader: reader.clone(),
+            lister: lister.clone(),
+            server,
+        });
+
+        cluster().observe(&proposer, Proposer::on_layout);
+        cluster().observe(&pacer, CopyPacer::on_layout);
+        let mut workers = Workers::default();
+        workers.spawn(proposer.clone().run());
+        workers.spawn(blobs.clone().sweep());
+        workers.spawn(blobs.clone().follow_unnamed());
+        workers.spawn(blob_repair.clone().run());
+        Ok(Self {
+            acceptor,
+            proposer,
+            router,
+            reader,
+            lister,
+            replicator,
+            blobs,
+            blob_repair,
+            pacer,
+            reports,
+            peer_service,
+            wrong_chunks,
+            repairs,
+            _workers: workers,
+        })
+    }
+
+    /// How many records and chunks are under repair.
+    pub fn repairs(&self) -> usize {
+        REPAIRS_MAX - self.repairs.available_permits()
+    }
+}

@@ -1,0 +1,447 @@
+//! Finds the leader of a key and has it carry out a request: here, or on a peer. When there is no leader that answers,
+//! takes over, or has the next replica take over.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
+use holdfast_core::record::{BODY_BYTES_MAX, Record};
+use holdfast_core::register::{Answer, Attempt, Request};
+use holdfast_core::sometimes;
+use holdfast_proto::v1::peer_reply::Body as Reply;
+use holdfast_proto::v1::peer_request::Body as Ask;
+use node_cluster::{Cluster, ClusterView, no_layout};
+use node_env::Ambient;
+use node_storage::store::{Store, StoreError};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::audit::Audit;
+use crate::copies::CopyReader;
+use crate::forward;
+use crate::mutation::{Deleted, Mutation, NewObject, OutcomeAnswer};
+use crate::proposer::Proposer;
+
+/// How long a peer that should lead may take before the next replica is tried. Above a slow disk's fsync; a peer that
+/// is gone or hangs is noticed sooner, by its link.
+const FORWARD_PATIENCE: Duration = Duration::from_millis(400);
+/// The peer has less time for it than it is waited for: its own word tells whether it hangs, or is busy with others.
+const OWN_TIME: (u32, u32) = (7, 8);
+/// A body takes longer: it crosses to the leader, and from there to the others. So many bytes in a millisecond are
+/// little.
+const BODY_BYTES_PER_MS: u64 = 1000;
+/// How often a request is passed on at most: the asker, an outdated leader, its successor.
+const HOPS_MAX: u32 = 3;
+/// Pause between tries: doubles from the first to the second.
+const RETRY_PAUSE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+
+/// What a key's leader is asked.
+#[derive(Clone, Debug)]
+pub(crate) enum Operation {
+    Put {
+        op: OpId,
+        condition: Condition,
+        retry: bool,
+        object: NewObject,
+    },
+    Delete {
+        op: OpId,
+        condition: Condition,
+        retry: bool,
+    },
+    Outcome {
+        op: OpId,
+    },
+    Resolve {
+        head_only: bool,
+    },
+    /// Write the current record again.
+    Renew,
+}
+
+impl Operation {
+    /// How long a peer may take for it, with the body that comes or goes.
+    pub(crate) fn forward_patience(&self) -> Duration {
+        let body_bytes = match self {
+            Self::Put { object, .. } => object.body.len(),
+            Self::Resolve { head_only: false } | Self::Renew => BODY_BYTES_MAX,
+            Self::Delete { .. } | Self::Outcome { .. } | Self::Resolve { head_only: true } => 0,
+        };
+        FORWARD_PATIENCE + Duration::from_millis(body_bytes as u64 / BODY_BYTES_PER_MS)
+    }
+}
+
+/// What it ends with.
+#[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "nearly always a record, which a box would allocate for")]
+pub(crate) enum Done {
+    /// The record that was written or found, without history.
+    Record(Record),
+    Deleted(Deleted),
+    Outcome(OutcomeAnswer),
+    Renewed,
+}
+
+enum Target {
+    Here,
+    Peer(NodeId),
+    Nobody,
+}
+
+/// Takes each write to its partition's leader.
+pub struct Router {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) store: Store,
+    pub(crate) ambient: Arc<dyn Ambient>,
+    pub(crate) proposer: Arc<Proposer>,
+    pub(crate) copies: Arc<CopyReader>,
+    pub(crate) audit: Audit,
+}
+
+impl Router {
+    /// Writes an object. Answers the head of the new record.
+    pub async fn put(
+        &self,
+        name: &ObjectName,
+        mutation: Mutation,
+        object: NewObject,
+        deadline: Instant,
+    ) -> Result<Record, Error> {
+        let Mutation { op, condition, retry } = mutation;
+        match self.route(name, &Operation::Put { op, condition, retry, object }, 0, deadline).await? {
+            Done::Record(record) => Ok(record),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Writes a tombstone.
+    pub async fn delete(
+        &self,
+        name: &ObjectName,
+        mutation: Mutation,
+        deadline: Instant,
+    ) -> Result<Deleted, Error> {
+        let Mutation { op, condition, retry } = mutation;
+        match self.route(name, &Operation::Delete { op, condition, retry }, 0, deadline).await? {
+            Done::Deleted(deleted) => Ok(deleted),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Settles what became of `op`, fencing it if it has not taken effect.
+    pub async fn outcome(
+        &self,
+        name: &ObjectName,
+        op: OpId,
+        deadline: Instant,
+    ) -> Result<OutcomeAnswer, Error> {
+        match self.route(name, &Operation::Outcome { op }, 0, deadline).await? {
+            Done::Outcome(outcome) => Ok(outcome),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Writes the current record again, so that every replica gets it.
+    pub async fn renew(&self, name: &ObjectName, deadline: Instant) -> Result<(), Error> {
+        self.route(name, &Operation::Renew, 0, deadline).await.map(drop)
+    }
+
+    /// Carries the operation out, wherever its leader is.
+    pub(crate) async fn route(
+        &self,
+        name: &ObjectName,
+        operation: &Operation,
+        hops: u32,
+        deadline: Instant,
+    ) -> Result<Done, Error> {
+        let partition = name.partition();
+        let mut pause = RETRY_PAUSE.0;
+        let mut avoid = Vec::new();
+        let mut patience = operation.forward_patience();
+        // Many others wait for the same key.
+        let mut crowded = false;
+        let changes = matches!(operation, Operation::Put { .. } | Operation::Delete { .. });
+        // Whether a try with this op id may still be on its way somewhere.
+        let mut astray = false;
+        while Instant::now() < deadline {
+            let Some(view) = self.cluster.view() else { return Err(no_layout()) };
+            let ended = match self.target(&view, partition, &avoid, hops) {
+                Target::Here => self.lead_here(name, operation, astray, deadline).await,
+                Target::Peer(node) => {
+                    let limit = patience.min(deadline - Instant::now());
+                    let ask =
+                        forward::request(name, operation, astray, limit * OWN_TIME.0 / OWN_TIME.1, hops + 1);
+                    let Some(link) = self.cluster.peers.links.get(node) else { continue };
+                    match timeout(limit, link.ask(Ask::Forward(ask))).await {
+                        Ok(Ok(Reply::Forward(reply))) => {
+                            let done = forward::result(name, operation, reply);
+                            // It is stopping, or cannot lead: another one must. A replica that hears of an unknown
+                            // outcome would take over from one that is only busy; who is none asks the next.
+                            let is_guest = !view.quorum(partition).contains(self.cluster.me);
+                            let code = done.as_ref().err().map(|error| &error.code);
+                            if code == Some(&Code::Unavailable)
+                                || (is_guest && code == Some(&Code::OutcomeUnknown))
+                            {
+                                avoid.push(node);
+                            }
+                            done
+                        }
+                        Ok(Ok(Reply::Error(error))) => {
+                            // It has a defect, and may have done it.
+                            tracing::warn!(peer = %node, error.message, "a peer failed with what was passed on to it");
+                            avoid.push(node);
+                            Err(outcome_unknown())
+                        }
+                        Ok(Ok(_)) => Err(Error::new(Code::Internal, "a peer answered something else")),
+                        silent @ (Ok(Err(_)) | Err(_)) => {
+                            sometimes!(
+                                silent.is_err(),
+                                "a peer is too slow with a request that was passed on to it"
+                            );
+                            sometimes!(
+                                silent.is_ok(),
+                                "a peer is lost while it has a request that was passed on to it"
+                            );
+                            avoid.push(node);
+                            Err(Error::new(Code::OutcomeUnknown, "a peer did not answer"))
+                        }
+                    }
+                }
+                Target::Nobody => {
+                    sometimes!("no replica of a key can be reached to change it");
+                    Err(Error::new(Code::Unavailable, "no replica of the key can be reached"))
+                }
+            };
+            let error = match ended {
+                Ok(done) => {
+                    sometimes!(astray, "a request is carried out after it went astray");
+                    return Ok(done);
+                }
+                Err(error) => error,
+            };
+            match error.code {
+                Code::OutcomeUnknown => astray = true,
+                Code::Timeout => {
+                    sometimes!(
+                        hops == 0,
+                        "a request is passed on again to a leader that is busy with others"
+                    );
+                    crowded = true;
+                    patience *= 2;
+                    // At once: while it does not wait there, the key forgets more.
+                    continue;
+                }
+                Code::Unavailable => {}
+                // What refuses it like this speaks of this try alone: another one may wait on a peer.
+                Code::StaleOpId(_) | Code::Overloaded if astray && changes => return Err(outcome_unknown()),
+                _ => return Err(error),
+            }
+            if hops >= HOPS_MAX
+                && (self.proposer.leadership(partition).begun_elsewhere || !self.proposer.can_campaign())
+            {
+                // It cannot be passed on, and waits in vain: it may be the asker that leads, or must.
+                sometimes!("a request that was passed on too often is handed back");
+                return Err(if astray && changes { outcome_unknown() } else { error });
+            }
+            sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
+            pause = (pause * 2).min(RETRY_PAUSE.1);
+            if pause == RETRY_PAUSE.1 {
+                sometimes!(!avoid.is_empty(), "those that were too slow for a request are asked again");
+                // Everybody had a chance: those that were slow get another.
+                avoid.clear();
+            }
+        }
+        Err(if astray && changes {
+            outcome_unknown()
+        } else if crowded {
+            // Between nodes: whoever passed it on has more time, perhaps.
+            let code = if hops > 0 { Code::Timeout } else { Code::Overloaded };
+            Error::new(code, CROWDED)
+        } else {
+            Error::new(
+                Code::Unavailable,
+                "no majority of the key's replicas answered in time: check the nodes with `node cluster status`",
+            )
+        })
+    }
+
+    /// Whom to ask: the leader if it is known and answers, else the first replica in order that does.
+    fn target(&self, view: &ClusterView, partition: Partition, avoid: &[NodeId], hops: u32) -> Target {
+        let quorum = view.quorum(partition);
+        let usable = |node: NodeId| self.cluster.peers.links.is_healthy(node) && !avoid.contains(&node);
+        let here = quorum.contains(self.cluster.me) && !self.cluster.peers.is_leaving();
+        if here {
+            let known = self.proposer.leadership(partition);
+            if known.active || hops >= HOPS_MAX {
+                sometimes!(!known.active, "a request has been passed on so often that it stays");
+                return Target::Here;
+            }
+            let holder = known.highest.node;
+            if holder != self.cluster.me && quorum.contains(holder) && usable(holder) {
+                return Target::Peer(holder);
+            }
+            sometimes!(
+                holder != self.cluster.me && holder != NodeId(0),
+                "the leader of a key cannot be asked"
+            );
+        }
+        let can_lead = here && self.proposer.can_campaign();
+        for node in quorum.voters() {
+            if *node == self.cluster.me && can_lead {
+                return Target::Here;
+            }
+            if *node != self.cluster.me && usable(*node) && hops < HOPS_MAX {
+                return Target::Peer(*node);
+            }
+        }
+        Target::Nobody
+    }
+
+    /// Whether it is for want of room that no majority of a partition's voters takes a new object.
+    async fn is_full(&self, partition: Partition) -> bool {
+        let Some(view) = self.cluster.view() else { return false };
+        let quorum = view.quorum(partition);
+        let answers = |node| node == self.cluster.me || self.cluster.peers.links.is_healthy(node);
+        let is_full = |node| view.nodes.get(&node).is_some_and(|entry| entry.full);
+        if !quorum.is_majority(answers) || quorum.is_majority(|node| answers(node) && !is_full(node)) {
+            return false;
+        }
+        // What the registry says may be old, and is while it is away.
+        let ask = |node: &NodeId| {
+            let node = *node;
+            async move {
+                let is_full = if node == self.cluster.me {
+                    self.store.is_full()
+                } else {
+                    self.cluster.peers.census_of(node).await?.full
+                };
+                (!is_full).then_some(node)
+            }
+        };
+        let with_room = join_all(quorum.voters().iter().map(ask)).await;
+        !quorum.is_majority(|node| with_room.contains(&Some(node)))
+    }
+
+    async fn lead_here(
+        &self,
+        name: &ObjectName,
+        operation: &Operation,
+        astray: bool,
+        deadline: Instant,
+    ) -> Result<Done, Error> {
+        let unix_ms = self.ambient.unix_ms();
+        let is_full = match operation {
+            // The bytes of a large one are there already.
+            Operation::Put { object, .. } if object.upload.is_none() => self.is_full(name.partition()).await,
+            _ => false,
+        };
+        let request = match operation {
+            Operation::Put { op, retry, .. } if is_full => {
+                sometimes!("a put is refused because most of its key's replicas have no room");
+                if !retry && !astray {
+                    return Err(StoreError::DiskFull.into());
+                }
+                // An earlier try may have taken effect. If it has not, it never will.
+                Request::Outcome { op: *op, unix_ms }
+            }
+            Operation::Put { op, condition, retry, object } => Request::Put {
+                op: *op,
+                condition: *condition,
+                attempt: attempt(*retry || astray),
+                object: Arc::new(object.to_object(unix_ms)),
+            },
+            Operation::Delete { op, condition, retry } => Request::Delete {
+                op: *op,
+                condition: *condition,
+                attempt: attempt(*retry || astray),
+                unix_ms,
+            },
+            Operation::Outcome { op } => Request::Outcome { op: *op, unix_ms },
+            Operation::Resolve { .. } => Request::Resolve,
+            Operation::Renew => Request::Renew { unix_ms },
+        };
+        match self.proposer.lead(name, request, deadline).await {
+            Answer::Put { version, modified_unix_ms } => {
+                let Operation::Put { object, .. } = operation else { return Err(unexpected()) };
+                self.audit.tell_acknowledged(name, version);
+                Ok(Done::Record(object.to_head(version, modified_unix_ms.unwrap_or(unix_ms))))
+            }
+            Answer::Deleted { found, version } => Ok(Done::Deleted(Deleted { found, version })),
+            Answer::Committed(version) => {
+                self.audit.tell_acknowledged(name, version);
+                Ok(match operation {
+                    Operation::Put { object, .. } => Done::Record(object.to_head(version, unix_ms)),
+                    _ => Done::Outcome(OutcomeAnswer::Committed(version)),
+                })
+            }
+            Answer::Fenced => match operation {
+                Operation::Put { .. } => Err(StoreError::DiskFull.into()),
+                _ => Ok(Done::Outcome(OutcomeAnswer::Fenced)),
+            },
+            Answer::Forgotten => match operation {
+                Operation::Put { op, .. } => Err(refused(Code::StaleOpId(*op))),
+                _ => Ok(Done::Outcome(OutcomeAnswer::Unknown)),
+            },
+            Answer::Renewed => Ok(Done::Renewed),
+            Answer::Chosen(None) => Err(Error::not_found(None)),
+            Answer::Chosen(Some((ballot, head))) => {
+                let head_only = matches!(operation, Operation::Resolve { head_only: true });
+                if head.object().is_none() {
+                    return Err(Error::not_found(head.tombstone_version()));
+                }
+                if head_only || head.is_whole() {
+                    self.audit.tell_served(name, &head);
+                    return Ok(Done::Record(Record::clone(&head)));
+                }
+                match self.copies.fetch(name, ballot, deadline).await {
+                    Some(record) => {
+                        self.audit.tell_served(name, &record);
+                        Ok(Done::Record(record))
+                    }
+                    None => Err(Error::new(Code::Unavailable, "the object changed while it was read")),
+                }
+            }
+            Answer::ConditionFailed { object, tombstone } => {
+                Err(refused(Code::ConditionFailed(object)).with_tombstone(tombstone))
+            }
+            Answer::Refused(code) => Err(refused(code)),
+            Answer::NotLeader(highest) => {
+                self.cluster.note_term(name.partition(), highest);
+                Err(Error::new(Code::Unavailable, "another node took over"))
+            }
+            Answer::Unavailable => Err(Error::new(Code::Unavailable, "no majority of replicas answered")),
+            Answer::Crowded => Err(Error::new(Code::Timeout, CROWDED)),
+            Answer::OutcomeUnknown => Err(outcome_unknown()),
+        }
+    }
+}
+
+const CROWDED: &str = "too many others wait for the same key: wait and try again";
+
+fn attempt(again: bool) -> Attempt {
+    if again { Attempt::Again } else { Attempt::Only }
+}
+
+fn refused(code: Code) -> Error {
+    let message = match &code {
+        Code::ConditionFailed(Some(_)) => "the key has another version now: read it and decide again",
+        Code::ConditionFailed(None) => "the key has no object now: read it and decide again",
+        Code::StaleOpId(_) => "the op id is older than what the key remembers: take a fresh one",
+        Code::Fenced => "the operation was fenced and never took effect: start it anew with a fresh op id",
+        _ => "too many operations are waiting on this key or partition: wait and try again",
+    };
+    Error::new(code, message)
+}
+
+fn outcome_unknown() -> Error {
+    Error::new(
+        Code::OutcomeUnknown,
+        "it may or may not have happened: ask Outcome with the same op id, or try again with it",
+    )
+}
+
+fn unexpected() -> Error {
+    Error::new(Code::Internal, "the leader answered something else than was asked")
+}

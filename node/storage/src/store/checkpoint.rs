@@ -1,0 +1,348 @@
+//! Checkpoints: moving a frozen generation from the log and memory to the checkpointed store.
+//!
+//! When one is due is a pure decision. It is carried out on a thread of its own, or on a task in the simulator.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_core::sometimes;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use node_env::{Blocking, Disk, real, settle, tasks};
+
+use super::base::{Base, CommitError, Upkeep};
+use super::memtable::Generation;
+use super::parts::Progress;
+use super::shared::{CheckpointPhase, Shared, count};
+use super::wal::Wal;
+
+/// When to begin a checkpoint.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CheckpointPolicy {
+    /// At this many bytes of log.
+    pub(super) log_bytes: u64,
+    /// From this many on, nothing more is taken until the checkpoint before has ended.
+    pub(super) log_bytes_max: u64,
+    /// When nothing was written for this long: an idle node holds nothing in memory and starts fast.
+    pub(super) quiet: Duration,
+}
+
+impl CheckpointPolicy {
+    /// Whether to begin one, given the active generation's log bytes and how long nothing was added to it.
+    pub(super) fn is_due(&self, active_log_bytes: u64, quiet: Duration) -> bool {
+        active_log_bytes > 0 && (active_log_bytes >= self.log_bytes || quiet >= self.quiet)
+    }
+
+    /// Whether the writer must wait for the running checkpoint before it takes more.
+    pub(super) fn must_wait(&self, active_log_bytes: u64) -> bool {
+        active_log_bytes >= self.log_bytes_max
+    }
+
+    /// How long a batch that has added so many bytes to the log should take at least, for the log's room to last while
+    /// the running checkpoint needs the time `left`: many batches wait a little, instead of one for all that time. Not while the log
+    /// is short: a checkpoint's first moments tell little of its speed.
+    pub(super) fn delay(&self, added_bytes: u64, active_log_bytes: u64, left: Duration) -> Duration {
+        if added_bytes == 0 || active_log_bytes < self.log_bytes / 4 {
+            return Duration::ZERO;
+        }
+        let room = self.log_bytes_max.saturating_sub(active_log_bytes);
+        left.mul_f64(added_bytes as f64 / (added_bytes + room) as f64)
+    }
+}
+
+/// One checkpoint to be written.
+pub(super) struct Job {
+    pub(super) frozen: Arc<Generation>,
+    /// The first log segment that is not in it.
+    pub(super) wal_first: u64,
+}
+
+/// Records in one piece of a checkpoint that found no room. Each may change a page of heads, one of bodies and one of
+/// their ends, 4 KiB each, and two of its range: up to 20 MiB, well below what a disk keeps free for checkpoints.
+const PIECE_RECORDS: usize = 1024;
+/// After so many that fit, one after the other, they grow: there may be room again.
+const PIECES_TO_GROW: usize = 32;
+
+/// How far a checkpoint has come that is written in pieces.
+struct Pieces {
+    /// Records in each.
+    records: usize,
+    /// Pieces of this size that have fitted.
+    fitted: usize,
+    /// The last key that is in redb's file. Empty: none.
+    written: Bytes,
+}
+
+impl Pieces {
+    fn new() -> Self {
+        Self { records: PIECE_RECORDS, fitted: 0, written: Bytes::new() }
+    }
+
+    /// One has fitted, up to this key.
+    fn fit(&mut self, written: Bytes) {
+        self.written = written;
+        self.fitted += 1;
+        if self.fitted == PIECES_TO_GROW {
+            self.fitted = 0;
+            self.records = (2 * self.records).min(PIECE_RECORDS);
+        }
+    }
+
+    fn shrink(&mut self) {
+        self.fitted = 0;
+        self.records = (self.records / 2).max(1);
+    }
+}
+
+/// What becomes of a checkpoint that meets damage.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum OnDamage {
+    /// It ends the store: the next start mends it.
+    Fail,
+    /// There was no room to mend it, and there would be none at the next start: the log keeps what is new.
+    Keep,
+    /// The same, and it was met: no checkpoint can succeed any more.
+    Kept,
+}
+
+/// Writes checkpoints.
+pub(super) struct Checkpointer {
+    base: Base,
+    disk: Arc<dyn Disk>,
+    shared: Arc<Shared>,
+    on_damage: OnDamage,
+    /// Some: the frozen generation did not fit at once, or there was little room to begin with.
+    pieces: Option<Pieces>,
+}
+
+impl Checkpointer {
+    pub(super) fn new(base: Base, disk: Arc<dyn Disk>, shared: Arc<Shared>, on_damage: OnDamage) -> Self {
+        Self { base, disk, shared, on_damage, pieces: None }
+    }
+
+    /// Writes what it is given until nobody can ask any more.
+    async fn run_all(mut self, mut jobs: mpsc::UnboundedReceiver<Job>) {
+        while let Some(job) = jobs.recv().await {
+            self.run(&job).await;
+        }
+        let shared = Arc::clone(&self.shared);
+        // The file is closed before anybody is told.
+        drop(self);
+        shared.set_phase(CheckpointPhase::Ended);
+    }
+
+    async fn run(&mut self, job: &Job) {
+        let phase = match self.write(job).await {
+            Ok(phase) => phase,
+            Err(why) => {
+                self.shared.fail(&why);
+                CheckpointPhase::Failed
+            }
+        };
+        if phase == CheckpointPhase::Idle {
+            count(&self.shared.counters.checkpoints, 1);
+            // What stays is removed at the next start.
+            if let Err(error) = Wal::remove_before(&*self.disk, job.wal_first) {
+                tracing::warn!(%error, "an old log segment could not be removed");
+            }
+            settle(&*self.disk).await;
+        }
+        *self.shared.progress.lock() = None;
+        self.shared.set_phase(phase);
+    }
+
+    async fn write(&mut self, job: &Job) -> Result<CheckpointPhase, String> {
+        if self.on_damage == OnDamage::Kept {
+            return Ok(CheckpointPhase::Full);
+        }
+        {
+            let shared = Arc::clone(&self.shared);
+            let writing = shared.base_writing.lock();
+            match self.commit(job) {
+                Ok(()) => self.pieces = None,
+                Err(CommitError::Full) => {
+                    sometimes!("a checkpoint finds no room");
+                    count(&self.shared.counters.disk_full, 1);
+                    tracing::warn!("the disk is full: a checkpoint waits for room");
+                    match &mut self.pieces {
+                        Some(pieces) => pieces.shrink(),
+                        none => *none = Some(Pieces::new()),
+                    }
+                    count(&self.shared.counters.reopenings, 1);
+                    self.base
+                        .reopen()
+                        .map_err(|error| format!("opening it after a full disk failed: {error}"))?;
+                    self.publish(CheckpointPhase::Full)?;
+                    return Ok(CheckpointPhase::Full);
+                }
+                Err(CommitError::Damaged(why)) if self.on_damage == OnDamage::Keep => {
+                    tracing::error!(
+                        why,
+                        "records are damaged, and there was no room to mend them: new ones stay in the log, \
+                         and are refused once that is full. Make room and start the node again"
+                    );
+                    // redb has taken back what it had begun. Nothing is written there any more, so readers go on.
+                    self.on_damage = OnDamage::Kept;
+                    return Ok(CheckpointPhase::Full);
+                }
+                Err(CommitError::Damaged(why)) => {
+                    self.shared.on_damage(&why);
+                    return Err(why);
+                }
+                Err(CommitError::Failed(why)) => return Err(why),
+            }
+            drop(writing);
+        }
+        settle(&*self.disk).await;
+        self.publish(CheckpointPhase::Idle)?;
+        Ok(CheckpointPhase::Idle)
+    }
+
+    /// Writes what is frozen: at once, or in pieces where that has found no room, or there is little.
+    ///
+    /// redb copies each page that it changes, and frees the old ones: scattered deletes need more room at once than
+    /// they take in the log. Until the last piece the log stays in force, and so does what is frozen: a crash has all
+    /// of it replayed over the pieces, and readers look there first.
+    fn commit(&mut self, job: &Job) -> Result<(), CommitError> {
+        // redb's file does not shrink: all at once would take the reserve for good, and new objects stay refused.
+        if self.pieces.is_none() && !self.shared.look_for_room() {
+            self.pieces = Some(Pieces::new());
+        }
+        while let Some(Pieces { records: limit, written, .. }) = &self.pieces {
+            // What a commit has freed can be used from the second one after it on.
+            self.commit_some(&Generation::default(), None)?;
+            let records = job.frozen.records_after(written, *limit);
+            let last = records.last_key_value().map(|(key, _)| key.clone());
+            let mut piece = Generation { records, ..Generation::default() };
+            let Some(last) = last.filter(|_| piece.records.len() == *limit) else {
+                piece.promises.clone_from(&job.frozen.promises);
+                piece.purges.clone_from(&job.frozen.purges);
+                sometimes!("a checkpoint that found no room is written in pieces");
+                return self.commit_some(&piece, Some(job.wal_first));
+            };
+            self.commit_some(&piece, None)?;
+            if let Some(pieces) = &mut self.pieces {
+                pieces.fit(last);
+            }
+            // The snapshot before this one holds on to the pages that were freed.
+            self.publish(CheckpointPhase::Running).map_err(CommitError::Failed)?;
+        }
+        self.commit_some(&job.frozen, Some(job.wal_first))
+    }
+
+    fn commit_some(&self, some: &Generation, wal_first: Option<u64>) -> Result<(), CommitError> {
+        let given_back = &self.shared.given_back;
+        let is_at_ease = self.pieces.is_none() && self.on_damage == OnDamage::Fail;
+        let upkeep = if is_at_ease { Upkeep::Now } else { Upkeep::Later };
+        let (began, all) = (Instant::now(), some.records.len());
+        let on_part = |done| *self.shared.progress.lock() = Some(Progress { began, done, all });
+        let after = self.base.commit(some, wal_first, given_back.load(Ordering::Relaxed), upkeep, on_part)?;
+        given_back.store(after, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Shows readers what is in the file now; once a checkpoint has ended, the frozen generation goes.
+    fn publish(&self, phase: CheckpointPhase) -> Result<(), String> {
+        let snapshot = Arc::new(self.base.snapshot().map_err(|error| error.to_string())?);
+        // Dropped after the lock: freeing a generation takes a while.
+        let (_old_base, _frozen) = {
+            let mut published = self.shared.published.write();
+            let old = std::mem::replace(&mut published.base, snapshot);
+            let frozen = if phase == CheckpointPhase::Idle { published.memtable.frozen.take() } else { None };
+            (old, frozen)
+        };
+        Ok(())
+    }
+}
+
+/// Where checkpoints are asked for.
+pub(super) struct Checkpoints(mpsc::UnboundedSender<Job>);
+
+impl Checkpoints {
+    /// Starts what writes them. Within a tokio runtime.
+    pub(super) fn start(blocking: Blocking, checkpointer: Checkpointer) -> std::io::Result<Self> {
+        let (jobs, receiver) = mpsc::unbounded_channel::<Job>();
+        match blocking {
+            Blocking::InPlace => {
+                tasks::spawn(checkpointer.run_all(receiver));
+            }
+            Blocking::Threads => {
+                let runtime = Handle::current();
+                real::spawn_thread("checkpoint", move || {
+                    let shared = Arc::clone(&checkpointer.shared);
+                    let work = || runtime.block_on(checkpointer.run_all(receiver));
+                    if catch_unwind(AssertUnwindSafe(work)).is_err() {
+                        shared.fail("a checkpoint panicked");
+                        shared.set_phase(CheckpointPhase::Ended);
+                    }
+                })?;
+            }
+        }
+        Ok(Self(jobs))
+    }
+
+    /// Starts one.
+    pub(super) fn begin(&self, shared: &Shared, job: Job) {
+        shared.set_phase(CheckpointPhase::Running);
+        if self.0.send(job).is_err() {
+            shared.fail("the checkpoint thread has ended");
+            shared.set_phase(CheckpointPhase::Ended);
+        }
+    }
+
+    /// Closes the checkpointed store.
+    pub(super) async fn end(self, shared: &Shared) {
+        drop(self.0);
+        shared.wait_while(|phase| phase != CheckpointPhase::Ended).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_is_due_by_size_or_by_quiet() {
+        let quiet = Duration::from_secs(5);
+        let policy = CheckpointPolicy { log_bytes: 100, log_bytes_max: 200, quiet };
+        let nearly = quiet - Duration::from_millis(1);
+        let due = [(0, quiet), (1, nearly), (1, quiet), (99, nearly), (100, Duration::ZERO)]
+            .map(|(log_bytes, quiet)| policy.is_due(log_bytes, quiet));
+        assert_eq!(due, [false, false, true, false, true]);
+        assert_eq!([199, 200].map(|log_bytes| policy.must_wait(log_bytes)), [false, true]);
+    }
+
+    #[test]
+    fn a_writer_that_is_faster_than_the_checkpoint_is_slowed_evenly_and_never_stopped() {
+        let policy = CheckpointPolicy { log_bytes: 1000, log_bytes_max: 2000, quiet: Duration::MAX };
+        let (mut left, mut active, mut longest) = (Duration::from_secs(10), 0, Duration::ZERO);
+        while !left.is_zero() {
+            assert!(!policy.must_wait(active), "{left:?} are left");
+            active += 10;
+            let took = policy.delay(10, active, left).max(Duration::from_millis(1));
+            (left, longest) = (left.saturating_sub(took), longest.max(took));
+        }
+        // It has used all the room there is.
+        assert_eq!(active, 2000);
+        assert!(longest < Duration::from_millis(60), "{longest:?}");
+        assert_eq!(policy.delay(0, 2000, Duration::from_secs(10)), Duration::ZERO);
+    }
+
+    #[test]
+    fn pieces_shrink_to_one_record_and_grow_again() {
+        let mut pieces = Pieces::new();
+        (0..20).for_each(|_| pieces.shrink());
+        assert_eq!(pieces.records, 1);
+        let mut fit = |times| {
+            (0..times).for_each(|_| pieces.fit(Bytes::new()));
+            pieces.records
+        };
+        assert_eq!([fit(PIECES_TO_GROW - 1), fit(1), fit(PIECES_TO_GROW)], [1, 2, 4]);
+        assert_eq!(fit(20 * PIECES_TO_GROW), PIECE_RECORDS);
+    }
+}

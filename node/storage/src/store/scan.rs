@@ -1,0 +1,384 @@
+//! Listing: the heads of one bucket in key order, tombstones included, merged from memory and redb.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_core::background::Amount;
+use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, Partition};
+use holdfast_core::listing;
+use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::register::Lost;
+use holdfast_core::register::compare::Listed;
+use holdfast_core::term::Ballot;
+use tokio::time::Instant;
+
+use super::error::StoreError;
+use super::format::{self};
+use super::memtable::{Entry, Held};
+use super::shared::Shared;
+use crate::LargeBody;
+use crate::name_of;
+
+/// Most heads of one page, whatever was asked: bounds the work of one call.
+pub const SCAN_ENTRIES_MAX: usize = 1000;
+
+/// Where a page starts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ScanStart<'a> {
+    /// At the first key with the prefix.
+    First,
+    /// At this key or the next one; not always UTF-8.
+    From(&'a [u8]),
+    /// After this key.
+    After(&'a str),
+    /// After every key that begins with this common prefix.
+    Past(&'a str),
+}
+
+/// Consecutive keys.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ScanPage {
+    /// In key order.
+    pub entries: Vec<listing::Entry>,
+    /// Nothing with the prefix follows the last entry.
+    pub complete: bool,
+}
+
+/// What is accepted for consecutive keys.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct BallotPage {
+    /// In the order of the stored keys.
+    pub entries: Vec<Listed>,
+    /// The key up to and with which it was looked; `None`: to the end.
+    pub reached: Option<Bytes>,
+}
+
+/// The stored keys that a page is of.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Span {
+    /// Inclusive. `start < end`.
+    pub(super) start: Vec<u8>,
+    /// Exclusive; `None`: the last.
+    end: Option<Vec<u8>>,
+    limit: usize,
+}
+
+impl Span {
+    /// `None`: there are none.
+    pub(super) fn new(bucket: &BucketName, prefix: &str, start: ScanStart<'_>, limit: usize) -> Option<Self> {
+        let whole = |key: &str| [bucket.as_str().as_bytes(), b"\0", key.as_bytes()].concat();
+        let prefix = whole(prefix);
+        let end = after_prefix(prefix.clone());
+        let start = match start {
+            ScanStart::First => prefix.clone(),
+            ScanStart::From(key) => [bucket.as_str().as_bytes(), b"\0", key].concat(),
+            // The smallest key after it is it and a zero byte.
+            ScanStart::After(key) => whole(key).into_iter().chain([0]).collect(),
+            ScanStart::Past(common) => after_prefix(whole(common))?,
+        };
+        let (start, limit) = (start.max(prefix), limit.clamp(1, SCAN_ENTRIES_MAX));
+        end.as_ref().is_none_or(|end| start < *end).then_some(Self { start, end, limit })
+    }
+
+    /// What follows a page of it. `None`: nothing.
+    pub(super) fn after(&self, page: &ScanPage) -> Option<Self> {
+        let last = page.entries.last().filter(|_| !page.complete)?;
+        let bucket = self.start.split_inclusive(|byte| *byte == 0).next()?;
+        let start = [bucket, last.key.as_str().as_bytes(), b"\0"].concat();
+        Some(Self { start, end: self.end.clone(), limit: self.limit })
+    }
+}
+
+pub(super) fn page(shared: &Shared, span: &Span) -> Result<ScanPage, StoreError> {
+    let (start, end, limit) = (&span.start, &span.end, span.limit);
+    // One more than asked, to know whether there is more.
+    let lost = shared.lost();
+    let rows = merged(shared, start, end.as_deref(), limit + 1)?;
+    let complete = rows.len() <= limit;
+    let reached = if complete { end.as_deref() } else { rows.last().map(|(key, _)| &key[..]) };
+    check_lost(lost.as_deref(), None, start, reached)?;
+    let entry = |(key, row): (Bytes, Row)| {
+        let (ballot, record) = format::decode_listed(&key, row.head())?;
+        let text = key.split(|byte| *byte == 0).nth(1).and_then(|text| std::str::from_utf8(text).ok());
+        let text = text.and_then(|text| ObjectKey::new(text).ok());
+        let text = text.ok_or_else(|| StoreError::Integrity("a stored key is not a key".to_owned()))?;
+        Ok(listing::Entry { key: text, ballot, record })
+    };
+    let mut entries = Vec::with_capacity(rows.len());
+    for row in rows.into_iter().take(limit) {
+        entries.push(shared.counted(entry(row))?);
+    }
+    Ok(ScanPage { entries, complete })
+}
+
+/// Rows that one call looks at most, of whatever partition they are: bounds the time that it takes.
+const ROWS_MAX: usize = 4096;
+
+/// What is accepted in some partitions, after the stored key `after`, up to and with `until` (`None`: to the last).
+/// What cannot be read is listed without its ballot. `despite_loss`: also where something is lost.
+pub(super) fn ballots(
+    shared: &Shared,
+    partitions: &PartitionSet,
+    after: &[u8],
+    until: Option<&[u8]>,
+    despite_loss: bool,
+) -> Result<BallotPage, StoreError> {
+    let past = |key: &[u8]| [key, b"\0"].concat();
+    let start = if after.is_empty() { Vec::new() } else { past(after) };
+    let end = until.map(past);
+    if end.as_ref().is_some_and(|end| start >= *end) {
+        return Ok(BallotPage { entries: Vec::new(), reached: None });
+    }
+    let lost = shared.lost();
+    let rows = merged(shared, &start, end.as_deref(), ROWS_MAX)?;
+    // A full page that ends with `until` is all that was asked for.
+    let last = rows.last().map(|(key, _)| key).filter(|key| rows.len() >= ROWS_MAX && until != Some(key));
+    let reached = last.cloned();
+    if !despite_loss {
+        check_lost(lost.as_deref(), Some(partitions), &start, reached.as_deref().or(end.as_deref()))?;
+    }
+    let of_these = rows.into_iter().filter(|(key, _)| partitions.contains(Partition::of_name(key)));
+    let entries = of_these.map(|(key, row)| {
+        let ballot = shared.counted(row.entry(&key)).ok().map(|entry| entry.ballot);
+        (key, ballot)
+    });
+    Ok(BallotPage { entries: entries.collect(), reached })
+}
+
+/// A key that was deleted.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Tombstone {
+    /// Which.
+    pub name: ObjectName,
+    /// What is accepted.
+    pub ballot: Ballot,
+    /// The highest operation in its history.
+    pub newest: OpId,
+}
+
+/// Tombstones among consecutive keys.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TombstonePage {
+    /// In the order of the stored keys.
+    pub entries: Vec<Tombstone>,
+    /// The key up to and with which it was looked; `None`: to the end.
+    pub reached: Option<Bytes>,
+}
+
+pub(super) fn tombstones(
+    shared: &Shared,
+    partitions: &PartitionSet,
+    after: &[u8],
+    until: OpId,
+) -> Result<TombstonePage, StoreError> {
+    let start = if after.is_empty() { Vec::new() } else { [after, b"\0"].concat() };
+    let rows = merged(shared, &start, None, ROWS_MAX)?;
+    let reached = if rows.len() < ROWS_MAX { None } else { rows.last().map(|(key, _)| key.clone()) };
+    let tombstone = |(key, row): (Bytes, Row)| {
+        if !partitions.contains(Partition::of_name(&key))
+            || !format::says_body(row.head(), format::Place::Inside)
+        {
+            return None;
+        }
+        // Damage is for those who want the record.
+        let (ballot, record) = format::decode_head(&key, row.head()).ok()?;
+        let newest = record.history.newest();
+        (record.object().is_none() && newest <= until).then_some(())?;
+        Some(Tombstone { name: name_of(&key)?, ballot, newest })
+    };
+    Ok(TombstonePage { entries: rows.into_iter().filter_map(tombstone).collect(), reached })
+}
+
+/// A stored key, and its head if that is whole.
+pub(super) type OneHead = (Bytes, Result<Entry, StoreError>);
+
+/// Every head there is, in the order of the stored keys, each checked for itself.
+pub(super) fn all(shared: &Shared) -> Result<Vec<OneHead>, StoreError> {
+    let rows = merged(shared, &[], None, usize::MAX)?;
+    Ok(rows.into_iter().map(|(key, row)| (key.clone(), row.entry(&key))).collect())
+}
+
+/// Before something is tried again later.
+const A_MOMENT: Duration = Duration::from_millis(10);
+/// Records that are checked in one go, and for how long: on a hard disk each may take some ms.
+const CHECKED_MAX: usize = 256;
+const CHECKED_FOR: Duration = Duration::from_millis(50);
+
+/// Consecutive records that were read again, and are whole.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Checked {
+    /// The stored key of the last.
+    pub reached: Bytes,
+    /// What was read.
+    pub amount: Amount,
+    /// The large bodies that they name, which were not.
+    pub bodies: Vec<LargeBody>,
+}
+
+pub(super) fn check_some(shared: &Shared, after: &[u8]) -> Result<Option<Checked>, StoreError> {
+    let base = Arc::clone(&shared.published.read().base);
+    let start = [after, b"\0"].concat();
+    shared.read_base(&base, |base| {
+        let rows = base.range(if after.is_empty() { after } else { &start }, None, CHECKED_MAX)?;
+        let (mut bodies, mut amount, mut reached) = (Vec::new(), Amount::default(), None);
+        let began = Instant::now();
+        for (key, head) in rows {
+            let entry = match format::says_body(&head, format::Place::Beside) {
+                true => {
+                    base.find(&key, true)?.ok_or(StoreError::Integrity("a record has vanished".to_owned()))?
+                }
+                false => Entry { ballot: format::check(&key, &head)?.ballot, head, body: None },
+            };
+            let record = format::decode_entry(&key, &entry, true)?;
+            bodies.extend(name_of(&key).and_then(|name| LargeBody::of(&name, record.object()?)));
+            let bytes = key.len() + entry.head.len() + entry.body.map_or(0, |body| body.len());
+            amount = amount + Amount::record(bytes as u64);
+            reached = Some(key);
+            if began.elapsed() >= CHECKED_FOR {
+                break;
+            }
+        }
+        Ok(reached.map(|reached| Checked { reached, amount, bodies }))
+    })
+}
+
+pub(super) fn check_seen(shared: &Shared, from: u64) -> Result<Option<u64>, StoreError> {
+    let checked = {
+        // A checkpoint that finds no room opens the file anew, and writes there past what the old one knows. Nobody
+        // waits for one here: other readers may be on the same thread.
+        let Some(_nobody_writes) = shared.base_writing.try_lock_for(A_MOMENT) else { return Ok(Some(from)) };
+        shared.check()?;
+        let base = Arc::clone(&shared.published.read().base);
+        base.check_seen(from)
+    };
+    let Some((next, is_damaged)) = checked else {
+        shared.seen_all();
+        return Ok(None);
+    };
+    match is_damaged {
+        Ok(false) => {}
+        Ok(true) => {
+            let what = "what was read or written before is not on the disk any more".to_owned();
+            return shared.counted(Err(StoreError::Integrity(what)));
+        }
+        Err(error) => {
+            // What memory has of it serves until the next start. To end now would help nobody.
+            tracing::error!(%error, "a part of the file of records cannot be read: nothing moves to this node until it can. Replace the disk, or start the node with --accept-loss");
+            shared.on_unreadable();
+        }
+    }
+    Ok(Some(next))
+}
+
+/// A replica does not tell what it holds of a range from which something of the partitions (`None`: of any) may be
+/// missing. `lost`: from before the look.
+fn check_lost(
+    lost: Option<&Lost>,
+    partitions: Option<&PartitionSet>,
+    start: &[u8],
+    end: Option<&[u8]>,
+) -> Result<(), StoreError> {
+    match lost {
+        Some(lost) if lost.meets(partitions.unwrap_or(&lost.partitions), start, end) => Err(StoreError::Lost),
+        _ => Ok(()),
+    }
+}
+
+enum Row {
+    Memory(Entry),
+    Stored(Bytes),
+}
+
+impl Row {
+    fn head(&self) -> &Bytes {
+        match self {
+            Self::Memory(entry) => &entry.head,
+            Self::Stored(head) => head,
+        }
+    }
+
+    fn entry(self, key: &[u8]) -> Result<Entry, StoreError> {
+        match self {
+            Self::Memory(entry) => Ok(entry),
+            Self::Stored(head) => Ok(Entry { ballot: format::check(key, &head)?.ballot, head, body: None }),
+        }
+    }
+}
+
+/// The first `limit` rows in the order of their keys, newer sources over older ones.
+fn merged(
+    shared: &Shared,
+    start: &[u8],
+    end: Option<&[u8]>,
+    limit: usize,
+) -> Result<Vec<(Bytes, Row)>, StoreError> {
+    let mut found = Vec::new();
+    let mut from = start.to_vec();
+    loop {
+        let rows = with_forgotten(shared, &from, end, limit)?;
+        let last = rows.last().filter(|_| rows.len() >= limit).map(|(key, _)| key.clone());
+        found.reserve(rows.len());
+        found.extend(rows.into_iter().filter_map(|(key, row)| Some((key, row?))));
+        match last {
+            // Where keys were forgotten, more must be looked at.
+            Some(last) if found.len() < limit => from = [&last[..], b"\0"].concat(),
+            _ => break,
+        }
+    }
+    found.truncate(limit);
+    Ok(found)
+}
+
+/// The same; `None`: the key holds nothing any more. Each source gives as many: enough even if it has all.
+fn with_forgotten(
+    shared: &Shared,
+    start: &[u8],
+    end: Option<&[u8]>,
+    limit: usize,
+) -> Result<Vec<(Bytes, Option<Row>)>, StoreError> {
+    let bounds = (Bound::Included(start), end.map_or(Bound::Unbounded, Bound::Excluded));
+    let copy = |(key, held): (&Bytes, &Held)| (key.clone(), held.clone());
+    let (active, frozen, base) = {
+        let published = shared.published.read();
+        let active: Vec<_> =
+            published.memtable.active.records.range::<[u8], _>(bounds).take(limit).map(copy).collect();
+        (active, published.memtable.frozen.clone(), Arc::clone(&published.base))
+    };
+    let stored = shared.read_base(&base, |base| base.range(start, end, limit))?;
+    // Memory has few of many keys: most of as many as that lie far behind the page.
+    let last = stored.last().filter(|_| stored.len() >= limit).map(|(key, _)| key.clone());
+    let is_within = |key: &Bytes| last.as_ref().is_none_or(|last| key <= last);
+    let mut newer = BTreeMap::new();
+    if let Some(frozen) = frozen {
+        let frozen = frozen.records.range::<[u8], _>(bounds).take(limit);
+        newer.extend(frozen.take_while(|(key, _)| is_within(key)).map(copy));
+    }
+    newer.extend(active.into_iter().take_while(|(key, _)| is_within(key)));
+    let mut rows = Vec::with_capacity(stored.len() + newer.len());
+    let mut stored = stored.into_iter().peekable();
+    let of_base = |(key, head)| (key, Some(Row::Stored(head)));
+    for (key, held) in newer {
+        while let Some(older) = stored.next_if(|(other, _)| *other < key) {
+            rows.push(of_base(older));
+        }
+        stored.next_if(|(other, _)| *other == key);
+        rows.push((key, held.map(Row::Memory)));
+    }
+    rows.extend(stored.map(of_base));
+    rows.truncate(limit);
+    Ok(rows)
+}
+
+/// The smallest byte string after all that begin with `prefix`. `None`: there is none.
+fn after_prefix(mut prefix: Vec<u8>) -> Option<Vec<u8>> {
+    while let Some(last) = prefix.pop() {
+        if last < u8::MAX {
+            prefix.push(last + 1);
+            return Some(prefix);
+        }
+    }
+    None
+}

@@ -1,0 +1,462 @@
+//! What readers, the writer and the checkpointer share: the published state, and how the store is.
+//!
+//! Everything in [`Published`] is on disk: the writer publishes after its sync.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use holdfast_core::ids::{NodeId, Partition, UploadId};
+use holdfast_core::register::{Digest, Lost, Purge};
+use holdfast_core::sometimes;
+use holdfast_core::term::Term;
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use node_env::witness::Witness;
+use node_env::{Disk, Env};
+
+use super::error::StoreError;
+use super::format;
+use super::memtable::{Entry, Held, Memtable};
+use super::parts::Progress;
+use super::read_ahead::Expected;
+use super::room::Room;
+use super::snapshot::Snapshot;
+use super::tally::Tally;
+use super::{Holds, StoreOptions, at_once, unmended};
+use node_env::pulse::Pulse;
+
+/// The durable state, for readers.
+pub(super) struct Published {
+    pub(super) memtable: Memtable,
+    pub(super) base: Arc<Snapshot>,
+    /// By partition.
+    pub(super) promised: Box<[Term]>,
+    /// By partition.
+    pub(super) purged: Box<[Purge]>,
+    /// What is held, by partition.
+    pub(super) tallies: Box<[Tally]>,
+    /// What damage has taken.
+    pub(super) lost: Option<Arc<Lost>>,
+}
+
+/// Where the one checkpoint stands.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum CheckpointPhase {
+    /// None is under way: nothing is frozen.
+    Idle,
+    /// The frozen generation is being written.
+    Running,
+    /// It found no room. The frozen generation waits to be tried again.
+    Full,
+    /// It has failed, and the store with it.
+    Failed,
+    /// The checkpointer has ended.
+    Ended,
+}
+
+/// How often the writer looks whether it is quiet. Only while there is something to be checkpointed.
+const TICK: Duration = Duration::from_secs(1);
+
+/// Counters, for the status and the tests. They only rise.
+#[derive(Debug, Default)]
+pub(super) struct Counters {
+    pub(super) operations: AtomicU64,
+    pub(super) commits: AtomicU64,
+    pub(super) log_bytes: AtomicU64,
+    pub(super) checkpoints: AtomicU64,
+    pub(super) integrity_errors: Arc<AtomicU64>,
+    pub(super) disk_full: AtomicU64,
+    pub(super) reopenings: AtomicU64,
+}
+
+/// Uploads that no record names any more, until somebody takes them.
+#[derive(Debug, Default)]
+pub(super) struct Unnamed {
+    ids: Mutex<Vec<UploadId>>,
+    added: Notify,
+}
+
+impl Unnamed {
+    pub(super) fn add(&self, ids: Vec<UploadId>) {
+        if !ids.is_empty() {
+            self.ids.lock().extend(ids);
+            self.added.notify_one();
+        }
+    }
+
+    /// The next ones. For one taker.
+    pub(super) async fn take(&self) -> Vec<UploadId> {
+        loop {
+            let ids = std::mem::take(&mut *self.ids.lock());
+            if !ids.is_empty() {
+                return ids;
+            }
+            self.added.notified().await;
+        }
+    }
+}
+
+/// Adds to a counter.
+pub(super) fn count(counter: &AtomicU64, by: u64) {
+    counter.fetch_add(by, Ordering::Relaxed);
+}
+
+pub(super) struct Shared {
+    pub(super) published: RwLock<Published>,
+    pub(super) counters: Counters,
+    pub(super) unnamed: Unnamed,
+    pub(super) expected: Expected,
+    pub(super) room: watch::Sender<Room>,
+    /// Bytes that were given back within redb's file and not taken again.
+    pub(super) given_back: AtomicU64,
+    disk: Arc<dyn Disk>,
+    /// Bytes of the disk that new objects leave free.
+    reserve_bytes: u64,
+    /// Ticks while there is something to be checkpointed.
+    pub(super) pending: Pulse,
+    node: NodeId,
+    /// Damage that is met from then on ends the use of this store, so that it can be mended.
+    mend_from: Option<Instant>,
+    /// Damage was met at any time.
+    has_damage: AtomicBool,
+    /// Whenever damage is met, or something that cannot be read.
+    pub(super) damage_met: Notify,
+    /// A part of the file cannot be read.
+    is_unreadable: AtomicBool,
+    /// The same, in the look that goes on.
+    meets_unreadable: AtomicBool,
+    /// The log is to be checkpointed at the next tick, however short it is.
+    pub(super) wants_checkpoint: AtomicBool,
+    /// Damage has ended the use of this store.
+    damaged: AtomicBool,
+    failure: OnceLock<String>,
+    /// Cancelled once `failure` is set.
+    failed: CancellationToken,
+    closed: AtomicBool,
+    phase: watch::Sender<CheckpointPhase>,
+    /// Of the running checkpoint.
+    pub(super) progress: Mutex<Option<Progress>>,
+    /// Held while redb's file is written, and perhaps opened again.
+    pub(super) base_writing: Mutex<()>,
+    /// Is told what has become durable.
+    pub(super) witness: Arc<dyn Witness>,
+    /// Claims the data folder.
+    claim: Mutex<Option<Box<dyn Send + Sync>>>,
+}
+
+impl Shared {
+    pub(super) fn new(
+        published: Published,
+        claim: Box<dyn Send + Sync>,
+        env: &Env,
+        node: NodeId,
+        given_back: u64,
+        options: &StoreOptions,
+    ) -> Self {
+        Self {
+            published: RwLock::new(published),
+            counters: Counters {
+                integrity_errors: Arc::clone(&options.integrity_errors),
+                ..Counters::default()
+            },
+            unnamed: Unnamed::default(),
+            expected: Expected::default(),
+            room: watch::Sender::new(Room::Enough),
+            given_back: AtomicU64::new(given_back),
+            disk: Arc::clone(&env.disk),
+            reserve_bytes: options.reserve_bytes,
+            node,
+            mend_from: options.mend_after.map(|after| Instant::now() + after),
+            has_damage: AtomicBool::new(false),
+            damage_met: Notify::new(),
+            is_unreadable: AtomicBool::new(false),
+            meets_unreadable: AtomicBool::new(false),
+            wants_checkpoint: AtomicBool::new(false),
+            damaged: AtomicBool::new(false),
+            pending: Pulse::new(TICK),
+            failure: OnceLock::new(),
+            failed: CancellationToken::new(),
+            closed: AtomicBool::new(false),
+            phase: watch::Sender::new(CheckpointPhase::Idle),
+            progress: Mutex::new(None),
+            base_writing: Mutex::new(()),
+            witness: Arc::clone(&env.witness),
+            claim: Mutex::new(Some(claim)),
+        }
+    }
+
+    /// Sees how much room the disk has now. Whether it has enough for files beside redb's: what was given back within
+    /// that is of no use to them.
+    pub(super) fn look_for_room(&self) -> bool {
+        if self.reserve_bytes == 0 {
+            return true;
+        }
+        // What a disk does not tell, its errors will.
+        let Ok(free) = self.disk.free() else { return true };
+        let given_back = self.given_back.load(Ordering::Relaxed);
+        let changed = self.room.send_if_modified(|room| {
+            let before = std::mem::replace(room, room.next(free, given_back, self.reserve_bytes));
+            match (before, *room) {
+                (Room::Enough, Room::Short | Room::Scarce) => {
+                    tracing::warn!(
+                        free,
+                        reserve = self.reserve_bytes,
+                        "the disk is nearly full: it takes no new objects until there is more room"
+                    );
+                }
+                (Room::Short | Room::Scarce, Room::Enough) => {
+                    sometimes!("a disk that was nearly full has room again");
+                    tracing::info!(free, "the disk has room again");
+                }
+                _ => {}
+            }
+            before != *room
+        });
+        if changed {
+            self.pending.start();
+        }
+        free >= self.reserve_bytes
+    }
+
+    /// Whether something is not checkpointed yet, or the disk is watched for room.
+    pub(super) fn needs_ticks(&self) -> bool {
+        let memtable = &self.published.read().memtable;
+        memtable.active.log_bytes > 0 || memtable.frozen.is_some() || *self.room.borrow() != Room::Enough
+    }
+
+    /// What memory has of a key, and where to look otherwise.
+    fn look_up(&self, key: &[u8]) -> Result<LookedUp, StoreError> {
+        let published = self.published.read();
+        match &published.lost {
+            // Who does not know by which config it is a voter does not answer those who count.
+            Some(lost) if !lost.votes(Partition::of_name(key)) => Err(StoreError::Lost),
+            lost => Ok((published.memtable.find(key), Arc::clone(&published.base), lost.clone())),
+        }
+    }
+
+    /// What a key holds, durably.
+    pub(super) fn find(&self, key: &[u8], with_body: bool) -> Result<Option<Entry>, StoreError> {
+        let (entry, base, lost) = self.look_up(key)?;
+        match entry {
+            Some(held) => Ok(held),
+            None => found_or_lost(key, lost, self.read_base(&base, |base| base.find(key, with_body))?),
+        }
+    }
+
+    /// A key's record, durably.
+    pub(super) fn record(&self, key: &[u8], with_body: bool) -> Holds {
+        let (entry, base, lost) = self.look_up(key)?;
+        match entry {
+            Some(held) => self.decoded(key, held, with_body),
+            None => found_or_lost(key, lost, self.read_base(&base, |base| base.record(key, with_body))?),
+        }
+    }
+
+    /// The same, if it can be had without waiting for the disk. `tries_file`: from the system's cache, too.
+    pub(super) fn record_at_once(&self, key: &[u8], with_body: bool, tries_file: bool) -> Option<Holds> {
+        let (entry, base, lost) = match self.look_up(key) {
+            Ok(looked_up) => looked_up,
+            Err(error) => return Some(Err(error)),
+        };
+        let found = match entry {
+            Some(held) => return Some(self.decoded(key, held, with_body)),
+            None if tries_file => at_once::attempt(|| base.record(key, with_body))?,
+            None => Some(base.cached(key, with_body)?),
+        };
+        Some(found_or_lost(key, lost, found))
+    }
+
+    fn decoded(&self, key: &[u8], held: Held, with_body: bool) -> Holds {
+        let Some(entry) = held else { return Ok(None) };
+        Ok(Some((entry.ballot, self.counted(format::decode_entry(key, &entry, with_body))?)))
+    }
+
+    /// Reads from a snapshot, and again from its successor as often as redb's file was opened anew meanwhile: after
+    /// each checkpoint that found no room. What fails twice in the same is broken.
+    pub(super) fn read_base<T>(
+        &self,
+        base: &Arc<Snapshot>,
+        read: impl Fn(&Snapshot) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let mut base = Arc::clone(base);
+        let mut result = read(&base);
+        while let Err(StoreError::Failed(_)) = result {
+            drop(self.base_writing.lock());
+            let newest = Arc::clone(&self.published.read().base);
+            let is_same = Arc::ptr_eq(&newest, &base);
+            base = newest;
+            result = read(&base);
+            if let (true, Err(StoreError::Failed(why))) = (is_same, &result) {
+                self.fail(why);
+                break;
+            }
+        }
+        self.counted(result)
+    }
+
+    /// Notes an integrity error.
+    pub(super) fn counted<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+        if let Err(StoreError::Integrity(what)) = &result {
+            sometimes!("stored bytes are found to be damaged");
+            tracing::error!(what, "stored bytes are damaged");
+            self.on_damage(what);
+        }
+        result
+    }
+
+    /// Something was met that cannot be read.
+    pub(super) fn on_damage(&self, what: &str) {
+        count(&self.counters.integrity_errors, 1);
+        if !self.has_damage.swap(true, Ordering::AcqRel)
+            && self.mend_from.is_some()
+            && let Err(error) = unmended::note(&*self.disk)
+        {
+            tracing::error!(%error, "that records are damaged could not be noted for the next start");
+        }
+        self.damage_met.notify_one();
+        self.mend_if_due(what);
+    }
+
+    /// The disk cannot read something that is in memory still.
+    pub(super) fn on_unreadable(&self) {
+        self.is_unreadable.store(true, Ordering::Release);
+        self.meets_unreadable.store(true, Ordering::Release);
+        self.damage_met.notify_one();
+    }
+
+    /// All that is in memory was compared with the disk.
+    pub(super) fn seen_all(&self) {
+        self.is_unreadable.store(self.meets_unreadable.swap(false, Ordering::AcqRel), Ordering::Release);
+    }
+
+    /// Ends the use of this store where it has damage, so that the next opening mends it: a checkpoint would fail there
+    /// sooner or later. Not so soon after the last time.
+    pub(super) fn mend_if_due(&self, what: &str) {
+        if self.has_damage.load(Ordering::Acquire)
+            && self.mend_from.is_some_and(|from| Instant::now() >= from)
+        {
+            self.damaged.store(true, Ordering::Release);
+            self.fail(&format!("stored records are damaged, and are mended at the next start: {what}"));
+        }
+    }
+
+    /// Whether the last look at what is in memory has met something that the disk cannot read.
+    pub(super) fn is_unreadable(&self) -> bool {
+        self.is_unreadable.load(Ordering::Acquire)
+    }
+
+    /// Whether some record cannot be read, and is not known to be lost yet.
+    pub(super) fn has_damage(&self) -> bool {
+        self.has_damaged_records() || self.is_unreadable()
+    }
+
+    pub(super) fn has_damaged_records(&self) -> bool {
+        self.has_damage.load(Ordering::Acquire)
+    }
+
+    /// Whether it has failed because of damage that the next opening can mend.
+    pub(super) fn is_damaged(&self) -> bool {
+        self.damaged.load(Ordering::Acquire)
+    }
+
+    pub(super) fn promised(&self, partition: Partition) -> Term {
+        self.published.read().promised[partition.index()]
+    }
+
+    pub(super) fn purged(&self, partition: Partition) -> Purge {
+        self.published.read().purged[partition.index()]
+    }
+
+    pub(super) fn digest(&self, partition: Partition) -> Digest {
+        let published = self.published.read();
+        self.marked(published.lost.as_deref(), partition, published.tallies[partition.index()].digest)
+    }
+
+    /// The digest as others may see it.
+    pub(super) fn marked(&self, lost: Option<&Lost>, partition: Partition, mut digest: Digest) -> Digest {
+        if let Some(lost) = lost {
+            lost.mark(self.node, partition, &mut digest);
+        }
+        digest
+    }
+
+    pub(super) fn lost(&self) -> Option<Arc<Lost>> {
+        self.published.read().lost.clone()
+    }
+
+    /// Changes what is known to be lost.
+    pub(super) fn change_lost(&self, change: impl FnOnce(&mut Lost) -> bool) {
+        let mut published = self.published.write();
+        if let Some(lost) = published.lost.as_mut()
+            && !change(Arc::make_mut(lost))
+        {
+            published.lost = None;
+        }
+    }
+
+    /// Fails for good.
+    pub(super) fn fail(&self, why: &str) {
+        if self.failure.set(why.to_owned()).is_ok() {
+            self.failed.cancel();
+            if !self.closed.load(Ordering::Acquire) {
+                sometimes!("the store fails for good");
+                tracing::error!(why, "the store has failed: the node must stop");
+            }
+        }
+    }
+
+    /// Until it has failed, if ever: why.
+    pub(super) async fn until_failed(&self) -> &str {
+        self.failed.cancelled().await;
+        self.failure().expect("it is set before the token is cancelled")
+    }
+
+    pub(super) fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
+    }
+
+    /// Whether operations are still taken.
+    pub(super) fn check(&self) -> Result<(), StoreError> {
+        if let Some(why) = self.failure.get() {
+            return Err(StoreError::Failed(why.clone()));
+        }
+        if self.closed.load(Ordering::Acquire) { Err(StoreError::Closed) } else { Ok(()) }
+    }
+
+    /// Ends all use, and lets another process have the folder.
+    pub(super) fn close(&self) {
+        self.closed.store(true, Ordering::Release);
+        self.claim.lock().take();
+    }
+
+    pub(super) fn phase(&self) -> CheckpointPhase {
+        *self.phase.borrow()
+    }
+
+    pub(super) fn set_phase(&self, phase: CheckpointPhase) {
+        self.phase.send_replace(phase);
+    }
+
+    /// Waits while a checkpoint is running.
+    pub(super) async fn wait_while(&self, waiting: impl Fn(CheckpointPhase) -> bool) -> CheckpointPhase {
+        let mut phase = self.phase.subscribe();
+        let phase = phase.wait_for(|phase| !waiting(*phase)).await;
+        *phase.expect("its sender is in here")
+    }
+}
+
+/// What memory has of a key, the checkpointed store, and what is lost.
+type LookedUp = (Option<Held>, Arc<Snapshot>, Option<Arc<Lost>>);
+
+/// What is found nowhere was never written, or is lost.
+fn found_or_lost<T>(key: &[u8], lost: Option<Arc<Lost>>, found: Option<T>) -> Result<Option<T>, StoreError> {
+    if found.is_none() && lost.is_some_and(|lost| lost.has(key)) {
+        sometimes!("a replica does not say that it holds nothing where it has lost something");
+        return Err(StoreError::Lost);
+    }
+    Ok(found)
+}

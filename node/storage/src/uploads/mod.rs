@@ -1,0 +1,501 @@
+//! The bytes of large objects on this node's disk: one file for each upload.
+//!
+//! Chunks come in any order and lie at their place in the object. When all are there the upload is sealed: the hash
+//! tree and the owner follow the bytes, and one sync makes all of that durable; the file's name is since it was opened. A
+//! sealed file does not change any more.
+//! Which record names it is the store's to know; nothing here counts references.
+//!
+//! What was not sealed when the process ended is hashed anew when somebody asks for it: nothing but the bytes
+//! themselves says which of them a loss of power has left.
+
+mod checksums;
+mod contents;
+mod error;
+mod folder;
+mod footer;
+mod stored;
+mod syncs;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::join;
+use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
+use holdfast_core::ids::UploadId;
+use holdfast_core::upload::{Chunk, ChunkRule, Incomplete, OBJECT_BYTES_MAX};
+use parking_lot::Mutex;
+use tokio::sync::{OnceCell, Semaphore, oneshot};
+
+use crate::disk::is_out_of_files;
+use crate::disk::write_again;
+use checksums::Checksums;
+use contents::Contents;
+use folder::Folder;
+use node_env::{Blocking, Disk, DiskFile, Env, real, settle, tasks};
+use stored::{read_proved, read_range, tree_of, whole_body};
+use syncs::Syncs;
+
+pub use crate::large_body::{LargeBody, Proved};
+pub use error::UploadError;
+pub use footer::Footer;
+
+const FOLDER: &str = "uploads";
+/// Uploads that come in at a time: each has an open file.
+const UPLOADS_MAX: usize = 1024;
+/// So many chunks are read and hashed in a moment.
+const SOON_HASHED_CHUNKS: usize = 16;
+/// Chunks that are read or written at a time; more wait for their turn. Half of the runtime's threads for such work.
+const TURNS: usize = 8;
+/// Bytes that are written again in one turn.
+const WRITTEN_AGAIN: usize = 64 << 20;
+
+/// All uploads on this node's disk. Cheap to clone.
+#[derive(Clone)]
+pub struct Uploads {
+    disk: Arc<dyn Disk>,
+    blocking: Blocking,
+    turns: Arc<Semaphore>,
+    /// See [`syncs`].
+    early_turn: Arc<Semaphore>,
+    coming: Arc<Mutex<BTreeMap<UploadId, Coming>>>,
+    folder: Arc<Folder>,
+    checksums: Arc<Checksums>,
+}
+
+/// Found, or being looked for.
+type Coming = Arc<OnceCell<Arc<Upload>>>;
+
+/// One that comes in. Its file stays open until it is sealed: only who had it open all the while learns of every write
+/// that failed behind the scenes.
+struct Upload {
+    file: Arc<dyn DiskFile>,
+    /// See [`Folder`].
+    number: u64,
+    contents: Mutex<Contents>,
+    /// What it was found to be after a start; perhaps not durably.
+    found: Option<LargeBody>,
+    /// How many bytes were found then.
+    found_bytes: u64,
+    sealed: OnceCell<LargeBody>,
+    syncs: Syncs,
+}
+
+fn path(id: UploadId) -> String {
+    format!("{FOLDER}/{id}")
+}
+
+impl Uploads {
+    /// In the environment's data folder.
+    pub fn open(env: &Env) -> io::Result<Self> {
+        env.disk.create_dir(FOLDER)?;
+        env.disk.sync_dir("")?;
+        Ok(Self {
+            disk: env.disk.clone(),
+            blocking: env.blocking,
+            turns: Arc::new(Semaphore::new(TURNS)),
+            early_turn: Arc::new(Semaphore::new(1)),
+            coming: Arc::default(),
+            folder: Arc::default(),
+            checksums: Arc::new(Checksums::new()),
+        })
+    }
+
+    /// Takes in a chunk, and gives its hash, which is compared with that which came with it. It is durable once the
+    /// upload is sealed. Only for one that no record names.
+    pub async fn write(
+        &self,
+        id: UploadId,
+        index: u64,
+        bytes: Bytes,
+        expected: Option<Hash>,
+    ) -> Result<Hash, UploadError> {
+        let len = bytes.len() as u64;
+        if len == 0 || len > CHUNK_BYTES || index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
+            return Err(UploadError::Beyond(index));
+        }
+        let (hashed, checksums) = (bytes.clone(), self.checksums.clone());
+        let check = move || match checksums.hash(index, &hashed, false) {
+            hash if expected.is_some_and(|expected| expected != hash) => Err(UploadError::Corrupt(index)),
+            hash => Ok(hash),
+        };
+        // No file is made for a chunk that is refused.
+        let checked = if self.is_coming(id) { None } else { Some(self.perform(check.clone()).await?) };
+        let upload = self.coming(id, true).await?;
+        let grown = upload.clone();
+        let written = self.perform(move || {
+            let hash = checked.map_or_else(check, Ok)?;
+            match upload.contents.lock().on_chunk(index, Chunk { hash, len }) {
+                ChunkRule::Write => {}
+                ChunkRule::Held => return Ok(hash),
+                ChunkRule::Other => return Err(UploadError::Other(index)),
+                ChunkRule::Beyond => return Err(UploadError::Beyond(index)),
+            }
+            let written = upload.file.write_at(index * CHUNK_BYTES, &bytes);
+            upload.contents.lock().on_written(index, written.is_ok());
+            written?;
+            upload.file.let_go(index * CHUNK_BYTES, len);
+            Ok(hash)
+        });
+        written.await.inspect(|_| self.sync_early(grown, len))
+    }
+
+    /// The chunks that are surely here, in order.
+    pub async fn chunks(&self, id: UploadId) -> Result<Vec<(u64, Chunk)>, UploadError> {
+        let upload = self.coming(id, false).await?;
+        let contents = upload.contents.lock();
+        Ok(contents.chunks().collect())
+    }
+
+    /// Whether a chunk may be here all the same, as zeros: only the object's hash tells.
+    pub async fn is_doubtful(&self, id: UploadId, index: u64) -> bool {
+        self.coming(id, false).await.is_ok_and(|upload| upload.contents.lock().is_doubtful(index))
+    }
+
+    /// Makes an upload durable, as a large object's bytes. Again does nothing.
+    pub async fn seal(&self, body: &LargeBody) -> Result<(), UploadError> {
+        let upload = self.coming(body.upload, false).await?;
+        let check = |is: &LargeBody| match is {
+            is if is == body => Ok(()),
+            is if is.name == body.name => Err(UploadError::Mismatch),
+            _ => Err(UploadError::Taken),
+        };
+        upload.found.as_ref().map_or(Ok(()), check)?;
+        let footer = Footer { owner: body.name.clone(), size: body.size };
+        let work = async || self.write_end(&upload, &footer, body.hash).await.map(|()| body.clone());
+        check(upload.sealed.get_or_try_init(work).await?)
+    }
+
+    async fn write_end(&self, upload: &Arc<Upload>, footer: &Footer, hash: Hash) -> Result<(), UploadError> {
+        let tree = upload.contents.lock().settle(footer.size).map_err(UploadError::Incomplete)?;
+        let written = self.write_settled(upload, footer, hash, tree).await;
+        written.map_err(|error| {
+            let mut contents = upload.contents.lock();
+            contents.unsettle();
+            match contents.suspects(footer.size) {
+                suspects if error == UploadError::Mismatch && !suspects.is_empty() => {
+                    UploadError::Incomplete(Incomplete::Missing(suspects))
+                }
+                _ => error,
+            }
+        })
+    }
+
+    async fn write_settled(
+        &self,
+        upload: &Arc<Upload>,
+        footer: &Footer,
+        hash: Hash,
+        chunks: Vec<Hash>,
+    ) -> Result<(), UploadError> {
+        let (size, read) = (footer.size, upload.clone());
+        let tree = self.perform(move || tree_of(&*read.file, size, chunks)).await?;
+        if tree.last() != Some(&hash) {
+            return Err(UploadError::Mismatch);
+        }
+        // After a sync that failed the kernel takes what it read back for clean, and another sync would not write it. In
+        // parts, since others wait for a turn.
+        let found = upload.found_bytes.min(size);
+        for at in (0..found).step_by(WRITTEN_AGAIN) {
+            let (upload, end) = (upload.clone(), found.min(at + WRITTEN_AGAIN as u64));
+            self.perform(move || Ok(write_again(&*upload.file, at..end)?)).await?;
+        }
+        let end = footer.encode(&tree);
+        let written = upload.clone();
+        self.perform(move || {
+            written.file.set_len(size)?;
+            Ok(written.file.write_at(size, &end)?)
+        })
+        .await?;
+        let (number, upload, folder) = (upload.number, upload.clone(), self.folder.clone());
+        let synced = self.perform(move || {
+            let _alone = upload.syncs.alone();
+            folder.check()?;
+            upload.syncs.sync(&*upload.file).map_err(|error| folder.on_failed(&error))
+        });
+        // Both to their ends: an error of one must not hide that of the other.
+        let (synced, named) = join(synced, self.sync_name(number)).await;
+        synced.and(named)
+    }
+
+    /// Makes the name of an upload's file durable.
+    async fn sync_name(&self, number: u64) -> Result<(), UploadError> {
+        if self.folder.is_durable(number) {
+            return Ok(());
+        }
+        let _turn = self.folder.queue.lock().await;
+        if self.folder.is_durable(number) {
+            return Ok(());
+        }
+        let (disk, folder) = (self.disk.clone(), self.folder.clone());
+        self.perform(move || folder.sync(&*disk, number)).await
+    }
+
+    /// A record names it now: it no longer comes in.
+    pub fn on_named(&self, id: UploadId) {
+        self.coming.lock().remove(&id);
+    }
+
+    /// Reads a chunk of a sealed upload, and makes sure that it is the object's.
+    pub async fn read(&self, body: &LargeBody, index: u64) -> Result<Proved, UploadError> {
+        let (disk, body, checksums) = (self.disk.clone(), body.clone(), self.checksums.clone());
+        self.perform(move || read_proved(&*disk, &body, index, Some(&checksums))).await
+    }
+
+    /// The same, though the system may have it in memory still, and by its hash alone.
+    pub async fn read_from_disk(&self, body: &LargeBody, index: u64) -> Result<Proved, UploadError> {
+        let (disk, body) = (self.disk.clone(), body.clone());
+        self.perform(move || read_proved(&*disk, &body, index, None)).await
+    }
+
+    /// Reads a chunk of one that comes in, and its hash.
+    pub async fn read_coming(&self, id: UploadId, index: u64) -> Result<(Bytes, Hash), UploadError> {
+        let upload = self.coming(id, false).await?;
+        self.perform(move || {
+            let arrived = upload.contents.lock().chunk(index).ok_or(UploadError::Absent)?;
+            let start = index * CHUNK_BYTES;
+            let bytes = read_range(&*upload.file, start..start + arrived.len)?;
+            let hash = ChunkHasher::new(index).update(&bytes).finish(false);
+            if hash == arrived.hash { Ok((bytes, hash)) } else { Err(UploadError::Damaged(index)) }
+        })
+        .await
+    }
+
+    /// Writes a chunk of a sealed upload over its damaged copy, with what proves it. Errors with
+    /// [`UploadError::Absent`] also where the file is only a part, which nothing says whose it is: one that was being
+    /// restored when the node ended.
+    pub async fn mend(&self, body: &LargeBody, index: u64, good: Proved) -> Result<(), UploadError> {
+        let (disk, body) = (self.disk.clone(), body.clone());
+        self.perform(move || {
+            let file = disk.open(&path(body.upload), false)?;
+            if Footer::read(&*file).is_ok_and(|footer| footer.is_none()) {
+                return Err(UploadError::Absent);
+            }
+            file.write_at(index * CHUNK_BYTES, &good.bytes)?;
+            for (at, hash) in body.shape().proof_of(index).zip(&good.proof) {
+                file.write_at(body.size + 32 * at, hash)?;
+            }
+            file.sync_data().map_err(|error| unsynced(&error))
+        })
+        .await
+    }
+
+    /// Writes anew what a sealed upload's file says of its owner, where some of it is damaged. Whether it was.
+    pub async fn mend_end(&self, body: &LargeBody) -> Result<bool, UploadError> {
+        let (disk, body) = (self.disk.clone(), body.clone());
+        self.perform(move || {
+            let file = match disk.open(&path(body.upload), false) {
+                // The bytes are missing too, and come first.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+                file => file?,
+            };
+            let footer = Footer { owner: body.name.clone(), size: body.size };
+            // With the top of the hash tree, which proves no chunk, so that no reader misses it.
+            let (begin, end) = (body.size + 32 * (body.shape().hashes() - 1), footer.encode(&[body.hash]));
+            let mut there = vec![0; end.len()];
+            let is_whole = file.read_at(begin, &mut there).is_ok() && there == end;
+            if !is_whole {
+                file.write_at(begin, &end)?;
+                file.sync_data().map_err(|error| unsynced(&error))?;
+            }
+            Ok(!is_whole)
+        })
+        .await
+    }
+
+    /// Closes the file of one that comes in, if nobody uses it now. Whoever goes on with it has what is there hashed
+    /// first.
+    pub fn close(&self, id: UploadId) {
+        let mut coming = self.coming.lock();
+        let is_idle = |cell: &Coming| {
+            Arc::strong_count(cell) == 1 && cell.get().is_none_or(|upload| Arc::strong_count(upload) == 1)
+        };
+        if coming.get(&id).is_some_and(is_idle) {
+            coming.remove(&id);
+        }
+    }
+
+    /// Whether so many come in that there may soon be no room for another, and this one is soon hashed again after
+    /// [`Self::close`].
+    pub fn is_in_the_way(&self, id: UploadId) -> bool {
+        let is_crowded = self.coming.lock().len() > UPLOADS_MAX / 4 * 3;
+        is_crowded && self.opened(id).is_some_and(|upload| upload.contents.lock().len() <= SOON_HASHED_CHUNKS)
+    }
+
+    /// Whether it comes in and has not been sealed as anything: a footer may be all that a loss of power has left of that.
+    pub fn is_unsealed(&self, id: UploadId) -> bool {
+        self.opened(id).is_some_and(|upload| upload.found.is_none() && !upload.sealed.initialized())
+    }
+
+    fn opened(&self, id: UploadId) -> Option<Arc<Upload>> {
+        self.coming.lock().get(&id)?.get().cloned()
+    }
+
+    /// Whether it comes in, in this life of the node.
+    pub fn is_coming(&self, id: UploadId) -> bool {
+        self.coming.lock().contains_key(&id)
+    }
+
+    /// What is said of a sealed upload at its end; `None`: it is not sealed.
+    pub async fn footer(&self, id: UploadId) -> Result<Option<Footer>, UploadError> {
+        let disk = self.disk.clone();
+        self.perform(move || Footer::read(&*disk.open(&path(id), false)?).map_err(|error| unread(0, &error)))
+            .await
+    }
+
+    /// When its file was written to last; `None`: that cannot be told.
+    pub async fn written_unix_ms(&self, id: UploadId) -> Option<u64> {
+        let disk = self.disk.clone();
+        self.perform(move || Ok(disk.open(&path(id), false)?.written_unix_ms())).await.ok()?
+    }
+
+    /// Gives its space back. Whoever reads it now reads on, where the system allows it. Nobody writes to it meanwhile.
+    pub async fn remove(&self, id: UploadId) -> Result<(), UploadError> {
+        let disk = self.disk.clone();
+        match self.perform(move || Ok(disk.remove(&path(id))?)).await {
+            Ok(()) | Err(UploadError::Absent) => {}
+            failed => return failed,
+        }
+        // Not before: whoever came in between has opened what is gone now.
+        let closed = self.coming.lock().remove(&id);
+        if self.blocking != Blocking::InPlace && closed.is_some() {
+            // The last to close a large file waits until the kernel has given its space back.
+            real::block(move || drop(closed)).await;
+        }
+        Ok(())
+    }
+
+    /// All that have a file which can be read, with their footers where they were sealed.
+    pub async fn all(&self) -> Result<Vec<(UploadId, Option<Footer>)>, UploadError> {
+        let disk = self.disk.clone();
+        let names = self.perform(move || Ok(disk.list(FOLDER)?)).await?;
+        let mut all = Vec::new();
+        for id in names.iter().filter_map(|name| name.parse().ok()) {
+            match self.footer(id).await {
+                Ok(footer) => all.push((id, footer)),
+                // Removed meanwhile, or nobody knows whose it is: then it stays.
+                Err(UploadError::Absent) => {}
+                Err(error) => {
+                    tracing::error!(upload = %id, %error, "the file of an upload cannot be read, and is kept");
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    /// One that comes in. After a start, what is there of it is hashed first.
+    async fn coming(&self, id: UploadId, create: bool) -> Result<Arc<Upload>, UploadError> {
+        self.folder.check()?;
+        let cell = {
+            let mut coming = self.coming.lock();
+            if !coming.contains_key(&id) && coming.len() >= UPLOADS_MAX {
+                return Err(UploadError::Overloaded);
+            }
+            coming.entry(id).or_default().clone()
+        };
+        let found = cell.get_or_try_init(|| self.find(id, create)).await.cloned();
+        if found.is_err() {
+            let mut coming = self.coming.lock();
+            drop(cell);
+            // The last one clears up: somebody else may be making what was not there, and two must never have one file
+            // open.
+            if coming.get(&id).is_some_and(|there| Arc::strong_count(there) == 1 && !there.initialized()) {
+                coming.remove(&id);
+            }
+        }
+        found
+    }
+
+    async fn find(&self, id: UploadId, create: bool) -> Result<Arc<Upload>, UploadError> {
+        let disk = self.disk.clone();
+        let (file, footer, len) = self
+            .perform(move || {
+                let file: Arc<dyn DiskFile> = disk.open(&path(id), create)?.into();
+                let footer = Footer::read(&*file).map_err(|error| unread(0, &error))?;
+                let len = footer.as_ref().map_or_else(|| file.len(), |footer| Ok(footer.size))?;
+                Ok((file, footer, len))
+            })
+            .await?;
+        let number = self.folder.number();
+        // Now, while the bytes come: whoever seals it need not wait for another sync. Whoever goes on with an upload is
+        // told of an error.
+        let this = self.clone();
+        tasks::spawn(async move { drop(this.sync_name(number).await) });
+        let (mut chunks, mut zeros) = (Vec::new(), BTreeSet::new());
+        let (mut next, is_sealed) = (0, footer.is_some());
+        while next < len.div_ceil(CHUNK_BYTES) {
+            let file = file.clone();
+            let chunk = self.perform(move || {
+                // Gaps in what comes in have not come: a client may leave very large ones.
+                let data = if is_sealed { Some(0) } else { file.next_data(next * CHUNK_BYTES) };
+                let Some(data) = data else { return Ok(None) };
+                let index = next.max(data / CHUNK_BYTES);
+                let bytes = read_range(&*file, HashTree::new(len).bytes_of(index))?;
+                let hash = ChunkHasher::new(index).update(&bytes).finish(false);
+                let is_zeros = bytes.iter().all(|byte| *byte == 0);
+                Ok(Some((index, Chunk { hash, len: bytes.len() as u64 }, is_zeros)))
+            });
+            let Some((index, chunk, is_zeros)) = chunk.await? else { break };
+            chunks.push((index, chunk));
+            zeros.extend(is_zeros.then_some(index));
+            next = index + 1;
+        }
+        let found = match footer {
+            Some(footer) => {
+                let (file, hashes) = (file.clone(), chunks.iter().map(|(_, chunk)| chunk.hash).collect());
+                self.perform(move || whole_body(&*file, id, footer, hashes)).await?
+            }
+            None => None,
+        };
+        let contents = match found {
+            Some(_) => Contents::whole(len, chunks),
+            None => Contents::found(chunks, zeros),
+        };
+        let contents = Mutex::new(contents);
+        let (sealed, syncs) = (OnceCell::new(), Syncs::default());
+        Ok(Arc::new(Upload { file, number, contents, found, found_bytes: len, sealed, syncs }))
+    }
+
+    /// Has work done that asks the disk.
+    async fn perform<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, UploadError> + Send + 'static,
+    ) -> Result<T, UploadError> {
+        if self.blocking == Blocking::InPlace {
+            let done = work();
+            settle(&*self.disk).await;
+            return done;
+        }
+        let turn = self.turns.clone().acquire_owned().await.expect("nobody closes it");
+        let (sender, receiver) = oneshot::channel();
+        real::block(move || {
+            // Whoever asked may have gone.
+            let _ = sender.send(work());
+            drop(turn);
+        })
+        .await;
+        receiver
+            .await
+            .unwrap_or_else(|_| Err(UploadError::Failed("the work panicked: see the log".to_owned())))
+    }
+}
+
+/// A sync that failed is the disk's end, whatever the reason: nobody knows what is there, and the next one would not
+/// tell.
+fn unsynced(error: &io::Error) -> UploadError {
+    if is_out_of_files(error) {
+        // The folder could not be opened, and nothing was synced.
+        return UploadError::Overloaded;
+    }
+    UploadError::Failed(error.to_string())
+}
+
+/// One sector that cannot be read is not the disk's end: what is written over it tells.
+fn unread(index: u64, error: &io::Error) -> UploadError {
+    // Nothing is there of the hash tree before an upload is sealed.
+    if error.kind() != io::ErrorKind::UnexpectedEof {
+        tracing::warn!(chunk = index, %error, "stored bytes of an upload cannot be read");
+    }
+    UploadError::Damaged(index)
+}
