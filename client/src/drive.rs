@@ -279,6 +279,7 @@ impl Run {
     fn on_time(&mut self, client: &Client) {
         let now_ms = client.ms(Instant::now());
         self.operation.on_time(&mut client.state().router, now_ms, &mut self.effects);
+        client.state().admit(now_ms);
         client.refresh_if_due(now_ms, now_ms);
     }
 

@@ -18,6 +18,8 @@ const WINDOW_BYTES: (u64, u64) = (64 << 10, 64 << 20);
 const GROWTH_MAX: u64 = 4;
 /// Requests that may always run, so that the link is not idle while a node syncs.
 const RUNNING_MIN: usize = 2;
+/// Small reads that wait for a silent node leave their slots to others, up to this multiple of the limit.
+const OVERDUE_FACTOR_MAX: usize = 4;
 /// Headers and framing of one request.
 const OVERHEAD_BYTES: u64 = 256;
 /// The assumed size of an answer before any has come.
@@ -79,6 +81,8 @@ struct Request {
     delivered_before: u64,
     /// It waits for the cluster, not for the link, so it leaves its share of the window to others.
     parked: bool,
+    /// A small read whose node is silent. It uses neither the link nor a healthy node.
+    overdue: bool,
 }
 
 impl Flow {
@@ -105,11 +109,12 @@ impl Flow {
             started_ms: 0,
             delivered_before: 0,
             parked: false,
+            overdue: false,
         });
         ticket
     }
 
-    /// The next request that may start. Call it until `None` after each enqueue, release and answer.
+    /// The next request that may start. Call it until `None` after each enqueue, release, answer and timer.
     pub fn admit(&mut self, now_ms: u64) -> Option<Ticket> {
         self.lanes.iter_mut().find_map(|lane| lane.admit(self.running_max, now_ms))
     }
@@ -166,6 +171,13 @@ impl Flow {
         }
     }
 
+    /// A read got no answer in time. If it is small, the calls behind it need not wait for its hedges.
+    pub(super) fn on_overdue(&mut self, ticket: Ticket) {
+        if let Some(request) = self.lanes[0].running.iter_mut().find(|request| request.ticket == ticket) {
+            request.overdue = true;
+        }
+    }
+
     /// The bytes of all uploads in flight.
     pub(super) fn upload_bytes(&self) -> u64 {
         self.lanes[UPLOADS].running.iter().filter_map(|request| request.bytes).sum()
@@ -197,7 +209,12 @@ impl Transfer {
 
 impl Lane {
     fn admit(&mut self, running_max: usize, now_ms: u64) -> Option<Ticket> {
-        let next = *self.waiting.front().filter(|_| self.running.len() < running_max)?;
+        let next = *self.waiting.front().filter(|_| self.running.len() < OVERDUE_FACTOR_MAX * running_max)?;
+        if self.running.len() >= running_max
+            && self.running.iter().filter(|request| !request.overdue).count() >= running_max
+        {
+            return None;
+        }
         let bytes = next.bytes.or(self.usual_bytes).unwrap_or(ANSWER_BYTES_FIRST);
         let active = self.running.iter().filter(|request| !request.parked);
         let (count, in_flight) = active.fold((0, bytes), |(count, sum), request| {

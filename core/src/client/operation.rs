@@ -504,6 +504,9 @@ impl Operation {
             && now_ms >= self.late_at(&self.attempts[newest], router)
         {
             self.attempts[newest].late = true;
+            if let Some(admitted) = self.admitted.filter(|_| self.spec.kind == Kind::Read) {
+                router.flow().on_overdue(admitted.ticket);
+            }
             self.tell_late(&self.attempts[newest], router, now_ms);
             if self.wanted < max {
                 sometimes!("an attempt is late, so the client asks another node too");

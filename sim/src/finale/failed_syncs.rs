@@ -29,16 +29,22 @@ impl Stage<'_> {
         ];
         for (what, fault, nth, bytes) in early.into_iter().chain(scenes).filter(|scene| plays(scene.0)) {
             let node = self.random.pick(&self.world.usual_leaders(&key));
-            let (disk, starts) = (self.world.disk(&node), self.world.starts(&node));
+            // A replica that misses the put seals only once, when it fetches the object.
+            let is_away = self.random.one_in(2);
+            if is_away {
+                self.world.kill(&node);
+            }
+            let (disk, starts) = (self.world.disk(&node), self.world.starts(&node) + u64::from(is_away));
             disk.set_fault(fault, Some(Strike::nth(nth, FileKind::Uploads)));
             let key = key.clone();
             let is_stored = self
                 .world
                 .call("c0", async move |client| client.put(&key, Condition::Always, bytes).await.is_ok());
-            let has_struck = !disk.faults().contains_key(&fault);
-            disk.set_fault(fault, None);
+            self.world.restart(&node);
             self.bytes_are_there()?;
             self.world.run_for(RESTARTED_WITHIN);
+            let has_struck = !disk.faults().contains_key(&fault);
+            disk.set_fault(fault, None);
             self.settle()?;
             self.bytes_are_there()?;
             if is_stored && has_struck && self.world.starts(&node) == starts {

@@ -29,6 +29,10 @@ impl Stage<'_> {
             let replicas = self.world.usual_leaders(&key);
             self.write_with_read_repair(&key, &replicas);
             self.world.redeliver_peer_requests();
+            if self.random.one_in(3) {
+                // It answers pings, and takes neither the tombstone nor the purge.
+                self.world.disk(&replicas[replicas.len() - 1]).stall(4 * PURGED_WITHIN);
+            }
             self.delete(&key);
             self.world.run_for(Duration::from_millis(self.random.below(700)));
             self.disturb(&key, &replicas);

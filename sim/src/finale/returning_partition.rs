@@ -56,12 +56,20 @@ impl Stage<'_> {
             self.world.heal(stale, other);
             self.read_at(stale, key);
         }
+        // For a while `stale` and `other` hear of the move, and reach too few replicas to copy from.
+        let unreachable = if self.random.one_in(3) { &away[1..] } else { &[] };
+        let cuts: Vec<_> = unreachable.iter().flat_map(|node| [(node, stale), (node, other)]).collect();
+        cuts.iter().for_each(|(a, b)| self.world.cut(a, b));
         self.world.move_key(key, &home);
         self.world.run_for(self.random.log_ms(1, 500));
         self.world.rejoin(stale);
         for node in &home {
             self.read_at(node, key);
         }
+        if !cuts.is_empty() {
+            self.world.run_for(MOVED_WITHIN);
+        }
+        cuts.iter().for_each(|(a, b)| self.world.heal(a, b));
         self.world.redeliver_peer_requests();
     }
 

@@ -551,6 +551,7 @@ fn with_tombstone(on: &[usize]) -> (Cluster, Ballot, Record) {
 fn a_tombstone_that_goes_too_soon() {
     for on in [&[0, 1, 2][..], &[0, 1]] {
         let (cluster, ballot, _) = with_tombstone(on);
+        cluster.lead(term(2, 0), &[0, 1, 2]);
         for node in on {
             cluster.sees(*node, Fact::Purged { name: &cluster.name, ballot, config: ConfigVersion(1) });
         }
@@ -565,6 +566,7 @@ fn a_tombstone_that_goes_too_soon() {
 #[test]
 fn an_object_from_before_a_tombstone_that_has_gone() {
     let (cluster, ballot, one) = with_tombstone(&[0, 1, 2]);
+    cluster.lead(term(2, 0), &[0, 1, 2]);
     cluster.sees(1, Fact::Purged { name: &cluster.name, ballot, config: ConfigVersion(1) });
     let older = one.version.0;
     cluster.sees(1, Fact::Accepted { name: &cluster.name, ballot: older, record: &one, installed: true });
