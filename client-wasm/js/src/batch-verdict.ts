@@ -1,13 +1,14 @@
 /** Decides what the refusal of one item of a batch means. The core sees only the batch as a whole. */
 
 import type { ErrorCode } from "./errors.js";
+import { isDenial } from "./failure.js";
 
 /** `final`: the call's result. `again`: nothing happened; retry alone. `doubtful`: retry alone under the same op id. */
 export type Verdict = "final" | "again" | "doubtful";
 
 /** How a put was sent. */
 export interface PutHistory {
-  /** Another request carried the same op id. */
+  /** Another request with the same op id may have taken effect. */
   readonly repeated: boolean;
   /** The answered request was marked as a retry. */
   readonly retry: boolean;
@@ -25,10 +26,10 @@ export function judge(code: ErrorCode, put: PutHistory | undefined): Verdict {
     return "final";
   }
   if (put === undefined) {
-    return code === "not-found" ? "final" : "again";
+    return code === "not-found" || isDenial(code) ? "final" : "again";
   }
   if (put.repeated || put.tookMs > COPIES_MS_MAX || AMBIGUOUS.includes(code) || (code === "stale-op-id" && put.retry)) {
     return "doubtful";
   }
-  return code === "condition-failed" || code === "disk-full" ? "final" : "again";
+  return code === "condition-failed" || code === "disk-full" || isDenial(code) ? "final" : "again";
 }

@@ -4,8 +4,8 @@
  */
 
 import { onAbort, unless } from "./abort.js";
+import { authorizedCall } from "./authorized-call.js";
 import { judge } from "./batch-verdict.js";
-import { Call } from "./call.js";
 import type { Client } from "./client.js";
 import type { Core } from "./core-host.js";
 import { errorOf, type Fault, StoreError } from "./errors.js";
@@ -71,6 +71,7 @@ export class Batch<T> {
   /** Ends the running batch when its last call is aborted. */
   #stop: AbortController | undefined;
   #bytes = 0;
+  #attemptsWithoutEffect = 0;
 
   constructor(client: Client, kind: BatchKind<T>) {
     this.#client = client;
@@ -147,11 +148,14 @@ export class Batch<T> {
       ...(this.#kind.download ? { downloadBytes: 0 } : { uploadBytes: this.#bytes }),
       encode: (core, envelope) => this.#encode(core, envelope),
       read: (message, envelope) => this.#read(message, envelope),
+      onNoEffect: () => {
+        this.#attemptsWithoutEffect += 1;
+      },
       // A restarted node answers so. One more batch is cheaper than a request for each item.
       inconclusive: ({ results }) => results.every((result) => "error" in result && result.error.code === "outcome-unknown"),
     };
     const sentAt = now();
-    const { envelope, results } = await new Call(this.#client, operation, limits, ticket).run();
+    const { envelope, results } = await authorizedCall(this.#client, operation, limits, ticket);
     for (const [index, result] of results.entries()) {
       const member = this.#attempts.get(envelope)?.[index];
       if (member !== undefined && this.#members.has(member)) {
@@ -186,11 +190,14 @@ export class Batch<T> {
     }
     const { mutation } = member.operation;
     const attempts = this.#attempts.size;
-    const verdict = judge(result.error.code, mutation && { repeated: member.wasDoubtful || attempts > 1, retry, tookMs });
+    const repeated = member.wasDoubtful || attempts - this.#attemptsWithoutEffect > 1;
+    const verdict = judge(result.error.code, mutation && { repeated, retry, tookMs });
     if (mutation !== undefined) {
       mutation.doubtful = verdict === "doubtful";
     }
-    if (verdict === "final") {
+    // Alone, a call that was refused as anonymous asks for a token again.
+    const mayRefresh = result.error.code === "unauthenticated" && this.#client.tokens !== undefined;
+    if (verdict === "final" && !mayRefresh) {
       this.#fail(member, errorOf(result.error, { endpoint: url, attempts }));
     } else {
       this.#alone(member);

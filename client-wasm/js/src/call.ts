@@ -8,7 +8,7 @@ import type { Reply } from "./channel.js";
 import type { Client } from "./client.js";
 import { type Core, parse } from "./core-host.js";
 import { errorOf, type Fault, StoreError } from "./errors.js";
-import { asOutage, UNREACHABLE_HINT } from "./failure.js";
+import { asOutage, isDenial, UNREACHABLE_HINT } from "./failure.js";
 import type { Ticket } from "./flow-queue.js";
 import { NotAReplyError } from "./grpc-web.js";
 import { type Limits, now } from "./limits.js";
@@ -42,10 +42,13 @@ interface Attempt<T> {
 
 /** An admitted operation. Its errors name no key: `attributed` adds that. */
 export class Call<T> {
+  /** A node has refused the token, or its absence. */
+  wasUnauthenticated = false;
   readonly #client: Client;
   readonly #operation: Operation<T>;
   readonly #limits: Limits;
   readonly #ticket: Ticket;
+  readonly #token: string | undefined;
   readonly #generation: number;
   readonly #attempts: Attempt<T>[] = [];
   #number = -1;
@@ -59,11 +62,12 @@ export class Call<T> {
   #resolve: (value: T) => void = () => undefined;
   #reject: (reason: unknown) => void = () => undefined;
 
-  constructor(client: Client, operation: Operation<T>, limits: Limits, ticket: Ticket) {
+  constructor(client: Client, operation: Operation<T>, limits: Limits, ticket: Ticket, token: string | undefined) {
     this.#client = client;
     this.#operation = operation;
     this.#limits = limits;
     this.#ticket = ticket;
+    this.#token = token;
     this.#generation = client.handle.generation;
   }
 
@@ -80,13 +84,10 @@ export class Call<T> {
         const { bucket, key, chunk, mutation, uploadBytes = 0, workMs = 0 } = this.#operation;
         // Another node is asked once this one cannot be at work any more, however much there is to do.
         const requestMs = Math.min(workMs, REQUEST_MAX_MS);
-        const begun = parse<{ call: number; effects: Effect[] }>(this.#client.handle.use((core) => {
-          mutation?.onAdmitted(core);
-          return core.begin(
-            bucket, key, chunk, mutation !== undefined, uploadBytes, requestMs, mutation?.doubtful === true,
-            stallMs > 0 ? 0 : deadline, now(), Math.random() * 2 ** 53, this.#ticket.id, stallMs,
-          );
-        }));
+        const begun = parse<{ call: number; effects: Effect[] }>(this.#client.handle.use((core) => core.begin(
+          bucket, key, chunk, mutation !== undefined, uploadBytes, requestMs, mutation?.doubtful === true,
+          stallMs > 0 ? 0 : deadline, now(), Math.random() * 2 ** 53, this.#ticket.id, stallMs,
+        )));
         this.#number = begun.call;
         this.#perform(begun.effects);
       });
@@ -164,7 +165,7 @@ export class Call<T> {
       }
     };
     const request = { url, path, parts, timeoutMs, signal: controller.signal, onReply, room, ...(uploadBytes > 0 && { onUpload }) };
-    void this.#client.channel.send(request)
+    void this.#client.channel.send(request, this.#token)
       .then((reply) => this.#onReply(attempt, reply), (error: unknown) => this.#onNoReply(attempt, error))
       .then((answer) => {
         attempt.controller = undefined;
@@ -185,9 +186,14 @@ export class Call<T> {
     if (error instanceof Refusal) {
       this.#answeredAt = now();
       attempt.result = { error: error.toError(attempt.envelope.url, this.#attempts.length) };
+      this.#operation.onNoEffect?.();
       return error.code === "overloaded" ? "overloaded" : "foreign";
     }
-    return error instanceof NoReplyError && !error.sent ? "not-sent" : "lost";
+    if (error instanceof NoReplyError && !error.sent) {
+      this.#operation.onNoEffect?.();
+      return "not-sent";
+    }
+    return "lost";
   }
 
   /** Keeps the attempt's result, and returns what to tell the core. */
@@ -200,6 +206,10 @@ export class Call<T> {
     attempt.movedBytes = downloadBytes !== undefined && "message" in reply ? reply.message.byteLength : uploadBytes;
     if ("fault" in reply) {
       const { fault } = reply;
+      this.wasUnauthenticated ||= fault.code === "unauthenticated";
+      if (isDenial(fault.code)) {
+        this.#operation.onNoEffect?.();
+      }
       attempt.result = { error: errorOf(fault, { endpoint: attempt.envelope.url, attempts: this.#attempts.length }) };
       return fault.floor === undefined ? fault.code : `${fault.code}:${fault.floor}`;
     }

@@ -2,10 +2,11 @@
 
 import { unless } from "./abort.js";
 import { type CoreHandle, parse } from "./core-host.js";
+import { isDowngrade } from "./endpoints.js";
 import type { Fault } from "./errors.js";
 import { CONTENT_TYPE, frame, NotAReplyError, parseReply } from "./grpc-web.js";
 import { grpcRefusal, httpRefusal, Refusal } from "./refusal.js";
-import type { Transport, TransportRequest } from "./transport.js";
+import { NoReplyError, type Transport, type TransportRequest } from "./transport.js";
 import type { StoreOptions } from "./types.js";
 
 /** The default `client_max_body_size` of nginx. */
@@ -31,18 +32,25 @@ export class Channel {
   readonly #handle: CoreHandle;
   readonly #transport: Transport;
   readonly #headers: StoreOptions["headers"];
+  readonly #usesTokens: boolean;
 
-  constructor(handle: CoreHandle, transport: Transport, headers?: StoreOptions["headers"]) {
+  constructor(handle: CoreHandle, transport: Transport, headers: StoreOptions["headers"], usesTokens: boolean) {
     this.#handle = handle;
     this.#transport = transport;
     this.#headers = headers;
+    this.#usesTokens = usesTokens;
   }
 
   /** Rejects with a {@link Refusal}, a {@link NotAReplyError}, or the transport's error. */
-  async send({ url, path, parts, timeoutMs, ...request }: Request): Promise<Reply> {
+  async send({ url, path, parts, timeoutMs, ...request }: Request, token?: string): Promise<Reply> {
+    // Probes are held back too, so that the core does not take the address for a usable one.
+    if (this.#usesTokens && isDowngrade(this.#handle.endpoints, url)) {
+      throw new NoReplyError(`tokens are not sent to ${url}, which is not https`, false);
+    }
     const { prefix, body } = frame(parts, (bytes) => this.#prefixBytes(bytes));
     const headers = {
       ...(this.#headers && await unless(request.signal, this.#callerHeaders())),
+      ...(token !== undefined && { authorization: `Bearer ${token}` }),
       "content-type": CONTENT_TYPE,
       "x-grpc-web": "1",
       // At most 8 digits.

@@ -8,6 +8,7 @@ import { errorOf } from "./errors.js";
 import { FlowQueue } from "./flow-queue.js";
 import type { Hasher } from "./hasher.js";
 import { type Limits, waitDeadline, within } from "./limits.js";
+import { Tokens } from "./tokens.js";
 import type { Transport } from "./transport.js";
 import type { StoreOptions } from "./types.js";
 
@@ -18,15 +19,18 @@ export class Client {
   readonly channel: Channel;
   readonly discovery: Discovery;
   readonly queue: FlowQueue;
+  /** Undefined without the `token` option. */
+  readonly tokens: Tokens | undefined;
   readonly uploadBuffers = new SharedBuffers();
   readonly #source: CoreSource;
   #isLoaded = false;
 
-  constructor(source: CoreSource, handle: CoreHandle, hasher: Hasher, transport: Transport, headers?: StoreOptions["headers"]) {
+  constructor(source: CoreSource, handle: CoreHandle, hasher: Hasher, transport: Transport, { headers, token }: Partial<StoreOptions> = {}) {
     this.#source = source;
     this.handle = handle;
     this.hasher = hasher;
-    this.channel = new Channel(handle, transport, headers);
+    this.channel = new Channel(handle, transport, headers, token !== undefined);
+    this.tokens = token === undefined ? undefined : new Tokens(token);
     this.discovery = new Discovery(handle, this.channel);
     this.queue = new FlowQueue(handle);
   }

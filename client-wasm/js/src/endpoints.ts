@@ -10,6 +10,12 @@ export function endpointsOf(given: StoreOptions["endpoints"]): readonly string[]
     .map((endpoint) => endpoint.replace(/\/+$/, ""));
 }
 
+/** Whether `url` is an advertised address without TLS, although the application chose TLS. */
+export function isDowngrade(endpoints: readonly string[], url: string): boolean {
+  const isSecure = (address: string): boolean => /^\s*https:/i.test(address);
+  return !isSecure(url) && endpoints.some(isSecure) && !endpoints.includes(url);
+}
+
 /** The plain HTTP address of an object, or of one version of it. */
 export function objectUrl(endpoint: string, bucket: string, key: string, version?: string): string {
   const path = key.split("/").map(encodeURIComponent).join("/");

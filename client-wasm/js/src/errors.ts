@@ -20,6 +20,9 @@ export type ErrorCode =
   | "disk-full"
   | "integrity"
   | "internal"
+  | "unauthenticated"
+  | "forbidden"
+  | "quota-exceeded"
   | "network";
 
 /** An error as the wasm core words it. */
@@ -127,13 +130,22 @@ export class OutcomeUnknownError extends StoreError {
 /** Bytes do not have their hash. */
 export class IntegrityError extends StoreError {}
 
+/** The token is missing, malformed, expired or revoked, or the token function threw. Sign in again. */
+export class UnauthenticatedError extends StoreError {}
+
+/** The caller is not allowed to do this. */
+export class ForbiddenError extends StoreError {}
+
+/** The bucket's or the user's quota is used up. Deletes still work. */
+export class QuotaExceededError extends StoreError {}
+
 /** A defect of Holdfast's. */
 export class InternalError extends StoreError {}
 
 // Minifiers rename classes, in the application's build too, but leave property names alone.
 for (const [name, errorClass] of Object.entries({
   StoreError, NotFoundError, ConditionFailedError, InvalidError, TooLargeError, UnavailableError, NetworkError, TimeoutError,
-  OutcomeUnknownError, IntegrityError, InternalError,
+  OutcomeUnknownError, IntegrityError, InternalError, UnauthenticatedError, ForbiddenError, QuotaExceededError,
 })) {
   Object.defineProperty(errorClass, "name", { value: name });
 }
@@ -156,6 +168,9 @@ const CLASSES: Readonly<Record<ErrorCode, ErrorClass>> = {
   timeout: TimeoutError,
   "outcome-unknown": OutcomeUnknownError,
   internal: InternalError,
+  unauthenticated: UnauthenticatedError,
+  forbidden: ForbiddenError,
+  "quota-exceeded": QuotaExceededError,
   network: NetworkError,
 };
 

@@ -1,4 +1,5 @@
 /** What every entry of the package exports beside its own `Store` and `preload`. */
 
+export type * from "./access-types.js";
 export * from "./errors.js";
 export type * from "./types.js";

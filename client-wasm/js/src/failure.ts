@@ -1,6 +1,6 @@
 /** Turns the failure of a request into the error of the call that it served. */
 
-import { ConditionFailedError, errorOf, type Fault, StoreError, TooLargeError } from "./errors.js";
+import { ConditionFailedError, type ErrorCode, errorOf, type Fault, StoreError, TooLargeError } from "./errors.js";
 import { hexOf } from "./hex.js";
 import type { Mutation } from "./mutation.js";
 
@@ -21,6 +21,11 @@ export function asOutage(error: StoreError): StoreError {
 /** Whether {@link asOutage} marked it. */
 export function isOutage(error: unknown): boolean {
   return error instanceof StoreError && outages.has(error);
+}
+
+/** Whether access control refused the request. That request did nothing, but earlier ones may still take effect. */
+export function isDenial(code: ErrorCode): boolean {
+  return code === "unauthenticated" || code === "forbidden" || code === "quota-exceeded";
 }
 
 /** Adds the key and the op id. If an earlier request may have taken effect, any error becomes `outcome-unknown`. */

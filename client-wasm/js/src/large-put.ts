@@ -10,6 +10,7 @@ import { holds } from "./conditions.js";
 import { Method } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { type ErrorCode, errorOf, NotFoundError, StoreError } from "./errors.js";
+import { isDenial } from "./failure.js";
 import type { Ticket } from "./flow-queue.js";
 import { atLeast, type Limits, limitsOf } from "./limits.js";
 import { infoOf, readWhole, type WireInfo } from "./messages.js";
@@ -160,9 +161,13 @@ class LargeUpload {
       if (error instanceof NotFoundError) {
         return null;
       }
+      // A caller may have the right to write without the right to read.
+      if (error instanceof StoreError && isDenial(error.code)) {
+        return undefined;
+      }
       throw error;
     });
-    if (!holds(condition, currentVersion)) {
+    if (currentVersion !== undefined && !holds(condition, currentVersion)) {
       throw errorOf({ code: "condition-failed", message: "the condition does not hold: nothing was sent", currentVersion }, { key: this.#key });
     }
   }
@@ -242,7 +247,7 @@ class LargeUpload {
     const mayHaveHappened = error instanceof StoreError && error.code === "outcome-unknown";
     // What fills the disks does not stay there for the day that another try may take.
     const canGoOn = this.#isNamed && error instanceof StoreError
-      && (error.retryable && error.code !== "disk-full" || kept.includes(error.code));
+      && (error.retryable && error.code !== "disk-full" || error.code === "unauthenticated" || kept.includes(error.code));
     if (mayHaveHappened || canGoOn) {
       return true;
     }

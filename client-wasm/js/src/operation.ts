@@ -1,6 +1,7 @@
 /** Describes one RPC: what to send, and how to read the answer. */
 
 import type { Core } from "./core-host.js";
+import type { Load } from "./flow-queue.js";
 import type { Mutation } from "./mutation.js";
 
 /** What differs between the requests of one operation. */
@@ -44,6 +45,13 @@ export interface Operation<T> {
   unchanged?(value: T): boolean;
   /** Whether the answer leaves open what happened, so that the request is repeated. */
   inconclusive?(value: T): boolean;
+  /** Called for each attempt that was denied, or that certainly reached no node. */
+  onNoEffect?(): void;
   /** Payload bytes that an attempt has sent so far. */
   readonly onUpload?: ((bytes: number) => void) | undefined;
+}
+
+/** The load that each of its requests puts on the link. */
+export function loadOf<T>({ downloadBytes, uploadBytes = 0 }: Operation<T>): Load {
+  return { download: downloadBytes !== undefined, bytes: downloadBytes ?? uploadBytes };
 }

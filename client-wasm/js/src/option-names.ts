@@ -9,7 +9,7 @@ const COPY = ["fromVersion", ...CONDITION, ...CALL];
 const GET = ["range", ...CONDITION, ...CALL];
 
 const KNOWN = {
-  Store: ["bucket", "endpoints", "endpointsOnly", "headers", "timeout", "fetch"],
+  Store: ["bucket", "endpoints", "endpointsOnly", "headers", "token", "timeout", "fetch"],
   put: [...OBJECT, "onProgress", ...CALL],
   "putMany item": ["key", "body", ...OBJECT],
   get: GET,
@@ -20,6 +20,8 @@ const KNOWN = {
   list: ["delimiter", "pageSize", ...CALL],
   cluster: ["places", ...CALL],
   url: ["version"],
+  signedUrl: ["expiresIn", "verbs", "maxSize", "download", "version", ...CALL],
+  buckets: CALL,
   head: CALL,
   outcome: CALL,
   putMany: CALL,
@@ -30,6 +32,9 @@ const KNOWN = {
 const ALIASES: Readonly<Record<string, readonly string[]>> = {
   endpoints: ["url", "baseurl", "host", "node", "server"],
   bucket: ["bucketname"],
+  token: ["accesstoken", "accesskey", "apikey", "auth", "jwt"],
+  expiresIn: ["expires", "expiry", "ttl"],
+  verbs: ["method", "action"],
   ifNoneMatch: ["upsert", "overwrite", "allowoverwrite"],
   ifMatch: ["etag", "version", "versionid"],
   version: ["etag", "versionid", "v"],

@@ -1,13 +1,13 @@
 /** Takes an operation through its stages: load the core, learn the topology, wait in the queue, call. */
 
 import { unless } from "./abort.js";
-import { Call } from "./call.js";
+import { authorizedCall } from "./authorized-call.js";
 import type { Client } from "./client.js";
 import { attributed } from "./failure.js";
 import type { Load, Ticket } from "./flow-queue.js";
 import { type Limits, limitsOf } from "./limits.js";
 import { PLACEHOLDER_OP } from "./mutation.js";
-import type { Envelope, Operation } from "./operation.js";
+import { type Envelope, loadOf, type Operation } from "./operation.js";
 import { text } from "./words.js";
 
 /** For encoding a request only to validate or measure it. */
@@ -25,13 +25,12 @@ export async function run<T>(client: Client, operation: Operation<T>, given: Lim
         client.handle.use((core) => operation.encode(core, DRY_RUN));
         await client.discovery.ready(limits);
       }
-      const { downloadBytes, uploadBytes = 0 } = operation;
-      ({ ticket, limits } = await admit(client, { download: downloadBytes !== undefined, bytes: downloadBytes ?? uploadBytes }, limits));
+      ({ ticket, limits } = await admit(client, loadOf(operation), limits));
     }
     if (operation.prepare !== undefined) {
       await unless(limits.signal, operation.prepare());
     }
-    return await new Call(client, operation, limits, ticket).run();
+    return await authorizedCall(client, operation, limits, ticket);
   } catch (error) {
     throw error === limits.signal?.reason ? error : attributed(error, key, operation.mutation);
   } finally {

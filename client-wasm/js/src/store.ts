@@ -1,5 +1,7 @@
 /** The store: what applications use. */
 
+import type { Buckets, SignedUrlOptions } from "./access-types.js";
+import { bucketsOf } from "./buckets.js";
 import { Buffers } from "./buffers.js";
 import { Client } from "./client.js";
 import { conditionOf, versionOf } from "./conditions.js";
@@ -22,6 +24,7 @@ import { PlatformTransport } from "./platform-transport.js";
 import { monotonic } from "./progress.js";
 import { BULK_PUTS, COALESCED_PUTS, Writer } from "./put.js";
 import { run } from "./run.js";
+import { signing } from "./signed-url.js";
 import type {
   CallOptions, ClusterOptions, ClusterStatus, CopyOptions, DeleteOptions, GetOptions, Listing, ListOptions, ListPage,
   ManyResult, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody, PutItem, PutOptions, StoreOptions,
@@ -39,6 +42,8 @@ const UNPROXIED = Symbol("unproxied");
 export class BaseStore {
   /** The bucket that its keys belong to. */
   readonly bucket: string;
+  /** Lists, creates, configures and deletes the buckets of the cluster. */
+  readonly buckets: Buckets;
   readonly #client: Client;
   readonly #writer: Writer;
   readonly #reader: Reader;
@@ -52,7 +57,8 @@ export class BaseStore {
     const handle = new CoreHandle(endpointsOf(options.endpoints), options.endpointsOnly);
     this.bucket = text(options.bucket, "the bucket");
     this.#timeoutMs = options.timeout ?? undefined;
-    this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options.headers);
+    this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options);
+    this.buckets = bucketsOf(this.#client, (given) => this.#limits(given));
     this.#writer = new Writer(this.#client, this.bucket, COALESCED_PUTS);
     this.#reader = new Reader(this.#client, this.bucket, COALESCED_GETS);
   }
@@ -284,6 +290,16 @@ export class BaseStore {
       await discovery.ready(limitsOf(Math.min(store.#timeoutMs ?? Infinity, REFRESH_TIMEOUT_MS))).catch(() => undefined);
     }
     return objectUrl(answered() || (handle.endpoints[0] ?? ""), this.bucket, key, version);
+  }
+
+  /**
+   * An address for one object that works without sign-in until it expires: for `<img src>`, sharing and uploads by PUT.
+   * It grants at most the caller's own rights.
+   */
+  async signedUrl(key: string, options: SignedUrlOptions = {}): Promise<string> {
+    warnOfUnknown("signedUrl", options);
+    const store = this[UNPROXIED]();
+    return store.#run(signing(store.#client.handle.endpoints, this.bucket, key, options), options);
   }
 
   async *#pages(prefix: string, options: ListOptions): AsyncGenerator<ListPage, void, undefined> {

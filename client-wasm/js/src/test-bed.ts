@@ -11,6 +11,8 @@ export interface Intercepted {
   /** The last part of the path, such as `PutMany`. */
   readonly method: string;
   readonly bytes: number;
+  readonly body: Blob;
+  readonly headers: Headers;
   readonly signal: AbortSignal | undefined;
   forward(url?: string): Promise<Response>;
 }
@@ -40,6 +42,8 @@ export class TestBed {
         url,
         method: url.slice(url.lastIndexOf("/") + 1),
         bytes: init?.body instanceof Blob ? init.body.size : 0,
+        body: init?.body instanceof Blob ? init.body : new Blob([]),
+        headers: new Headers(init?.headers),
         signal: init?.signal ?? undefined,
         forward: (to = url) => fetch(to, init),
       };

@@ -1,5 +1,6 @@
 /** What applications pass in and get back. */
 
+import type { TokenSource } from "./access-types.js";
 import type { StoreError } from "./errors.js";
 
 /** Options of a {@link Store}. */
@@ -15,6 +16,11 @@ export interface StoreOptions {
    * fails. Advertised addresses receive them too, unless `endpointsOnly` is set.
    */
   readonly headers?: RequestHeaders | (() => RequestHeaders | Promise<RequestHeaders>);
+  /**
+   * Sent as `authorization: Bearer`. A function is called before requests, so it should cache its token. When a node
+   * refuses the token, the function is called once with `refresh: true`, and the request is repeated with the new one.
+   */
+  readonly token?: TokenSource | undefined;
   /** The default of {@link CallOptions.timeout}. */
   readonly timeout?: number;
   /** Instead of the platform's. Uploads then progress by whole chunks. The buffers of its answers are taken over. */
@@ -257,6 +263,8 @@ export interface ClusterStatus {
   readonly uptimeMs: number;
   readonly layoutVersion: number;
   readonly registryConnected: boolean;
+  /** Why the cluster is not safe to expose. Missing or empty if there is no warning. */
+  readonly accessWarning?: string;
   readonly nodes: readonly NodeStatus[];
   /** Partitions by how well they are kept: by all of their replicas, which hold the same; by a majority; by fewer. */
   readonly partitions: {

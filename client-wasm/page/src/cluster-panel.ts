@@ -4,6 +4,7 @@ import type { ClusterStatus, NodeStatus, Store } from "holdfast";
 
 import { byId, element } from "./elements.js";
 import { drawRing } from "./ring.js";
+import { isDenied, showSecured } from "./secured.js";
 import { durationInWords, errorInWords, sizeInWords } from "./words.js";
 
 const INTERVAL_MS = 1_000;
@@ -34,13 +35,17 @@ export class ClusterPanel {
     return this.#marks.get(id);
   }
 
-  /** Asks for ever. */
-  async run(): Promise<never> {
+  /** Polls until access is denied. */
+  async run(): Promise<void> {
     for (;;) {
       const begun = performance.now();
       try {
         this.#show(await this.#store.cluster({ timeout: TIMEOUT_MS, places: true }));
       } catch (error) {
+        if (isDenied(error)) {
+          Object.assign(byId("summary"), { textContent: "Secured", className: "well" });
+          return showSecured("status", "access-warning");
+        }
         this.#showLost(error);
       }
       await new Promise((resolve) => setTimeout(resolve, Math.max(100, INTERVAL_MS - (performance.now() - begun))));
@@ -59,6 +64,11 @@ export class ClusterPanel {
     nodes.forEach((node, at) => this.#marks.set(node.id, { letter: letterOf(at), url: node.url, up: isUp(node) }));
     byId("summary").textContent = `${status.cluster}: ${up} of ${nodes.length} nodes up`;
     byId("summary").className = up === nodes.length ? "well" : unavailable > 0 ? "bad" : "hurt";
+    const warning = status.accessWarning ?? "";
+    // Screen readers announce an alert again whenever it is written.
+    if (byId("access-warning").textContent !== warning) {
+      Object.assign(byId("access-warning"), { textContent: warning, hidden: warning === "" });
+    }
     const trouble = troubleInWords(nodes.length - up, degraded, unavailable, status.registryConnected);
     byId("trouble").textContent = trouble;
     byId("trouble").hidden = trouble === "";

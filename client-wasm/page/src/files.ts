@@ -4,6 +4,7 @@ import { NotFoundError, type ObjectInfo, type Store } from "holdfast";
 
 import type { ClusterPanel } from "./cluster-panel.js";
 import { byId, element } from "./elements.js";
+import { isDenied, showSecured } from "./secured.js";
 import { errorInWords, sizeInWords, timeInFull, timeInWords } from "./words.js";
 
 const INTERVAL_MS = 2_000;
@@ -36,12 +37,15 @@ export class Files {
     this.#panel = panel;
   }
 
-  /** Lists for ever. */
-  async run(): Promise<never> {
+  /** Polls until access is denied. */
+  async run(): Promise<void> {
     for (;;) {
       try {
         await this.#list();
-      } catch {
+      } catch (error) {
+        if (isDenied(error)) {
+          return showSecured("drop", "listing");
+        }
         // The panel says when no node answers; the cards stay as they were.
       }
       await new Promise<void>((resolve) => {

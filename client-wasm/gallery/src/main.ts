@@ -1,0 +1,103 @@
+/** The gallery's user interface. */
+
+import { ConditionFailedError, type ObjectInfo, UnauthenticatedError } from "holdfast";
+
+import { currentUser, signIn, signOut } from "./auth.js";
+import { deletePhoto, listPhotos, photoUrl, uploadPhoto } from "./storage.js";
+
+const pick = find<HTMLInputElement>("#pick");
+const link = find<HTMLInputElement>("#link");
+let user: string | undefined;
+
+find("#sign-in").onclick = () => attempt(signIn);
+find("#sign-out").onclick = () => attempt(() => signOut().then(() => location.reload()));
+find("#add").onclick = () => pick.click();
+find("#copy").onclick = () => attempt(() => navigator.clipboard.writeText(link.value));
+pick.onchange = () => {
+  uploadAll(pick.files);
+  pick.value = "";
+};
+addEventListener("dragover", (event) => event.preventDefault());
+addEventListener("drop", (event) => {
+  event.preventDefault();
+  uploadAll(event.dataTransfer?.files);
+});
+
+attempt(async () => {
+  user = await currentUser();
+  if (user !== undefined) {
+    find("#user").textContent = user;
+    find("#photos").append(...(await listPhotos(user)).map(cardOf));
+  }
+});
+
+/** Runs a user's action, then shows its error and the sections that apply now. */
+function attempt(action: () => Promise<void>): void {
+  find("#problem").textContent = "";
+  void action().catch(showError).then(() => {
+    find("#welcome").hidden = user !== undefined;
+    find("#account").hidden = user === undefined;
+    find("#photos").hidden = user === undefined;
+    find("#empty").hidden = user === undefined || find("#photos").hasChildNodes();
+  });
+}
+
+function showError(error: unknown): void {
+  let message = error instanceof Error ? error.message : String(error);
+  if (error instanceof UnauthenticatedError) {
+    user = undefined;
+    message = `Please sign in again: ${message}`;
+  } else if (error instanceof ConditionFailedError) {
+    message = `You already have a photo named ${nameOf(error.key ?? "")}.`;
+  }
+  find("#problem").textContent = message;
+}
+
+function uploadAll(files: FileList | null | undefined): void {
+  for (const file of files ?? []) {
+    attempt(() => upload(file));
+  }
+}
+
+async function upload(file: File): Promise<void> {
+  if (user === undefined) {
+    throw new Error("Sign in to add photos.");
+  }
+  const [row, bar] = [document.createElement("label"), document.createElement("progress")];
+  row.append(file.name, bar);
+  find("#uploads").append(row);
+  const photo = await uploadPhoto(user, file, (fraction) => {
+    bar.value = fraction;
+  }).finally(() => row.remove());
+  find("#photos").prepend(cardOf(photo));
+}
+
+function cardOf({ key }: ObjectInfo): HTMLElement {
+  const card = find("li", document.importNode(find<HTMLTemplateElement>("#card").content, true));
+  find("span", card).textContent = nameOf(key);
+  photoUrl(key).then((url) => find("img", card).setAttribute("src", url), showError);
+  find(".share", card).onclick = () => attempt(async () => {
+    link.value = await photoUrl(key);
+    find<HTMLDialogElement>("#share").showModal();
+    link.select();
+  });
+  find(".delete", card).onclick = () => attempt(async () => {
+    if (confirm(`Delete ${nameOf(key)}?`)) {
+      await deletePhoto(key);
+      card.remove();
+    }
+  });
+  return card;
+}
+
+function nameOf(key: string): string {
+  return key.slice(key.lastIndexOf("/") + 1);
+}
+
+function find<T extends HTMLElement>(selector: string, parent: ParentNode = document): T {
+  const found = parent.querySelector<T>(selector);
+  if (found === null) {
+    throw new Error(`the page has no ${selector}`);
+  }
+  return found;
+}

@@ -1,0 +1,78 @@
+/** Public types for tokens, signed URLs and buckets. */
+
+import type { CallOptions, UrlOptions } from "./types.js";
+
+/**
+ * A JWT, an access key or a signed URL's token; or a function that returns one, or nothing for an anonymous request.
+ * `refresh` is true when a node has refused the previous result.
+ */
+export type TokenSource =
+  | string
+  | ((request: { readonly refresh: boolean }) => string | null | undefined | Promise<string | null | undefined>);
+
+/** An action that a rule can allow. `create` writes a new key, `replace` an existing one. */
+export type Verb = "read" | "list" | "create" | "replace" | "delete";
+
+/** Options of `signedUrl`. */
+export interface SignedUrlOptions extends CallOptions, UrlOptions {
+  /** In ms, from one second to seven days; rounded up to seconds. Default: one hour. */
+  readonly expiresIn?: number;
+  /** Default: `["read"]`. */
+  readonly verbs?: readonly Exclude<Verb, "list">[];
+  /** The largest upload in bytes. Default: the signer's own limit. */
+  readonly maxSize?: number;
+  /** Makes browsers save the object, under this name if it is a string. Like `version`, it is not covered by the signature. */
+  readonly download?: boolean | string;
+}
+
+/** Limits on writes. A size is a number of bytes, or a string such as `"50Mi"`. */
+export interface WriteLimits {
+  /** The largest object. */
+  readonly maxSize?: number | string;
+  /** Allowed content types, such as `image/*`. */
+  readonly types?: readonly string[];
+  /** Soft limit on the total size: of the bucket, or in a rule, of each expanded prefix. */
+  readonly quota?: number | string;
+}
+
+/** Allows verbs on the keys under a prefix. */
+export interface Rule extends WriteLimits {
+  /** May contain claims, as in `users/{sub}/`. In a claim's value `%` becomes `%25`, and `/` becomes `%2F`. */
+  readonly prefix: string;
+  readonly verbs: readonly Verb[];
+  /** Applies to callers without a token. */
+  readonly anonymous?: boolean;
+  /** The name of the issuer whose users it applies to. Default: `default`. */
+  readonly issuer?: string;
+  /** Claims that the token must have. */
+  readonly claims?: Readonly<Record<string, string | number | boolean>>;
+}
+
+/** A bucket's settings. */
+export interface BucketConfig extends WriteLimits {
+  /** Objects can be read without a token. */
+  readonly publicRead?: boolean;
+  /** Origins of the pages that may use the bucket. Default: any. */
+  readonly corsOrigins?: readonly string[];
+  readonly allow?: readonly Rule[];
+}
+
+/** A bucket of the cluster. */
+export interface BucketInfo {
+  readonly name: string;
+  /** Its settings as they were stored: TOML, or JSON with snake_case names. `configure` accepts either. */
+  readonly config: string;
+  /** Null: it was never created, and exists because it holds objects. */
+  readonly created: Date | null;
+}
+
+/** Bucket administration. A secured cluster requires an admin key. A `config` string is TOML. */
+export interface Buckets {
+  list(options?: CallOptions): Promise<BucketInfo[]>;
+  /** Rejects with `ConditionFailedError` if the bucket was created before. */
+  create(name: string, config?: BucketConfig | string, options?: CallOptions): Promise<void>;
+  /** Replaces all settings, and creates the bucket if necessary. */
+  configure(name: string, config: BucketConfig | string, options?: CallOptions): Promise<void>;
+  /** Rejects with `InvalidError` while the bucket holds an object. */
+  delete(name: string, options?: CallOptions): Promise<void>;
+}

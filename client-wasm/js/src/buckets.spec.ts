@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { answer, messageOf, refusal } from "./canned-replies.js";
+import { encode } from "./protobuf.js";
+import { fetchError, TestBed } from "./test-bed.js";
+
+test("buckets are listed with their settings", async (context) => {
+  const bed = await TestBed.start(context, 1);
+  const { buckets } = await bed.warmStore();
+  bed.intercept = () => answer([1, encode([[1, "a"], [2, "quota = 1"], [3, 1.8e12]])], [1, encode([[1, "b"]])]);
+  assert.deepEqual(await buckets.list(), [{ name: "a", config: "quota = 1", created: new Date(1.8e12) }, { name: "b", config: "", created: null }]);
+});
+
+test("settings get the node's names, while claims and TOML stay as they are", async (context) => {
+  const bed = await TestBed.start(context, 1);
+  const { buckets } = await bed.warmStore();
+  bed.intercept = () => answer();
+  const rule = { prefix: "u/{orgId}/", verbs: ["read"], claims: { isStaff: true } } as const;
+  await buckets.create("a", { publicRead: true, allow: [{ ...rule, maxSize: "1Mi" }] });
+  await buckets.configure("a", "quota = 1");
+  const [created, configured] = [await messageOf(bed.requests[0]), await messageOf(bed.requests[1])];
+  assert.deepEqual(JSON.parse(created.text(3)), { public_read: true, allow: [{ ...rule, max_size: "1Mi" }] });
+  assert.deepEqual([created.number(4), configured.number(4), configured.text(3)], [1, 0, "quota = 1"]);
+  for (const config of [undefined, { maxSize: Number.NaN }, { allow: [{ ...rule, claims: { role: undefined } }] }]) {
+    await assert.rejects(buckets.configure("a", config as never), { code: "invalid" });
+  }
+});
+
+test("a change is retried under its request id", async (context) => {
+  const bed = await TestBed.start(context);
+  const { buckets } = await bed.warmStore();
+  bed.intercept = () => (bed.requests.length === 1 ? Promise.reject(fetchError("ECONNRESET", "read")) : answer());
+  await buckets.delete("a");
+  const [first, second] = (await Promise.all(bed.requests.map(messageOf))).map((message) => message.repeated(1)[0]);
+  assert.equal(first?.length, 16);
+  assert.deepEqual(first, second);
+});
+
+test("a change's outcome is unknown only if a request may have been carried out", async (context) => {
+  const bed = await TestBed.start(context);
+  const { buckets } = await bed.warmStore();
+  bed.intercept = () => (bed.requests.length === 1 ? Promise.reject(fetchError("ECONNRESET", "read")) : refusal("forbidden"));
+  await assert.rejects(buckets.delete("a"), { code: "outcome-unknown" });
+  await assert.rejects(buckets.delete("a"), { code: "forbidden" });
+  bed.hold("DeleteBucket");
+  await assert.rejects(buckets.delete("a", { timeout: 500 }), { code: "outcome-unknown" });
+  bed.intercept = () => Promise.reject(fetchError("ECONNREFUSED", "connect"));
+  await assert.rejects(buckets.delete("a", { timeout: 500 }), { code: "network" });
+});
