@@ -35,7 +35,29 @@ test("pods advertise names that resolve in every namespace", () => {
   const environment = podEnvironment({ "metadata.name": "holdfast-0", "metadata.namespace": "storage" });
   const host = "holdfast-0.holdfast-nodes.storage.svc.cluster.local";
   assert.equal(environment.HOLDFAST_PEER_ADVERTISE, `${host}:7071`);
-  assert.equal(environment.HOLDFAST_CLIENT_ADVERTISE, `http://${host}:7070`);
+  assert.equal(environment.HOLDFAST_CLIENT_ADVERTISE, `https://${host}:7070`);
+});
+
+test("the containers are secured, and probed over https", () => {
+  for (const file of ["compose.yml", "kubernetes.yml"]) {
+    for (const name of ["HOLDFAST_SECRETS_FILE", "HOLDFAST_TLS_CERT", "HOLDFAST_TLS_KEY"]) {
+      assert(read(file).includes(name), `${file} lacks ${name}`);
+    }
+    assert.doesNotMatch(read(file), /CLIENT_ADVERTISE.*http:/);
+  }
+  assert.match(read("kubernetes.yml"), /httpGet: .*scheme: HTTPS/);
+});
+
+test("both nginx listeners pass the client's address on", () => {
+  for (const module of ["proxy", "grpc"]) {
+    assert(read("nginx.conf").includes(`${module}_set_header X-Forwarded-For $proxy_add_x_forwarded_for;`), module);
+  }
+});
+
+test("the scrape configuration is valid", () => {
+  const options = { cwd: FOLDER, encoding: "utf8" };
+  const result = spawnSync("promtool", ["check", "config", "--syntax-only", "prometheus.yml"], options);
+  assert.equal(result.status, 0, result.stdout + result.stderr);
 });
 
 test("mounting a volume does not change the ownership of every file", () => {

@@ -2,8 +2,13 @@
 #
 #   cargo xtask page && cargo build --release -p node
 #   docker build -f docs/deploy/Dockerfile -t holdfast .
+#
+# Mount the files of `node init` and set HOLDFAST_SECRETS_FILE, as compose.yml does. Without it there is no authentication.
 
 FROM docker.io/library/debian:bookworm-slim
+
+# Root certificates, for requests to token issuers and the ACME directory.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 
 RUN useradd --system --uid 7070 --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast \
     && install -d -m 0700 -o holdfast -g holdfast /var/lib/holdfast

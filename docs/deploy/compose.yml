@@ -1,6 +1,12 @@
-# Three nodes and etcd on one machine, to try a cluster: `docker compose -f docs/deploy/compose.yml up`. The image is built as the Dockerfile says.
+# Three secured nodes and etcd on one machine, to try a cluster. The image is built as the Dockerfile says.
 #
-# Each node has a volume of its own. Nobody is asked who they are, so the ports are open on this machine alone. For real use put the nodes on
+#   export SECRETS_DIR=$HOME/holdfast
+#   node init "$SECRETS_DIR"              # then run the `export` line that it prints
+#   sudo chown 7070 "$SECRETS_DIR"/{secrets.toml,cert.pem,key.pem}    # the image's user; rootless: podman unshare chown
+#   docker compose -f docs/deploy/compose.yml up -d
+#   node cluster wait --nodes 3
+#
+# The certificate names only localhost. etcd has no authentication, so its port is not published. For real use put the nodes on
 # three machines, and three members of etcd too.
 
 x-node: &node
@@ -9,6 +15,7 @@ x-node: &node
   # More than stop-grace-s, and the time to close the store.
   stop_grace_period: 45s
   depends_on: [etcd]
+  secrets: [secrets.toml, cert.pem, key.pem]
 
 services:
   etcd:
@@ -26,8 +33,11 @@ services:
     <<: *node
     environment: &environment
       HOLDFAST_ETCD: http://etcd:2379
+      HOLDFAST_SECRETS_FILE: /run/secrets/secrets.toml
+      HOLDFAST_TLS_CERT: /run/secrets/cert.pem
+      HOLDFAST_TLS_KEY: /run/secrets/key.pem
       HOLDFAST_ZONE: zone-1
-      HOLDFAST_CLIENT_ADVERTISE: http://localhost:7070
+      HOLDFAST_CLIENT_ADVERTISE: https://localhost:7070
       HOLDFAST_PEER_ADVERTISE: node-1:7071
     ports: ["127.0.0.1:7070:7070"]
     volumes: ["node-1:/var/lib/holdfast"]
@@ -37,7 +47,7 @@ services:
     environment:
       <<: *environment
       HOLDFAST_ZONE: zone-2
-      HOLDFAST_CLIENT_ADVERTISE: http://localhost:7170
+      HOLDFAST_CLIENT_ADVERTISE: https://localhost:7170
       HOLDFAST_PEER_ADVERTISE: node-2:7071
     ports: ["127.0.0.1:7170:7070"]
     volumes: ["node-2:/var/lib/holdfast"]
@@ -47,10 +57,15 @@ services:
     environment:
       <<: *environment
       HOLDFAST_ZONE: zone-3
-      HOLDFAST_CLIENT_ADVERTISE: http://localhost:7270
+      HOLDFAST_CLIENT_ADVERTISE: https://localhost:7270
       HOLDFAST_PEER_ADVERTISE: node-3:7071
     ports: ["127.0.0.1:7270:7070"]
     volumes: ["node-3:/var/lib/holdfast"]
+
+secrets:
+  secrets.toml: { file: "${SECRETS_DIR:?the folder of node init}/secrets.toml" }
+  cert.pem: { file: "${SECRETS_DIR:?the folder of node init}/cert.pem" }
+  key.pem: { file: "${SECRETS_DIR:?the folder of node init}/key.pem" }
 
 volumes:
   etcd:

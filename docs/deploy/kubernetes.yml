@@ -1,5 +1,9 @@
 # Three nodes, each on a machine of its own. Before: push the image of the Dockerfile to where the machines get it, and write its name below; have an etcd
-# of three members, and write its address below.
+# of three members, and write its address below. Only these pods may reach that etcd. Then create the secrets, here in bash for the namespace
+# `default` and up to ten pods:
+#
+#   node init holdfast --host={holdfast,holdfast-{0..9}.holdfast-nodes}.default.svc.cluster.local
+#   kubectl create secret generic holdfast --from-file=holdfast/{secrets.toml,cert.pem,key.pem,ca.pem,admin.key}
 
 apiVersion: v1
 kind: Service
@@ -78,14 +82,21 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: HOLDFAST_PEER_ADVERTISE, value: "$(POD).holdfast-nodes.$(NAMESPACE).svc.cluster.local:7071" }
             # What clients are told. Browsers outside need a name here that they can reach.
-            - { name: HOLDFAST_CLIENT_ADVERTISE, value: "http://$(POD).holdfast-nodes.$(NAMESPACE).svc.cluster.local:7070" }
+            - { name: HOLDFAST_CLIENT_ADVERTISE, value: "https://$(POD).holdfast-nodes.$(NAMESPACE).svc.cluster.local:7070" }
+            - { name: HOLDFAST_SECRETS_FILE, value: "/etc/holdfast/secrets.toml" }
+            - { name: HOLDFAST_TLS_CERT, value: "/etc/holdfast/cert.pem" }
+            - { name: HOLDFAST_TLS_KEY, value: "/etc/holdfast/key.pem" }
+            # For `kubectl exec holdfast-0 -- node cluster status`.
+            - { name: HOLDFAST_ENDPOINT, value: "https://127.0.0.1:7070" }
+            - { name: HOLDFAST_CA, value: "/etc/holdfast/ca.pem" }
+            - { name: HOLDFAST_TOKEN_FILE, value: "/etc/holdfast/admin.key" }
           ports:
             - { name: client, containerPort: 7070 }
             - { name: peer, containerPort: 7071 }
           # Load balancers take a moment to notice that it is going; until then it answers. Needs Kubernetes 1.30.
           lifecycle: { preStop: { sleep: { seconds: 5 } } }
           readinessProbe:
-            httpGet: { path: /readyz, port: client }
+            httpGet: { path: /readyz, port: client, scheme: HTTPS }
             # A restarted node has another address, and the cluster's DNS tells the others the old one for up to half a minute:
             # the next one must not be taken away before. The price: clients wait for so long when all were down.
             initialDelaySeconds: 40
@@ -93,6 +104,10 @@ spec:
           # No livenessProbe: a node whose disk fails ends by itself, and one that mends damaged records takes its time before it answers.
           volumeMounts:
             - { name: data, mountPath: /var/lib/holdfast }
+            - { name: secrets, mountPath: /etc/holdfast, readOnly: true }
+      volumes:
+        - name: secrets
+          secret: { secretName: holdfast, defaultMode: 0440 }
   volumeClaimTemplates:
     - metadata:
         name: data
