@@ -117,6 +117,7 @@ pub(crate) fn status(message: &[u8]) -> Result<String, Fault> {
     let mut json = JsonObject::new();
     let mut nodes = Vec::new();
     let mut partitions = named_numbers(&[], &PARTITION_COUNTS)?.finish();
+    let mut access_warning = "";
     let (mut places, mut paused, mut moves_left_ms) = (Vec::new(), false, 0);
     let mut flags = [false];
     let mut texts = [""; 3];
@@ -129,6 +130,7 @@ pub(crate) fn status(message: &[u8]) -> Result<String, Fault> {
             7 => nodes.push(node(field.bytes()?)?),
             8 => partitions = named_numbers(field.bytes()?, &PARTITION_COUNTS)?.finish(),
             11 => paused = field.number()? != 0,
+            18 => access_warning = field.text()?,
             13 => moves_left_ms = field.number()?,
             14 => places.push(place(field.bytes()?)?),
             _ => {}
@@ -145,6 +147,7 @@ pub(crate) fn status(message: &[u8]) -> Result<String, Fault> {
         .json("nodes", &array(nodes.into_iter()))
         .json("partitions", &partitions)
         .number("movesLeftMs", moves_left_ms)
+        .string("accessWarning", access_warning)
         .flag("paused", paused)
         .json("places", &array(places.into_iter()))
         .finish())

@@ -2,7 +2,7 @@
 //! did nothing succeed, did anything fail?
 //!
 //! `cargo run -p holdfast --example steady_load -- http://127.0.0.1:7070,http://127.0.0.1:7080 10 16`
-//! (addresses, seconds, calls at a time)
+//! (addresses, seconds, calls at a time). For a secured cluster set `HOLDFAST_TOKEN`, and `SSL_CERT_FILE` for a private CA.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -41,6 +41,9 @@ async fn main() -> Result<(), Error> {
     let seconds: u64 = argument(1, "10").parse().expect("seconds are a number");
     let tasks: usize = argument(2, "16").parse().expect("calls at a time are a number");
     let client = Client::connect(urls.split(','))?;
+    if let Ok(token) = std::env::var("HOLDFAST_TOKEN") {
+        client.set_token(&token)?;
+    }
 
     let seen = Arc::new(Mutex::new(Seen {
         last_success: Instant::now(),

@@ -10,9 +10,11 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::chunks_client::ChunksClient;
 use holdfast_proto::v1::cluster_client::ClusterClient;
 use holdfast_proto::v1::objects_client::ObjectsClient;
+use http::header::{AUTHORIZATION, HeaderValue};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+use tower::ServiceExt as _;
 
 use crate::ambient::{Ambient, SystemAmbient};
 use crate::coalesce::Backlog;
@@ -22,6 +24,7 @@ use crate::many::{GetItem, PutItem};
 use crate::progress::{Progress, watched};
 use crate::queue::Timeout;
 use crate::topology::spawn_refresh;
+use crate::trust::Trust;
 
 /// Largest answer that is read: what one `GetMany` may hold, and its heads.
 const ANSWER_BYTES_MAX: usize = 32 << 20;
@@ -85,6 +88,12 @@ struct Shared {
     ambient: Arc<dyn Ambient>,
     timeout: Duration,
     refresh_timeout_ms: u64,
+    /// The `authorization` header, read for each attempt.
+    authorization: Arc<Mutex<Option<HeaderValue>>>,
+    /// The first endpoint, which signed URLs start with.
+    home: String,
+    /// All endpoints are https, so no token may go to an advertised http address.
+    needs_tls: bool,
     /// The decisions' clock counts milliseconds from here.
     start: Instant,
 }
@@ -95,6 +104,7 @@ pub(crate) struct State {
     pub(crate) op_clock: OpClock,
     /// Wakes the calls that wait for their turn.
     pub(crate) queued: BTreeMap<Ticket, oneshot::Sender<()>>,
+    trust: Trust,
     /// By slot.
     nodes: Vec<Option<NodeClients>>,
 }
@@ -139,9 +149,13 @@ impl Client {
                 router,
                 op_clock: OpClock::new(),
                 queued: BTreeMap::new(),
+                trust: Trust::system(),
                 nodes: Vec::new(),
             }),
             backlogs: Default::default(),
+            authorization: Arc::default(),
+            home: options.endpoints[0].trim().trim_end_matches('/').to_owned(),
+            needs_tls: options.endpoints.iter().all(|url| url.starts_with("https://")),
             connect: options.connect,
             ambient: options.ambient,
             timeout: options.timeout,
@@ -149,6 +163,29 @@ impl Client {
             start: Instant::now(),
         };
         Ok(Self { shared: Arc::new(shared), object_headers: None })
+    }
+
+    /// From now on this client and its clones send this access key, JWT or signed URL's token. Call it again before a
+    /// token expires: uploads in progress go on with the new one.
+    pub fn set_token(&self, token: &str) -> Result<(), Error> {
+        let is_token = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
+        let value = HeaderValue::try_from(format!("Bearer {token}")).ok().filter(|_| is_token);
+        let mut value =
+            value.ok_or_else(|| Error::invalid("a token is one word of visible ASCII".to_owned()))?;
+        value.set_sensitive(true);
+        *self.shared.authorization.lock() = Some(value);
+        Ok(())
+    }
+
+    /// From now on this client and its clones accept `https` nodes by these roots, instead of the system's.
+    pub fn set_trust(&self, trust: Trust) {
+        let mut state = self.state();
+        state.trust = trust;
+        state.nodes.clear();
+    }
+
+    pub(crate) fn home(&self) -> &str {
+        &self.shared.home
     }
 
     /// From now on this client and its clones contact only the given endpoints, not the addresses that nodes advertise.
@@ -243,8 +280,11 @@ impl Client {
     /// The services of a slot's node, at its address of now.
     pub(crate) fn node(&self, slot: Slot) -> Result<NodeClients, Error> {
         let mut state = self.state();
-        let State { router, nodes, .. } = &mut *state;
+        let State { router, nodes, trust, .. } = &mut *state;
         let url = router.url(slot);
+        if self.shared.needs_tls && !url.starts_with("https://") {
+            return Err(Error::invalid(format!("a node advertises {url}, and the endpoints are https")));
+        }
         if let Some(Some(node)) = nodes.get(slot.index())
             && *node.url == *url
         {
@@ -252,7 +292,16 @@ impl Client {
         }
         let line = self.progress(0);
         let base = url.match_indices('/').nth(2).map_or("", |(at, _)| &url[at..]);
-        let channel = watched(connect::open(url, &self.shared.connect, line.clone())?, line, base.into());
+        let authorization = self.shared.authorization.clone();
+        let channel = connect::open(url, &self.shared.connect, trust, line.clone())?.map_request(
+            move |mut request: http::Request<_>| {
+                request
+                    .headers_mut()
+                    .extend(authorization.lock().clone().map(|value| (AUTHORIZATION, value)));
+                request
+            },
+        );
+        let channel = watched(NodeChannel::new(channel), line, base.into());
         let node = NodeClients {
             url: url.into(),
             objects: ObjectsClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),

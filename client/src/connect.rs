@@ -18,6 +18,7 @@ use tower::util::BoxCloneSyncService;
 use crate::error::Error;
 use crate::progress::{Noted, Progress};
 use crate::tasks;
+use crate::trust::Trust;
 
 /// A connection.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
@@ -45,6 +46,8 @@ pub trait Connect: Send + Sync + 'static {
 
 /// How long a connection may take to come up. Operations have gone to another node long before.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A handshake takes two round trips, perhaps behind an upload.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// An HTTP/2 ping goes out this often while something is under way, so that a dead peer is noticed.
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(1);
 /// A ping unanswered for this long ends the connection; a new one is made for the next request. Where a slow line is
@@ -60,12 +63,19 @@ const FRAME_BYTES: u32 = 1 << 20;
 
 /// The channel to one node. Connects at its first request, and again whenever the connection is lost. `line` is told
 /// when a connection takes bytes.
-pub(crate) fn open(url: &str, connect: &Arc<dyn Connect>, line: Progress) -> Result<NodeChannel, Error> {
-    if url.starts_with("https://") {
-        return Err(Error::invalid(format!("{url}: this client has no TLS yet, use http://")));
-    }
-    let endpoint = Endpoint::from_shared(url.to_owned())
-        .map_err(|error| Error::invalid(format!("{url} is no address of a node: {error}")))?
+pub(crate) fn open(
+    url: &str,
+    connect: &Arc<dyn Connect>,
+    trust: &Trust,
+    line: Progress,
+) -> Result<NodeChannel, Error> {
+    let trust = url.starts_with("https://").then(|| trust.clone());
+    let origin =
+        url.parse().map_err(|error| Error::invalid(format!("{url} is no address of a node: {error}")))?;
+    // tonic would start TLS of its own for an https address.
+    let endpoint = Endpoint::from_shared(url.replacen("https://", "http://", 1))
+        .map_err(|error| Error::invalid(error.to_string()))?
+        .origin(origin)
         .user_agent(concat!("holdfast/", env!("CARGO_PKG_VERSION")))
         .expect("name and version are plain ASCII")
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
@@ -76,18 +86,23 @@ pub(crate) fn open(url: &str, connect: &Arc<dyn Connect>, line: Progress) -> Res
         .executor(tasks::Executor);
     let uri = endpoint.uri();
     let host = uri.host().ok_or_else(|| Error::invalid(format!("{url} names no host")))?;
-    let address = format!("{host}:{}", uri.port_u16().unwrap_or(80));
+    let address = format!("{host}:{}", uri.port_u16().unwrap_or(if trust.is_some() { 443 } else { 80 }));
     if let Some(channel) = connect.channel(&address) {
         return Ok(channel);
     }
-    let connect = connect.clone();
+    let (connect, host) = (connect.clone(), host.to_owned());
     let connector = tower::service_fn(move |_| {
         let (connecting, line) = (connect.connect(address.clone()), line.clone());
+        let (trust, host) = (trust.clone(), host.clone());
         async move {
             let io = timeout(CONNECT_TIMEOUT, connecting)
                 .await
                 .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no connection in time"))??;
-            Ok::<_, io::Error>(TokioIo::new(Noted { io, line }))
+            let mut io: BoxIo = Box::new(Noted { io, line });
+            if let Some(trust) = trust {
+                io = timeout(HANDSHAKE_TIMEOUT, trust.handshake(io, &host, b"h2")).await??;
+            }
+            Ok::<_, io::Error>(TokioIo::new(io))
         }
     });
     let channel = endpoint.connect_with_connector_lazy(connector);

@@ -227,7 +227,7 @@ impl Client {
             false => error,
         };
         if !op.doubtful {
-            self.check_first(name, options.condition).await?;
+            self.check_first(name, options.condition, &options.content_type).await?;
         }
         let (upload, there) = match options.upload_id {
             Some(upload) => (upload, self.uploaded(name, upload).await.map_err(judged)?),
@@ -276,7 +276,12 @@ impl Client {
     }
 
     /// A condition that is false now is told before gigabytes are sent. What decides is the one at the end.
-    async fn check_first(&self, name: &ObjectName, condition: Condition) -> Result<(), Error> {
+    async fn check_first(
+        &self,
+        name: &ObjectName,
+        condition: Condition,
+        content_type: &str,
+    ) -> Result<(), Error> {
         if condition == Condition::Always {
             return Ok(());
         }
@@ -284,6 +289,7 @@ impl Client {
             bucket: name.bucket.as_str().to_owned(),
             key: name.key.as_str().to_owned(),
             condition: condition_to_wire(condition),
+            content_type: content_type.to_owned(),
             ..v1::BeginRequest::default()
         };
         let send = move |mut attempt: Attempt| {

@@ -48,6 +48,7 @@
 
 #![forbid(unsafe_code)]
 
+mod access;
 mod ambient;
 mod attempts;
 mod chunk_answer;
@@ -77,8 +78,10 @@ pub mod tasks;
 #[cfg(feature = "tcp")]
 mod tcp;
 mod topology;
+mod trust;
 mod wire;
 
+pub use access::{AccessKey, Bucket, ExplainRequest, Explanation, Issuer, NewKey, SignOptions, SignedUrl};
 pub use ambient::{Ambient, SystemAmbient};
 pub use client::{Client, ClientOptions};
 pub use connect::{BoxIo, Connect, Io, NodeChannel};
@@ -88,6 +91,7 @@ pub use error::Error;
 #[cfg(feature = "etcd")]
 pub use etcd::{EtcdOptions, endpoints_from_etcd};
 pub use get::{GetOptions, Head, Object};
+pub use holdfast_core::access::Verb;
 pub use holdfast_core::byte_range::ByteRange as Range;
 pub use holdfast_core::client::Policy;
 pub use holdfast_core::condition::Condition;
@@ -105,4 +109,5 @@ pub use scrub::{NodeScrub, Scrub, ScrubStage, ScrubStatus};
 pub use status::{ClusterStatus, NodeReport, NodeStatus, PartitionCounts};
 #[cfg(feature = "tcp")]
 pub use tcp::Tcp;
+pub use trust::Trust;
 pub use wire::detail as node_error;

@@ -44,6 +44,8 @@ pub struct ClusterStatus {
     pub feature_level: u32,
     /// Why the registry refuses writes, if it does.
     pub registry_alarm: Option<String>,
+    /// Set if the node that answers can be reached beyond loopback without authentication.
+    pub access_warning: Option<String>,
 }
 
 /// One node.
@@ -186,6 +188,7 @@ fn from_wire(status: v1::StatusResponse) -> Result<ClusterStatus, Error> {
         moves_left_ms: status.moves_left_ms,
         replication: status.replication,
         feature_level: status.feature_level.max(1),
+        access_warning: Some(status.access_warning).filter(|warning| !warning.is_empty()),
         registry_alarm: Some(status.registry_alarm).filter(|alarm| !alarm.is_empty()),
     })
 }

@@ -68,6 +68,12 @@ pub enum Code {
     Integrity,
     /// A defect of Holdfast's.
     Internal,
+    /// The token is missing, invalid, expired or revoked. This attempt did nothing; earlier ones were not fenced.
+    Unauthenticated,
+    /// The caller may not do this. This attempt did nothing; earlier ones were not fenced.
+    Forbidden,
+    /// The bucket's or the user's quota is used up. It did not happen, nor did an earlier attempt with the same op id.
+    QuotaExceeded,
 }
 
 impl Code {
@@ -89,6 +95,9 @@ impl Code {
             Self::DiskFull => "disk-full",
             Self::Integrity => "integrity",
             Self::Internal => "internal",
+            Self::Unauthenticated => "unauthenticated",
+            Self::Forbidden => "forbidden",
+            Self::QuotaExceeded => "quota-exceeded",
         }
     }
 

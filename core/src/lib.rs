@@ -8,6 +8,7 @@
 
 extern crate alloc;
 
+pub mod access;
 pub mod background;
 pub mod body_prefix;
 pub mod byte_range;

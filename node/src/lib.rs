@@ -7,8 +7,10 @@ mod claim;
 pub mod cli;
 pub mod config;
 pub mod engine;
+pub mod init;
 pub mod launch;
 pub mod logging;
+mod secured;
 pub mod serve;
 
 pub use node_cluster::{peer, registry};

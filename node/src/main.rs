@@ -24,6 +24,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Write a secured configuration: settings, secrets, an admin key and a certificate
+    Init(node::init::Init),
     /// Run a node: `node serve` alone, with nothing else, is a store for one machine
     Serve(Box<SettingsInput>),
     #[command(flatten)]
@@ -32,6 +34,7 @@ enum Command {
 
 fn main() -> ExitCode {
     match Arguments::parse().command {
+        Command::Init(init) => exit(init.run()),
         Command::Serve(input) => serve(*input),
         Command::Client(command) => speak(*command),
     }
@@ -45,7 +48,11 @@ fn serve(input: SettingsInput) -> ExitCode {
             return ExitCode::from(WRONG_SETTINGS);
         }
     };
-    match run_node(&settings) {
+    exit(run_node(&settings))
+}
+
+fn exit(result: Result<(), String>) -> ExitCode {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => {
             eprintln!("error: {message}");

@@ -12,6 +12,7 @@ use futures_util::future::OptionFuture;
 use holdfast_core::error::Invalid;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::sometimes;
+use node_env::Workers;
 use node_frontend::health;
 use node_objects::{AdminApi, ObjectApi};
 use tokio::task::JoinHandle;
@@ -19,13 +20,14 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::claim::{Claim, check_predecessor, keep_gate};
-use crate::config::Settings;
+use crate::config::{ClientTls, Settings};
 use crate::engine::{Engine, EngineParts};
 use crate::env::{Env, Listener, tasks};
 use crate::http::{ClientPort, StoreCheck, serve_connections};
 use crate::metrics::Metrics;
 use crate::peer::{Holder, serve_peers};
 use crate::registry::{NodeEntry, Registration, Registry, RegistryStore, RegistryTiming};
+use crate::secured::Secured;
 use crate::store::{OpenError, Store, StoreOptions};
 
 /// A node that does not stop because it was asked to waits this long at most for what is in flight.
@@ -71,7 +73,7 @@ pub enum ServeError {
          Only a node that is to join that other cluster, and whose objects nobody needs, is started with an empty --data-dir"
     )]
     OtherCluster(String),
-    /// Another process holds this node's id, or the cluster needs newer software.
+    /// Another process holds this node's id, the cluster needs newer software, or a certificate is unusable.
     #[error("{0}")]
     Refused(String),
     /// The disk failed while the node ran.
@@ -131,9 +133,11 @@ async fn serve_once(
     if !settings.fsync {
         tracing::warn!("--no-fsync: a power loss takes acknowledged writes with it. For experiments only");
     }
-    let predecessor = check_predecessor(env, &settings.cluster).await;
+    let secured = Secured::new(env, settings).map_err(ServeError::Refused)?;
+    let peer_env = &secured.peer_env.clone();
+    let predecessor = check_predecessor(peer_env, &settings.cluster).await;
     let clients = listen(env, &settings.client_listen, "client-listen").await?;
-    let peers = listen(env, &settings.peer_listen, "peer-listen").await?;
+    let peers = listen(peer_env, &settings.peer_listen, "peer-listen").await?;
     let addresses = addresses(settings, &*clients, &*peers)?;
 
     let store = Store::open(env, store_options(settings, capacity, lives)).await?;
@@ -154,7 +158,7 @@ async fn serve_once(
     // Only now: a port or a folder that is in use is the better explanation.
     let mut claim = match async {
         predecessor?;
-        Claim::begin(env, &registry, me, holder).await
+        Claim::begin(peer_env, &registry, me, holder).await
     }
     .await
     {
@@ -165,7 +169,7 @@ async fn serve_once(
         }
     };
     let parts = EngineParts {
-        env: env.clone(),
+        env: peer_env.clone(),
         cluster: settings.cluster.clone(),
         store: store.clone(),
         registry: registry.clone(),
@@ -190,7 +194,7 @@ async fn serve_once(
         full: store.is_full(),
         features: FeatureLevel::SUPPORTED,
     };
-    let running = Running::start(env, clients, peers, &engine, &store, settings);
+    let running = Running::start(env, clients, peers, &engine, &store, settings, secured);
     entry.encode().map_err(ServeError::Registry)?;
     tracing::info!(
         node = %me,
@@ -233,6 +237,8 @@ fn store_options(settings: &Settings, capacity: u64, lives: &Lives) -> StoreOpti
     options.checkpoint_quiet = settings.checkpoint_quiet;
     options.reserve_bytes = settings.reserve.unwrap_or(RESERVE_BYTES.min(capacity / 5));
     options.mend = lives.mends;
+    options.digest_key =
+        settings.security.secrets.as_ref().map(|secrets| secrets.digest_key()).unwrap_or_default();
     // A disk that damages what was just written would keep its node busy with that alone.
     options.mend_after = Some(if lives.mends { MENDS_EVERY } else { Duration::ZERO });
     options.accept_unreadable = lives.accept_loss.load(Ordering::Relaxed);
@@ -278,9 +284,12 @@ fn addresses(
             error,
         })
     };
-    let client_url = match &settings.client_advertise {
-        Some(url) => url.clone(),
-        None => format!("http://{}", bound(clients, &settings.client_listen, "client-listen")?),
+    let client_address = bound(clients, &settings.client_listen, "client-listen")?;
+    let client_url = match (&settings.client_advertise, &settings.security.client_tls) {
+        (Some(url), _) => url.clone(),
+        (None, None) => format!("http://{client_address}"),
+        (None, Some(ClientTls::Files(_))) => format!("https://{client_address}"),
+        (None, Some(ClientTls::Acme(acme))) => format!("https://{}", acme.domain),
     };
     let peer_address = match &settings.peer_advertise {
         Some(address) => address.clone(),
@@ -296,6 +305,7 @@ struct Running {
 
     stop_clients: CancellationToken,
     stop_peers: CancellationToken,
+    _renewal: Workers,
 }
 
 impl Running {
@@ -306,7 +316,11 @@ impl Running {
         engine: &Engine,
         store: &Store,
         settings: &Settings,
+        secured: Secured,
     ) -> Self {
+        let clients = secured.client_port(clients, settings);
+        let mut renewal = Workers::default();
+        secured.renewal.into_iter().for_each(|worker| renewal.spawn(worker));
         let (stop_clients, stop_peers) = (CancellationToken::new(), CancellationToken::new());
         let metrics = Metrics::new();
         metrics.register_store(store.clone());
@@ -318,9 +332,11 @@ impl Running {
             None => Ok(()),
             Some(why) => Err(crate::store::StoreError::Failed(why.to_owned()).into()),
         });
-        let api = Arc::new(ObjectApi::new(engine.clone(), env.ambient.clone()));
-        let admin = Arc::new(AdminApi::new(engine.clone()));
-        let port = ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra);
+        let api = Arc::new(ObjectApi::new(engine.clone(), env.ambient.clone(), Some(&secured.access)));
+        let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)));
+        let proxies = settings.security.trusted_proxies.clone();
+        let port =
+            ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra, proxies);
         let calls = port.clone();
         env.net.offer(
             &settings.client_listen,
@@ -339,7 +355,7 @@ impl Running {
         ));
         let peers =
             tasks::spawn(serve_peers(peers, engine.identity(), Arc::new(engine.clone()), stop_peers.clone()));
-        Self { clients, peers, stop_clients, stop_peers }
+        Self { clients, peers, stop_clients, stop_peers, _renewal: renewal }
     }
 
     /// Until somebody asks for a stop, or the store fails.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use node::config::{LogFormat, RegistrySettings, Settings};
+use node::config::{LogFormat, RegistrySettings, Secrets, Security, Settings};
 use node::engine::Patience;
 use node::env::witness::{Fact, Witness};
 use node::env::{Blocking, Env, Net};
@@ -66,6 +66,20 @@ pub(crate) struct ProcessEnd {
 /// A disk is scrubbed each time after so many times what uploads are kept for.
 pub(crate) const SCRUBS_EVERY: u32 = 10;
 
+/// The admin key of a [`secured`] world.
+pub const ADMIN_KEY: &str = "the-admin-key-of-a-simulated-cluster";
+
+/// Mutual TLS between peers, keyed digests and encrypted settings. With `is_enforced`, clients need tokens too.
+pub fn secured(is_enforced: bool) -> Security {
+    let file =
+        format!("data-key = '{ADMIN_KEY}-1'\npeer-secrets = ['{ADMIN_KEY}-2']\nadmin-keys = ['{ADMIN_KEY}']");
+    Security {
+        secrets: Some(Secrets::parse(&file).expect("they are long enough")),
+        is_enforced,
+        ..Security::default()
+    }
+}
+
 /// The settings of a simulated node.
 pub(crate) fn settings(nodes: usize, zone: &str, lease_ttl: Duration) -> Settings {
     let count = u16::try_from(nodes).expect("few nodes");
@@ -102,6 +116,7 @@ pub(crate) fn settings(nodes: usize, zone: &str, lease_ttl: Duration) -> Setting
         log_format: LogFormat::Text,
         log: String::new(),
         worker_threads: None,
+        security: Security::default(),
     }
 }
 

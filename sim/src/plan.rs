@@ -96,6 +96,9 @@ pub struct Plan {
     pub lease_ttl_ms: u64,
     /// The nodes' own setting. Without, the run should fail.
     pub fsync: bool,
+    /// Peers use mutual TLS and keyed digests. Not with upgrades, whose next version rewrites plaintext frames.
+    #[serde(default)]
+    pub secured: bool,
     /// How many of the clients, the last ones, are pages in browsers.
     #[serde(default)]
     pub browsers: usize,
@@ -400,7 +403,20 @@ impl Plan {
             processes_max: self.processes_max(),
             disk_latency: self.disk_latency,
             copy_rate: None,
+            security: if self.is_secured() {
+                crate::cluster_node::secured(false)
+            } else {
+                node::config::Security::default()
+            },
         }
+    }
+
+    fn is_secured(&self) -> bool {
+        self.secured
+            && !self
+                .faults
+                .iter()
+                .any(|fault| matches!(fault.fault, Fault::Upgrade { .. } | Fault::RollingUpgrade))
     }
 
     /// How long clients wait for one operation at most; `None`: some are of large objects, of which each part may take

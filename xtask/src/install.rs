@@ -13,7 +13,9 @@ struct Need {
     package: &'static str,
 }
 
-const NEEDS: [Need; 7] = [
+const NEEDS: [Need; 9] = [
+    Need { programs: &["curl"], package: "curl" },
+    Need { programs: &["pebble"], package: "pebble" },
     Need { programs: &["etcdctl"], package: "etcd-client" },
     Need { programs: &["strace"], package: "strace" },
     Need { programs: &["openssl"], package: "openssl" },

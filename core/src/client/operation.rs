@@ -53,6 +53,8 @@ pub struct Operation {
     /// The last refusal that another node might not have given.
     refusal: Option<u32>,
     damaged: bool,
+    /// An attempt was denied access, as every further one would be. That fences nothing.
+    denied: bool,
     /// Some node failed in a way that waiting does not mend: once all did, it is over.
     broken: bool,
     wake_at: Option<u64>,
@@ -108,6 +110,7 @@ impl Operation {
             retry_at: 0,
             refusal: None,
             damaged: false,
+            denied: false,
             broken: false,
             wake_at: None,
             done: false,
@@ -227,6 +230,9 @@ impl Operation {
                 | Code::TooLarge(_)
                 | Code::Range(_)
                 | Code::StaleOpId(_)
+                | Code::Unauthenticated
+                | Code::Forbidden
+                | Code::QuotaExceeded
                 | Code::Fenced => return self.finish(Ending::Answer { attempt }, effects),
                 Code::Integrity | Code::Internal | Code::ChecksumMismatch | Code::DiskFull => {
                     self.broken = true;
@@ -265,7 +271,7 @@ impl Operation {
             Answer::Unchanged => return self.on_refusal(attempt, effects),
             Answer::Refused(code) => match code {
                 // Of full disks: the key's replicas have no room, whoever is asked.
-                Code::ConditionFailed(_) | Code::NotFound | Code::DiskFull => {
+                Code::ConditionFailed(_) | Code::NotFound | Code::DiskFull | Code::QuotaExceeded => {
                     return self.on_refusal(attempt, effects);
                 }
                 // Every node refuses such a request, so the other attempts come to nothing too.
@@ -278,6 +284,9 @@ impl Operation {
                         self.stale.unwrap_or(Stale { floor: *floor, since_ms: now_ms });
                     self.stale = Some(Stale { floor: known.max(*floor), since_ms });
                     return;
+                }
+                Code::Unauthenticated | Code::Forbidden => {
+                    return (self.denied, self.refusal) = (true, Some(attempt));
                 }
                 Code::Fenced => return self.on_fenced(attempt, router, now_ms, effects),
                 Code::ChecksumMismatch | Code::Integrity => {
@@ -342,25 +351,6 @@ impl Operation {
         }
     }
 
-    /// Half of it certain, half random, so that clients do not come back all at once.
-    fn backoff(&mut self, router: &Router) -> u64 {
-        let policy = router.policy();
-        let full =
-            policy.backoff_ms_min.checked_shl(self.waits).unwrap_or(u32::MAX).min(policy.backoff_ms_max);
-        self.waits = (self.waits + 1).min(16);
-        let half = u64::from(full / 2);
-        half + self.next_random() % (half + 1)
-    }
-
-    /// splitmix64: waits need to be spread, not unguessable.
-    fn next_random(&mut self) -> u64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.random;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
     /// Whether the op id may have taken effect, or still can, by an attempt without an answer.
     fn doubtful(&self) -> bool {
         self.doubtful_before || self.attempts.iter().any(|attempt| attempt.state != State::Nothing)
@@ -416,7 +406,7 @@ impl Operation {
             sometimes!("an op id is below its key's floor, so the client takes a fresh one");
             self.restart(floor, router, now_ms);
         }
-        if self.stale.is_none() {
+        if self.stale.is_none() && !self.denied {
             self.note_late(router, now_ms);
             self.send_wanted(router, now_ms, effects);
         }
@@ -456,6 +446,9 @@ impl Operation {
             return Some(Ending::Answer { attempt });
         }
         let waiting = self.pending().next().is_some();
+        if self.denied {
+            return (!waiting).then(|| self.ending_at_deadline());
+        }
         if self.stale.is_some() {
             return match self.refusal {
                 _ if waiting => None,
@@ -566,7 +559,7 @@ impl Operation {
             at = at.min(self.patience_ends(attempt, router));
             if newest {
                 newest = false;
-                if !attempt.late && self.stale.is_none() {
+                if !attempt.late && self.stale.is_none() && !self.denied {
                     at = at.min(self.late_at(attempt, router));
                 }
             }

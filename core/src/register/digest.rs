@@ -7,19 +7,47 @@ use crate::term::Ballot;
 /// came does not matter, and one is replaced without looking at the others.
 ///
 /// Two sets that differ by chance have one digest as rarely as 128 bits are guessed. Somebody who may write and can
-/// foresee ballots could search for keys whose sum is a given one, while a replica is away: before clients that are not
-/// trusted may write, the hash needs a key that is the cluster's secret.
+/// foresee ballots could search for keys whose sum is a given one, while a replica is away. A secured cluster
+/// therefore hashes with a [`DigestKey`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Digest(pub u128);
+
+/// The secret that a cluster's digests are made with. The default is none.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub struct DigestKey(pub Option<[u8; 32]>);
+
+impl DigestKey {
+    /// Tells stored digests of different keys apart, without revealing the key. Empty for none.
+    pub fn fingerprint(&self) -> impl Iterator<Item = u8> {
+        self.0.iter().flat_map(|key| blake3::derive_key("holdfast digest key fingerprint", key)).take(8)
+    }
+}
+
+impl core::fmt::Debug for DigestKey {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str("DigestKey(..)")
+    }
+}
 
 impl Digest {
     /// The key (`bucket 0x00 key`) had `old` and has `new` now; `None`: nothing.
     pub fn replace(&mut self, key: &[u8], old: Option<Ballot>, new: impl Into<Option<Ballot>>) {
+        self.replace_keyed(&DigestKey(None), key, old, new.into());
+    }
+
+    /// The same under a secret.
+    pub fn replace_keyed(
+        &mut self,
+        secret: &DigestKey,
+        key: &[u8],
+        old: Option<Ballot>,
+        new: Option<Ballot>,
+    ) {
         if let Some(old) = old {
-            self.0 = self.0.wrapping_sub(hash(key, old));
+            self.0 = self.0.wrapping_sub(hash(secret, key, old));
         }
-        if let Some(new) = new.into() {
-            self.0 = self.0.wrapping_add(hash(key, new));
+        if let Some(new) = new {
+            self.0 = self.0.wrapping_add(hash(secret, key, new));
         }
     }
 }
@@ -31,8 +59,8 @@ impl core::iter::Sum for Digest {
     }
 }
 
-fn hash(key: &[u8], ballot: Ballot) -> u128 {
-    let mut hasher = blake3::Hasher::new();
+fn hash(secret: &DigestKey, key: &[u8], ballot: Ballot) -> u128 {
+    let mut hasher = secret.0.as_ref().map_or_else(blake3::Hasher::new, blake3::Hasher::new_keyed);
     hasher.update(&ballot.term.config.0.to_be_bytes());
     hasher.update(&ballot.term.round.to_be_bytes());
     hasher.update(&ballot.term.node.to_bytes());

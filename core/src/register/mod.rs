@@ -32,7 +32,7 @@ mod slot;
 
 pub use counted::Counted;
 pub use decide::{Answer, Attempt, Request};
-pub use digest::Digest;
+pub use digest::{Digest, DigestKey};
 pub use leader::{Effect, Leader, Token};
 pub use lost::Lost;
 pub use purge::Purge;

@@ -12,8 +12,14 @@ use tonic_health::server::HealthReporter;
 use node_env::tasks;
 
 /// The empty name stands for the whole server.
-const SERVICES: [&str; 5] =
-    ["", "holdfast.v1.Objects", "holdfast.v1.Chunks", "holdfast.v1.Streams", "holdfast.v1.Cluster"];
+const SERVICES: [&str; 6] = [
+    "",
+    "holdfast.v1.Access",
+    "holdfast.v1.Objects",
+    "holdfast.v1.Chunks",
+    "holdfast.v1.Streams",
+    "holdfast.v1.Cluster",
+];
 
 /// Both services. Health follows `readiness` until `stop`.
 pub fn services(readiness: watch::Receiver<bool>, stop: CancellationToken) -> Routes {

@@ -202,7 +202,9 @@ impl RecordCopier {
     ) -> Vec<(NodeId, Told)> {
         let asks = asked_of(sources, self.cluster.me).into_iter().map(async |(node, partitions)| {
             let list = v1::ListBallots {
-                digest: Bytes::copy_from_slice(&digest_of(&own.entries, &partitions).0.to_be_bytes()),
+                digest: Bytes::copy_from_slice(
+                    &digest_of(&self.store, &own.entries, &partitions).0.to_be_bytes(),
+                ),
                 partitions: Bytes::copy_from_slice(partitions.as_bytes()),
                 after: range.after.clone(),
                 until: own.reached.clone().or_else(|| range.until.clone()).unwrap_or_default(),

@@ -1,51 +1,103 @@
-//! Every call that a front end can make on the cluster.
+//! Every call that a front end can make on the cluster and its settings.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use holdfast_core::access::Caller;
 use holdfast_core::error::Error;
 use holdfast_proto::v1;
 
-use crate::backend::Backend;
+use crate::access::authorizer::Authorizer;
+use crate::access::editor::SettingsEditor;
+use crate::access::{AccessOptions, Fetch};
 use crate::context::RequestContext;
-use crate::operations::Operations;
+use crate::object_api::ObjectApi;
+use crate::writer::Writer;
 
 /// The only way from a front end to the cluster's state.
 pub struct AdminApi {
-    backend: Arc<dyn Backend>,
+    writer: Writer,
+    authorizer: Arc<Authorizer>,
+    fetch: Option<Fetch>,
+    warning: String,
+    /// A scrub is polled under one id, and logged once.
+    last_scrub: AtomicU64,
 }
 
 impl AdminApi {
-    /// Over `operations`.
-    pub fn new(operations: impl Operations) -> Self {
-        Self { backend: Arc::new(operations) }
+    /// On the backend of `objects`, which was made with the same `access`.
+    pub fn new(objects: &ObjectApi, access: Option<&AccessOptions>) -> Self {
+        Self {
+            writer: objects.writer.clone(),
+            authorizer: objects.authorizer.clone(),
+            fetch: access.map(|access| access.fetch.clone()),
+            warning: access.and_then(|access| access.warning.clone()).unwrap_or_default(),
+            last_scrub: AtomicU64::new(0),
+        }
     }
 
     /// The nodes and the placement, which every client needs; `None` until there is a layout.
     pub fn topology(&self) -> Option<v1::TopologyResponse> {
-        self.backend.topology()
+        self.writer.backend.topology()
     }
 
     /// Errors unless this node can serve.
     pub fn ready(&self) -> Result<(), Error> {
-        self.backend.ready()
+        self.writer.backend.ready()
     }
 
     /// The cluster's health, as this node sees it.
-    pub async fn status(&self, _context: &RequestContext, with_places: bool) -> v1::StatusResponse {
-        self.backend.status(with_places).await
+    pub async fn status(
+        &self,
+        context: &RequestContext,
+        with_places: bool,
+    ) -> Result<v1::StatusResponse, Error> {
+        self.check(context, &Caller::Monitor)?;
+        Ok(v1::StatusResponse {
+            access_warning: self.warning.clone(),
+            ..self.writer.backend.status(with_places).await
+        })
     }
 
     /// Starts the scrub with this id, or reports its progress.
-    pub async fn scrub(&self, _context: &RequestContext, id: u64) -> Result<v1::ScrubResponse, Error> {
-        self.backend.scrub(id).await
+    pub async fn scrub(&self, context: &RequestContext, id: u64) -> Result<v1::ScrubResponse, Error> {
+        self.check(context, &Caller::Admin)?;
+        if self.last_scrub.swap(id, Ordering::Relaxed) != id {
+            context.principal.log_action("scrub", &id.to_string());
+        }
+        self.writer.backend.scrub(id).await
     }
 
     /// Plans a layout change and, unless it is a dry run, applies it.
     pub async fn change_layout(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         change: v1::ChangeLayoutRequest,
     ) -> Result<v1::ChangeLayoutResponse, Error> {
-        self.backend.change_layout(change).await
+        self.check(context, &Caller::Admin)?;
+        if !change.dry_run {
+            context
+                .principal
+                .log_action("change layout", &format!("{change:?}").chars().take(1000).collect::<String>());
+        }
+        self.writer.backend.change_layout(change).await
+    }
+
+    /// The calls on buckets, keys and issuers. They need an admin key as soon as the node has secrets, also while access
+    /// to objects is still open.
+    pub fn settings<'a>(&'a self, context: &'a RequestContext) -> Result<SettingsEditor<'a>, Error> {
+        if self.authorizer.is_enforced || self.authorizer.authenticator.is_some() {
+            self.authorizer.check_role(context, &Caller::Admin)?;
+        }
+        Ok(SettingsEditor {
+            context,
+            authorizer: &self.authorizer,
+            writer: &self.writer,
+            fetch: self.fetch.as_ref(),
+        })
+    }
+
+    fn check(&self, context: &RequestContext, role: &Caller) -> Result<(), Error> {
+        if self.authorizer.is_enforced { self.authorizer.check_role(context, role) } else { Ok(()) }
     }
 }

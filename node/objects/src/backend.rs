@@ -1,12 +1,12 @@
 //! [`Operations`] as a trait object, so that the APIs and the front ends are not generic and compile once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use futures_util::future::BoxFuture;
 use holdfast_core::error::Error;
 use holdfast_core::hash_tree::Hash;
-use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
+use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
@@ -48,6 +48,7 @@ backend! {
     async fn uploaded(name: ObjectName, upload: UploadId, deadline: Instant) -> Result<Vec<Range<u64>>, Error>;
     async fn abort(name: ObjectName, upload: UploadId, deadline: Instant) -> Result<(), Error>;
     async fn read_chunk(body: &'a LargeBody, index: u64, deadline: Instant) -> Result<Proved, Error>;
+    async fn buckets(deadline: Instant) -> Result<BTreeSet<BucketName>, Error>;
     async fn status(with_places: bool) -> v1::StatusResponse;
     async fn scrub(request: u64) -> Result<v1::ScrubResponse, Error>;
     async fn change_layout(change: v1::ChangeLayoutRequest) -> Result<v1::ChangeLayoutResponse, Error>;

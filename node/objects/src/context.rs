@@ -4,19 +4,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::principal::Principal;
+
 /// What a request without a deadline of its own gets.
 pub const DEADLINE_DEFAULT: Duration = Duration::from_secs(10);
 /// No request may hold the node's attention longer.
 pub const DEADLINE_MAX: Duration = Duration::from_secs(60);
-
-/// The caller of a request.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub enum Principal {
-    /// Sent no credentials.
-    #[default]
-    Anonymous,
-}
 
 /// Accompanies every call of the two APIs.
 #[derive(Clone, Debug)]

@@ -1,5 +1,7 @@
 //! `Objects.Copy` and `Objects.Rename`: an object under another key of its bucket, without its bytes coming to the client.
 
+use std::sync::Arc;
+
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
@@ -14,7 +16,9 @@ use node_storage::LargeBody;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-use crate::context::DEADLINE_DEFAULT;
+use crate::access::authorizer::{Authorizer, Intent, Quota};
+use crate::access::open_uploads::OpenUploads;
+use crate::context::{DEADLINE_DEFAULT, RequestContext};
 use crate::request::{Put, object_of, op_id};
 use crate::writer::Writer;
 
@@ -30,7 +34,7 @@ pub struct CopyObject {
     from_version: Option<Version>,
     /// The copy's name.
     pub to: ObjectName,
-    op: Option<OpId>,
+    pub(crate) op: Option<OpId>,
     retry: bool,
     condition: Condition,
 }
@@ -57,17 +61,20 @@ impl CopyObject {
 /// Copies and renames objects.
 pub(crate) struct Copier {
     writer: Writer,
+    authorizer: Arc<Authorizer>,
+    open_uploads: Arc<OpenUploads>,
     /// Bounds the chunks in flight, of all copies.
     copied: Semaphore,
 }
 
 impl Copier {
-    pub(crate) fn new(writer: Writer) -> Self {
-        Self { writer, copied: Semaphore::new(CHUNKS_MAX) }
+    pub(crate) fn new(writer: Writer, authorizer: Arc<Authorizer>, open_uploads: Arc<OpenUploads>) -> Self {
+        Self { writer, authorizer, open_uploads, copied: Semaphore::new(CHUNKS_MAX) }
     }
 
     /// What somebody else writes to the old key meanwhile stays.
-    pub(crate) async fn rename(&self, copy: CopyObject, deadline: Instant) -> Result<Record, Error> {
+    pub(crate) async fn rename(&self, copy: CopyObject, context: &RequestContext) -> Result<Record, Error> {
+        let deadline = context.deadline;
         let version = match (copy.from_version, copy.op) {
             (Some(version), _) => version,
             (None, None) => self.writer.backend.head(copy.from.clone(), deadline).await?.version,
@@ -79,7 +86,7 @@ impl Copier {
             }
         };
         let copy = CopyObject { from_version: Some(version), ..copy };
-        let record = self.copy(&copy, deadline).await?;
+        let record = self.copy(&copy, context).await?;
         // Its condition makes it the same however often it comes, so it needs no op id of the client's.
         match self
             .writer
@@ -95,20 +102,36 @@ impl Copier {
         }
     }
 
-    pub(crate) async fn copy(&self, copy: &CopyObject, deadline: Instant) -> Result<Record, Error> {
+    pub(crate) async fn copy(&self, copy: &CopyObject, context: &RequestContext) -> Result<Record, Error> {
+        let deadline = context.deadline;
         let source = match self.source(copy, deadline).await {
             Ok(source) => source,
             Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
         };
         let object = object_of(&source)?;
+        let intent = Intent {
+            name: &copy.to,
+            condition: copy.condition,
+            size: object.size,
+            content_type: Some(&object.content_type),
+        };
+        let permit = match self.authorizer.check_write(context, intent, Quota::Reserve).await {
+            Ok(permit) => permit,
+            Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
+        };
+        let (condition, account) = (permit.condition, self.authorizer.account(&context.principal));
         let upload = match LargeBody::of(&copy.from, object) {
             None => None,
             Some(body) => {
                 // A retry has to fence the tries before it.
                 if !copy.retry {
-                    self.writer.check_condition(&copy.to, copy.condition, deadline).await?;
+                    self.writer.check_condition(&copy.to, condition, deadline).await?;
                 }
-                match self.copy_bytes(copy, &body, source.version, deadline).await {
+                let upload = context.principal.own_upload(self.upload_id(copy, source.version));
+                if let Some(account) = account {
+                    self.open_uploads.on_chunk(account, &copy.to, upload, deadline).await?;
+                }
+                match self.copy_bytes(copy, &body, upload, deadline).await {
                     Ok(upload) => Some((upload, object.size)),
                     Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
                 }
@@ -118,7 +141,7 @@ impl Copier {
             name: copy.to.clone(),
             op: copy.op,
             retry: copy.retry,
-            condition: copy.condition,
+            condition,
             object: new_object(object, upload),
         };
         let written = self.writer.put(put, deadline).await.map_err(|error| match error.code {
@@ -130,6 +153,10 @@ impl Copier {
             self.give_up_after(copy, upload, error).await;
         }
         let written = written?;
+        permit.commit();
+        if let Some((account, (upload, _))) = account.zip(upload) {
+            self.open_uploads.on_ended(account, upload).await;
+        }
         if !copy.retry && copy.from_version.is_some() {
             return Ok(written);
         }
@@ -176,10 +203,9 @@ impl Copier {
         &self,
         copy: &CopyObject,
         body: &LargeBody,
-        version: Version,
+        upload: UploadId,
         deadline: Instant,
     ) -> Result<UploadId, Error> {
-        let upload = self.upload_id(copy, version);
         let copied = timeout_at(deadline, self.copy_chunks(body, &copy.to, upload, deadline)).await;
         match copied.unwrap_or_else(|_| Err(not_yet("it takes longer"))) {
             Ok(()) => Ok(upload),

@@ -1,26 +1,39 @@
 //! What front ends call: [`ObjectApi`] and [`AdminApi`], each call with a [`RequestContext`], and the checked forms of
 //! their requests. Knows no transport, and exports no way to reach the layers beneath.
 
+mod access;
 mod admin_api;
 mod backend;
+mod byte_count;
 mod context;
 mod copier;
 pub mod media_type;
 mod object_api;
 mod operations;
 mod page_token;
+mod principal;
 mod request;
 mod stream_writer;
 mod writer;
 
+pub use access::authenticator::TOKEN_BYTES_MAX;
+pub use access::bucket_config::parse_bucket_config;
+pub use access::data_key::DataKey;
+pub use access::editor::SettingsEditor;
+#[cfg(fuzzing)]
+pub use access::fuzz;
+pub use access::limiter::Admission;
+pub use access::{AccessOptions, Fetch, UserLimits};
 pub use admin_api::AdminApi;
-pub use context::{DEADLINE_DEFAULT, DEADLINE_MAX, Principal, RequestContext};
+pub use byte_count::ByteCount;
+pub use context::{DEADLINE_DEFAULT, DEADLINE_MAX, RequestContext};
 pub use copier::CopyObject;
 pub use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
 pub use node_storage::{LargeBody, Proved};
 pub use object_api::ObjectApi;
 pub use operations::Operations;
 pub use page_token::{PAGE_TOKEN_BYTES_MAX, decode_page_token, encode_page_token};
+pub use principal::{Principal, network_of};
 pub use request::{
     Head, Put, Uploaded, check_hash, check_head, list_query, new_object, new_upload, object_info,
     object_infos, object_of, object_too_large, op_id, range_from_wire,

@@ -1,100 +1,223 @@
-//! Every call that a front end can make on objects.
+//! Every call that a front end can make on objects. Each is authorized here, before the backend sees it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::TryStreamExt as _;
 use futures_util::stream::BoxStream;
+use holdfast_core::access::{Action, BucketPolicy, Caller, Verb, decide};
 use holdfast_core::condition::Condition;
-use holdfast_core::error::Error;
-use holdfast_core::hash_tree::Hash;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
 use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
+use holdfast_proto::v1;
 use node_env::Ambient;
 use node_replication::{Deleted, NewChunk, OutcomeAnswer};
 use node_storage::{LargeBody, Proved};
 
+use crate::access::authorizer::{Authorizer, Intent, Quota};
+use crate::access::limiter::{Admission, Limiter};
+use crate::access::link::LinkToken;
+use crate::access::open_uploads::OpenUploads;
+use crate::access::settings::parse_verbs;
+use crate::access::{AccessOptions, invalid};
 use crate::backend::Backend;
 use crate::context::RequestContext;
 use crate::copier::{Copier, CopyObject};
 use crate::operations::Operations;
+use crate::principal::Principal;
 use crate::request::Put;
 use crate::stream_writer::{StreamWriter, StreamedPut};
 use crate::writer::Writer;
 
+/// The lifetime of a signed URL in seconds, by default and at most.
+const LINK_S_DEFAULT: u64 = 3600;
+const LINK_S_MAX: u64 = 7 * 86_400;
+const WRITES: &[Verb] = &[Verb::Create, Verb::Replace];
+
 /// The only way from a front end to objects.
 pub struct ObjectApi {
     backend: Arc<dyn Backend>,
-    writer: Writer,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) writer: Writer,
     copier: Copier,
     streams: StreamWriter,
+    limiter: Limiter,
+    open_uploads: Arc<OpenUploads>,
 }
 
 impl ObjectApi {
-    /// Over `operations`. `ambient` supplies op ids and upload ids.
-    pub fn new(operations: impl Operations, ambient: Arc<dyn Ambient>) -> Self {
+    /// Over `operations`. Without `access` everybody may do everything, and bucket settings do not apply.
+    pub fn new(
+        operations: impl Operations,
+        ambient: Arc<dyn Ambient>,
+        access: Option<&AccessOptions>,
+    ) -> Self {
         let backend: Arc<dyn Backend> = Arc::new(operations);
         let writer = Writer { backend: backend.clone(), ambient };
+        let authorizer = Arc::new(Authorizer::new(&writer, access));
+        let limits = access.map(|access| access.limits).unwrap_or_default();
+        let open_uploads = Arc::new(OpenUploads::new(backend.clone(), limits.uploads));
         Self {
-            backend,
-            copier: Copier::new(writer.clone()),
+            copier: Copier::new(writer.clone(), authorizer.clone(), open_uploads.clone()),
             streams: StreamWriter::new(writer.clone()),
+            limiter: Limiter::new(limits),
+            open_uploads,
+            backend,
+            authorizer,
             writer,
         }
     }
 
+    /// Authenticates a request, and charges it to its caller as `slots` requests in flight. Where access is not enforced,
+    /// a token that is not valid may be meant for a proxy, and is ignored.
+    pub async fn admit(
+        &self,
+        mut principal: Principal,
+        token: Option<&str>,
+        slots: u32,
+    ) -> Result<(Principal, Admission), Error> {
+        let mut refused = None;
+        if let Some((authenticator, token)) = self.authorizer.authenticator.as_ref().zip(token) {
+            // Until its signature is verified a JWT has no user, so the work is charged to a second account of the address.
+            let address = self.authorizer.account(&principal);
+            let admit = || address.map_or(Ok(None), |address| self.limiter.admit(!address, 1, 1));
+            match authenticator.identify(token, admit).await {
+                Ok(identity) => principal.identity = Some(identity),
+                Err(error) => refused = Some(error).filter(|_| self.authorizer.is_enforced),
+            }
+        }
+        let admission = self.charge(&principal, 1, slots)?;
+        match refused {
+            Some(error) => Err(self.authorizer.logged(&principal, error)),
+            None => Ok((principal, admission)),
+        }
+    }
+
+    /// Charges the items of a batch to its caller's rate.
+    pub fn admit_batch(&self, context: &RequestContext, items: usize) -> Result<(), Error> {
+        self.charge(&context.principal, items as u32, 0).map(drop)
+    }
+
     /// The whole object, linearizable. Errors with `NotFound` when there is none.
     pub async fn get(&self, context: &RequestContext, name: ObjectName) -> Result<Record, Error> {
+        self.check(context, &name, &[Verb::Read]).await?;
         self.backend.get(name, context.deadline).await
     }
 
     /// As [`Self::get`], without the body.
     pub async fn head(&self, context: &RequestContext, name: ObjectName) -> Result<Record, Error> {
+        self.check(context, &name, &[Verb::Read]).await?;
         self.backend.head(name, context.deadline).await
     }
 
-    /// One verified chunk of a large object.
+    /// One verified chunk of a large object. The replica checks that the upload belongs to the name.
     pub async fn read_chunk(
         &self,
         context: &RequestContext,
         body: &LargeBody,
         index: u64,
     ) -> Result<Proved, Error> {
+        self.check(context, &body.name, &[Verb::Read]).await?;
         self.backend.read_chunk(body, index, context.deadline).await
     }
 
-    /// One page of a listing.
+    /// One page of a listing. Its whole prefix must be granted: a filtered page's token would reveal other keys.
     pub async fn list(&self, context: &RequestContext, query: Query) -> Result<Listing, Error> {
+        self.authorizer.check(context, query.bucket(), query.prefix(), &[Verb::List]).await?;
         self.backend.list(query, context.deadline).await
     }
 
     /// Writes an object, from its body or from an upload. Answers the new record's head.
-    pub async fn put(&self, context: &RequestContext, put: Put) -> Result<Record, Error> {
-        self.writer.put_uploaded(put, context.deadline).await
+    pub async fn put(&self, context: &RequestContext, mut put: Put) -> Result<Record, Error> {
+        put.object.upload =
+            put.object.upload.map(|(upload, size)| (context.principal.own_upload(upload), size));
+        let (upload, size) = put.object.upload.unzip();
+        let intent = Intent {
+            name: &put.name,
+            condition: put.condition,
+            size: size.unwrap_or(put.object.body.len() as u64),
+            content_type: Some(&put.object.content_type),
+        };
+        let permit = match self.authorizer.check_write(context, intent, Quota::Reserve).await {
+            Ok(permit) => permit,
+            Err(refusal) => {
+                return Box::pin(self.settle(context, &put.name, put.op.filter(|_| put.retry), refusal))
+                    .await;
+            }
+        };
+        self.writer.check_op_id(&put.name, put.op, context.deadline).await?;
+        put.condition = permit.condition;
+        let record = self.writer.put_uploaded(put, context.deadline).await?;
+        permit.commit();
+        if let Some((account, upload)) = self.authorizer.account(&context.principal).zip(upload) {
+            self.open_uploads.on_ended(account, upload).await;
+        }
+        Ok(record)
     }
 
     /// Stores all of a body of several chunks, or nothing. Each piece but the last is 1 MiB. `expected` is asked for the
     /// body's BLAKE3 after the last piece. Each step has its own timeout, in place of the context's deadline.
     pub async fn put_stream(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         put: StreamedPut,
         pieces: BoxStream<'_, Result<Bytes, Error>>,
         expected: &(dyn Fn() -> Option<Hash> + Sync),
     ) -> Result<Record, Error> {
-        self.streams.put(put, pieces, expected).await
+        let (name, content_type, retried) =
+            (put.name.clone(), put.head.content_type.clone(), put.op.filter(|_| put.retry));
+        let mut intent =
+            Intent { name: &name, condition: put.condition, size: 0, content_type: Some(&content_type) };
+        self.authorizer.check_write(context, intent, Quota::Ignore).await?;
+        self.writer.check_op_id(&name, put.op, context.renewed().deadline).await?;
+        let first = intent;
+        let pieces = pieces.and_then(move |piece| {
+            intent.size += piece.len() as u64;
+            async move { self.authorizer.check_write(context, intent, Quota::Check).await.map(|_| piece) }
+        });
+        let admit = |size| self.authorizer.check_write(context, Intent { size, ..first }, Quota::Reserve);
+        match self.streams.put(put, pieces, expected, admit).await {
+            Err(refusal) => self.settle(&context.renewed(), &name, retried, refusal).await,
+            stored => stored,
+        }
     }
 
-    /// Errors if `condition` fails now, to spare the client an upload. The put checks it again.
+    /// Errors if a put of `size` bytes would be denied, to spare the client an upload. The put checks again.
+    pub async fn check_put(
+        &self,
+        context: &RequestContext,
+        put: &StreamedPut,
+        size: u64,
+    ) -> Result<(), Error> {
+        let intent = Intent {
+            name: &put.name,
+            condition: put.condition,
+            size,
+            content_type: Some(&put.head.content_type),
+        };
+        // An earlier attempt may have met the size limit or used the quota up. Only the put finds that out.
+        let (intent, quota) =
+            if put.retry { (Intent { size: 0, ..intent }, Quota::Ignore) } else { (intent, Quota::Check) };
+        self.authorizer.check_write(context, intent, quota).await.map(drop)
+    }
+
+    /// Errors if `condition` fails now, to spare the client an upload. The put checks again.
     pub async fn check_condition(
         &self,
         context: &RequestContext,
         name: &ObjectName,
         condition: Condition,
     ) -> Result<(), Error> {
-        self.writer.check_condition(name, condition, context.deadline).await
+        let permit = self
+            .authorizer
+            .check_write(context, Intent { name, condition, size: 0, content_type: None }, Quota::Ignore)
+            .await?;
+        self.writer.check_condition(name, permit.condition, context.deadline).await
     }
 
     /// Deletes an object. Without `op` the node makes an op id.
@@ -106,26 +229,33 @@ impl ObjectApi {
         condition: Condition,
         retry: bool,
     ) -> Result<Deleted, Error> {
+        self.check(context, &name, &[Verb::Delete]).await?;
+        self.writer.check_op_id(&name, op, context.deadline).await?;
         self.writer.delete(name, op, condition, retry, context.deadline).await
     }
 
     /// Copies an object within its bucket.
     pub async fn copy(&self, context: &RequestContext, copy: CopyObject) -> Result<Record, Error> {
-        self.copier.copy(&copy, context.deadline).await
+        self.check_copy(context, &copy).await?;
+        self.copier.copy(&copy, context).await
     }
 
     /// Copies an object, then deletes the version that was copied.
     pub async fn rename(&self, context: &RequestContext, copy: CopyObject) -> Result<Record, Error> {
-        self.copier.rename(copy, context.deadline).await
+        self.check(context, &copy.from, &[Verb::Delete]).await?;
+        self.check_copy(context, &copy).await?;
+        self.copier.rename(copy, context).await
     }
 
-    /// Settles what became of `op`, fencing it if it has not taken effect.
+    /// Settles what became of `op`. That writes a fence, so it needs a right to change the key.
     pub async fn outcome(
         &self,
         context: &RequestContext,
         name: ObjectName,
         op: OpId,
     ) -> Result<OutcomeAnswer, Error> {
+        self.check(context, &name, &[Verb::Create, Verb::Replace, Verb::Delete]).await?;
+        self.writer.check_op_id(&name, Some(op), context.deadline).await?;
         self.backend.outcome(name, op, context.deadline).await
     }
 
@@ -137,6 +267,18 @@ impl ObjectApi {
         upload: UploadId,
         chunk: NewChunk,
     ) -> Result<Hash, Error> {
+        let size = chunk.index.saturating_mul(CHUNK_BYTES).saturating_add(chunk.bytes.len() as u64);
+        self.authorizer
+            .check_write(
+                context,
+                Intent { name: &name, condition: Condition::Always, size, content_type: None },
+                Quota::Check,
+            )
+            .await?;
+        let upload = context.principal.own_upload(upload);
+        if let Some(account) = self.authorizer.account(&context.principal) {
+            self.open_uploads.on_chunk(account, &name, upload, context.deadline).await?;
+        }
         self.backend.write_chunk(name, upload, chunk, context.deadline).await
     }
 
@@ -147,7 +289,8 @@ impl ObjectApi {
         name: ObjectName,
         upload: UploadId,
     ) -> Result<Vec<Range<u64>>, Error> {
-        self.backend.uploaded(name, upload, context.deadline).await
+        self.check(context, &name, WRITES).await?;
+        self.backend.uploaded(name, context.principal.own_upload(upload), context.deadline).await
     }
 
     /// Frees an upload's space, unless it has become an object.
@@ -157,7 +300,71 @@ impl ObjectApi {
         name: ObjectName,
         upload: UploadId,
     ) -> Result<(), Error> {
-        self.backend.abort(name, upload, context.deadline).await
+        self.check(context, &name, WRITES).await?;
+        let upload = context.principal.own_upload(upload);
+        self.backend.abort(name, upload, context.deadline).await?;
+        if let Some(account) = self.authorizer.account(&context.principal) {
+            self.open_uploads.on_ended(account, upload).await;
+        }
+        Ok(())
+    }
+
+    /// Makes the token of a signed URL, within the caller's rights.
+    pub async fn sign(
+        &self,
+        context: &RequestContext,
+        request: v1::SignRequest,
+    ) -> Result<v1::SignResponse, Error> {
+        let v1::SignRequest { bucket, key, mut verbs, expires_in_s, max_size } = request;
+        let name = ObjectName::new(&bucket, &key)?;
+        if verbs.is_empty() {
+            verbs.push(Verb::Read.name().to_owned());
+        }
+        let wanted = parse_verbs(&verbs)?;
+        if expires_in_s > LINK_S_MAX || wanted.contains(&Verb::List) {
+            return Err(invalid("a signed URL lasts at most 7 days, and cannot list"));
+        }
+        let expires_unix_ms = self.writer.ambient.unix_ms()
+            + 1000 * if expires_in_s == 0 { LINK_S_DEFAULT } else { expires_in_s };
+        for verb in &wanted {
+            self.check(context, &name, &[*verb]).await?;
+        }
+        // What an anonymous caller may do needs no token.
+        let Some((authenticator, signer)) =
+            self.authorizer.authenticator.as_ref().zip(context.principal.identity.as_ref())
+        else {
+            return Ok(v1::SignResponse { token: String::new(), expires_unix_ms });
+        };
+        if matches!(signer.caller, Caller::Link(_)) {
+            return Err(self.authorizer.logged(
+                &context.principal,
+                Error::new(Code::Forbidden, "a signed URL cannot sign another"),
+            ));
+        }
+        let action =
+            |&verb| Action { bucket: &bucket, key: &key, verb, size: 0, content_type: None, origin: None };
+        let rests_on_rules = wanted
+            .iter()
+            .any(|verb| decide(&BucketPolicy::default(), &signer.caller, &action(verb)).is_err());
+        let settings = self.authorizer.settings_for(&context.principal, &name.bucket).await?;
+        let rules = settings
+            .policy(&bucket)
+            .rules
+            .iter()
+            .filter_map(|rule| Some((rule.id, rule.covers(&signer.caller, &key).ok()? as u32)))
+            .collect();
+        let link = LinkToken {
+            bucket,
+            key,
+            verbs,
+            expires_unix_ms,
+            max_size: Some(max_size).filter(|max| *max > 0),
+            authority: signer.authority.clone(),
+            signer: signer.id.to_be_bytes().into(),
+            rests_on_rules,
+            rules,
+        };
+        Ok(v1::SignResponse { token: link.sign(&authenticator.data_key), expires_unix_ms })
     }
 
     /// A random upload id.
@@ -178,5 +385,40 @@ impl ObjectApi {
     /// This process's number in the topology.
     pub fn life(&self) -> u64 {
         self.backend.life()
+    }
+
+    async fn check(&self, context: &RequestContext, name: &ObjectName, verbs: &[Verb]) -> Result<(), Error> {
+        self.authorizer.check(context, &name.bucket, name.key.as_str(), verbs).await
+    }
+
+    /// The copier checks the size, type and quota once it has read the source.
+    async fn check_copy(&self, context: &RequestContext, copy: &CopyObject) -> Result<(), Error> {
+        self.check(context, &copy.from, &[Verb::Read]).await?;
+        self.check(context, &copy.to, WRITES).await?;
+        self.writer.check_op_id(&copy.to, copy.op, context.deadline).await
+    }
+
+    /// Clients take a refusal by size or quota as final. If a retry meets one, an earlier attempt must be found or fenced.
+    async fn settle(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        retried: Option<OpId>,
+        refusal: Error,
+    ) -> Result<Record, Error> {
+        let Some(op) = retried.filter(|_| matches!(refusal.code, Code::TooLarge(_) | Code::QuotaExceeded))
+        else {
+            return Err(refusal);
+        };
+        let version = self.outcome(context, name.clone(), op).await?.or(refusal)?;
+        self.writer.written(name, version, context.deadline).await
+    }
+
+    fn charge(&self, principal: &Principal, operations: u32, slots: u32) -> Result<Admission, Error> {
+        let admitted = self
+            .authorizer
+            .account(principal)
+            .map_or(Ok(None), |account| self.limiter.admit(account, operations, slots));
+        admitted.map_err(|error| self.authorizer.logged(principal, error))
     }
 }

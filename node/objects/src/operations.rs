@@ -1,12 +1,13 @@
 //! The backend beneath the two APIs. The engine implements it; front-end tests use an in-memory one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::ops::Range;
 
+use futures_util::future::ready;
 use holdfast_core::error::Error;
 use holdfast_core::hash_tree::Hash;
-use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
+use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
@@ -109,6 +110,14 @@ pub trait Operations: Clone + Send + Sync + 'static {
 
     /// See `node::engine::Engine::ready`.
     fn ready(&self) -> Result<(), Error>;
+
+    /// The buckets that have a record, perhaps only a tombstone.
+    fn buckets(
+        &self,
+        _deadline: Instant,
+    ) -> impl Future<Output = Result<BTreeSet<BucketName>, Error>> + Send {
+        ready(Ok(BTreeSet::new()))
+    }
 
     /// This process's number, as the topology tells it.
     fn life(&self) -> u64;

@@ -17,6 +17,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
+use crate::access::authorizer::WritePermit;
 use crate::context::{DEADLINE_DEFAULT, DEADLINE_MAX};
 use crate::request::{Head, Put, Uploaded, damaged_body, new_upload, object_too_large};
 use crate::writer::Writer;
@@ -55,14 +56,15 @@ impl StreamWriter {
         Self { writer, behind: Semaphore::new(WRITES_BEHIND) }
     }
 
-    /// See [`crate::ObjectApi::put_stream`].
-    pub(crate) async fn put(
+    /// See [`crate::ObjectApi::put_stream`]. `admit` judges the final size.
+    pub(crate) async fn put<A: Future<Output = Result<WritePermit, Error>>>(
         &self,
         put: StreamedPut,
         pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
         expected: impl FnOnce() -> Option<Hash>,
+        admit: impl FnOnce(u64) -> A,
     ) -> Result<Record, Error> {
-        let (StreamedPut { name, op, retry, condition, head }, writer) = (put, &self.writer);
+        let (StreamedPut { name, op, retry, head, .. }, writer) = (put, &self.writer);
         let (uploaded, upload) = match (self.upload(&name, pieces).await, op) {
             (Err(refusal), Some(op)) if retry && refusal.code == Code::DiskFull => {
                 return writer.written_before(&name, op, refusal, Instant::now() + DEADLINE_DEFAULT).await;
@@ -72,12 +74,15 @@ impl StreamWriter {
         if expected().is_some_and(|expected| expected != uploaded.hash) {
             return Err(damaged_body());
         }
+        let permit = admit(uploaded.size).await?;
+        let condition = permit.condition;
         let object = new_upload(head, uploaded);
         // It takes long to make much durable, and twice as long where a replica has to hash it first, after a start.
         let time = DEADLINE_MAX.max(Duration::from_millis(2 * uploaded.size / SEALED_BYTES_PER_MS));
         let outcome =
             writer.put_uploaded(Put { name, op, retry, condition, object }, Instant::now() + time).await;
         if outcome.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {
+            permit.commit();
             upload.keep();
         }
         outcome

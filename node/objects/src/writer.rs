@@ -8,7 +8,7 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
-use holdfast_core::term::Version;
+use holdfast_core::term::{Ballot, Version};
 use node_env::{Ambient, tasks};
 use node_replication::{Deleted, Mutation};
 use tokio::time::Instant;
@@ -19,6 +19,14 @@ use crate::request::Put;
 
 /// Attempts with a fresh op id for a client that sent none, when a key's history has moved past the node's clock.
 const OWN_OP_ATTEMPTS_MAX: u32 = 8;
+
+/// How far an op id may be ahead of the node's clock. A key's history refuses ids below those it has seen, so without a
+/// bound a few ids at the end of time would close the key.
+const OP_ID_AHEAD_MS_MAX: u64 = 366 * 86_400_000;
+/// Beyond that, how far it may be ahead of what its key refuses already.
+const OP_ID_STEP_MS_MAX: u64 = 10_000;
+/// 2020. A node whose clock is earlier has not set it, and cannot judge.
+const CLOCK_UNIX_MS_MIN: u64 = 1_577_836_800_000;
 
 /// Carries out mutations, with an op id of the node's own where the client sent none.
 #[derive(Clone)]
@@ -39,6 +47,35 @@ impl Writer {
             self.backend.put(name.clone(), mutation, object.clone(), deadline)
         })
         .await
+    }
+
+    /// Errors with `StaleOpId`, on which clients take a fresh one, if `op` is too far in the future.
+    pub(crate) async fn check_op_id(
+        &self,
+        name: &ObjectName,
+        op: Option<OpId>,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let now = self.ambient.unix_ms();
+        let Some(op) = op.filter(|op| now >= CLOCK_UNIX_MS_MIN && op.unix_ms() > now + OP_ID_AHEAD_MS_MAX)
+        else {
+            return Ok(());
+        };
+        // No object has this version, so the probe changes nothing. Its refusal tells the key's floor.
+        let probe =
+            Mutation { op: OpId(1), condition: Condition::IfVersion(Version(Ballot::ZERO)), retry: false };
+        let floor = match self.backend.delete(name.clone(), probe, deadline).await {
+            Err(Error { code: Code::StaleOpId(floor), .. }) => floor,
+            Err(error) if error.code.is_transient() => return Err(error),
+            _ => OpId(1),
+        };
+        if op.unix_ms() <= floor.unix_ms() + OP_ID_STEP_MS_MAX {
+            return Ok(());
+        }
+        Err(Error::new(
+            Code::StaleOpId(floor),
+            "the op id is more than a year ahead of the node's clock: check both clocks",
+        ))
     }
 
     /// Deletes.

@@ -15,7 +15,8 @@ pub(crate) fn list_ballots(store: &Store, asked: &v1::ListBallots) -> Result<v1:
     let partitions = PartitionSet::from_bytes(&asked.partitions)?;
     let until = (!asked.until.is_empty()).then_some(&asked.until[..]);
     let page = store.ballots(&partitions, &asked.after, until, asked.despite_loss)?;
-    if page.reached.is_none() && digest_of(&page.entries, &partitions).0.to_be_bytes()[..] == asked.digest[..]
+    if page.reached.is_none()
+        && digest_of(store, &page.entries, &partitions).0.to_be_bytes()[..] == asked.digest[..]
     {
         return Ok(v1::ListBallotsReply { same: true, ..v1::ListBallotsReply::default() });
     }
@@ -42,11 +43,11 @@ pub(crate) fn list_ranges(store: &Store, asked: &v1::ListRanges) -> Result<v1::L
 }
 
 /// As replicas keep it for whole partitions, of what is listed of some.
-pub fn digest_of(entries: &[Listed], partitions: &PartitionSet) -> Digest {
+pub fn digest_of(store: &Store, entries: &[Listed], partitions: &PartitionSet) -> Digest {
     let mut digest = Digest::default();
     for (key, ballot) in entries.iter().filter(|(key, _)| partitions.contains(Partition::of_name(key))) {
         // What cannot be read is the same as nothing else.
-        digest.replace(key, None, ballot.unwrap_or(Ballot::ZERO));
+        digest.replace_keyed(store.digest_key(), key, None, Some(ballot.unwrap_or(Ballot::ZERO)));
     }
     digest
 }

@@ -1,23 +1,28 @@
 //! Listings: performs what the merge ([`holdfast_core::listing`]) asks for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures_util::future::join_all;
 use holdfast_core::error::{Code, Error, Invalid};
-use holdfast_core::ids::{NodeId, ObjectKey, ObjectName};
+use holdfast_core::ids::{BucketName, NodeId, ObjectKey, ObjectName, Partition};
 use holdfast_core::listing::{Effect, Entry, ListMerge, Listing, Query};
+use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView, no_layout};
 use node_env::tasks;
+use node_storage::name_of;
 use node_storage::store::{ScanStart, Store};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::audit::Audit;
+use crate::inventory::list_ballots;
 use crate::quorum_reader::QuorumReader;
 
 /// A node that takes longer for a page is not waited for alone.
@@ -67,6 +72,46 @@ impl Lister {
                 ));
             }
             sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// The buckets that have a record, perhaps only a tombstone. Errors unless a majority of every partition answers.
+    pub async fn buckets(&self, deadline: Instant) -> Result<BTreeSet<BucketName>, Error> {
+        let view = self.cluster.view().ok_or_else(no_layout)?;
+        let asked = view
+            .layout
+            .nodes
+            .keys()
+            .map(async |node| Some((*node, timeout_at(deadline, self.buckets_on(*node)).await.ok()??)));
+        let answers: BTreeMap<_, _> = join_all(asked).await.into_iter().flatten().collect();
+        if !Partition::all()
+            .all(|partition| view.quorum(partition).is_majority(|node| answers.contains_key(&node)))
+        {
+            return Err(Error::new(Code::Unavailable, "too few nodes answered to list every bucket"));
+        }
+        Ok(answers.into_values().flatten().collect())
+    }
+
+    /// Reads one page of keys from each bucket, and skips the rest of it.
+    async fn buckets_on(&self, node: NodeId) -> Option<BTreeSet<BucketName>> {
+        let partitions = Bytes::copy_from_slice(Partition::all().collect::<PartitionSet>().as_bytes());
+        let (mut buckets, mut after) = (BTreeSet::new(), Bytes::new());
+        loop {
+            let list =
+                v1::ListBallots { partitions: partitions.clone(), after, ..v1::ListBallots::default() };
+            let page = if node == self.cluster.me {
+                self.store.ask_aside(move |store| list_ballots(store, &list)).await.ok()?.ok()?
+            } else {
+                let Reply::ListBallots(page) =
+                    self.cluster.peers.links.get(node)?.ask(Ask::ListBallots(list)).await.ok()?
+                else {
+                    return None;
+                };
+                page
+            };
+            buckets.extend(page.entries.iter().filter_map(|entry| Some(name_of(&entry.key)?.bucket)));
+            let Some(last) = name_of(&page.reached) else { return Some(buckets) };
+            after = format!("{}\u{1}", last.bucket).into();
         }
     }
 
@@ -216,7 +261,7 @@ impl Lister {
         if !self.is_placed(list.placement_id) {
             return Err(moved());
         }
-        let bucket = holdfast_core::ids::BucketName::new(&list.bucket)?;
+        let bucket = BucketName::new(&list.bucket)?;
         let limit = usize::try_from(list.limit).unwrap_or(usize::MAX);
         let page = self.store.scan(&bucket, &list.prefix, ScanStart::From(&list.from), limit)?;
         // What has moved away meanwhile may be gone already.

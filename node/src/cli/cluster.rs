@@ -158,10 +158,11 @@ fn status_text(status: &ClusterStatus) -> String {
     }
     let counts = status.partitions;
     let mut text = format!(
-        "cluster {}, layout {}, copies of each object: {}, registry {}\n\
+        "{}cluster {}, layout {}, copies of each object: {}, registry {}\n\
          {} partitions: {} whole, {} degraded, {} unavailable; {} {}{}\n\
          {}\n\
          under way on the node that answers: {} requests, {} repairs\n",
+        status.access_warning.as_ref().map(|warning| format!("WARNING: {warning}\n")).unwrap_or_default(),
         status.cluster,
         status.layout_version,
         status.replication,
@@ -280,6 +281,7 @@ fn status_json(status: &ClusterStatus) -> Value {
         "layout_version": status.layout_version,
         "registry_connected": status.registry_connected,
         "registry_alarm": status.registry_alarm,
+        "access_warning": status.access_warning,
         "feature_level": status.feature_level,
         "nodes": nodes.collect::<Vec<_>>(),
         "partitions": {

@@ -23,6 +23,7 @@ const USAGE: u8 = 2;
 const NOT_FOUND: u8 = 3;
 const CONDITION: u8 = 4;
 const UNKNOWN: u8 = 5;
+const DENIED: u8 = 6;
 
 impl Failure {
     /// Did not happen.
@@ -31,6 +32,15 @@ impl Failure {
     }
 
     /// The command line makes no sense.
+    pub(super) fn denied(message: String) -> Self {
+        Self { message, exit_code: DENIED }
+    }
+
+    /// In the node's own words, for a call that is not about an object.
+    pub(super) fn of_settings(error: Error) -> Self {
+        Self { message: error.to_string(), ..error.into() }
+    }
+
     pub(super) fn usage(message: String) -> Self {
         Self { message, exit_code: USAGE }
     }
@@ -80,6 +90,7 @@ impl From<&Error> for Failure {
             Code::NotFound => NOT_FOUND,
             Code::ConditionFailed(_) => CONDITION,
             Code::OutcomeUnknown => UNKNOWN,
+            Code::Unauthenticated | Code::Forbidden => DENIED,
             _ => FAILED,
         };
         let message = match error.code() {

@@ -3,16 +3,23 @@
 //! An edge of its own: it runs against the real world only (files, standard streams), never in the simulator, and
 //! knows nothing of the node's inside. All it does goes through the `holdfast` client.
 
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
+use std::{fs, io};
 
 use clap::{Args, Subcommand};
+use failure::Failure;
 use holdfast::{Client, ClientOptions};
 
+mod bucket;
 mod cluster;
 mod cp;
+mod explain;
 mod failure;
 mod get;
+mod issuer;
+mod key;
 mod layout;
 mod local_names;
 mod ls;
@@ -22,11 +29,12 @@ mod progress;
 mod put;
 mod rm;
 mod scrub;
+mod sign;
 mod stat;
 mod target;
 mod unchanged;
 
-use failure::Failure;
+pub(crate) use output::quoted;
 
 /// Shown below each command's help.
 const EXIT_CODES: &str = "Exit codes:
@@ -35,7 +43,10 @@ const EXIT_CODES: &str = "Exit codes:
   2  wrong usage, or a request that breaks a rule
   3  no such object
   4  the condition does not hold
-  5  outcome unknown: it may or may not have happened; the op id and what to run are printed";
+  5  outcome unknown: it may or may not have happened; the op id and what to run are printed
+  6  denied: no valid token, or no right to it";
+/// The largest token, key, certificate or rules file.
+const TEXT_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// What a client can do with a cluster.
 #[derive(Subcommand, Clone, Debug)]
@@ -79,6 +90,21 @@ pub enum ClientCommand {
     /// How the cluster does
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Create, list, configure and delete buckets
+    #[command(subcommand)]
+    Bucket(bucket::BucketCommand),
+    /// Create, list and revoke access keys for servers and operators
+    #[command(subcommand)]
+    Key(key::KeyCommand),
+    /// Set the identity providers whose tokens users sign in with
+    #[command(subcommand)]
+    Issuer(issuer::IssuerCommand),
+    /// Say why a request would be allowed or denied
+    #[command(after_help = EXIT_CODES)]
+    Explain(explain::Explain),
+    /// Print a signed URL for one object
+    #[command(after_help = EXIT_CODES)]
+    Sign(sign::Sign),
 }
 
 /// What can be asked of the cluster as a whole.
@@ -143,6 +169,12 @@ struct Connection {
     /// five minutes for each MiB that is sent [default: until nothing has moved for 10s; 5m for uploads from 128 KiB]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
+    /// A file with an access key or a JWT. Without it, the variable HOLDFAST_TOKEN is used
+    #[arg(long, env = "HOLDFAST_TOKEN_FILE", value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// A PEM file with the CA of https nodes [default: the system's roots]
+    #[arg(long, env = "HOLDFAST_CA", value_name = "FILE")]
+    ca: Option<PathBuf>,
 }
 
 impl Connection {
@@ -152,13 +184,36 @@ impl Connection {
         if self.endpoints_only {
             client.use_endpoints_only();
         }
+        let variable = std::env::var("HOLDFAST_TOKEN").ok().filter(|token| !token.is_empty());
+        if let Some(token) = self.token_file.as_deref().map(read_text).transpose()?.or(variable) {
+            client.set_token(token.trim())?;
+        }
+        if let Some(ca) = &self.ca {
+            client.set_trust(holdfast::Trust::ca(read_text(ca)?.as_bytes())?);
+        }
         Ok(client)
     }
 
     /// As options for another command, for messages that say what to run.
     fn as_flags(&self) -> String {
-        format!("--endpoint {}", output::quoted(&self.endpoint.join(",")))
+        let files = [("token-file", &self.token_file), ("ca", &self.ca)].map(|(flag, file)| {
+            file.as_ref()
+                .map(|file| format!(" --{flag} {}", quoted(&file.to_string_lossy())))
+                .unwrap_or_default()
+        });
+        format!("--endpoint {}{}", quoted(&self.endpoint.join(",")), files.concat())
     }
+}
+
+/// A small UTF-8 file, without its byte order mark.
+fn read_text(path: &Path) -> Result<String, Failure> {
+    let text = fs::File::open(path)
+        .and_then(|file| io::read_to_string(io::Read::take(file, TEXT_FILE_BYTES_MAX + 1)));
+    let text = text.map_err(|error| Failure::file("read", &path.to_string_lossy(), &error))?;
+    if text.len() as u64 > TEXT_FILE_BYTES_MAX {
+        return Err(Failure::usage(format!("{} is larger than 1 MiB", path.display())));
+    }
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
 /// `host:port` means `http://host:port`. The client checks the rest.
@@ -175,6 +230,11 @@ pub async fn run(command: ClientCommand) -> ExitCode {
         eprintln!("warning: {warning}");
     }
     let done = match &command {
+        ClientCommand::Bucket(bucket) => bucket.run().await,
+        ClientCommand::Key(key) => key.run().await,
+        ClientCommand::Issuer(issuer) => issuer.run().await,
+        ClientCommand::Explain(explain) => explain.run().await,
+        ClientCommand::Sign(sign) => sign.run().await,
         ClientCommand::Put(put) => put.run().await,
         ClientCommand::Get(get) => get.run().await,
         ClientCommand::Ls(ls) => ls.run().await,

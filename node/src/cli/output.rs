@@ -70,12 +70,31 @@ pub(super) fn duration_text(duration: Duration) -> String {
 }
 
 /// For a shell.
-pub(super) fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_./:,=@".contains(&b);
     if !text.is_empty() && text.bytes().all(plain) {
         return text.to_owned();
     }
     format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+/// Prints rows as a JSON array, or these columns of them as a table.
+pub(super) fn print_rows(rows: Vec<Value>, columns: &[&str], as_json: bool) -> Result<(), Failure> {
+    if as_json {
+        return print_json(&rows.into());
+    }
+    let text = |value: &Value| match value {
+        Value::String(text) => text.escape_debug().to_string(),
+        Value::Array(words) => words.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(","),
+        Value::Null => "-".to_owned(),
+        other => other.to_string(),
+    };
+    let mut table = comfy_table::Table::new();
+    table
+        .load_style(comfy_table::presets::NOTHING)
+        .set_header(columns.iter().map(|name| name.to_uppercase()));
+    table.add_rows(rows.iter().map(|row| columns.iter().map(|name| text(&row[name]))));
+    print(format!("{}\n", table.trim_fmt()).as_bytes())
 }
 
 #[cfg(test)]

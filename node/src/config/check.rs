@@ -7,12 +7,12 @@ use holdfast_core::client::check_url;
 use holdfast_core::ids::{Partition, check_cluster_name};
 use holdfast_core::placement::WAVE_DEFAULT;
 
+use super::amount::{ByteCount, Secret};
+use super::input::{LogFormat, SettingsInput};
+use crate::config::security::Security;
 use crate::engine::Patience;
 use crate::registry::check_zone;
 use crate::store::{CHECKPOINT_LOG_BYTES, CHECKPOINT_QUIET_S};
-
-use super::amount::{ByteCount, Secret};
-use super::input::{LogFormat, SettingsInput};
 
 /// Most copies of an object: more cost every write and add nothing.
 const REPLICATION_MAX: u8 = 7;
@@ -111,6 +111,8 @@ pub struct Settings {
     pub log: String,
     /// Threads that serve requests; `None`: as many as there are processors.
     pub worker_threads: Option<usize>,
+    /// TLS and access control.
+    pub security: Security,
 }
 
 impl Settings {
@@ -133,6 +135,7 @@ impl Settings {
             }
         }
         let registry = registry_settings(&input)?;
+        let security = Security::check(&input)?;
         let alone = registry == RegistrySettings::Alone;
         let replication = input.replication.unwrap_or(if alone { 1 } else { 3 });
         if alone && replication != 1 {
@@ -220,11 +223,12 @@ impl Settings {
             log_format: input.log_format.unwrap_or_default(),
             log: input.log.unwrap_or_else(|| "info".to_owned()),
             worker_threads: input.worker_threads.map(usize::from),
+            security,
         })
     }
 }
 
-fn wrong(what: impl Into<String>) -> ConfigError {
+pub(super) fn wrong(what: impl Into<String>) -> ConfigError {
     ConfigError(what.into())
 }
 
@@ -283,7 +287,7 @@ fn etcd_settings(urls: &[String], input: &SettingsInput) -> Result<EtcdSettings,
     Ok(EtcdSettings { urls, ca: input.etcd_ca.clone(), identity, user })
 }
 
-fn in_range(
+pub(super) fn in_range(
     name: &str,
     given: Option<u32>,
     default: u32,

@@ -188,6 +188,68 @@ pub struct SettingsInput {
     /// Threads that serve requests [default: the number of processors]
     #[arg(long, env = "HOLDFAST_WORKER_THREADS", value_name = "THREADS")]
     pub worker_threads: Option<u16>,
+
+    /// The cluster's secrets, from `node init`. Without it there is no authentication
+    #[arg(long, env = "HOLDFAST_SECRETS_FILE", value_name = "FILE", help_heading = "Security")]
+    pub secrets_file: Option<PathBuf>,
+
+    /// enforced, or open while a running cluster is being secured [default: enforced with a secrets file]
+    #[arg(long, env = "HOLDFAST_ACCESS", value_name = "MODE", help_heading = "Security")]
+    pub access: Option<String>,
+
+    /// require; or accept, then dial, while a running cluster is being secured [default: require with a secrets file]
+    #[arg(long, env = "HOLDFAST_PEER_TLS", value_name = "MODE", help_heading = "Security")]
+    pub peer_tls: Option<String>,
+
+    /// The client port's certificate chain in PEM, reloaded when it changes
+    #[arg(long, env = "HOLDFAST_TLS_CERT", value_name = "FILE", help_heading = "Security")]
+    pub tls_cert: Option<PathBuf>,
+
+    /// The private key of --tls-cert
+    #[arg(long, env = "HOLDFAST_TLS_KEY", value_name = "FILE", help_heading = "Security")]
+    pub tls_key: Option<PathBuf>,
+
+    /// Order a certificate for this name by ACME, accepting the CA's terms. Its port 443 must lead to the client port
+    #[arg(long, env = "HOLDFAST_ACME_DOMAIN", value_name = "NAME", help_heading = "Security")]
+    pub acme_domain: Option<String>,
+
+    /// The ACME directory [default: Let's Encrypt]
+    #[arg(long, env = "HOLDFAST_ACME_DIRECTORY", value_name = "URL", help_heading = "Security")]
+    pub acme_directory: Option<String>,
+
+    /// The ACME account's e-mail address
+    #[arg(long, env = "HOLDFAST_ACME_CONTACT", value_name = "EMAIL", help_heading = "Security")]
+    pub acme_contact: Option<String>,
+
+    /// CAs in PEM to trust for issuers and the ACME directory, beside the system's
+    #[arg(long, env = "HOLDFAST_OUTBOUND_CA", value_name = "FILE", help_heading = "Security")]
+    pub outbound_ca: Option<PathBuf>,
+
+    /// Operations per second of one user or anonymous address on this node [default: 500]
+    #[arg(long, env = "HOLDFAST_USER_RATE", value_name = "COUNT", help_heading = "Security")]
+    pub user_rate: Option<u32>,
+
+    /// Requests in flight of one user or anonymous address on this node [default: 128]
+    #[arg(long, env = "HOLDFAST_USER_REQUESTS", value_name = "COUNT", help_heading = "Security")]
+    pub user_requests: Option<u32>,
+
+    /// Unfinished uploads of one user or anonymous address through this node [default: 32]
+    #[arg(long, env = "HOLDFAST_USER_UPLOADS", value_name = "COUNT", help_heading = "Security")]
+    pub user_uploads: Option<u32>,
+
+    /// Connections of one address to this node, while access is enforced [default: 256]
+    #[arg(long, env = "HOLDFAST_ADDRESS_CONNECTIONS", value_name = "COUNT", help_heading = "Security")]
+    pub address_connections: Option<u32>,
+
+    /// Addresses or CIDR ranges of reverse proxies, whose X-Forwarded-For is believed
+    #[arg(
+        long,
+        env = "HOLDFAST_TRUSTED_PROXIES",
+        value_name = "RANGE",
+        value_delimiter = ',',
+        help_heading = "Security"
+    )]
+    pub trusted_proxies: Option<Vec<String>>,
 }
 
 impl SettingsInput {
@@ -230,6 +292,20 @@ impl SettingsInput {
             log_format: self.log_format.or(other.log_format),
             log: self.log.or(other.log),
             worker_threads: self.worker_threads.or(other.worker_threads),
+            secrets_file: self.secrets_file.or(other.secrets_file),
+            access: self.access.or(other.access),
+            peer_tls: self.peer_tls.or(other.peer_tls),
+            tls_cert: self.tls_cert.or(other.tls_cert),
+            tls_key: self.tls_key.or(other.tls_key),
+            acme_domain: self.acme_domain.or(other.acme_domain),
+            acme_directory: self.acme_directory.or(other.acme_directory),
+            acme_contact: self.acme_contact.or(other.acme_contact),
+            outbound_ca: self.outbound_ca.or(other.outbound_ca),
+            user_rate: self.user_rate.or(other.user_rate),
+            user_requests: self.user_requests.or(other.user_requests),
+            user_uploads: self.user_uploads.or(other.user_uploads),
+            address_connections: self.address_connections.or(other.address_connections),
+            trusted_proxies: self.trusted_proxies.or(other.trusted_proxies),
         }
     }
 }

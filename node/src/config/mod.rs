@@ -4,9 +4,13 @@ mod amount;
 mod check;
 mod input;
 mod seconds;
+mod security;
 mod warnings;
 
 pub use amount::{ByteCount, Secret};
 pub use check::{ConfigError, EtcdSettings, RegistrySettings, Settings};
 pub use input::{LogFormat, SettingsInput};
+pub use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
+pub use security::{ClientTls, Secrets, Security};
+pub(crate) use security::{access_warning, is_dns_name};
 pub(crate) use warnings::{unknown_variables, warnings};

@@ -7,13 +7,15 @@ use super::{RegistrySettings, Settings, SettingsInput};
 /// A smaller capacity most likely lacks its unit.
 const CAPACITY_BYTES_MIN: u64 = 1_000_000;
 /// The variables that the client commands read.
-const CLIENT_VARIABLES: [&str; 2] = ["HOLDFAST_ENDPOINT", "HOLDFAST_ENDPOINTS_ONLY"];
+const CLIENT_VARIABLES: [&str; 5] =
+    ["HOLDFAST_CA", "HOLDFAST_TOKEN", "HOLDFAST_TOKEN_FILE", "HOLDFAST_ENDPOINT", "HOLDFAST_ENDPOINTS_ONLY"];
 /// Edits between a mistyped variable and the one that was meant.
 const TYPO_DISTANCE_MAX: usize = 3;
 
 /// One sentence for each. `variables`: the names in the environment.
 pub(crate) fn warnings(settings: &Settings, variables: impl Iterator<Item = String>) -> Vec<String> {
     let mut warnings = unknown_variables(variables, false);
+    warnings.extend(super::access_warning(settings));
     let mut folders = vec![("data-dir", &settings.data_dir)];
     match &settings.registry {
         RegistrySettings::Shared(folder) => folders.push(("registry-dir", folder)),

@@ -1,11 +1,11 @@
 //! The engine as the backend of the object and admin APIs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use holdfast_core::error::Error;
 use holdfast_core::hash_tree::Hash;
-use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
+use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
@@ -106,6 +106,10 @@ impl Operations for Engine {
 
     fn check_headers(&self, headers: &BTreeMap<String, String>) -> Result<(), Error> {
         Self::check_headers(self, headers)
+    }
+
+    async fn buckets(&self, deadline: Instant) -> Result<BTreeSet<BucketName>, Error> {
+        self.replication.lister.buckets(deadline).await
     }
 
     fn life(&self) -> u64 {

@@ -13,6 +13,7 @@ mod service_process;
 mod slow_disk;
 mod store_crash;
 mod store_crash_states;
+mod store_digest_key;
 mod store_faults;
 mod store_fixture;
 mod store_lies;

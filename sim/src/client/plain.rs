@@ -284,6 +284,9 @@ fn check_status(status: &tonic::Status, code: &Code) {
         Code::OutcomeUnknown => tonic::Code::Unknown,
         Code::Unavailable => tonic::Code::Unavailable,
         Code::Fenced | Code::StaleOpId(_) => tonic::Code::Aborted,
+        Code::Unauthenticated => tonic::Code::Unauthenticated,
+        Code::Forbidden => tonic::Code::PermissionDenied,
+        Code::QuotaExceeded => tonic::Code::ResourceExhausted,
         _ => return,
     };
     assert_eq!(status.code(), right, "the gRPC status of {}", code.name());

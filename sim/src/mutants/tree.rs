@@ -13,7 +13,8 @@ use super::catalog::{CRATES, Catalog, CatalogError, Form, Mutant};
 /// Names the mistake that a process of the copy makes.
 pub const CHOICE: &str = "HOLDFAST_MUTANT";
 /// Folders of a crate that the copy does without.
-const LEFT_OUT: [&str; 7] = ["tests", "benches", "examples", "report-check", "js", "node_modules", "target"];
+const LEFT_OUT: [&str; 8] =
+    ["gallery", "tests", "benches", "examples", "report-check", "js", "node_modules", "target"];
 
 /// Where the switch is added.
 const SWITCH_FILE: &str = "core/src/lib.rs";

@@ -36,6 +36,7 @@ impl Plan {
             jitter_ms: random.pick(&[0, 1, 2, 5, 30]),
             lease_ttl_ms: random.pick(&[2_000, 10_000]),
             fsync: true,
+            secured: random.fork("secured").one_in(6),
             browsers: random.fork("browsers").index(2),
             doubled_percent: random.fork("doubled").pick(&[0, 20, 60]),
             doubled_apart: random.fork("doubled apart").one_in(2),
@@ -145,6 +146,8 @@ impl Plan {
     /// Ends with `act`, on a fast network with patient clients and planners.
     fn focus(&mut self, act: LastAct) {
         (self.last_act, self.browsers, self.timeout_ms) = (Some(act), 0, timeout_ms());
+        // Peer requests are recorded in plaintext.
+        self.secured = false;
         (self.latency_ms, self.jitter_ms) = (1, self.jitter_ms.min(2));
         (self.join_delay_ms, self.out_after_ms) = (join_delay_ms(), PATIENT_MS);
         (self.nodes, self.upload_expiry_ms) = match act {

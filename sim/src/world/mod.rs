@@ -108,6 +108,8 @@ pub struct WorldOptions {
     pub disk_latency: Option<Latency>,
     /// Bytes a second that a node copies at most of what moves to it; `None`: no limit.
     pub copy_rate: Option<u64>,
+    /// The nodes' security settings, such as [`crate::cluster_node::secured`].
+    pub security: node::config::Security,
 }
 
 impl Default for WorldOptions {
@@ -136,6 +138,7 @@ impl Default for WorldOptions {
             processes_max: 48,
             disk_latency: None,
             copy_rate: None,
+            security: node::config::Security::default(),
         }
     }
 }

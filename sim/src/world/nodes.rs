@@ -28,6 +28,7 @@ impl World {
         settings.tombstone_expiry = options.upload_expiry;
         settings.patience = options.patience;
         settings.copy_rate = options.copy_rate;
+        settings.security = options.security.clone();
         // So that it meets whatever else goes wrong.
         settings.scrub_every = SCRUBS_EVERY * options.upload_expiry;
         let place = NodePlace {

@@ -27,6 +27,7 @@ mod registry_contract;
 mod registry_faults;
 mod registry_on_any_network;
 mod report;
+mod secured;
 mod seeds;
 mod slow_lines;
 mod the_network_is_as_real_ones;

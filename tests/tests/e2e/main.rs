@@ -38,6 +38,7 @@ mod real_files;
 mod released_data;
 mod scale;
 mod scene;
+mod secured;
 mod settings_and_signals;
 mod what_operators_watch;
 mod wrong_bytes_on_the_line;

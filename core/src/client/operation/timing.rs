@@ -157,6 +157,25 @@ impl Operation {
         self.work_ms(router).max(self.uplink_ms(attempt, router))
     }
 
+    /// Half of it certain, half random, so that clients do not come back all at once.
+    pub(super) fn backoff(&mut self, router: &Router) -> u64 {
+        let policy = router.policy();
+        let full =
+            policy.backoff_ms_min.checked_shl(self.waits).unwrap_or(u32::MAX).min(policy.backoff_ms_max);
+        self.waits = (self.waits + 1).min(16);
+        let half = u64::from(full / 2);
+        half + self.next_random() % (half + 1)
+    }
+
+    /// splitmix64: waits need to be spread, not unguessable.
+    fn next_random(&mut self) -> u64 {
+        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = self.random;
+        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        z ^ (z >> 31)
+    }
+
     /// How long the uplink may need for the attempt and all that shared the link with it.
     fn uplink_ms(&self, attempt: &Attempt, router: &Router) -> u64 {
         if router.is_unresponsive(attempt.slot, attempt.alive_ms) {

@@ -11,6 +11,8 @@ use hyper::body::Incoming;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use node_env::counted::{Counted, Moved};
+use node_env::{BoxIo, Listener, tasks};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -19,9 +21,8 @@ use tonic::body::Body;
 
 use super::body::{Charge, MESSAGE_BYTES_MAX};
 use super::leaving::{Leaving, Waiting};
+use crate::http::caller::Remote;
 use crate::metrics::Metrics;
-use node_env::counted::{Counted, Moved};
-use node_env::{BoxIo, Listener, tasks};
 
 /// Connections at a time, where the network allows so many; more wait in the operating system's queue.
 pub const CONNECTIONS_MAX: usize = 8192;
@@ -79,8 +80,8 @@ pub async fn serve_connections<S>(
             accepted = listener.accept() => accepted,
             () = stop.cancelled() => break,
         };
-        let io = match accepted {
-            Ok((io, _from)) => io,
+        let (io, remote) = match accepted {
+            Ok((io, from)) => (io, Remote::parse(&from)),
             Err(error) => {
                 tracing::warn!(%error, "a connection could not be accepted");
                 sleep(ACCEPT_PAUSE).await;
@@ -91,7 +92,7 @@ pub async fn serve_connections<S>(
         let (builder, service, stop, cut) = (builder.clone(), service.clone(), stop.clone(), cut.clone());
         tasks::spawn(connections.track_future(async move {
             tokio::select! {
-                () = serve_one(&builder, io, service, stop) => {}
+                () = serve_one(&builder, io, remote, service, stop) => {}
                 () = cut.cancelled() => {}
             }
             drop((guard, permit));
@@ -117,6 +118,7 @@ fn builder() -> Builder<tasks::Executor> {
         .half_close(false);
     builder
         .http2()
+        .max_header_list_size(HEADER_BYTES_MAX as u32)
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_EVERY)
         .keep_alive_timeout(PING_EVERY)
@@ -128,15 +130,21 @@ fn builder() -> Builder<tasks::Executor> {
 }
 
 /// One connection, to its end.
-async fn serve_one<S>(builder: &Builder<tasks::Executor>, io: BoxIo, service: S, stop: CancellationToken)
-where
+async fn serve_one<S>(
+    builder: &Builder<tasks::Executor>,
+    io: BoxIo,
+    remote: Remote,
+    service: S,
+    stop: CancellationToken,
+) where
     S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible> + Send + 'static,
     S::Future: Send + 'static,
 {
     let (moved, waiting) = (Arc::new(Moved::default()), Waiting::default());
     let io = TokioIo::new(Counted { inner: io, moved: moved.clone() });
     let answers = waiting.clone();
-    let service = service_fn(move |request| {
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(remote);
         let (answering, waiting) = (service.call(request), answers.clone());
         async move {
             let mut response = answering.await?;

@@ -1,5 +1,7 @@
 //! Request headers that change how a body is read.
 
+use std::sync::Arc;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
@@ -7,10 +9,12 @@ use futures_util::{StreamExt as _, stream};
 use holdfast_core::body_prefix::{HEADER, PREFIX_BYTES_MAX};
 use holdfast_core::error::{Error, Invalid};
 use http::header::{EXPECT, TRANSFER_ENCODING};
-use http::{HeaderMap, Request};
+use http::{HeaderMap, Request, Version, request};
 use http_body::Frame;
 use http_body_util::{BodyStream, StreamBody};
 use tonic::body::Body;
+
+use crate::http::body::{Charge, Guarded, read_pieces};
 
 /// Whether the body has a transfer coding besides `chunked`. hyper would pass it on undecoded.
 pub(super) fn has_unknown_coding(headers: &HeaderMap) -> bool {
@@ -29,4 +33,16 @@ pub(super) fn with_body_prefix(request: Request<Body>) -> Result<Request<Body>, 
     let prefix = prefix.ok_or(Invalid::new("x-holdfast-body-prefix must be at most 6000 bytes in base64"))?;
     let first = stream::iter([Ok(Frame::data(Bytes::from(prefix)))]);
     Ok(request.map(|body| Body::new(StreamBody::new(first.chain(BodyStream::new(body))))))
+}
+
+/// Reads what the client still sends, so that it gets to see the answer.
+pub(super) async fn discard(parts: &request::Parts, body: Body, charge: &Arc<Charge>) {
+    if expects_continue(&parts.headers) {
+        return;
+    }
+    if parts.version < Version::HTTP_2 {
+        let _ = read_pieces(body, 0, charge).await;
+    } else {
+        drop(Guarded::new(body, charge));
+    }
 }

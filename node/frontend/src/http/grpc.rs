@@ -165,7 +165,7 @@ pub(super) fn too_large(limit: usize) -> Error {
 }
 
 /// An error in gRPC's form: headers only.
-fn refuse(dialect: Dialect, error: &Error) -> Response<Body> {
+pub(super) fn refuse(dialect: Dialect, error: &Error) -> Response<Body> {
     let mut response = to_status(error).into_http();
     response.headers_mut().insert(CONTENT_TYPE, dialect.content_type());
     response

@@ -5,9 +5,12 @@
 
 mod accept;
 mod body;
+mod caller;
 mod conditional;
 mod content_md5;
 mod framing;
+#[cfg(fuzzing)]
+pub mod fuzz;
 mod grpc;
 mod leaving;
 mod line_speed;
@@ -27,4 +30,5 @@ mod write;
 pub use accept::CONNECTIONS_MAX;
 pub use accept::serve_connections;
 pub use body::{DRAIN_BYTES_MAX, MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX};
+pub use caller::TrustedProxies;
 pub use port::{ClientPort, StoreCheck};

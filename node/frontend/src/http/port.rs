@@ -8,17 +8,18 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use holdfast_core::error::{Code, Error};
+use holdfast_proto::v1::access_server::AccessServer;
 use holdfast_proto::v1::chunks_server::ChunksServer;
 use holdfast_proto::v1::cluster_server::ClusterServer;
 use holdfast_proto::v1::objects_server::ObjectsServer;
 use holdfast_proto::v1::streams_server::StreamsServer;
 use http::header::{ACCEPT_RANGES, ALLOW, CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderName, ORIGIN};
-use http::{HeaderValue, Method, Request, Response, StatusCode, Version, request};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use node_env::Ambient;
-use node_objects::{AdminApi, ObjectApi, Operations};
+use node_objects::{AdminApi, Admission, ObjectApi, Operations};
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
@@ -26,18 +27,18 @@ use tonic::service::Routes;
 use tower::{Layer as _, Service, ServiceExt};
 use tower_http::cors::{AllowHeaders, AllowMethods, Any, Cors, CorsLayer, ExposeHeaders};
 
-use super::body::{
-    Budget, Charge, Guarded, MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, ToItsEnd, read_pieces,
-};
-use super::framing::{expects_continue, has_unknown_coding};
+use super::body::{Budget, Charge, MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, ToItsEnd};
+use super::framing::has_unknown_coding;
 use super::object_path::Target;
 use super::pieces::Room;
 use super::route::{Route, Rpc, route};
 use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
 use super::{grpc, listing, probes, read, reply, write};
+use crate::http::caller::{TrustedProxies, token_of};
+use crate::http::framing::discard;
 use crate::metrics::{MethodMetrics, Metrics};
 use crate::page;
-use crate::service::{ClusterService, ObjectsService, context_of, with_chunk_body};
+use crate::service::{AccessService, ClusterService, ObjectsService, context_of, with_chunk_body};
 
 /// Browsers ask again after this time whether they may call (Chromium's own bound).
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(7200);
@@ -46,6 +47,9 @@ const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const REQUEST_ID_BYTES_MAX: usize = 64;
 /// Lets pages of other origins see how a request travelled, so that they can adapt to HTTP/1.1's six connections.
 const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-origin");
+
+/// A batch counts as this many requests in flight, for the 16 MiB that it may hold.
+const BATCH_SLOTS: u32 = 16;
 
 /// Tells whether the store works, for `/healthz`.
 pub type StoreCheck = Arc<dyn Fn() -> Result<(), Error> + Send + Sync>;
@@ -72,10 +76,10 @@ impl<O: Operations> ClientPort<O> {
         store_check: StoreCheck,
         extra: Routes,
     ) -> Self {
-        let api = Arc::new(ObjectApi::new(operations.clone(), ambient.clone()));
-        let admin = Arc::new(AdminApi::new(operations.clone()));
+        let api = Arc::new(ObjectApi::new(operations.clone(), ambient.clone(), None));
+        let admin = Arc::new(AdminApi::new(&api, None));
         let ClientPort { sorter, cors, .. } =
-            ClientPort::over(api, admin, ambient, metrics, store_check, extra);
+            ClientPort::over(api, admin, ambient, metrics, store_check, extra, TrustedProxies::default());
         Self { backend: PhantomData, sorter, cors }
     }
 }
@@ -89,6 +93,7 @@ impl ClientPort {
         metrics: Metrics,
         store_check: StoreCheck,
         extra: Routes,
+        proxies: TrustedProxies,
     ) -> Self {
         let objects = ObjectsService::over(api.clone(), ambient.clone(), metrics.clone());
         let server = ObjectsServer::new(objects.clone()).max_encoding_message_size(usize::MAX);
@@ -107,7 +112,14 @@ impl ClientPort {
             chunks: ChunksServer::new(objects.clone())
                 .max_encoding_message_size(usize::MAX)
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
-            others: extra.add_service(ClusterServer::new(ClusterService::over(admin.clone()))).prepare(),
+            others: extra
+                .add_service(ClusterServer::new(ClusterService::over(admin.clone())))
+                .add_service(
+                    AccessServer::new(AccessService { api: api.clone(), admin: admin.clone() })
+                        .max_decoding_message_size(MESSAGE_BYTES_MAX),
+                )
+                .prepare(),
+            proxies,
             rpcs: Rpc::ALL.map(|(_, name)| metrics.method(name)),
             other_grpc: metrics.method("other-grpc"),
             http: metrics.method("http"),
@@ -159,7 +171,8 @@ impl<O> ClientPort<O> {
     }
 }
 
-/// CORS: any origin for now, since there are no credentials that a foreign page could borrow.
+/// CORS allows any origin: there are no cookies that a foreign page could borrow, and a preflight does not name a gRPC
+/// call's bucket. A bucket's `cors_origins` are checked with the call itself.
 fn cors_layer() -> CorsLayer {
     let exposed = [
         Status::GRPC_STATUS,
@@ -196,6 +209,7 @@ struct Parts {
     chunks: ChunksServer<ObjectsService>,
     streams: StreamsServer<StreamsService>,
     others: Routes,
+    proxies: TrustedProxies,
     api: Arc<ObjectApi>,
     admin: Arc<AdminApi>,
     ambient: Arc<dyn Ambient>,
@@ -247,7 +261,19 @@ impl Parts {
         let charge = budget.charge();
         let request_id = request.headers().get(REQUEST_ID).cloned();
         let is_head = request.method() == Method::HEAD;
+        let admitted = self.admit(route, &mut request).await;
         let (mut response, method) = match route {
+            _ if let Err(refusal) = &admitted => {
+                let (parts, body) = request.into_parts();
+                discard(&parts, body, &charge).await;
+                match (route, grpc::Dialect::of(parts.headers.get(http::header::CONTENT_TYPE))) {
+                    (Route::Objects(rpc), Some(dialect)) => {
+                        (grpc::refuse(dialect, refusal), &self.rpcs[rpc as usize])
+                    }
+                    (Route::OtherGrpc, Some(dialect)) => (grpc::refuse(dialect, refusal), &self.other_grpc),
+                    _ => (reply::error(refusal), &self.http),
+                }
+            }
             _ if has_unknown_coding(request.headers()) => {
                 let (parts, body) = request.into_parts();
                 discard(&parts, body, &charge).await;
@@ -291,7 +317,30 @@ impl Parts {
         }
         // That of a large object has one already.
         response.extensions_mut().get_or_insert(charge);
-        response
+        match admitted {
+            Ok(Some(admission)) if !response.body().is_end_stream() => response.map(|body| {
+                Body::new(body.map_err(move |error| {
+                    let _until_the_answer_has_left = &admission;
+                    error
+                }))
+            }),
+            _ => response,
+        }
+    }
+
+    /// Authenticates a request before its body is read, and puts its principal among its extensions.
+    async fn admit(&self, route: Route, request: &mut Request<Body>) -> Result<Admission, Error> {
+        let slots = match route {
+            Route::Health | Route::Ready => return Ok(None),
+            Route::Objects(rpc) if rpc.is_many() => BATCH_SLOTS,
+            _ => 1,
+        };
+        // A client with an expired token still needs the topology.
+        let is_public = route == Route::Page || request.uri().path() == "/holdfast.v1.Cluster/Topology";
+        let (sender, token) = (self.proxies.sender(request), token_of(request).filter(|_| !is_public));
+        let (principal, admission) = self.api.admit(sender, token, slots).await?;
+        request.extensions_mut().insert(principal);
+        Ok(admission)
     }
 
     /// `/o/…`.
@@ -320,7 +369,7 @@ impl Parts {
                 read::read(&self.api, context, name, &parts, true, charge, &self.large_answers).await
             }
             (&Method::PUT, Target::Object(name)) => {
-                write::put(&self.api, context, name, &parts, body, &self.puts, &self.metrics).await
+                write::put(&self.api, context, name, &parts, body, (&self.puts, charge), &self.metrics).await
             }
             (&Method::DELETE, Target::Object(name)) => write::delete(&self.api, context, name, &parts).await,
             (&Method::GET | &Method::HEAD, Target::Bucket(bucket)) => {
@@ -354,10 +403,13 @@ impl Parts {
         match route {
             Route::Health => probes::probe((self.store_check)()),
             Route::Ready => probes::probe(self.admin.ready()),
-            Route::Metrics => probes::metrics(
-                &self.metrics,
-                &self.admin.status(&context_of(request.extensions()), false).await,
-            ),
+            Route::Metrics => {
+                let context = context_of(request.extensions());
+                match self.admin.status(&context, false).await {
+                    Ok(status) => probes::metrics(&self.metrics, &status),
+                    Err(error) => reply::error(&error),
+                }
+            }
             _ => page::answer(request.uri().path(), request.headers()),
         }
     }
@@ -394,18 +446,6 @@ fn counted(body: Body, metrics: Metrics) -> Body {
     }))
 }
 
-/// Reads what the client still sends, so that it gets to see the answer.
-async fn discard(parts: &request::Parts, body: Body, charge: &Arc<Charge>) {
-    if expects_continue(&parts.headers) {
-        return;
-    }
-    if parts.version < Version::HTTP_2 {
-        let _ = read_pieces(body, 0, charge).await;
-    } else {
-        drop(Guarded::new(body, charge));
-    }
-}
-
 /// A short, fixed list of labels: gRPC's code names, or HTTP statuses.
 fn code_label(response: &Response<Body>) -> &'static str {
     const GRPC: [&str; 17] = [
@@ -434,6 +474,8 @@ fn code_label(response: &Response<Body>) -> &'static str {
     match response.status().as_u16() {
         200..=399 => "OK",
         400 => "400",
+        401 => "401",
+        403 => "403",
         404 => "404",
         405 => "405",
         409 => "409",
@@ -447,7 +489,7 @@ fn code_label(response: &Response<Body>) -> &'static str {
         503 => "503",
         504 => "504",
         507 => "507",
-        401..=499 => "4xx",
+        402..=499 => "4xx",
         _ => "5xx",
     }
 }

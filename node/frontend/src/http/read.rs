@@ -89,6 +89,7 @@ pub(super) async fn read(
     if is_known.unwrap_or_else(|| is_newer(IF_MODIFIED_SINCE) == Some(false)) {
         let mut response = reply::empty(StatusCode::NOT_MODIFIED);
         cache_headers(response.headers_mut(), &record, object, pinned.is_some());
+        keep_private(response.headers_mut(), context);
         return Ok(response);
     }
     let spans = if head { None } else { wanted_spans(&parts.headers, &version) };
@@ -105,9 +106,15 @@ pub(super) async fn read(
         let ahead = if object.upload.is_some() { all.min(CHUNK_BYTES) } else { 0 };
         leaving.add(usize::try_from(ahead).expect("a chunk is short"))?;
     }
-    let (api, context, charge) = (api.clone(), context.clone(), Arc::clone(charge));
-    let source =
-        Source { api, context, name: name.clone(), object: object.clone(), charge, chunks: chunks.clone() };
+    let (api, charge) = (api.clone(), Arc::clone(charge));
+    let source = Source {
+        api,
+        context: context.clone(),
+        name: name.clone(),
+        object: object.clone(),
+        charge,
+        chunks: chunks.clone(),
+    };
     let mut response = match ranges.as_deref() {
         _ if head => sized(Body::empty(), object.size),
         None => sized(source.body(0..object.size)?, object.size),
@@ -123,6 +130,7 @@ pub(super) async fn read(
     }
     object_headers(response.headers_mut(), &name.key, object, parts.uri.query());
     cache_headers(response.headers_mut(), &record, object, pinned.is_some());
+    keep_private(response.headers_mut(), context);
     response.extensions_mut().insert(leaving);
     Ok(response)
 }
@@ -284,6 +292,29 @@ fn cache_control(object: &Object, is_pinned: bool) -> Option<HeaderValue> {
     stored(object, "cache-control").or(default)
 }
 
+/// Keeps an answer that needed a token out of shared caches, whatever the object's own header says.
+fn keep_private(headers: &mut HeaderMap, context: &RequestContext) {
+    if !context.principal.is_authenticated() {
+        return;
+    }
+    let given = headers
+        .get(CACHE_CONTROL)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default()
+        .to_ascii_lowercase();
+    let is_kept = |directive: &&str| {
+        ["max-age=", "no-cache", "no-store", "no-transform", "must-revalidate", "immutable"]
+            .iter()
+            .any(|name| directive.starts_with(name))
+    };
+    let directives: Vec<_> =
+        ["private"].into_iter().chain(given.split(',').map(str::trim).filter(is_kept)).collect();
+    headers.insert(CACHE_CONTROL, ascii(directives.join(", ")));
+    headers.append(http::header::VARY, HeaderValue::from_static("authorization"));
+    // A link in the object must not pass its signed URL on.
+    headers.insert(http::header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+}
+
 fn parameter<'a>(query: Option<&'a str>, wanted: &str) -> Option<Cow<'a, str>> {
     Some(form_urlencoded::parse(query?.as_bytes()).find(|(name, _)| name == wanted)?.1)
 }
@@ -314,7 +345,7 @@ fn cache_headers(headers: &mut HeaderMap, record: &Record, object: &Object, is_p
 const YEAR_9999_UNIX_MS: u64 = 253_370_764_800_000;
 
 /// `?download` and `?download=name`: saved rather than shown, under the key's last segment or `name`.
-fn disposition(key: &ObjectKey, query: Option<&str>) -> Option<HeaderValue> {
+pub(super) fn disposition(key: &ObjectKey, query: Option<&str>) -> Option<HeaderValue> {
     let asked = parameter(query, "download")?;
     let last = key.as_str().rsplit('/').find(|segment| !segment.is_empty()).unwrap_or("object");
     let file_name = if asked.is_empty() { last } else { &asked };

@@ -49,6 +49,9 @@ pub(super) fn error(error: &Error) -> Response<Body> {
     match &error.code {
         Code::Range(size) => drop(headers.insert(CONTENT_RANGE, ascii(format!("bytes */{size}")))),
         Code::ConditionFailed(Some(version)) => drop(headers.insert(ETAG, ascii(format!("\"{version}\"")))),
+        Code::Unauthenticated => {
+            drop(headers.insert(http::header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer")));
+        }
         Code::Unavailable | Code::Overloaded => {
             headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }

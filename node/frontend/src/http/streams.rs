@@ -65,6 +65,7 @@ impl StreamsService {
             return Err(OUT_OF_ORDER.into());
         };
         let put = checked(begin)?;
+        self.api.check_put(&context.renewed(), &put, 0).await?;
         let (key, hash) = (put.name.key.clone(), Arc::new(OnceLock::new()));
         let metrics = self.metrics.clone();
         let body =

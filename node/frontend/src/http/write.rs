@@ -25,6 +25,8 @@ use super::read::{HASH, METADATA_PREFIX, hex};
 use super::reply;
 use super::reply::ascii;
 use super::streamed_put::store_pieces;
+use crate::http::body::Charge;
+use crate::http::framing::discard;
 use crate::metrics::Metrics;
 
 /// Names an operation, as 32 hex digits: the same for every retry of one change.
@@ -37,7 +39,7 @@ pub(super) async fn put(
     name: ObjectName,
     parts: &request::Parts,
     body: Body,
-    room: &Room,
+    (room, charge): (&Room, &Arc<Charge>),
     metrics: &Metrics,
 ) -> Result<Response<Body>, Error> {
     let mut checked = check(&parts.headers, name);
@@ -56,6 +58,12 @@ pub(super) async fn put(
         let mut response = reply::error(&object_too_large());
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         return Ok(response);
+    }
+    if let Ok((put, ..)) = &checked
+        && let Err(refusal) = api.check_put(context, put, announced.unwrap_or(0)).await
+    {
+        discard(parts, body, charge).await;
+        return Err(refusal);
     }
     if expects_continue(&parts.headers) {
         // The client waits before it sends the body, so a refusal now spares it the upload.
@@ -113,7 +121,10 @@ pub(super) async fn delete(
 }
 
 /// What a put's headers say, and the hashes that its body should have.
-fn check(headers: &HeaderMap, name: ObjectName) -> Result<(StreamedPut, Option<Hash>, ContentMd5), Error> {
+pub(super) fn check(
+    headers: &HeaderMap,
+    name: ObjectName,
+) -> Result<(StreamedPut, Option<Hash>, ContentMd5), Error> {
     check_is_whole(headers)?;
     let content_type = match headers.get(CONTENT_TYPE) {
         Some(value) => value

@@ -231,10 +231,12 @@ fn unknown(why: &str) -> Error {
 /// it in every copy; any other refusal is of this copy alone.
 fn refusal_of_copy(error: Error, is_marked: bool) -> Error {
     match error.code {
-        Code::StaleOpId(_) if is_marked => error,
+        Code::Unauthenticated | Code::Forbidden | Code::StaleOpId(_) if is_marked => error,
         Code::Unavailable
         | Code::Overloaded
         | Code::StaleOpId(_)
+        | Code::Unauthenticated
+        | Code::Forbidden
         | Code::Integrity
         | Code::ChecksumMismatch => {
             sometimes!("a copy of a request is refused, which says nothing of the first");
@@ -243,6 +245,7 @@ fn refusal_of_copy(error: Error, is_marked: bool) -> Error {
         Code::ConditionFailed(_)
         | Code::NotFound
         | Code::DiskFull
+        | Code::QuotaExceeded
         | Code::Fenced
         | Code::Invalid
         | Code::TooLarge(_)

@@ -7,8 +7,8 @@ use holdfast_core::upload::OBJECT_BYTES_MAX;
 use holdfast_proto::convert::{condition_from_wire, hash_from_slice};
 use holdfast_proto::v1;
 use node_objects::{
-    LargeBody, NewChunk, Put, RequestContext, Uploaded, check_head, new_upload, object_info, object_of,
-    object_too_large, op_id,
+    LargeBody, NewChunk, Put, RequestContext, StreamedPut, Uploaded, check_head, new_upload, object_info,
+    object_of, object_too_large, op_id,
 };
 use tonic::{Request, Response, Status};
 
@@ -70,7 +70,9 @@ impl<O: 'static> v1::chunks_server::Chunks for ObjectsService<O> {
                 let head = check_head(&name, request.content_type, request.metadata, request.headers)?;
                 self.api.check_headers(&head.headers)?;
                 let condition = condition_from_wire(request.condition.as_ref())?;
-                self.api.check_condition(context, &name, condition).await?;
+                let put = StreamedPut { name, op: None, retry: false, condition, head };
+                self.api.check_put(context, &put, request.size).await?;
+                self.api.check_condition(context, &put.name, condition).await?;
                 Ok(v1::BeginResponse { upload: self.api.fresh_upload_id().to_bytes().to_vec().into() })
             }
             .await,

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use holdfast_core::error::{Code, Error};
 use holdfast_proto::v1;
-use node_objects::{AdminApi, Operations};
+use node_objects::{AdminApi, ObjectApi, Operations};
 use tonic::{Request, Response, Status};
 
 use super::{context_of, to_status};
+use crate::service::objects::answer;
 
 /// `Cluster`, on top of [`AdminApi`]. Cheap to clone. `O` only records what [`Self::new`] was given.
 #[derive(Clone)]
@@ -20,7 +21,8 @@ pub struct ClusterService<O = ()> {
 impl<O: Operations> ClusterService<O> {
     /// Over `operations`.
     pub fn new(operations: O) -> Self {
-        Self { admin: Arc::new(AdminApi::new(operations)), backend: PhantomData }
+        let objects = ObjectApi::new(operations, Arc::new(node_env::real::RealAmbient), None);
+        Self { admin: Arc::new(AdminApi::new(&objects, None)), backend: PhantomData }
     }
 }
 
@@ -48,9 +50,7 @@ impl<O: 'static> v1::cluster_server::Cluster for ClusterService<O> {
         &self,
         request: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
-        Ok(Response::new(
-            self.admin.status(&context_of(request.extensions()), request.get_ref().with_places).await,
-        ))
+        answer(self.admin.status(&context_of(request.extensions()), request.get_ref().with_places).await)
     }
 
     async fn change_layout(

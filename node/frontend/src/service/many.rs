@@ -31,6 +31,7 @@ pub(super) async fn put_many<O: 'static>(
 ) -> Result<v1::PutManyResponse, Error> {
     use v1::put_many_response::{self as wire, result::Result as Kind};
     check_entries(request.puts.len())?;
+    service.api.admit_batch(context, request.puts.len())?;
     let bytes: usize = request.puts.iter().map(|put| put.body.len()).sum();
     if bytes > MANY_BODY_BYTES_MAX {
         return Err(Error::owned(
@@ -63,6 +64,7 @@ pub(super) async fn get_many<O: 'static>(
 ) -> Result<v1::GetManyResponse, Error> {
     use v1::get_many_response::{self as wire, result::Result as Kind};
     check_entries(request.gets.len())?;
+    service.api.admit_batch(context, request.gets.len())?;
     let room = AtomicUsize::new(MANY_BODY_BYTES_MAX);
     let room = &room;
     let moved = &Moved::now();

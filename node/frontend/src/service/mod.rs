@@ -2,6 +2,7 @@
 //!
 //! Routing, replication and retries are the engine's. Transport (HTTP/1.1, grpc-web, plain HTTP) is [`crate::http`]'s.
 
+mod access;
 mod answer_room;
 mod arrivals;
 mod chunk_body;
@@ -22,6 +23,7 @@ pub use node_objects::{
 pub use objects::ObjectsService;
 pub use status::{grpc_code, http_status, to_status};
 
+pub(crate) use access::AccessService;
 pub(crate) use answer_room::AnswerRoom;
 pub(crate) use chunk_body::with_chunk_body;
 pub(crate) use objects::{context_of, slice_body};

@@ -37,7 +37,7 @@ pub struct ObjectsService<O = ()> {
 impl<O: Operations> ObjectsService<O> {
     /// Over `operations`, with op ids for clients that send none from `ambient`.
     pub fn new(operations: O, ambient: Arc<dyn Ambient>, metrics: Metrics) -> Self {
-        Self::over(Arc::new(ObjectApi::new(operations, ambient.clone())), ambient, metrics)
+        Self::over(Arc::new(ObjectApi::new(operations, ambient.clone(), None)), ambient, metrics)
     }
 }
 

@@ -41,7 +41,9 @@ pub fn grpc_code(code: &Code) -> tonic::Code {
         Code::Timeout => tonic::Code::DeadlineExceeded,
         Code::OutcomeUnknown => tonic::Code::Unknown,
         Code::StaleOpId(_) | Code::Fenced => tonic::Code::Aborted,
-        Code::Overloaded | Code::DiskFull => tonic::Code::ResourceExhausted,
+        Code::Overloaded | Code::QuotaExceeded | Code::DiskFull => tonic::Code::ResourceExhausted,
+        Code::Unauthenticated => tonic::Code::Unauthenticated,
+        Code::Forbidden => tonic::Code::PermissionDenied,
         Code::Integrity => tonic::Code::DataLoss,
         Code::Internal => tonic::Code::Internal,
     }
@@ -60,8 +62,10 @@ pub fn http_status(code: &Code) -> StatusCode {
         // Not 5xx-and-retry-blindly by accident: 502 says that what lies behind did not say what became of it.
         Code::OutcomeUnknown => StatusCode::BAD_GATEWAY,
         Code::StaleOpId(_) | Code::Fenced => StatusCode::CONFLICT,
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::Forbidden => StatusCode::FORBIDDEN,
         Code::Overloaded => StatusCode::TOO_MANY_REQUESTS,
-        Code::DiskFull => StatusCode::INSUFFICIENT_STORAGE,
+        Code::QuotaExceeded | Code::DiskFull => StatusCode::INSUFFICIENT_STORAGE,
         Code::Integrity | Code::Internal => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }

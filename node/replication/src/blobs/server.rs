@@ -192,6 +192,14 @@ impl BlobServer {
     async fn on_read_chunk(self: &Arc<Self>, asked: &v1::ReadChunkRequest) -> Result<Reply, Error> {
         let name = (&*asked.bucket, &*asked.key);
         let body = LargeBody::from_wire(name, &asked.upload, asked.size, &asked.hash)?;
+        // Access is decided by the name, so the file must be that object's. A replaced one says so in its footer.
+        if !self.blobs.names(&body).await {
+            let footer =
+                self.blobs.files.footer(body.upload).await.map_err(|error| self.blobs.judged(error))?;
+            if footer.is_some_and(|footer| footer.owner != body.name) {
+                return Err(UploadError::Absent.into());
+            }
+        }
         self.blobs.on_read(body.upload);
         let chunk = match self.blobs.files.read(&body, asked.index).await {
             Ok(chunk) => return Ok(Reply::ReadChunk(chunk_to_wire(chunk))),

@@ -11,6 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::register::DigestKey;
 use holdfast_core::register::Purge;
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
@@ -97,6 +98,10 @@ pub(super) struct Base {
 }
 
 impl Base {
+    pub(super) fn digest_key(&self) -> &DigestKey {
+        &self.options.digest_key
+    }
+
     /// Opens the files, which may be empty.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
@@ -133,7 +138,7 @@ impl Base {
             transaction.open_table(DIGESTS)?;
             let mut meta = transaction.open_table(META)?;
             meta.insert(META_NODE, node.to_bytes().as_slice())?;
-            insert_wal_first(&mut meta, wal_first)
+            insert_wal_first(&mut meta, wal_first, self.digest_key())
         })
         .map_err(open_error)
     }
@@ -174,18 +179,19 @@ impl Base {
         };
         let digests_at = meta.get(META_DIGESTS_AT)?;
         let mut is_damaged = lost_promises;
-        let tallies = match digests_at.is_some_and(|at| at.value() == wal_first) {
-            // They can be counted anew, though not written where they were.
-            true => match read_tallies(&transaction.open_table(DIGESTS)?) {
-                Err(redb::Error::Corrupted(what)) => {
-                    tracing::error!(what, "the digests cannot be read");
-                    is_damaged = true;
-                    None
-                }
-                read => read?,
-            },
-            false => None,
-        };
+        let tallies =
+            match digests_at.is_some_and(|at| at.value() == digests_mark(wal_first, self.digest_key())) {
+                // They can be counted anew, though not written where they were.
+                true => match read_tallies(&transaction.open_table(DIGESTS)?) {
+                    Err(redb::Error::Corrupted(what)) => {
+                        tracing::error!(what, "the digests cannot be read");
+                        is_damaged = true;
+                        None
+                    }
+                    read => read?,
+                },
+                false => None,
+            };
         let given_back = meta.get(META_GIVEN_BACK)?;
         let given_back =
             given_back.and_then(|bytes| bytes.value().try_into().ok()).map_or(0, u64::from_le_bytes);
@@ -233,9 +239,16 @@ impl Base {
                 let part;
                 (part, rest) = rest.split_at_mut(len);
                 on_part(generation.records.len() - rest.len());
-                write_changes(&transaction, part, keys_max, &mut given_back)?;
+                write_changes(&transaction, part, keys_max, &mut given_back, self.digest_key())?;
                 if rest.is_empty() {
-                    write_the_rest(&transaction, generation, wal_first, keys_max, given_back)?;
+                    write_the_rest(
+                        &transaction,
+                        generation,
+                        wal_first,
+                        keys_max,
+                        given_back,
+                        self.digest_key(),
+                    )?;
                     return commit_durably(transaction);
                 }
                 sometimes!("a checkpoint of scattered keys is written in parts");
@@ -267,7 +280,12 @@ impl Base {
             for row in self.database.begin_read()?.open_table(HEADS)?.iter()? {
                 let (key, head) = row?;
                 let (key, head) = (key.value(), head.value());
-                tallies[Partition::of_name(key).index()].replace(key, None, Counted::of(key, head));
+                tallies[Partition::of_name(key).index()].replace(
+                    self.digest_key(),
+                    key,
+                    None,
+                    Counted::of(key, head),
+                );
             }
             let Some(wal_first) = wal_first else { return Ok(()) };
             self.write(|transaction| {
@@ -275,7 +293,7 @@ impl Base {
                 for partition in Partition::all() {
                     stored.insert(partition.number(), tallies[partition.index()].encode().as_slice())?;
                 }
-                insert_wal_first(&mut transaction.open_table(META)?, wal_first)
+                insert_wal_first(&mut transaction.open_table(META)?, wal_first, self.digest_key())
             })
         };
         guarded(count).map_err(OpenError::Damaged)?.map_err(open_error)?;
@@ -303,6 +321,7 @@ fn write_changes(
     changes: &mut [Change<'_>],
     keys_max: Option<u64>,
     given_back: &mut u64,
+    secret: &DigestKey,
 ) -> Result<(), redb::Error> {
     // One table after the other: heads that follow each other lie together, and are listed with few reads.
     write_column(
@@ -335,7 +354,7 @@ fn write_changes(
                 entry.insert(stored.map_or(Ok(Tally::default()), |value| Tally::decode(value.value()))?)
             }
         };
-        tally.replace(key, old, Counted::of(key, head));
+        tally.replace(secret, key, old, Counted::of(key, head));
         *given_back = (*given_back + freed).saturating_sub((head.len() + body.len() + tail.len()) as u64);
     }
     for (partition, tally) in tallies {
@@ -351,6 +370,7 @@ fn write_the_rest(
     wal_first: Option<u64>,
     keys_max: Option<u64>,
     given_back: u64,
+    secret: &DigestKey,
 ) -> Result<(), redb::Error> {
     if let Some(keys_max) = keys_max {
         ranges::count_on(&mut transaction.open_table(RANGES)?, &transaction.open_table(HEADS)?, keys_max)?;
@@ -369,17 +389,23 @@ fn write_the_rest(
     }
     let mut meta = transaction.open_table(META)?;
     meta.insert(META_GIVEN_BACK, given_back.to_le_bytes().as_slice())?;
-    wal_first.map_or(Ok(()), |wal_first| insert_wal_first(&mut meta, wal_first))
+    wal_first.map_or(Ok(()), |wal_first| insert_wal_first(&mut meta, wal_first, secret))
 }
 
 fn insert_wal_first(
     meta: &mut Table<'_, &'static str, &'static [u8]>,
     wal_first: u64,
+    secret: &DigestKey,
 ) -> Result<(), redb::Error> {
     let wal_first = wal_first.to_le_bytes();
     meta.insert(META_WAL_FIRST, wal_first.as_slice())?;
-    meta.insert(META_DIGESTS_AT, wal_first.as_slice())?;
+    meta.insert(META_DIGESTS_AT, digests_mark(wal_first, secret).as_slice())?;
     Ok(())
+}
+
+/// Stored digests count only with this mark. Versions that know no key find a keyed mark wrong, and recount too.
+fn digests_mark(wal_first: [u8; 8], secret: &DigestKey) -> Vec<u8> {
+    wal_first.into_iter().chain(secret.fingerprint()).collect()
 }
 
 fn by_partition<T>(

@@ -338,7 +338,7 @@ impl<'a> Batch<'a> {
 
     fn recount(&mut self, key: &[u8], partition: Partition, before: Option<Counted>, after: Option<Counted>) {
         let mut tally = self.tally(partition);
-        tally.replace(key, before, after);
+        tally.replace(&self.shared.digest_key, key, before, after);
         self.tallies.insert(partition, tally);
     }
 

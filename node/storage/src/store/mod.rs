@@ -51,6 +51,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use holdfast_core::background::Amount;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, Partition, UploadId};
 use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::register::DigestKey;
 use holdfast_core::register::{Digest, Lost, Purge};
 use holdfast_core::term::Term;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -197,6 +198,11 @@ impl Store {
     /// How much this replica durably holds of each partition.
     pub fn amounts(&self) -> Box<[Amount]> {
         self.shared.published.read().tallies.iter().map(|tally| tally.amount).collect()
+    }
+
+    /// The key that its digests are made with.
+    pub fn digest_key(&self) -> &DigestKey {
+        &self.shared.digest_key
     }
 
     /// What is durably accepted for a key; the body only when it is asked for. Does not wait for the writer.

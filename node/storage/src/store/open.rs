@@ -160,7 +160,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         // A damaged head makes the digest wrong: then the others' differ, and a leader learns each key.
         let old = snapshot.find(key, false).ok().flatten().and_then(|old| Counted::of(key, &old.head));
         let new = held.as_ref().and_then(|entry| Counted::of(key, &entry.head));
-        tallies[Partition::of_name(key).index()].replace(key, old, new);
+        tallies[Partition::of_name(key).index()].replace(base.digest_key(), key, old, new);
     }
     let memtable = Memtable { active: facts, frozen: None };
     let published =

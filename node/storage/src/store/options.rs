@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use holdfast_core::register::DigestKey;
+
 use super::parts::PART_RECORDS;
 use super::ranges::RANGE_KEYS_MAX;
 
@@ -39,6 +41,8 @@ pub struct StoreOptions {
     pub accept_unreadable: bool,
     /// Counts stored bytes that were found to be damaged, over several openings: the first of them ends a store.
     pub integrity_errors: Arc<AtomicU64>,
+    /// Digests that were stored under another key are recounted when the store opens.
+    pub digest_key: DigestKey,
 }
 
 impl StoreOptions {
@@ -55,6 +59,7 @@ impl StoreOptions {
             mend_after: None,
             accept_unreadable: false,
             integrity_errors: Arc::default(),
+            digest_key: DigestKey::default(),
         }
     }
 

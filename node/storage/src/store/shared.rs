@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use holdfast_core::ids::{NodeId, Partition, UploadId};
+use holdfast_core::register::DigestKey;
 use holdfast_core::register::{Digest, Lost, Purge};
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
@@ -116,6 +117,7 @@ pub(super) struct Shared {
     disk: Arc<dyn Disk>,
     /// Bytes of the disk that new objects leave free.
     reserve_bytes: u64,
+    pub(super) digest_key: DigestKey,
     /// Ticks while there is something to be checkpointed.
     pub(super) pending: Pulse,
     node: NodeId,
@@ -169,6 +171,7 @@ impl Shared {
             given_back: AtomicU64::new(given_back),
             disk: Arc::clone(&env.disk),
             reserve_bytes: options.reserve_bytes,
+            digest_key: options.digest_key,
             node,
             mend_from: options.mend_after.map(|after| Instant::now() + after),
             has_damage: AtomicBool::new(false),

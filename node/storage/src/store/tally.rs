@@ -6,6 +6,7 @@
 use holdfast_core::background::Amount;
 use holdfast_core::ids::Partition;
 use holdfast_core::register::Digest;
+use holdfast_core::register::DigestKey;
 use holdfast_core::term::Ballot;
 
 use super::format;
@@ -46,8 +47,14 @@ impl Tally {
     }
 
     /// The key had `old` and has `new` now.
-    pub(super) fn replace(&mut self, key: &[u8], old: Option<Counted>, new: Option<Counted>) {
-        self.digest.replace(key, old.map(|old| old.ballot), new.map(|new| new.ballot));
+    pub(super) fn replace(
+        &mut self,
+        secret: &DigestKey,
+        key: &[u8],
+        old: Option<Counted>,
+        new: Option<Counted>,
+    ) {
+        self.digest.replace_keyed(secret, key, old.map(|old| old.ballot), new.map(|new| new.ballot));
         let amount = |counted: Option<Counted>| counted.map_or(Amount::default(), |counted| counted.amount);
         self.amount = self.amount - amount(old) + amount(new);
     }

@@ -1,0 +1,179 @@
+//! Buckets, access keys, issuers and signed URLs. All but [`Client::sign`] need an admin key on a secured cluster.
+//!
+//! A change returns after about a second, when it is in force on the nodes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_core::access::Verb;
+use holdfast_core::client::Answer;
+use holdfast_core::error::Code;
+use holdfast_proto::v1;
+use holdfast_proto::v1::access_client::AccessClient;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::client::Client;
+use crate::drive::{Attempt, Call, drive};
+use crate::error::Error;
+use crate::wire;
+
+pub use holdfast_proto::v1::{
+    AccessKey, Bucket, CreateKeyResponse as NewKey, ExplainRequest, ExplainResponse as Explanation, Issuer,
+};
+
+/// A node waits for the other nodes' caches to expire, and perhaps for an issuer.
+const CHANGE_WORK_MS: u64 = 4_000;
+const ENCODED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
+
+/// What a signed URL allows. The default is reading, for an hour.
+#[derive(Clone, Debug, Default)]
+pub struct SignOptions {
+    /// Any but [`Verb::List`]. Empty: read.
+    pub verbs: Vec<Verb>,
+    /// At most 7 days.
+    pub expires_in: Option<Duration>,
+    /// The largest upload, in bytes.
+    pub max_size: Option<u64>,
+}
+
+/// Access to one object for whoever holds it.
+#[derive(Clone)]
+pub struct SignedUrl {
+    /// At the client's first endpoint.
+    pub url: String,
+    /// The same for [`Client::set_token`]. Empty where none is needed.
+    pub token: String,
+    /// When it stops working.
+    pub expires_unix_ms: u64,
+}
+
+/// One RPC, retried as a read is: a change's request id makes it idempotent.
+macro_rules! call {
+    ($client:expr, $rpc:ident, $message:expr, $work_ms:expr) => {{
+        let message = $message;
+        let send = move |attempt: Attempt| {
+            let request = attempt.request(Clone::clone(&message));
+            async move {
+                match AccessClient::new(attempt.node.channel).$rpc(request).await {
+                    Ok(answer) => wire::answered(Answer::Ok, answer.into_inner()),
+                    Err(status) => wire::failed(&status),
+                }
+            }
+        };
+        let call = Call { work_ms: $work_ms, ..Call::read(None, $client.timeout_or(None)) };
+        drive($client, call, send).await.result
+    }};
+}
+
+impl Client {
+    /// The buckets that were created or hold an object, by name.
+    pub async fn buckets(&self) -> Result<Vec<Bucket>, Error> {
+        Ok(call!(self, list_buckets, v1::ListBucketsRequest {}, CHANGE_WORK_MS)?.buckets)
+    }
+
+    /// Creates a bucket with settings and rules in TOML or JSON, which may be empty. Errors with `ConditionFailed` if it
+    /// was created before.
+    pub async fn create_bucket(&self, name: &str, config: &str) -> Result<(), Error> {
+        self.put_bucket(name, config, true).await
+    }
+
+    /// Replaces a bucket's settings and rules, creating it if needed.
+    pub async fn configure_bucket(&self, name: &str, config: &str) -> Result<(), Error> {
+        self.put_bucket(name, config, false).await
+    }
+
+    /// Deletes an empty bucket.
+    pub async fn delete_bucket(&self, name: &str) -> Result<(), Error> {
+        changed(call!(self, delete_bucket, self.deletion(name), CHANGE_WORK_MS)).map(drop)
+    }
+
+    /// Creates an access key. Its token is not shown again.
+    pub async fn create_key(&self, key: AccessKey) -> Result<NewKey, Error> {
+        let request = v1::CreateKeyRequest { request_id: self.request_id(), key: Some(key) };
+        changed(call!(self, create_key, request, CHANGE_WORK_MS))
+    }
+
+    /// The access keys.
+    pub async fn keys(&self) -> Result<Vec<AccessKey>, Error> {
+        Ok(call!(self, list_keys, v1::ListKeysRequest {}, 0)?.keys)
+    }
+
+    /// Revokes an access key, and the URLs that it has signed.
+    pub async fn revoke_key(&self, id: &str) -> Result<(), Error> {
+        changed(call!(self, revoke_key, self.deletion(id), CHANGE_WORK_MS)).map(drop)
+    }
+
+    /// Adds or replaces an issuer of users' tokens.
+    pub async fn set_issuer(&self, issuer: Issuer) -> Result<(), Error> {
+        let request = v1::PutIssuerRequest { request_id: self.request_id(), issuer: Some(issuer) };
+        changed(call!(self, put_issuer, request, CHANGE_WORK_MS)).map(drop)
+    }
+
+    /// The issuers, without their secrets.
+    pub async fn issuers(&self) -> Result<Vec<Issuer>, Error> {
+        Ok(call!(self, list_issuers, v1::ListIssuersRequest {}, 0)?.issuers)
+    }
+
+    /// Removes an issuer.
+    pub async fn delete_issuer(&self, name: &str) -> Result<(), Error> {
+        changed(call!(self, delete_issuer, self.deletion(name), CHANGE_WORK_MS)).map(drop)
+    }
+
+    /// Why a request would be allowed or denied.
+    pub async fn explain(&self, request: ExplainRequest) -> Result<Explanation, Error> {
+        call!(self, explain, request, 0)
+    }
+
+    /// A URL for one object, within this client's own rights.
+    pub async fn sign(&self, bucket: &str, key: &str, options: SignOptions) -> Result<SignedUrl, Error> {
+        if options.max_size == Some(0) || options.expires_in.is_some_and(|time| time.as_secs() == 0) {
+            return Err(Error::invalid(
+                "a signed URL lasts at least a second, and allows at least a byte".to_owned(),
+            ));
+        }
+        let request = v1::SignRequest {
+            bucket: bucket.to_owned(),
+            key: key.to_owned(),
+            verbs: options.verbs.iter().map(|verb| verb.name().to_owned()).collect(),
+            expires_in_s: options.expires_in.map_or(0, |time| time.as_secs()),
+            max_size: options.max_size.unwrap_or(0),
+        };
+        let v1::SignResponse { token, expires_unix_ms } = call!(self, sign, request, 0)?;
+        let query = if token.is_empty() { "" } else { "?token=" };
+        let url =
+            format!("{}/o/{bucket}/{}{query}{token}", self.home(), utf8_percent_encode(key, ENCODED_IN_PATH));
+        Ok(SignedUrl { url, token, expires_unix_ms })
+    }
+
+    async fn put_bucket(&self, name: &str, config: &str, create_only: bool) -> Result<(), Error> {
+        let request = v1::PutBucketRequest {
+            request_id: self.request_id(),
+            name: name.to_owned(),
+            config: config.to_owned(),
+            create_only,
+        };
+        changed(call!(self, put_bucket, request, CHANGE_WORK_MS)).map(drop)
+    }
+
+    fn deletion(&self, name: &str) -> v1::DeleteByName {
+        v1::DeleteByName { request_id: self.request_id(), name: name.to_owned() }
+    }
+
+    fn request_id(&self) -> Bytes {
+        let mut id = vec![0; 16];
+        self.ambient().random(&mut id);
+        id.into()
+    }
+}
+
+/// An attempt that got no answer may have made the change.
+fn changed<T>(result: Result<T, Error>) -> Result<T, Error> {
+    result.map_err(|error| match error.code().is_transient() {
+        true => holdfast_core::error::Error::owned(
+            Code::OutcomeUnknown,
+            format!("the change may or may not have been made: {}", error.message()),
+        )
+        .into(),
+        false => error,
+    })
+}

@@ -1,0 +1,157 @@
+//! The access decision.
+
+use crate::access::{Action, BucketPolicy, Caller, Claims, Limits, Rule, Verb};
+use crate::condition::Condition;
+
+/// Why an action is allowed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Permit {
+    /// The index of the rule. `None`: the caller's own scope, or public read.
+    pub rule: Option<usize>,
+    /// The rule's quota in bytes, and the length of the key's prefix that it applies to.
+    pub quota: Option<(u64, usize)>,
+}
+
+/// Why an action is denied. Later variants came closer to being allowed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Denial {
+    /// The bucket does not list the page's origin.
+    Origin,
+    /// Nothing grants the verb on the key.
+    NoGrant,
+    /// The content type is not allowed.
+    Type,
+    /// The object is larger than this.
+    Size(u64),
+}
+
+/// Why one rule does not allow an action.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Miss<'a> {
+    /// The caller is not a user of the rule's issuer.
+    Issuer(&'a str),
+    /// This claim has none of the required values.
+    Claim(&'a str),
+    /// The key is outside the prefix.
+    Prefix,
+    /// The verb is not listed.
+    Verb,
+    /// The write breaks one of the rule's limits.
+    Limit(Denial),
+}
+
+/// Decides an action. Of several rules that allow it, the one with the largest quota counts.
+pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {
+    let origins = &policy.cors_origins;
+    if action
+        .origin
+        .is_some_and(|origin| !origins.is_empty() && !origins.iter().any(|listed| listed == origin))
+    {
+        return Err(Denial::Origin);
+    }
+    let is_in_scope = match caller {
+        Caller::Admin => true,
+        Caller::Key { bucket, prefix, verbs } => {
+            bucket.as_ref().is_none_or(|bucket| bucket == action.bucket)
+                && action.key.starts_with(prefix)
+                && verbs.contains(&action.verb)
+        }
+        Caller::Link(link) => {
+            let is_its_object = link.bucket == action.bucket && link.key == action.key;
+            if !is_its_object || action.verb == Verb::List || !link.verbs.contains(&action.verb) {
+                return Err(Denial::NoGrant);
+            }
+            Limits { max_size: link.max_size, ..Limits::default() }.check(action)?;
+            link.rules.is_none()
+        }
+        Caller::Anonymous | Caller::User { .. } | Caller::Monitor => false,
+    };
+    let is_public = policy.public_read && action.verb == Verb::Read;
+    let permit = if is_in_scope || is_public { Permit::default() } else { by_rules(policy, caller, action)? };
+    policy.limits.check(action).map(|()| permit)
+}
+
+fn by_rules(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {
+    let mut denial = Denial::NoGrant;
+    let permits =
+        policy.rules.iter().enumerate().rev().filter_map(|(at, rule)| match rule.judge(caller, action) {
+            Ok(prefix) => {
+                Some(Permit { rule: Some(at), quota: rule.limits.quota.map(|bytes| (bytes, prefix)) })
+            }
+            Err(Miss::Limit(limit)) => {
+                denial = denial.max(limit);
+                None
+            }
+            Err(_) => None,
+        });
+    permits.max_by_key(|permit| permit.quota.map_or(u64::MAX, |(bytes, _)| bytes)).ok_or(denial)
+}
+
+/// Decides a put, given the decisions on creating and on replacing. A caller with only one of the two gets the condition
+/// that enforces it, so no read is needed and no race can get around it.
+pub fn restrict(
+    condition: Condition,
+    create: Result<Permit, Denial>,
+    replace: Result<Permit, Denial>,
+) -> Result<(Condition, [Permit; 2]), Denial> {
+    match (condition, create, replace) {
+        (Condition::Always, Ok(create), Ok(replace)) => Ok((condition, [create, replace])),
+        (Condition::Always, Err(create), Err(replace)) => Err(create.max(replace)),
+        (Condition::Always, Err(_), Ok(replace)) => Ok((Condition::IfPresent, [replace; 2])),
+        (Condition::Always | Condition::IfAbsent, ..) => Ok((Condition::IfAbsent, [create?; 2])),
+        (Condition::IfPresent | Condition::IfVersion(_), ..) => Ok((condition, [replace?; 2])),
+    }
+}
+
+impl Rule {
+    /// If it allows the action: the length of its expanded prefix.
+    pub fn judge(&self, caller: &Caller, action: &Action<'_>) -> Result<usize, Miss<'_>> {
+        let prefix = self.covers(caller, action.key)?;
+        if !self.verbs.contains(&action.verb) {
+            return Err(Miss::Verb);
+        }
+        self.limits.check(action).map(|()| prefix).map_err(Miss::Limit)
+    }
+
+    /// If it applies to this caller and key, whatever the verb: the length of its expanded prefix.
+    pub fn covers(&self, caller: &Caller, key: &str) -> Result<usize, Miss<'_>> {
+        let claims = match (caller, &self.issuer) {
+            (Caller::Link(link), _) => {
+                let signed = link.rules.iter().flatten().find(|(id, _)| *id == self.id);
+                return signed.map(|(_, prefix)| *prefix).ok_or(Miss::Prefix);
+            }
+            (_, None) => &Claims::new(),
+            (Caller::User { issuer, claims }, Some(wanted)) if issuer == wanted => claims,
+            (_, Some(wanted)) => return Err(Miss::Issuer(wanted)),
+        };
+        for (name, wanted) in &self.claims {
+            if !claims.get(name).is_some_and(|values| values.iter().any(|value| wanted.contains(value))) {
+                return Err(Miss::Claim(name));
+            }
+        }
+        self.prefix.matches(key, claims).ok_or(Miss::Prefix)
+    }
+}
+
+impl Limits {
+    fn check(&self, action: &Action<'_>) -> Result<(), Denial> {
+        if !matches!(action.verb, Verb::Create | Verb::Replace) {
+            return Ok(());
+        }
+        let is_listed = |given| self.types.iter().any(|allowed| is_of_type(given, allowed));
+        if !self.types.is_empty() && !action.content_type.is_none_or(is_listed) {
+            return Err(Denial::Type);
+        }
+        self.max_size.filter(|max| action.size > *max).map_or(Ok(()), |max| Err(Denial::Size(max)))
+    }
+}
+
+fn is_of_type(given: &str, allowed: &str) -> bool {
+    let essence = given.split(';').next().unwrap_or_default().trim();
+    let is_same = match allowed.strip_suffix("/*") {
+        Some(family) => essence.split_once('/').is_some_and(|(given, _)| given.eq_ignore_ascii_case(family)),
+        None => essence.eq_ignore_ascii_case(allowed),
+    };
+    // Browsers take the last type of a list.
+    is_same && !given.contains(',')
+}

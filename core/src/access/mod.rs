@@ -1,0 +1,125 @@
+//! Who may do what with an object. Rules are allow-only data, and [`decide`] is a pure function of them, the caller and
+//! the request. Verifying tokens and counting usage are the node's work.
+
+mod decide;
+mod pattern;
+mod rate;
+mod verb;
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+pub use decide::{Denial, Miss, Permit, decide, restrict};
+pub use pattern::Pattern;
+pub use rate::TokenBucket;
+pub use verb::Verb;
+
+/// The issuer of rules that name none.
+pub const DEFAULT_ISSUER: &str = "default";
+
+/// A user's claims as text. A scalar is a list of one; nested names are joined with `.`.
+pub type Claims = BTreeMap<String, Vec<String>>;
+
+/// One bucket's settings. The default allows users nothing.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct BucketPolicy {
+    /// Anybody may read, but not list, its objects.
+    pub public_read: bool,
+    /// The origins of the pages that may use it. Empty: any.
+    pub cors_origins: Vec<String>,
+    /// These bind every caller, administrators too.
+    pub limits: Limits,
+    /// A request is allowed if any one of them allows it.
+    pub rules: Vec<Rule>,
+}
+
+/// Bounds on writes.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Limits {
+    /// The largest object, in bytes.
+    pub max_size: Option<u64>,
+    /// Media types, such as `image/png` or `image/*`. Empty: any.
+    pub types: Vec<String>,
+    /// A soft limit on the bytes in the bucket, or under a rule's expanded prefix.
+    pub quota: Option<u64>,
+}
+
+/// Allows some verbs under a prefix.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Rule {
+    /// A hash of its prefix, issuer and claims. Signed URLs name the rules that they rest on.
+    pub id: u64,
+    /// The keys that it covers.
+    pub prefix: Pattern,
+    /// What it allows.
+    pub verbs: Vec<Verb>,
+    /// The issuer of the users that it covers. `None`: everybody, signed in or not.
+    pub issuer: Option<String>,
+    /// Each of these claims must have one of the listed values.
+    pub claims: Claims,
+    /// Bounds on its writes.
+    pub limits: Limits,
+}
+
+/// An authenticated caller.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Caller {
+    /// Sent no token.
+    Anonymous,
+    /// Sent a JWT.
+    User {
+        /// The name of its issuer.
+        issuer: String,
+        /// Its claims.
+        claims: Claims,
+    },
+    /// An access key with a scope.
+    Key {
+        /// `None`: all buckets.
+        bucket: Option<String>,
+        /// The keys that it covers.
+        prefix: String,
+        /// What it may do.
+        verbs: Vec<Verb>,
+    },
+    /// Holds a signed URL.
+    Link(Link),
+    /// May see status and metrics.
+    Monitor,
+    /// May do everything.
+    Admin,
+}
+
+/// The rights of a signed URL.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Link {
+    /// Its object's bucket.
+    pub bucket: String,
+    /// Its object's key.
+    pub key: String,
+    /// What it allows.
+    pub verbs: Vec<Verb>,
+    /// The largest upload.
+    pub max_size: Option<u64>,
+    /// The id of each rule that covered the key for its signer, with the length of the expanded prefix. The link keeps
+    /// these rules' limits, and ends with them. `None`: an access key signed it.
+    pub rules: Option<Vec<(u64, usize)>>,
+}
+
+/// What a caller wants.
+#[derive(Clone, Copy, Debug)]
+pub struct Action<'a> {
+    /// The bucket.
+    pub bucket: &'a str,
+    /// The key, or the prefix of a listing.
+    pub key: &'a str,
+    /// The verb.
+    pub verb: Verb,
+    /// The size of a new object, or what is known of it so far.
+    pub size: u64,
+    /// The type of a new object. `None`: not known yet.
+    pub content_type: Option<&'a str>,
+    /// The `Origin` header.
+    pub origin: Option<&'a str>,
+}

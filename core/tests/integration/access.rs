@@ -1,0 +1,138 @@
+//! Properties of access rules.
+
+use holdfast_core::access::{
+    Action, BucketPolicy, Caller, Claims, Denial, Limits, Link, Permit, Rule, TokenBucket, Verb, decide,
+    restrict,
+};
+use holdfast_core::condition::Condition;
+use holdfast_core::term::{Ballot, Version};
+use proptest::prelude::*;
+use proptest::sample::{select, subsequence};
+
+/// Few characters, so that values collide, and all that escaping is about.
+const TEXT: &str = "(a|b|/|%|%2F|%25){0,3}";
+
+fn rule(prefix: &str, verbs: &[Verb]) -> Rule {
+    Rule {
+        id: 1,
+        prefix: prefix.parse().unwrap(),
+        verbs: verbs.to_vec(),
+        issuer: Some("default".into()),
+        claims: Claims::new(),
+        limits: Limits::default(),
+    }
+}
+
+fn policy(rules: Vec<Rule>) -> BucketPolicy {
+    BucketPolicy { rules, ..BucketPolicy::default() }
+}
+
+fn user(issuer: &str, sub: &str) -> Caller {
+    Caller::User {
+        issuer: issuer.into(),
+        claims: [("sub".into(), vec![sub.into()]), ("groups".into(), vec!["a".into(), "b/".into()])].into(),
+    }
+}
+
+fn action(verb: Verb, key: &str) -> Action<'_> {
+    Action { bucket: "b", key, verb, size: 5, content_type: Some("image/png"), origin: None }
+}
+
+fn any_rules() -> impl Strategy<Value = Vec<Rule>> {
+    let prefix = select(&["", "a", "{sub}/", "{groups}/", "a{sub}/", "{groups}/{sub}/"][..]);
+    let one = (prefix, subsequence(Verb::ALL.to_vec(), 0..=5), proptest::option::of(0..10_u64));
+    proptest::collection::vec(
+        one.prop_map(|(prefix, verbs, max_size)| Rule {
+            limits: Limits { max_size, ..Limits::default() },
+            ..rule(prefix, &verbs)
+        }),
+        0..4,
+    )
+}
+
+fn any_verb() -> impl Strategy<Value = Verb> {
+    select(Verb::ALL.to_vec())
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(2000))]
+
+    #[test]
+    fn a_folder_belongs_to_one_user(owner in TEXT, other in TEXT, file in TEXT, verb in any_verb()) {
+        let policy = policy(vec![rule("users/{sub}/", &Verb::ALL)]);
+        let key = format!("users/{}/{file}", owner.replace('%', "%25").replace('/', "%2F"));
+        let may = |caller| decide(&policy, &caller, &action(verb, &key)).is_ok();
+        prop_assert_eq!(may(user("default", &owner)), !owner.is_empty());
+        prop_assert!(other == owner || !may(user("default", &other)));
+        prop_assert!(!may(user("another", &owner)) && !may(Caller::Anonymous) && !may(Caller::Monitor));
+    }
+
+    #[test]
+    fn rules_allow_the_union_of_what_each_allows(rules in any_rules(), sub in TEXT, key in TEXT, verb in any_verb()) {
+        let may = |rules| decide(&policy(rules), &user("default", &sub), &action(verb, &key)).is_ok();
+        prop_assert_eq!(rules.iter().any(|rule| may(vec![rule.clone()])), may(rules));
+    }
+
+    #[test]
+    fn a_listing_shows_only_what_may_be_listed(rules in any_rules(), sub in TEXT, prefix in TEXT, rest in TEXT) {
+        let policy = policy(rules);
+        let may = |key: &str| decide(&policy, &user("default", &sub), &action(Verb::List, key)).is_ok();
+        prop_assert!(!may(&prefix) || may(&(prefix + &rest)));
+    }
+
+    #[test]
+    fn a_link_has_its_signers_rights_on_one_key(
+        mut rules in any_rules(), sub in TEXT, key in TEXT, other in TEXT, verb in any_verb(),
+    ) {
+        rules.iter_mut().zip(0..).for_each(|(rule, id)| rule.id = id);
+        let (signer, policy) = (user("default", &sub), policy(rules));
+        let covered = policy.rules.iter().filter_map(|rule| Some((rule.id, rule.covers(&signer, &key).ok()?)));
+        let (verbs, rules) = (Verb::ALL.into(), Some(covered.collect()));
+        let link = Caller::Link(Link { bucket: "b".into(), key: key.clone(), verbs, max_size: None, rules });
+        let may = |caller, key| decide(&policy, caller, &action(verb, key)).is_ok();
+        prop_assert_eq!(may(&link, &key), verb != Verb::List && may(&signer, &key));
+        prop_assert!(other == key || !may(&link, &other));
+    }
+
+    #[test]
+    fn a_bucket_of_tokens_keeps_its_rate(gaps_us in proptest::collection::vec(0..100_000_u64, 30..200)) {
+        let (mut bucket, mut now_us) = (TokenBucket::default(), 0);
+        let taken = gaps_us.iter().filter(|gap| { now_us += **gap; bucket.take(1, 10, now_us) }).count() as u64;
+        prop_assert!((20..=21 + now_us / 100_000).contains(&taken));
+    }
+}
+
+#[test]
+fn a_put_takes_effect_exactly_where_its_verb_is_granted() {
+    let (version, decisions) = (Version(Ballot::ZERO), [Ok(Permit::default()), Err(Denial::NoGrant)]);
+    for asked in [Condition::Always, Condition::IfAbsent, Condition::IfPresent, Condition::IfVersion(version)]
+    {
+        for (create, replace) in
+            decisions.into_iter().flat_map(|create| decisions.map(|replace| (create, replace)))
+        {
+            let writes = |current| {
+                restrict(asked, create, replace).is_ok_and(|(condition, _)| condition.holds(current))
+            };
+            assert_eq!(writes(None), create.is_ok() && asked.holds(None));
+            assert_eq!(writes(Some(version)), replace.is_ok() && asked.holds(Some(version)));
+        }
+    }
+}
+
+#[test]
+fn a_type_is_judged_as_a_browser_reads_it() {
+    let policy = BucketPolicy {
+        limits: Limits { types: vec!["image/*".into(), "text/plain".into()], ..Limits::default() },
+        ..BucketPolicy::default()
+    };
+    let may = |given| {
+        decide(&policy, &Caller::Admin, &Action { content_type: Some(given), ..action(Verb::Create, "k") })
+            .is_ok()
+    };
+    assert!(["IMAGE/png", "text/plain; charset=utf-8"].into_iter().all(may));
+    assert!(
+        !["text/html", "image/png,text/html", "image/png;a=b,text/html", "images/png", "text/plainer"]
+            .into_iter()
+            .any(may)
+    );
+}

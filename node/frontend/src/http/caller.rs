@@ -1,0 +1,119 @@
+//! Who sends a request, as far as HTTP tells: its address, origin and token. And the limit on connections per address.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use http::Request;
+use http::header::{AUTHORIZATION, ORIGIN};
+use ipnet::IpNet;
+use node_env::{BoxIo, Listener};
+use node_objects::{Principal, network_of};
+use tokio_util::io::InspectReader;
+
+use crate::http::accept::CONNECTIONS_MAX;
+
+/// The other end of a request's connection, among its extensions.
+#[derive(Clone, Copy)]
+pub(super) struct Remote(pub(super) Option<IpAddr>);
+
+impl Remote {
+    pub(super) fn parse(from: &str) -> Self {
+        let address = from.parse().map(|socket: SocketAddr| socket.ip()).or_else(|_| from.parse());
+        Self(address.ok().map(|address| address.to_canonical()))
+    }
+}
+
+/// The reverse proxies whose `X-Forwarded-For` is believed, and whose connections are not limited.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct TrustedProxies(Vec<IpNet>);
+
+impl TrustedProxies {
+    /// From addresses and CIDR ranges.
+    pub fn parse(texts: &[String]) -> Result<Self, String> {
+        let parse = |text: &str| {
+            text.parse()
+                .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
+                .map_err(|_| format!("{text:?} is not an address or a range such as 10.0.0.0/8"))
+        };
+        texts.iter().map(|text| parse(text.trim())).collect::<Result<_, _>>().map(Self)
+    }
+
+    fn has(&self, address: IpAddr) -> bool {
+        self.0.iter().any(|range| range.contains(&address))
+    }
+
+    /// The caller before authentication. Its address is the last hop that is no trusted proxy: earlier ones can be forged.
+    pub(super) fn sender<B>(&self, request: &Request<B>) -> Principal {
+        let lines = request.headers().get_all("x-forwarded-for").into_iter().rev();
+        let mut hops = lines
+            .flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b','))
+            .map(|hop| Remote::parse(String::from_utf8_lossy(hop).trim()).0);
+        let mut address = request.extensions().get::<Remote>().and_then(|remote| remote.0);
+        while address.is_some_and(|address| self.has(address))
+            && let Some(Some(hop)) = hops.next()
+        {
+            address = Some(hop);
+        }
+        Principal::anonymous(
+            address,
+            request.headers().get(ORIGIN).map(|origin| origin.to_str().unwrap_or("null")),
+        )
+    }
+
+    /// Closes the connections of an address beyond `max`, as soon as they are accepted.
+    pub fn limit_connections(&self, listener: Box<dyn Listener>, max: u32) -> Box<dyn Listener> {
+        Box::new(Limited { listener, max: max as usize, proxies: self.clone(), open: BTreeMap::new() })
+    }
+}
+
+/// The bearer token, or a signed URL's. Other tokens do not belong in URLs, which end up in logs and histories.
+pub(super) fn token_of<B>(request: &Request<B>) -> Option<&str> {
+    let mut parameters = request.uri().query().unwrap_or_default().split('&');
+    let signed = parameters
+        .find_map(|parameter| parameter.strip_prefix("token=").filter(|token| token.starts_with("hfs_")));
+    signed.or_else(|| {
+        let (scheme, token) = request.headers().get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+        scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+    })
+}
+
+struct Limited {
+    listener: Box<dyn Listener>,
+    max: usize,
+    proxies: TrustedProxies,
+    /// Each connection holds a reference.
+    open: BTreeMap<u128, Arc<()>>,
+}
+
+impl Listener for Limited {
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxIo, String)>> {
+        Box::pin(async move {
+            loop {
+                let (io, from) = self.listener.accept().await?;
+                let Some(address) = Remote::parse(&from).0.filter(|address| !self.proxies.has(*address))
+                else {
+                    return Ok((io, from));
+                };
+                if self.open.len() >= 2 * CONNECTIONS_MAX {
+                    self.open.retain(|_, connections| Arc::strong_count(connections) > 1);
+                }
+                let connections = self.open.entry(network_of(address)).or_default();
+                if Arc::strong_count(connections) <= self.max {
+                    let counted = connections.clone();
+                    let io = InspectReader::new(io, move |_| {
+                        let _as_long_as_the_connection = &counted;
+                    });
+                    return Ok((Box::new(io) as BoxIo, from));
+                }
+                tracing::debug!(%address, "connection refused: the address is at its limit");
+            }
+        })
+    }
+
+    fn local_address(&self) -> io::Result<String> {
+        self.listener.local_address()
+    }
+}

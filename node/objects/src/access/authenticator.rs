@@ -1,0 +1,179 @@
+//! Turns a bearer token into an [`Identity`]: the root key, an access key, a signed URL or a JWT.
+
+use std::sync::Arc;
+
+use holdfast_core::access::Caller;
+use holdfast_core::error::Error;
+use jsonwebtoken::dangerous::insecure_decode;
+use node_env::Ambient;
+
+use crate::access::data_key::DataKey;
+use crate::access::issuer::{KeyCache, StoredIssuer};
+use crate::access::jwt::{Verified, verify_jwt};
+use crate::access::limiter::Admission;
+use crate::access::link::{LINK_PREFIX, LinkToken};
+use crate::access::settings::Snapshot;
+use crate::access::settings_store::SettingsStore;
+use crate::access::{AccessOptions, unauthenticated};
+use crate::principal::Identity;
+
+/// The longest token.
+pub const TOKEN_BYTES_MAX: usize = 8192;
+const KEY_PREFIX: &str = "hfk_";
+/// A verified token is trusted for this long, unless it expires or the settings change.
+const VERIFIED_FOR_MS: u64 = 60_000;
+
+/// The bearer token of the access key with this id.
+pub(crate) fn key_token(data_key: &DataKey, id: &str) -> String {
+    format!("{KEY_PREFIX}{id}_{}", data_key.mac("holdfast access key", id.as_bytes()))
+}
+
+/// Verifies tokens.
+pub(crate) struct Authenticator {
+    pub(crate) data_key: DataKey,
+    settings: Arc<SettingsStore>,
+    ambient: Arc<dyn Ambient>,
+    issuer_keys: KeyCache,
+    /// By their tokens' hashes.
+    roots: Vec<(blake3::Hash, Arc<Identity>)>,
+}
+
+impl Authenticator {
+    /// `None` without a data key.
+    pub(crate) fn new(
+        options: &AccessOptions,
+        settings: Arc<SettingsStore>,
+        ambient: Arc<dyn Ambient>,
+    ) -> Option<Self> {
+        let data_key = options.data_key.clone()?;
+        let root = |token: &String| {
+            let authority =
+                format!("root:{}", &data_key.mac("holdfast root key id", token.as_bytes()).to_hex()[..16]);
+            (
+                blake3::hash(token.as_bytes()),
+                Arc::new(Identity::new(Caller::Admin, "root key".to_owned(), authority)),
+            )
+        };
+        let roots = options.admin_keys.iter().map(root).collect();
+        Some(Self { data_key, settings, ambient, issuer_keys: KeyCache::new(options.fetch.clone()), roots })
+    }
+
+    /// Errors with `Unauthenticated` and the cause, or with `Unavailable` if the settings or the issuer are.
+    /// `admit` is asked before a JWT is verified, which costs CPU and may wait for the issuer.
+    pub(crate) async fn identify(
+        &self,
+        token: &str,
+        admit: impl FnOnce() -> Result<Admission, Error>,
+    ) -> Result<Arc<Identity>, Error> {
+        if token.len() > TOKEN_BYTES_MAX {
+            return Err(unauthenticated(format!("the token is longer than {TOKEN_BYTES_MAX} bytes")));
+        }
+        let hash = blake3::hash(token.as_bytes());
+        // Operators need the root key, and their monitoring, most when the settings are unavailable.
+        if let Some((_, root)) = self.roots.iter().find(|(root, _)| *root == hash) {
+            return Ok(root.clone());
+        }
+        let settings = match self.settings.current().await {
+            Ok(settings) => settings,
+            Err(error) => {
+                let monitor = self
+                    .access_key(token, &self.settings.last_known())
+                    .ok()
+                    .filter(|key| key.caller == Caller::Monitor);
+                return monitor.map(Arc::new).ok_or(error);
+            }
+        };
+        let now = self.ambient.unix_ms();
+        if let Some((identity, _)) = settings.verified.get(hash.as_bytes()).filter(|(_, until)| now < *until)
+        {
+            return Ok(identity);
+        }
+        let (identity, expires) = if token.starts_with(KEY_PREFIX) {
+            (self.access_key(token, &settings)?, u64::MAX)
+        } else if token.starts_with(LINK_PREFIX) {
+            self.link(token, now)?
+        } else {
+            let _admission = admit()?;
+            Box::pin(self.user(token, &settings, now)).await?
+        };
+        self.check_authority(&identity, &settings)?;
+        let identity = Arc::new(identity);
+        settings.verified.insert(hash.into(), (identity.clone(), expires.min(now + VERIFIED_FOR_MS)));
+        Ok(identity)
+    }
+
+    /// Errors if the key or issuer that vouches for `identity` is gone.
+    pub(crate) fn check_authority(&self, identity: &Identity, settings: &Snapshot) -> Result<(), Error> {
+        let stands = match identity.authority.split_once(':') {
+            Some(("key", id)) => settings.document.keys.contains_key(id),
+            Some(("issuer", _)) => settings
+                .document
+                .issuers
+                .iter()
+                .any(|(name, issuer)| self.issuer_authority(name, issuer) == identity.authority),
+            _ => self.roots.iter().any(|(_, root)| root.authority == identity.authority),
+        };
+        if stands { Ok(()) } else { Err(unauthenticated("the key or issuer behind this token was revoked")) }
+    }
+
+    /// Depends on where the keys come from, so that replacing a leaked secret ends the URLs signed under it.
+    fn issuer_authority(&self, name: &str, issuer: &StoredIssuer) -> String {
+        let source = [name, &issuer.url, &issuer.jwks_url, &issuer.public_key, &issuer.secret].join("\0");
+        format!("issuer:{}", &self.data_key.mac("holdfast issuer id", source.as_bytes()).to_hex()[..16])
+    }
+
+    fn access_key(&self, token: &str, settings: &Snapshot) -> Result<Identity, Error> {
+        let id = token.split('_').nth(1).unwrap_or_default();
+        // Hashes compare in constant time.
+        if blake3::hash(key_token(&self.data_key, id).as_bytes()) != blake3::hash(token.as_bytes()) {
+            return Err(unauthenticated("the access key is not one of this cluster's"));
+        }
+        let key =
+            settings.document.keys.get(id).ok_or_else(|| unauthenticated("the access key was revoked"))?;
+        Ok(Identity::new(key.caller()?, format!("key {id}"), format!("key:{id}")))
+    }
+
+    fn link(&self, token: &str, now: u64) -> Result<(Identity, u64), Error> {
+        let link = LinkToken::verify(token, &self.data_key)
+            .ok_or_else(|| unauthenticated("the signed URL was altered, or is not from this cluster"))?;
+        let expires = link.expires_unix_ms;
+        if expires <= now {
+            return Err(unauthenticated("the signed URL has expired"));
+        }
+        Ok((link.into_identity()?, expires))
+    }
+
+    async fn user(&self, token: &str, settings: &Snapshot, now: u64) -> Result<(Identity, u64), Error> {
+        // Only to choose the issuer and the key.
+        let unverified = insecure_decode::<serde_json::Value>(token).map_err(|_| {
+            unauthenticated("the token is not a signed JWT, an access key or a signed URL's token")
+        })?;
+        let issuer =
+            settings.document.issuers.iter().find(|(_, issuer)| unverified.claims["iss"] == issuer.url);
+        let (name, issuer) = issuer
+            .ok_or_else(|| unauthenticated("the token's issuer is not configured: see `node issuer set`"))?;
+        let (algorithm, kid) = (unverified.header.alg, unverified.header.kid);
+        if !issuer.allows(algorithm) {
+            return Err(unauthenticated(format!(
+                "the token's algorithm {algorithm:?} is not allowed for its issuer"
+            )));
+        }
+        let keys = self.issuer_keys.keys(issuer, kid.as_ref()).await?;
+        for (_, key) in keys.iter().filter(|(id, _)| id.is_none() || kid.is_none() || *id == kid) {
+            if let Some(Verified { subject, claims, expires_unix_ms }) =
+                verify_jwt(token, algorithm, key, issuer, now)?
+            {
+                let user = Caller::User { issuer: name.clone(), claims };
+                return Ok((
+                    Identity::new(
+                        user,
+                        format!("user {name}:{subject}"),
+                        self.issuer_authority(name, issuer),
+                    ),
+                    expires_unix_ms,
+                ));
+            }
+        }
+        Err(unauthenticated("the token's signature matches no key of its issuer"))
+    }
+}

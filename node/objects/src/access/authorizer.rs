@@ -1,0 +1,249 @@
+//! Checks each call against the current settings, and logs denials.
+
+use std::sync::Arc;
+
+use holdfast_core::access::{Action, Caller, Denial, TokenBucket, Verb, decide, restrict};
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{BucketName, ObjectName};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::access::authenticator::Authenticator;
+use crate::access::quota::{Quotas, Reservation};
+use crate::access::settings::Snapshot;
+use crate::access::settings_store::{SYSTEM_BUCKET, SettingsStore};
+use crate::access::{AUDIT, AccessOptions, invalid};
+use crate::context::RequestContext;
+use crate::principal::Principal;
+use crate::writer::Writer;
+
+/// Denials that one node logs per second.
+const LOGGED_PER_S: u32 = 50;
+
+/// A write, as far as it is known.
+#[derive(Clone, Copy)]
+pub(crate) struct Intent<'a> {
+    pub(crate) name: &'a ObjectName,
+    pub(crate) condition: Condition,
+    pub(crate) size: u64,
+    pub(crate) content_type: Option<&'a str>,
+}
+
+/// What a write's check does about quotas.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Quota {
+    Ignore,
+    Check,
+    Reserve,
+}
+
+/// An allowed write.
+pub(crate) struct WritePermit {
+    /// It must be made under this condition.
+    pub(crate) condition: Condition,
+    reservations: Vec<Reservation>,
+}
+
+impl WritePermit {
+    /// The object was written, and counts towards its quotas.
+    pub(crate) fn commit(self) {
+        self.reservations.into_iter().for_each(Reservation::commit);
+    }
+}
+
+/// Decides for [`crate::ObjectApi`] and [`crate::AdminApi`].
+pub(crate) struct Authorizer {
+    pub(crate) is_enforced: bool,
+    pub(crate) settings: Arc<SettingsStore>,
+    pub(crate) authenticator: Option<Authenticator>,
+    /// Off for a bare backend, which is then never asked for settings on behalf of an object.
+    follows_settings: bool,
+    quotas: Quotas,
+    log_rate: Mutex<TokenBucket>,
+    started: Instant,
+}
+
+impl Authorizer {
+    pub(crate) fn new(writer: &Writer, options: Option<&AccessOptions>) -> Self {
+        let is_enforced = options.is_some_and(|options| options.is_enforced);
+        let settings = Arc::new(SettingsStore::new(
+            writer.clone(),
+            options.and_then(|options| options.data_key.clone()),
+            is_enforced,
+        ));
+        Self {
+            is_enforced,
+            authenticator: options
+                .and_then(|options| Authenticator::new(options, settings.clone(), writer.ambient.clone())),
+            settings,
+            follows_settings: options.is_some(),
+            quotas: Quotas::new(writer.backend.clone()),
+            log_rate: Mutex::default(),
+            started: Instant::now(),
+        }
+    }
+
+    /// Errors unless the caller has one of `verbs` on the key, or on the whole prefix for a listing.
+    pub(crate) async fn check(
+        &self,
+        context: &RequestContext,
+        bucket: &BucketName,
+        key: &str,
+        verbs: &[Verb],
+    ) -> Result<(), Error> {
+        let settings = self.settings_for(&context.principal, bucket).await?;
+        let action = Action {
+            bucket: bucket.as_str(),
+            key,
+            verb: verbs[0],
+            size: 0,
+            content_type: None,
+            origin: context.principal.origin.as_deref(),
+        };
+        let decisions = verbs.iter().map(|&verb| {
+            decide(settings.policy(action.bucket), self.caller(context), &Action { verb, ..action })
+        });
+        decisions
+            .reduce(Result::or)
+            .unwrap_or(Err(Denial::NoGrant))
+            .map(drop)
+            .map_err(|denial| self.refuse(context, &action, denial))
+    }
+
+    /// Errors unless the caller may make this write.
+    pub(crate) async fn check_write(
+        &self,
+        context: &RequestContext,
+        intent: Intent<'_>,
+        quota: Quota,
+    ) -> Result<WritePermit, Error> {
+        let Intent { name: ObjectName { bucket, key }, condition, size, content_type } = intent;
+        let settings = self.settings_for(&context.principal, bucket).await?;
+        let policy = settings.policy(bucket.as_str());
+        let verb = if condition.holds(None) { Verb::Create } else { Verb::Replace };
+        let action = Action {
+            bucket: bucket.as_str(),
+            key: key.as_str(),
+            verb,
+            size,
+            content_type,
+            origin: context.principal.origin.as_deref(),
+        };
+        let [create, replace] = [Verb::Create, Verb::Replace]
+            .map(|verb| decide(policy, self.caller(context), &Action { verb, ..action }));
+        let (condition, [first, second]) =
+            restrict(condition, create, replace).map_err(|denial| self.refuse(context, &action, denial))?;
+        let mut permit = WritePermit { condition, reservations: Vec::new() };
+        if quota == Quota::Ignore {
+            return Ok(permit);
+        }
+        for (limit, prefix) in [
+            first.quota,
+            second.quota.filter(|_| second.quota != first.quota),
+            policy.limits.quota.map(|limit| (limit, 0)),
+        ]
+        .into_iter()
+        .flatten()
+        {
+            let fits = self.quotas.check(
+                bucket,
+                action.key.get(..prefix).unwrap_or_default(),
+                limit,
+                size,
+                quota == Quota::Reserve,
+            );
+            permit
+                .reservations
+                .extend(Box::pin(fits).await.map_err(|error| self.logged(&context.principal, error))?);
+        }
+        Ok(permit)
+    }
+
+    /// What the caller's usage is charged to, if it has limits.
+    pub(crate) fn account(&self, principal: &Principal) -> Option<u128> {
+        principal.account().filter(|_| self.is_enforced)
+    }
+
+    /// Errors unless the caller is an administrator, or has the role `or`.
+    pub(crate) fn check_role(&self, context: &RequestContext, or: &Caller) -> Result<(), Error> {
+        let needed = if *or == Caller::Admin { "an admin key" } else { "an admin or monitor key" };
+        let code = match context.principal.caller() {
+            caller if *caller == Caller::Admin || caller == or => return Ok(()),
+            Caller::Anonymous => Code::Unauthenticated,
+            _ => Code::Forbidden,
+        };
+        Err(self.logged(&context.principal, Error::owned(code, format!("this call needs {needed}"))))
+    }
+
+    /// Logs a refusal.
+    pub(crate) fn logged(&self, principal: &Principal, error: Error) -> Error {
+        if self.log_rate.lock().take(1, LOGGED_PER_S, self.started.elapsed().as_micros() as u64) {
+            let (caller, address) = (principal.label(), principal.address.map(tracing::field::display));
+            tracing::info!(target: AUDIT, caller, address, code = error.code.name(), reason = &*error.message, "denied");
+        }
+        error
+    }
+
+    fn caller<'a>(&self, context: &'a RequestContext) -> &'a Caller {
+        if self.is_enforced { context.principal.caller() } else { &Caller::Admin }
+    }
+
+    pub(crate) async fn settings_for(
+        &self,
+        principal: &Principal,
+        bucket: &BucketName,
+    ) -> Result<Arc<Snapshot>, Error> {
+        check_not_reserved(bucket)?;
+        let settings =
+            if self.follows_settings { self.settings.current().await? } else { self.settings.last_known() };
+        // A revocation also ends a transfer that is under way.
+        if let (Some(authenticator), Some(identity)) = (&self.authenticator, &principal.identity) {
+            authenticator.check_authority(identity, &settings)?;
+        }
+        Ok(settings)
+    }
+
+    fn refuse(&self, context: &RequestContext, action: &Action<'_>, denial: Denial) -> Error {
+        self.logged(&context.principal, refusal(self.caller(context), action, denial))
+    }
+}
+
+pub(crate) fn check_not_reserved(bucket: &BucketName) -> Result<(), Error> {
+    if bucket.as_str() == SYSTEM_BUCKET { Err(invalid("this bucket name is reserved")) } else { Ok(()) }
+}
+
+/// A denial as the caller is told.
+pub(crate) fn refusal(caller: &Caller, action: &Action<'_>, denial: Denial) -> Error {
+    let (verb, name) = (action.verb.name(), format!("{}/{}", action.bucket, action.key));
+    let (code, message) = match (denial, caller) {
+        (Denial::Origin, _) => (
+            Code::Forbidden,
+            format!("the page's origin is not among the cors_origins of bucket {}", action.bucket),
+        ),
+        (Denial::Size(max), _) => (Code::TooLarge(max), format!("{name} may have at most {max} bytes")),
+        (Denial::Type, _) => (
+            Code::Forbidden,
+            format!("the type {:?} is not allowed for {name}", action.content_type.unwrap_or_default()),
+        ),
+        (Denial::NoGrant, Caller::Anonymous) => {
+            (Code::Unauthenticated, format!("a token is needed to {verb} {name}"))
+        }
+        (Denial::NoGrant, Caller::User { claims, .. })
+            if claims.values().flatten().any(|value| value.contains('/') && action.key.contains(value)) =>
+        {
+            (
+                Code::Forbidden,
+                format!("no rule allows this user to {verb} {name}: a / in a claim is written %2F in keys"),
+            )
+        }
+        (Denial::NoGrant, Caller::User { .. }) => {
+            (Code::Forbidden, format!("no rule allows this user to {verb} {name}"))
+        }
+        (Denial::NoGrant, Caller::Link(_)) => {
+            (Code::Forbidden, format!("this signed URL may not {verb} {name}"))
+        }
+        (Denial::NoGrant, _) => (Code::Forbidden, format!("this access key may not {verb} {name}")),
+    };
+    Error::owned(code, message)
+}

@@ -1,0 +1,224 @@
+//! An administrator's changes to buckets, access keys and issuers. access.proto describes each call.
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::access::DEFAULT_ISSUER;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{BucketName, KEY_BYTES_MAX};
+use holdfast_core::listing::Query;
+use holdfast_proto::v1;
+
+use crate::access::authenticator::key_token;
+use crate::access::authorizer::{Authorizer, check_not_reserved};
+use crate::access::bucket_config::parse_bucket_config;
+use crate::access::data_key::DataKey;
+use crate::access::explain::explain;
+use crate::access::issuer::StoredIssuer;
+use crate::access::settings::{Document, StoredBucket, StoredKey};
+use crate::access::settings_store::SYSTEM_BUCKET;
+use crate::access::{Fetch, invalid};
+use crate::context::RequestContext;
+use crate::writer::Writer;
+
+const KEY_NAME_BYTES_MAX: usize = 128;
+/// Buckets that are checked for an object at a time.
+const PROBES: usize = 16;
+
+/// Edits the settings for one request. Only [`crate::AdminApi::settings`] makes one, after checking the caller.
+pub struct SettingsEditor<'a> {
+    pub(crate) context: &'a RequestContext,
+    pub(crate) authorizer: &'a Authorizer,
+    pub(crate) writer: &'a Writer,
+    pub(crate) fetch: Option<&'a Fetch>,
+}
+
+impl SettingsEditor<'_> {
+    /// The created buckets and those that hold an object, by name.
+    pub async fn list_buckets(&self) -> Result<v1::ListBucketsResponse, Error> {
+        let mut buckets = self.document().await?.buckets;
+        let mut others = self.writer.backend.buckets(self.context.deadline).await?;
+        others.retain(|name| name.as_str() != SYSTEM_BUCKET && !buckets.contains_key(name.as_str()));
+        let probes = stream::iter(others)
+            .map(|name| async move { Ok::<_, Error>(self.has_objects(&name).await?.then_some(name)) });
+        let used: Vec<_> = probes.buffered(PROBES).try_collect().await?;
+        buckets.extend(
+            used.into_iter()
+                .flatten()
+                .map(|name| (name.to_string(), StoredBucket { config: String::new(), created_unix_ms: 0 })),
+        );
+        let buckets = buckets.into_iter().map(|(name, StoredBucket { config, created_unix_ms })| {
+            v1::Bucket { name, config, created_unix_ms }
+        });
+        Ok(v1::ListBucketsResponse { buckets: buckets.collect() })
+    }
+
+    /// Creates a bucket, or replaces its settings.
+    pub async fn put_bucket(&self, request: v1::PutBucketRequest) -> Result<v1::Changed, Error> {
+        let v1::PutBucketRequest { request_id, name, config, create_only } = request;
+        check_not_reserved(&BucketName::new(&name)?)?;
+        parse_bucket_config(&config)?;
+        self.change("configure bucket", &name, &request_id, &|document| {
+            let created = document.buckets.get(&name).map(|bucket| bucket.created_unix_ms);
+            if create_only && created.is_some() {
+                return Err(Error::owned(
+                    Code::ConditionFailed(None),
+                    format!("bucket {name} exists already"),
+                ));
+            }
+            let created_unix_ms = created.unwrap_or_else(|| self.writer.ambient.unix_ms());
+            document.buckets.insert(name.clone(), StoredBucket { config: config.clone(), created_unix_ms });
+            Ok(())
+        })
+        .await
+    }
+
+    /// Deletes an empty bucket. A concurrent put may still land in it, and keeps its object.
+    pub async fn delete_bucket(
+        &self,
+        v1::DeleteByName { request_id, name }: v1::DeleteByName,
+    ) -> Result<v1::Changed, Error> {
+        if self.has_objects(&BucketName::new(&name)?).await? {
+            return Err(invalid(format!("bucket {name} is not empty: delete its objects first")));
+        }
+        self.change("delete bucket", &name, &request_id, &|document| {
+            removed(document.buckets.remove(&name), "bucket")
+        })
+        .await
+    }
+
+    /// Creates an access key.
+    pub async fn create_key(&self, request: v1::CreateKeyRequest) -> Result<v1::CreateKeyResponse, Error> {
+        let data_key = self.data_key()?;
+        let v1::AccessKey { name, role, bucket, prefix, verbs, .. } = request.key.unwrap_or_default();
+        if !(1..=KEY_NAME_BYTES_MAX).contains(&name.len())
+            || prefix.len() > KEY_BYTES_MAX
+            || [&name, &prefix].iter().any(|text| text.contains(char::is_control))
+        {
+            return Err(invalid(
+                "a key's name has 1 to 128 bytes, its prefix at most 1024, and neither a control character",
+            ));
+        }
+        let key =
+            StoredKey { name, role, bucket, prefix, verbs, created_unix_ms: self.writer.ambient.unix_ms() };
+        key.caller()?;
+        // From the request, so that a retry gives the same key.
+        let id = data_key.mac("holdfast access key id", &request.request_id).to_hex()[..20].to_owned();
+        self.change("create key", &id, &request.request_id, &|document| {
+            document.keys.entry(id.clone()).or_insert_with(|| key.clone());
+            Ok(())
+        })
+        .await?;
+        Ok(v1::CreateKeyResponse { token: key_token(data_key, &id), id })
+    }
+
+    /// The access keys, without their tokens.
+    pub async fn list_keys(&self) -> Result<v1::ListKeysResponse, Error> {
+        let keys = self.document().await?.keys.into_iter().map(|(id, key)| {
+            let StoredKey { name, role, bucket, prefix, verbs, created_unix_ms } = key;
+            v1::AccessKey { id, name, role, bucket, prefix, verbs, created_unix_ms }
+        });
+        Ok(v1::ListKeysResponse { keys: keys.collect() })
+    }
+
+    /// Revokes an access key.
+    pub async fn revoke_key(
+        &self,
+        v1::DeleteByName { request_id, name }: v1::DeleteByName,
+    ) -> Result<v1::Changed, Error> {
+        self.change("revoke key", &name, &request_id, &|document| {
+            removed(document.keys.remove(&name), "key id")
+        })
+        .await
+    }
+
+    /// Adds or replaces an issuer, if its keys can be loaded now.
+    pub async fn put_issuer(&self, request: v1::PutIssuerRequest) -> Result<v1::Changed, Error> {
+        self.data_key()?;
+        let v1::Issuer { name, url, audience, jwks_url, public_key, secret, algorithms } =
+            request.issuer.unwrap_or_default();
+        let name = if name.is_empty() { DEFAULT_ISSUER.to_owned() } else { name };
+        BucketName::new(&name)
+            .map_err(|_| invalid("an issuer's name has 1 to 63 of a-z, 0-9, '-' and '.'"))?;
+        let issuer = StoredIssuer { url, audience, jwks_url, public_key, secret, algorithms };
+        issuer.check()?;
+        if let Some(fetch) = self.fetch {
+            issuer.load_keys(fetch).await.map_err(invalid)?;
+        }
+        self.change("set issuer", &name, &request.request_id, &|document| {
+            if let Some((other, _)) =
+                document.issuers.iter().find(|(other, known)| **other != name && known.url == issuer.url)
+            {
+                return Err(invalid(format!("the issuer {other} has this url already")));
+            }
+            document.issuers.insert(name.clone(), issuer.clone());
+            Ok(())
+        })
+        .await
+    }
+
+    /// The issuers, without their secrets.
+    pub async fn list_issuers(&self) -> Result<v1::ListIssuersResponse, Error> {
+        let issuers = self.document().await?.issuers.into_iter().map(|(name, issuer)| {
+            let StoredIssuer { url, audience, jwks_url, public_key, algorithms, .. } = issuer;
+            v1::Issuer { name, url, audience, jwks_url, public_key, secret: String::new(), algorithms }
+        });
+        Ok(v1::ListIssuersResponse { issuers: issuers.collect() })
+    }
+
+    /// Removes an issuer, which ends its users' tokens and signed URLs.
+    pub async fn delete_issuer(
+        &self,
+        v1::DeleteByName { request_id, name }: v1::DeleteByName,
+    ) -> Result<v1::Changed, Error> {
+        self.change("delete issuer", &name, &request_id, &|document| {
+            removed(document.issuers.remove(&name), "issuer")
+        })
+        .await
+    }
+
+    /// Why a request would be allowed or denied.
+    pub async fn explain(&self, request: v1::ExplainRequest) -> Result<v1::ExplainResponse, Error> {
+        explain(self.authorizer, request, self.context.deadline).await
+    }
+
+    async fn document(&self) -> Result<Document, Error> {
+        Ok(self.authorizer.settings.read(self.context.deadline).await?.document.clone())
+    }
+
+    async fn change(
+        &self,
+        action: &'static str,
+        name: &str,
+        request: &[u8],
+        change: &(dyn Fn(&mut Document) -> Result<(), Error> + Sync),
+    ) -> Result<v1::Changed, Error> {
+        let (principal, name) = (self.context.principal.clone(), name.to_owned());
+        self.authorizer
+            .settings
+            .update(request, self.context.deadline, change, move || principal.log_action(action, &name))
+            .await?;
+        Ok(v1::Changed {})
+    }
+
+    async fn has_objects(&self, bucket: &BucketName) -> Result<bool, Error> {
+        let mut after = None;
+        loop {
+            let query = Query::new(bucket.clone(), "", None, after.as_deref(), 1)?;
+            let page = self.writer.backend.list(query, self.context.deadline).await?;
+            after = page.next_after;
+            if !page.objects.is_empty() || after.is_none() {
+                return Ok(!page.objects.is_empty());
+            }
+        }
+    }
+
+    fn data_key(&self) -> Result<&DataKey, Error> {
+        let authenticator = self.authorizer.authenticator.as_ref();
+        authenticator
+            .map(|authenticator| &authenticator.data_key)
+            .ok_or_else(|| invalid("keys and issuers need a secured cluster: see `node init`"))
+    }
+}
+
+fn removed<T>(entry: Option<T>, what: &str) -> Result<(), Error> {
+    entry.map(drop).ok_or_else(|| Error::owned(Code::NotFound, format!("there is no such {what}")))
+}

@@ -1,0 +1,91 @@
+//! Says why a request would be allowed or denied.
+
+use holdfast_core::access::{Action, Caller, Claims, DEFAULT_ISSUER, Miss, Permit, Rule, Verb, decide};
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::BucketName;
+use holdfast_proto::v1;
+use tokio::time::Instant;
+
+use crate::access::authenticator::TOKEN_BYTES_MAX;
+use crate::access::authorizer::{Authorizer, refusal};
+use crate::access::bucket_config::parse_bucket_config;
+use crate::access::invalid;
+use crate::access::jwt::flatten_claims;
+
+pub(crate) async fn explain(
+    authorizer: &Authorizer,
+    request: v1::ExplainRequest,
+    deadline: Instant,
+) -> Result<v1::ExplainResponse, Error> {
+    let (bucket, verb) = (BucketName::new(&request.bucket)?, request.verb.parse()?);
+    let policy = match &request.config {
+        Some(config) => parse_bucket_config(config)?,
+        None => authorizer.settings.read(deadline).await?.policy(bucket.as_str()).clone(),
+    };
+    let caller = match caller_of(authorizer, &request).await {
+        Err(error) if error.code == Code::Unauthenticated => {
+            return Ok(v1::ExplainResponse {
+                allowed: false,
+                lines: vec![format!("denied: {}", error.message)],
+            });
+        }
+        caller => caller?,
+    };
+    let content_type = Some(&*request.content_type).filter(|given| !given.is_empty());
+    let action = Action {
+        bucket: bucket.as_str(),
+        key: &request.key,
+        verb,
+        size: request.size,
+        content_type,
+        origin: None,
+    };
+    let decision = decide(&policy, &caller, &action);
+    let mut lines = vec![match decision {
+        Ok(Permit { rule: Some(at), .. }) => format!("allowed by rule {}", at + 1),
+        Ok(_) if policy.public_read && verb == Verb::Read => "allowed by public_read".to_owned(),
+        Ok(_) => "allowed by the token's own scope".to_owned(),
+        Err(denial) => format!("denied: {}", refusal(&caller, &action, denial).message),
+    }];
+    lines.extend(
+        policy
+            .rules
+            .iter()
+            .zip(1..)
+            .map(|(rule, number)| format!("rule {number}: {}", verdict(rule, &caller, &action))),
+    );
+    lines.extend(policy.rules.is_empty().then(|| format!("bucket {bucket} has no rules")));
+    lines.extend((!authorizer.is_enforced).then(|| "note: this node does not enforce rules".to_owned()));
+    Ok(v1::ExplainResponse { allowed: decision.is_ok(), lines })
+}
+
+async fn caller_of(authorizer: &Authorizer, request: &v1::ExplainRequest) -> Result<Caller, Error> {
+    if !request.token.is_empty() {
+        let authenticator = authorizer
+            .authenticator
+            .as_ref()
+            .ok_or_else(|| invalid("an open cluster verifies no tokens: give claims"))?;
+        return Ok(authenticator.identify(&request.token, || Ok(None)).await?.caller.clone());
+    }
+    if request.claims.is_empty() {
+        return Ok(Caller::Anonymous);
+    }
+    let claims = Some(&request.claims)
+        .filter(|claims| claims.len() <= TOKEN_BYTES_MAX)
+        .and_then(|claims| serde_json::from_str(claims).ok());
+    let claims = claims.ok_or_else(|| invalid("claims must be a JSON object of at most 8192 bytes"))?;
+    let issuer = if request.issuer.is_empty() { DEFAULT_ISSUER } else { &request.issuer };
+    Ok(Caller::User { issuer: issuer.to_owned(), claims: flatten_claims(claims) })
+}
+
+fn verdict(rule: &Rule, caller: &Caller, action: &Action<'_>) -> String {
+    let claims = if let Caller::User { claims, .. } = caller { claims } else { &Claims::new() };
+    match rule.judge(caller, action) {
+        Ok(_) => "allows it".to_owned(),
+        Err(Miss::Issuer(issuer)) => format!("is only for users of the issuer {issuer:?}"),
+        Err(Miss::Claim(name)) => format!("needs the claim {name:?} to be one of {:?}", rule.claims[name]),
+        Err(Miss::Prefix) => format!("covers only {:?}", rule.prefix.expanded(claims)),
+        Err(Miss::Verb) => format!("does not have the verb {}", action.verb.name()),
+        Err(Miss::Limit(denial)) => refusal(caller, action, denial).message.into_owned(),
+    }
+}

@@ -1,0 +1,74 @@
+//! Access control: who the caller is, what it may do, and how much of it. The decision itself is
+//! [`holdfast_core::access::decide`].
+
+pub(crate) mod authenticator;
+pub(crate) mod authorizer;
+pub(crate) mod bucket_config;
+pub(crate) mod data_key;
+pub(crate) mod editor;
+pub(crate) mod explain;
+#[cfg(fuzzing)]
+pub mod fuzz;
+pub(crate) mod issuer;
+pub(crate) mod jwt;
+pub(crate) mod limiter;
+pub(crate) mod link;
+pub(crate) mod open_uploads;
+pub(crate) mod quota;
+pub(crate) mod settings;
+pub(crate) mod settings_store;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use holdfast_core::error::{Code, Error};
+
+use crate::access::data_key::DataKey;
+
+/// The log target of admin actions and denials.
+pub(crate) const AUDIT: &str = "node::audit";
+
+/// Gets the body at an issuer's URL, or says why not.
+pub type Fetch = Arc<dyn Fn(String) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
+
+/// A node's part of access control. It comes from the node's configuration, so that losing a record opens nothing.
+pub struct AccessOptions {
+    /// Without it tokens are ignored, and everybody may do everything.
+    pub data_key: Option<DataKey>,
+    /// The tokens of the root administrator.
+    pub admin_keys: Vec<String>,
+    /// Whether objects and the cluster's state are protected. The settings are whenever there is a data key.
+    pub is_enforced: bool,
+    /// Applied while access is enforced.
+    pub limits: UserLimits,
+    /// Shown in the status.
+    pub warning: Option<String>,
+    /// Reaches issuers.
+    pub fetch: Fetch,
+}
+
+/// What one user, or one anonymous address, may use of one node. Access keys have no limits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct UserLimits {
+    /// Operations per second.
+    pub rate: u32,
+    /// Requests in flight.
+    pub requests: u32,
+    /// Unfinished chunked uploads.
+    pub uploads: u32,
+}
+
+impl Default for UserLimits {
+    fn default() -> Self {
+        Self { rate: 500, requests: 128, uploads: 32 }
+    }
+}
+
+pub(crate) fn unauthenticated(why: impl Into<String>) -> Error {
+    Error::owned(Code::Unauthenticated, why.into())
+}
+
+pub(crate) fn invalid(why: impl Into<String>) -> Error {
+    Error::owned(Code::Invalid, why.into())
+}

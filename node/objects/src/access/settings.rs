@@ -1,0 +1,112 @@
+//! The cluster's buckets, access keys and issuers: their stored form, and the form that requests are checked against.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use holdfast_core::access::{BucketPolicy, Caller, Verb};
+use holdfast_core::error::{Error, Invalid};
+use holdfast_core::ids::BucketName;
+use holdfast_core::term::Version;
+use quick_cache::sync::Cache;
+use serde::{Deserialize, Serialize};
+
+use crate::access::bucket_config::parse_bucket_config;
+use crate::access::invalid;
+use crate::access::issuer::StoredIssuer;
+use crate::principal::Identity;
+
+/// Verified tokens that a node remembers.
+const VERIFIED_MAX: usize = 10_000;
+
+/// Stored as JSON. An unknown field may be a restriction, so a node that meets one refuses to serve.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Document {
+    pub(crate) buckets: BTreeMap<String, StoredBucket>,
+    pub(crate) keys: BTreeMap<String, StoredKey>,
+    pub(crate) issuers: BTreeMap<String, StoredIssuer>,
+    /// The ids of the latest changes, the oldest first.
+    pub(crate) requests: VecDeque<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StoredBucket {
+    pub(crate) config: String,
+    pub(crate) created_unix_ms: u64,
+}
+
+/// Without its secret, which is derived from its id and the data key.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StoredKey {
+    pub(crate) name: String,
+    pub(crate) role: String,
+    pub(crate) bucket: String,
+    pub(crate) prefix: String,
+    pub(crate) verbs: Vec<String>,
+    pub(crate) created_unix_ms: u64,
+}
+
+impl StoredKey {
+    /// Its rights. Errors if its fields contradict each other.
+    pub(crate) fn caller(&self) -> Result<Caller, Error> {
+        let has_scope = !(self.bucket.is_empty() && self.prefix.is_empty() && self.verbs.is_empty());
+        match &*self.role {
+            "admin" | "monitor" if has_scope => {
+                Err(invalid("only a data key has a bucket, a prefix or verbs"))
+            }
+            "admin" => Ok(Caller::Admin),
+            "monitor" => Ok(Caller::Monitor),
+            "data" if self.verbs.is_empty() => Err(invalid("a data key needs at least one verb")),
+            "data" => Ok(Caller::Key {
+                bucket: (!self.bucket.is_empty())
+                    .then(|| BucketName::new(&self.bucket))
+                    .transpose()?
+                    .map(|name| name.to_string()),
+                prefix: self.prefix.clone(),
+                verbs: parse_verbs(&self.verbs)?,
+            }),
+            _ => Err(invalid("a key's role is admin, monitor or data")),
+        }
+    }
+}
+
+pub(crate) fn parse_verbs(names: &[String]) -> Result<Vec<Verb>, Invalid> {
+    if names.len() > Verb::ALL.len() {
+        return Err(Invalid::new("give each verb only once"));
+    }
+    names.iter().map(|name| name.parse()).collect()
+}
+
+/// One version of the settings.
+pub(crate) struct Snapshot {
+    /// `None`: none were ever written.
+    pub(crate) version: Option<Version>,
+    pub(crate) document: Document,
+    policies: BTreeMap<String, BucketPolicy>,
+    unconfigured: BucketPolicy,
+    /// By the token's hash, each with the Unix milliseconds until which it need not be verified again.
+    pub(crate) verified: Cache<[u8; 32], (Arc<Identity>, u64)>,
+}
+
+impl Snapshot {
+    pub(crate) fn new(version: Option<Version>, document: Document) -> Result<Self, Error> {
+        let policies = document
+            .buckets
+            .iter()
+            .map(|(name, bucket)| Ok((name.clone(), parse_bucket_config(&bucket.config)?)))
+            .collect::<Result<_, Error>>()?;
+        Ok(Self {
+            version,
+            document,
+            policies,
+            unconfigured: BucketPolicy::default(),
+            verified: Cache::new(VERIFIED_MAX),
+        })
+    }
+
+    pub(crate) fn policy(&self, bucket: &str) -> &BucketPolicy {
+        self.policies.get(bucket).unwrap_or(&self.unconfigured)
+    }
+}

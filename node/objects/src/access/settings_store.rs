@@ -1,0 +1,232 @@
+//! Keeps the settings as one ordinary register, so they get compare-and-swap, repair and rebalancing, and need no etcd.
+//!
+//! Each node caches them, and refreshes on demand: an idle node reads nothing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{ObjectName, OpId};
+use holdfast_core::record::BODY_BYTES_MAX;
+use holdfast_core::term::Version;
+use node_env::tasks;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::access::data_key::DataKey;
+use crate::access::invalid;
+use crate::access::settings::{Document, Snapshot};
+use crate::request::{Put, check_head, new_object, object_of};
+use crate::writer::Writer;
+
+/// Clients cannot name it. It is a valid name, so that nodes of every version replicate it.
+pub(crate) const SYSTEM_BUCKET: &str = "holdfast.system.5f1c9a7e";
+/// An older snapshot is refreshed in the background.
+const REFRESH_AFTER: Duration = Duration::from_millis(500);
+/// A request waits for the refresh of an older one, and a change is answered after this time.
+const FRESH_FOR: Duration = Duration::from_secs(1);
+/// While the register is unavailable, a node that enforces access uses its snapshot for this long.
+const STALE_MAX: Duration = Duration::from_secs(300);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// A node that does not enforce access stays available without the settings.
+const OPEN_WAIT_MAX: Duration = Duration::from_millis(100);
+/// Changes that are remembered, to recognize their retries.
+const REQUESTS_MAX: usize = 256;
+
+/// Reads, caches and changes the settings.
+pub(crate) struct SettingsStore {
+    writer: Writer,
+    data_key: Option<DataKey>,
+    is_enforced: bool,
+    name: ObjectName,
+    cached: watch::Sender<Cached>,
+}
+
+#[derive(Clone)]
+struct Cached {
+    snapshot: Arc<Snapshot>,
+    /// When the read that confirmed the snapshot began.
+    read_at: Option<Instant>,
+    /// When the refresh in flight began.
+    refreshing: Option<Instant>,
+    /// When the latest refresh failed, if it did.
+    failed_at: Option<Instant>,
+}
+
+fn is_within(at: Option<Instant>, age: Duration) -> bool {
+    at.is_some_and(|at| at.elapsed() < age)
+}
+
+impl SettingsStore {
+    pub(crate) fn new(writer: Writer, data_key: Option<DataKey>, is_enforced: bool) -> Self {
+        // Anybody could write settings while the cluster was open: a secured one starts with a register of its own.
+        let key = data_key.as_ref().map_or("settings".to_owned(), |key| {
+            format!("settings-{}", &key.mac("holdfast settings name", b"").to_hex()[..16])
+        });
+        let snapshot = Arc::new(Snapshot::new(None, Document::default()).expect("there is nothing to parse"));
+        Self {
+            writer,
+            data_key,
+            is_enforced,
+            name: ObjectName::new(SYSTEM_BUCKET, &key).expect("both are plain"),
+            cached: watch::Sender::new(Cached { snapshot, read_at: None, refreshing: None, failed_at: None }),
+        }
+    }
+
+    /// The cached settings, however old.
+    pub(crate) fn last_known(&self) -> Arc<Snapshot> {
+        self.cached.borrow().snapshot.clone()
+    }
+
+    /// The settings to check a request against. Errors with `Unavailable` if access is enforced and they are too old.
+    pub(crate) async fn current(self: &Arc<Self>) -> Result<Arc<Snapshot>, Error> {
+        let cached = self.cached.borrow().clone();
+        if is_within(cached.read_at, REFRESH_AFTER) {
+            return Ok(cached.snapshot);
+        }
+        self.refresh_soon();
+        let is_unused =
+            self.data_key.is_none() && cached.read_at.is_some() && cached.snapshot.version.is_none();
+        // During an outage requests do not wait for one attempt after the other.
+        let is_in_outage = is_within(cached.failed_at, READ_TIMEOUT)
+            && (is_within(cached.read_at, STALE_MAX) || !self.is_enforced);
+        if !is_within(cached.read_at, FRESH_FOR) && !is_unused && !is_in_outage {
+            let until = cached.refreshing.unwrap_or_else(Instant::now)
+                + if self.is_enforced { READ_TIMEOUT } else { OPEN_WAIT_MAX };
+            drop(
+                timeout_at(until, self.cached.subscribe().wait_for(|cached| cached.refreshing.is_none()))
+                    .await,
+            );
+        }
+        let cached = self.cached.borrow();
+        if self.is_enforced && !is_within(cached.read_at, STALE_MAX) {
+            return Err(Error::new(
+                Code::Unavailable,
+                "the access settings cannot be read: check `node cluster status`",
+            ));
+        }
+        Ok(cached.snapshot.clone())
+    }
+
+    fn refresh_soon(self: &Arc<Self>) {
+        let began = Instant::now();
+        let is_started = self.cached.send_if_modified(|cached| {
+            let is_due = cached.refreshing.is_none() && !is_within(cached.failed_at, OPEN_WAIT_MAX);
+            if is_due {
+                cached.refreshing = Some(began);
+            }
+            is_due
+        });
+        if !is_started {
+            return;
+        }
+        let this = self.clone();
+        tasks::spawn(async move {
+            let read = this.read(began + READ_TIMEOUT).await;
+            this.cached.send_modify(|cached| match read {
+                Ok(snapshot) => {
+                    *cached = Cached { snapshot, read_at: Some(began), refreshing: None, failed_at: None }
+                }
+                Err(error) => {
+                    if cached.failed_at.is_none() && this.is_enforced {
+                        tracing::warn!(%error, "the access settings cannot be read");
+                    }
+                    (cached.refreshing, cached.failed_at) = (None, Some(Instant::now()));
+                }
+            });
+        });
+    }
+
+    /// A linearizable read.
+    pub(crate) async fn read(&self, deadline: Instant) -> Result<Arc<Snapshot>, Error> {
+        let (backend, known) = (&self.writer.backend, self.last_known());
+        let version = match backend.head(self.name.clone(), deadline).await {
+            Err(error) if error.code == Code::NotFound => None,
+            head => Some(head?.version),
+        };
+        if version == known.version {
+            return Ok(known);
+        }
+        if version.is_none() {
+            return Snapshot::new(None, Document::default()).map(Arc::new);
+        }
+        let record = backend.get(self.name.clone(), deadline).await?;
+        let stored = object_of(&record)?.body.clone().unwrap_or_default();
+        let text = self.data_key.as_ref().map_or_else(|| Some(stored.to_vec()), |key| key.unseal(&stored));
+        let document = text.and_then(|text| serde_json::from_slice(&text).ok()).ok_or(Error::new(
+            Code::Integrity,
+            "the stored access settings are corrupt, or from a newer version",
+        ))?;
+        Snapshot::new(Some(record.version), document).map(Arc::new)
+    }
+
+    /// Applies `change` by compare-and-swap, once for each `request`, and waits until all caches have expired. Calls
+    /// `on_written` if this call may be the one that wrote it.
+    pub(crate) async fn update(
+        self: &Arc<Self>,
+        request: &[u8],
+        deadline: Instant,
+        change: &(dyn Fn(&mut Document) -> Result<(), Error> + Sync),
+        on_written: impl FnOnce() + Clone + Send + 'static,
+    ) -> Result<(), Error> {
+        let request =
+            OpId::from_slice(request).map_err(|_| invalid("request_id must have 16 bytes"))?.to_string();
+        loop {
+            let snapshot = self.read(deadline).await?;
+            if snapshot.document.requests.contains(&request) {
+                break;
+            }
+            let mut document = snapshot.document.clone();
+            change(&mut document)?;
+            document.requests.push_back(request.clone());
+            if document.requests.len() > REQUESTS_MAX {
+                document.requests.pop_front();
+            }
+            let (put, writer, on_written) =
+                (self.put_of(&document, snapshot.version)?, self.writer.clone(), on_written.clone());
+            // As a task, so that a client cannot keep a change out of the log by hanging up.
+            let written = tasks::spawn(async move {
+                let written = writer.put(put, deadline).await;
+                if written.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {
+                    on_written();
+                }
+                written
+            });
+            match written.await.unwrap_or(Err(Error::new(Code::OutcomeUnknown, "the node is stopping"))) {
+                Ok(_) => break,
+                Err(Error { code: Code::ConditionFailed(_), .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        self.refresh_soon();
+        sleep(FRESH_FOR).await;
+        Ok(())
+    }
+
+    fn put_of(&self, document: &Document, version: Option<Version>) -> Result<Put, Error> {
+        let mut body = serde_json::to_vec(document).expect("it is text and numbers");
+        if let Some(key) = &self.data_key {
+            body = key.seal(body, &*self.writer.ambient);
+        }
+        if body.len() > BODY_BYTES_MAX {
+            return Err(Error::new(
+                Code::TooLarge(BODY_BYTES_MAX as u64),
+                "all buckets, keys and issuers together have at most 1 MiB of settings",
+            ));
+        }
+        let object = new_object(
+            check_head(&self.name, String::new(), BTreeMap::new(), BTreeMap::new())?,
+            body.into(),
+            None,
+        )?;
+        Ok(Put {
+            name: self.name.clone(),
+            op: None,
+            retry: false,
+            condition: version.map_or(Condition::IfAbsent, Condition::IfVersion),
+            object,
+        })
+    }
+}

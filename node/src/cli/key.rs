@@ -1,0 +1,80 @@
+//! `node key`.
+
+use clap::Subcommand;
+use holdfast::AccessKey;
+use holdfast_core::access::Verb;
+use holdfast_core::ids::BucketName;
+use serde_json::json;
+
+use super::bucket::Listed;
+use crate::cli::bucket::Named;
+use crate::cli::failure::Failure;
+use crate::cli::output::{print, print_rows, time_text};
+
+/// The commands on access keys.
+#[derive(Subcommand, Clone, Debug)]
+pub enum KeyCommand {
+    /// Create an access key, and print its token this once
+    Create {
+        #[command(flatten)]
+        key: Named,
+        /// data: objects. monitor: status and metrics. admin: everything
+        #[arg(long, default_value = "data", value_parser = ["data", "monitor", "admin"])]
+        role: String,
+        /// The only bucket of a data key [default: all]
+        #[arg(long, value_parser = BucketName::new)]
+        bucket: Option<BucketName>,
+        /// The only key prefix of a data key
+        #[arg(long)]
+        prefix: Option<String>,
+        /// What a data key may do: read, list, create, replace, delete [default: all]
+        #[arg(long, value_delimiter = ',')]
+        verbs: Vec<Verb>,
+    },
+    /// List the access keys
+    #[command(alias = "ls")]
+    List(Listed),
+    /// Revoke an access key, and the URLs that it has signed
+    Revoke(Named),
+}
+
+impl KeyCommand {
+    pub(super) async fn run(&self) -> Result<(), Failure> {
+        match self {
+            Self::Create { key: Named { name, connection }, role, bucket, prefix, verbs } => {
+                let verbs = if verbs.is_empty() && role == "data" { &Verb::ALL[..] } else { verbs };
+                let key = AccessKey {
+                    name: name.clone(),
+                    role: role.clone(),
+                    bucket: bucket.as_ref().map(ToString::to_string).unwrap_or_default(),
+                    prefix: prefix.clone().unwrap_or_default(),
+                    verbs: verbs.iter().map(|verb| verb.name().to_owned()).collect(),
+                    ..AccessKey::default()
+                };
+                let created = connection.client()?.create_key(key).await?;
+                eprintln!("created key {}; its token is not shown again", created.id);
+                print(format!("{}\n", created.token).as_bytes())
+            }
+            Self::List(Listed { json, connection }) => print_rows(
+                connection.client()?.keys().await?.iter().map(row).collect(),
+                &["id", "name", "role", "bucket", "prefix", "verbs", "created"],
+                *json,
+            ),
+            Self::Revoke(Named { name, connection }) => {
+                connection.client()?.revoke_key(name).await.map_err(Failure::of_settings)
+            }
+        }
+    }
+}
+
+fn row(key: &AccessKey) -> serde_json::Value {
+    json!({
+        "id": key.id,
+        "name": key.name,
+        "role": key.role,
+        "bucket": key.bucket,
+        "prefix": key.prefix,
+        "verbs": key.verbs,
+        "created": time_text(key.created_unix_ms),
+    })
+}

@@ -1,0 +1,42 @@
+//! `node sign`.
+
+use std::time::Duration;
+
+use holdfast_core::access::Verb;
+use node_objects::ByteCount;
+
+use super::Connection;
+use crate::cli::failure::Failure;
+use crate::cli::output::print;
+use crate::cli::target::Target;
+
+/// `node sign`.
+#[derive(clap::Args, Clone, Debug)]
+pub struct Sign {
+    /// The object
+    #[arg(value_name = "BUCKET/KEY")]
+    target: Target,
+    /// What the URL allows: read, create, replace, delete
+    #[arg(long, value_delimiter = ',', default_value = "read")]
+    verbs: Vec<Verb>,
+    /// How long it works, at most 7d
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
+    expires_in: Duration,
+    /// The largest upload, such as 10Mi
+    #[arg(long, value_name = "BYTES")]
+    max_size: Option<ByteCount>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+impl Sign {
+    pub(super) async fn run(&self) -> Result<(), Failure> {
+        let options = holdfast::SignOptions {
+            verbs: self.verbs.clone(),
+            expires_in: Some(self.expires_in),
+            max_size: self.max_size.map(|count| count.0),
+        };
+        let signed = self.connection.client()?.sign(self.target.bucket(), self.target.key(), options).await?;
+        print(format!("{}\n", signed.url).as_bytes())
+    }
+}

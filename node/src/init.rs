@@ -1,0 +1,154 @@
+//! `node init`: writes a secured configuration, and prints the next commands.
+
+use std::fs;
+use std::io::Write as _;
+use std::net::IpAddr;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use node_env::Ambient as _;
+use node_env::real::{RealAmbient, create_dir_durably};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
+    KeyUsagePurpose,
+};
+
+use crate::cli::quoted;
+use crate::config::is_dns_name;
+
+const DAY: Duration = Duration::from_secs(86_400);
+/// Apple's systems refuse a longer lifetime, also from a private CA.
+const CERTIFICATE_DAYS: u32 = 825;
+
+/// The arguments of `node init`.
+#[derive(clap::Args, Clone, Debug)]
+pub struct Init {
+    /// The folder for the files; made if missing. No file is overwritten
+    #[arg(default_value = "holdfast")]
+    folder: PathBuf,
+    /// Further names and addresses for the certificate, beside localhost. It comes from a new private CA
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = host)]
+    host: Vec<String>,
+    /// Serve this public name on port 443, with a certificate from Let's Encrypt, whose terms you thereby accept
+    #[arg(long, value_name = "NAME", conflicts_with = "host", value_parser = host)]
+    acme_domain: Option<String>,
+    /// Serve plain HTTP on loopback, for a reverse proxy on this machine that terminates TLS
+    #[arg(long, conflicts_with_all = ["host", "acme_domain"])]
+    no_tls: bool,
+}
+
+fn host(text: &str) -> Result<String, &'static str> {
+    if is_dns_name(text) || text.parse::<IpAddr>().is_ok() {
+        Ok(text.to_owned())
+    } else {
+        Err("give a DNS name or an IP address, without a scheme or port")
+    }
+}
+
+impl Init {
+    /// Errors are for people.
+    pub fn run(&self) -> Result<(), String> {
+        let folder = std::path::absolute(&self.folder).map_err(|error| error.to_string())?;
+        let path = |name: &str| folder.join(name).display().to_string();
+        let setting = |name: &str, value: &str| format!("{name} = {}\n", toml::Value::from(value));
+        let admin_key = format!("hfk_root_{}", random_secret());
+        let mut files = vec![
+            ("secrets.toml", 0o600, secrets_file(&admin_key)),
+            ("admin.key", 0o600, format!("{admin_key}\n")),
+        ];
+        let mut config = "# `node serve --help` lists all settings.\n".to_owned()
+            + &setting("data-dir", &path("data"))
+            + &setting("secrets-file", &path("secrets.toml"));
+        let variables = if let Some(domain) = &self.acme_domain {
+            config += &[
+                ("acme-domain", &**domain),
+                ("client-listen", "0.0.0.0:443"),
+                ("client-advertise", &format!("https://{domain}")),
+            ]
+            .map(|(name, value)| setting(name, value))
+            .concat();
+            format!("HOLDFAST_ENDPOINT=https://{domain}")
+        } else if self.no_tls {
+            config += "trusted-proxies = [\"127.0.0.1\"]\n";
+            "HOLDFAST_ENDPOINT=http://127.0.0.1:7070".to_owned()
+        } else {
+            let [ca, cert, key] =
+                certificates(&self.host).map_err(|error| format!("cannot make a certificate: {error}"))?;
+            files.extend([("ca.pem", 0o644, ca), ("cert.pem", 0o644, cert), ("key.pem", 0o600, key)]);
+            config += &(setting("tls-cert", &path("cert.pem")) + &setting("tls-key", &path("key.pem")));
+            format!("HOLDFAST_ENDPOINT=https://127.0.0.1:7070 HOLDFAST_CA={}", quoted(&path("ca.pem")))
+        };
+        files.push(("node.toml", 0o644, config));
+        write_new(&folder, &files)?;
+        let names: Vec<_> = files.iter().map(|(name, ..)| *name).collect();
+        println!(
+            "Wrote {} to {}.\nBack secrets.toml up: every node needs the same one.\n",
+            names.join(", "),
+            folder.display()
+        );
+        println!("Start the node:\n  node serve --config {}\n", quoted(&path("node.toml")));
+        println!(
+            "Then, in another shell:\n  export {variables} HOLDFAST_TOKEN_FILE={}\n  node cluster status",
+            quoted(&path("admin.key"))
+        );
+        Ok(())
+    }
+}
+
+fn random_secret() -> String {
+    let mut bytes = [0; 32];
+    RealAmbient.random(&mut bytes);
+    blake3::Hash::from_bytes(bytes).to_string()
+}
+
+fn secrets_file(admin_key: &str) -> String {
+    let (data_key, peer_secret) = (random_secret(), random_secret());
+    format!(
+        "# Never changes. Rules, issuers, access keys and signed URLs depend on it.\n\
+         data-key = \"{data_key}\"\n\
+         # Nodes present the first, and accept a second during a rotation.\n\
+         peer-secrets = [\"{peer_secret}\"]\n\
+         admin-keys = [\"{admin_key}\"]\n"
+    )
+}
+
+/// The CA's certificate, the node's, and the node's key. The CA's key is dropped, so trusting it trusts nothing else.
+fn certificates(hosts: &[String]) -> Result<[String; 3], rcgen::Error> {
+    let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
+    let (mut ca, mut leaf) =
+        (CertificateParams::default(), CertificateParams::new([&names, hosts].concat())?);
+    let from = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_millis(RealAmbient.unix_ms()) - DAY;
+    for (params, name) in [
+        (&mut ca, format!("Holdfast private CA {}", &random_secret()[..8])),
+        (&mut leaf, "Holdfast node".to_owned()),
+    ] {
+        params.distinguished_name.push(DnType::CommonName, name);
+        (params.not_before, params.not_after) = (from, from + CERTIFICATE_DAYS * DAY);
+    }
+    (ca.is_ca, ca.key_usages) =
+        (IsCa::Ca(BasicConstraints::Constrained(0)), vec![KeyUsagePurpose::KeyCertSign]);
+    (leaf.use_authority_key_identifier_extension, leaf.extended_key_usages) =
+        (true, vec![ExtendedKeyUsagePurpose::ServerAuth]);
+    let (ca, key) = (CertifiedIssuer::self_signed(ca, KeyPair::generate()?)?, KeyPair::generate()?);
+    Ok([ca.pem(), leaf.signed_by(&key, &ca)?.pem(), key.serialize_pem()])
+}
+
+fn write_new(folder: &Path, files: &[(&str, u32, String)]) -> Result<(), String> {
+    if let Some(path) =
+        files.iter().map(|(name, ..)| folder.join(name)).find(|path| path.symlink_metadata().is_ok())
+    {
+        return Err(format!("{} exists, so nothing was written: choose another folder", path.display()));
+    }
+    let write = || {
+        create_dir_durably(folder)?;
+        for (name, mode, text) in files {
+            let mut file =
+                fs::File::options().write(true).create_new(true).mode(*mode).open(folder.join(name))?;
+            file.write_all(text.as_bytes())?;
+            file.sync_all()?;
+        }
+        fs::File::open(folder)?.sync_all()
+    };
+    write().map_err(|error| format!("cannot write to {}: {error}", folder.display()))
+}

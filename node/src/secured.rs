@@ -1,0 +1,69 @@
+//! Turns a node's security settings into its TLS wrappers and access options.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use node_env::{Env, Listener};
+use node_objects::AccessOptions;
+use node_tls::{Acme, Certificates, Outbound, PeerTls};
+
+use crate::config::{ClientTls, Settings, access_warning};
+
+/// What a node's start needs for its security.
+pub(crate) struct Secured {
+    /// The environment whose network is that of the peers.
+    pub(crate) peer_env: Env,
+    pub(crate) access: AccessOptions,
+    /// Reloads or renews the certificate, once the client port serves.
+    pub(crate) renewal: Option<BoxFuture<'static, ()>>,
+    certificates: Arc<Certificates>,
+}
+
+impl Secured {
+    /// Reads the certificate files. Errors are for people.
+    pub(crate) fn new(env: &Env, settings: &Settings) -> Result<Self, String> {
+        let (security, mut peer_env) = (&settings.security, env.clone());
+        let secrets = security.secrets.as_ref();
+        if let Some(secrets) = secrets {
+            peer_env.net = Arc::new(
+                PeerTls::new(env.net.clone(), &secrets.peer_seeds(), security.peer_tls)
+                    .map_err(|error| error.to_string())?,
+            );
+        }
+        let outbound = Outbound::new(env.net.clone(), security.outbound_ca.as_deref())?;
+        let certificates = Arc::<Certificates>::default();
+        let renewal: Option<BoxFuture<'static, ()>> = match security.client_tls.clone() {
+            None => None,
+            Some(ClientTls::Files(files)) => {
+                files.load(&certificates)?;
+                Some(Box::pin(files.reload(certificates.clone())))
+            }
+            Some(ClientTls::Acme(acme)) => Some(Box::pin(
+                Acme::new(acme, &settings.data_dir, outbound.clone(), certificates.clone())
+                    .run(env.ambient.clone()),
+            )),
+        };
+        let access = AccessOptions {
+            data_key: secrets.map(|secrets| secrets.data_key()),
+            admin_keys: secrets.map(|secrets| secrets.admin_keys()).unwrap_or_default(),
+            is_enforced: security.is_enforced,
+            limits: security.limits,
+            warning: access_warning(settings),
+            fetch: Arc::new(move |url| Box::pin(outbound.clone().get(url))),
+        };
+        Ok(Self { peer_env, access, renewal, certificates })
+    }
+
+    /// The client port behind its connection limit and TLS.
+    pub(crate) fn client_port(
+        &self,
+        mut listener: Box<dyn Listener>,
+        settings: &Settings,
+    ) -> Box<dyn Listener> {
+        let security = &settings.security;
+        if security.is_enforced {
+            listener = security.trusted_proxies.limit_connections(listener, security.address_connections);
+        }
+        if security.client_tls.is_some() { self.certificates.clone().secure(listener) } else { listener }
+    }
+}

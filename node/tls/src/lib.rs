@@ -1,0 +1,21 @@
+//! TLS with rustls over ring: for the client port, between peers, and for a node's own requests. It wraps the
+//! connections of [`node_env::Net`], so the layers above do not know of it.
+
+mod acme;
+mod client_port;
+mod handshake;
+mod outbound;
+mod peer;
+
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
+
+pub use acme::{Acme, AcmeSettings};
+pub use client_port::{CertificateFiles, Certificates};
+pub use outbound::Outbound;
+pub use peer::{PeerTls, PeerTlsMode};
+
+pub(crate) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}

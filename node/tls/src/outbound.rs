@@ -1,0 +1,78 @@
+//! A node's own HTTP requests: to token issuers and to an ACME directory. It follows no redirect.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast::Trust;
+use http::header::{HOST, USER_AGENT};
+use http::{HeaderValue, Request, Response};
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper_util::rt::TokioIo;
+use node_env::{Net, tasks};
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::client_port::read_pem;
+
+const ANSWER_BYTES_MAX: usize = 256 << 10;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
+/// An HTTP/1.1 client with one connection per request.
+#[derive(Clone)]
+pub struct Outbound {
+    net: Arc<dyn Net>,
+    trust: Trust,
+}
+
+impl Outbound {
+    /// Trusts the system's roots, and the certificates in the file `ca`.
+    pub fn new(net: Arc<dyn Net>, ca: Option<&Path>) -> Result<Self, String> {
+        let trust = match ca {
+            Some(ca) => Trust::ca(&read_pem(ca)?)
+                .map_err(|error| format!("outbound-ca {}: {}", ca.display(), error.message()))?
+                .and_system(),
+            None => Trust::system(),
+        };
+        Ok(Self { net, trust })
+    }
+
+    /// The body of a successful `GET`.
+    pub async fn get(self, url: String) -> Result<Bytes, String> {
+        let answer = async { self.send(Request::get(url).body(Bytes::new())?).await }
+            .await
+            .map_err(|error| error.to_string())?;
+        if answer.status().is_success() {
+            Ok(answer.into_body())
+        } else {
+            Err(format!("HTTP {}", answer.status()))
+        }
+    }
+
+    pub(crate) async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, BoxError> {
+        timeout(REQUEST_TIMEOUT, self.exchange(request)).await?
+    }
+
+    async fn exchange(&self, mut request: Request<Bytes>) -> Result<Response<Bytes>, BoxError> {
+        let uri = request.uri().clone();
+        let (authority, is_tls) =
+            (uri.authority().ok_or("the URL has no host")?, uri.scheme_str() != Some("http"));
+        let port = authority.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
+        let mut io = self.net.connect(format!("{}:{port}", authority.host())).await?;
+        if is_tls {
+            io = Box::new(self.trust.handshake(Box::new(io), authority.host(), b"http/1.1").await?);
+        }
+        *request.uri_mut() = uri.path_and_query().map_or("/", |path| path.as_str()).parse()?;
+        request.headers_mut().insert(HOST, authority.as_str().parse()?);
+        request
+            .headers_mut()
+            .insert(USER_AGENT, HeaderValue::from_static(concat!("holdfast/", env!("CARGO_PKG_VERSION"))));
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(io)).await?;
+        let _connection = AbortOnDropHandle::new(tasks::spawn(connection));
+        let (parts, body) = sender.send_request(request.map(Full::new)).await?.into_parts();
+        Ok(Response::from_parts(parts, Limited::new(body, ANSWER_BYTES_MAX).collect().await?.to_bytes()))
+    }
+}

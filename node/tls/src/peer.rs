@@ -1,0 +1,184 @@
+//! Mutual TLS 1.3 between nodes, with raw public keys (RFC 7250). Every node derives the same Ed25519 key from the
+//! cluster's secret and pins it, so there is no CA and nothing expires.
+
+use std::sync::Arc;
+use std::{fmt, io};
+
+use futures_util::future::BoxFuture;
+use node_env::{BoxIo, Listener, Net};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::AlwaysResolvesServerRawPublicKeys;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::sign::CertifiedKey;
+use rustls::version::TLS13;
+use rustls::{ClientConfig, DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use crate::handshake::with_handshake;
+use crate::provider;
+
+/// PKCS #8 of an Ed25519 key, up to its 32 bytes of seed (RFC 8410).
+const PKCS8_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
+
+/// The three passes that secure a running cluster, in order.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PeerTlsMode {
+    /// Accepts TLS and plaintext, and dials plaintext.
+    Accept,
+    /// Accepts both, and dials TLS. A failed handshake never falls back.
+    Dial,
+    /// Only TLS.
+    Require,
+}
+
+/// The network of the peer port and its links.
+pub struct PeerTls {
+    net: Arc<dyn Net>,
+    mode: PeerTlsMode,
+    acceptor: TlsAcceptor,
+    connector: TlsConnector,
+}
+
+impl PeerTls {
+    /// Presents the key of the first seed, and accepts the key of any.
+    pub fn new(net: Arc<dyn Net>, seeds: &[[u8; 32]], mode: PeerTlsMode) -> Result<Self, Error> {
+        let keys = seeds.iter().map(key_of).collect::<Result<Vec<_>, _>>()?;
+        let own = keys.first().ok_or(Error::NoCertificatesPresented)?;
+        let pinned = Arc::new(Pinned(keys.iter().flat_map(|key| key.cert.clone()).collect()));
+        let mut server = ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&TLS13])?
+            .with_client_cert_verifier(pinned.clone())
+            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(own.clone())));
+        server.send_tls13_tickets = 0;
+        let mut client = ClientConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&TLS13])?
+            .dangerous()
+            .with_custom_certificate_verifier(pinned)
+            .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(own.clone())));
+        client.resumption = Resumption::disabled();
+        Ok(Self { net, mode, acceptor: Arc::new(server).into(), connector: Arc::new(client).into() })
+    }
+}
+
+impl Net for PeerTls {
+    fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
+        let (connecting, connector) = (self.net.connect(address), self.connector.clone());
+        if self.mode == PeerTlsMode::Accept {
+            return connecting;
+        }
+        Box::pin(async move {
+            let name = ServerName::try_from("peer.holdfast.invalid").expect("it is a DNS name");
+            Ok(Box::new(connector.connect(name, connecting.await?).await.map_err(explained)?) as BoxIo)
+        })
+    }
+
+    fn listen(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
+        let (listening, acceptor, mode) = (self.net.listen(address), self.acceptor.clone(), self.mode);
+        Box::pin(async move {
+            Ok(with_handshake(listening.await?, move |io, is_tls| {
+                let acceptor = acceptor.clone();
+                Box::pin(async move {
+                    match (is_tls, mode) {
+                        (true, _) => Ok(Box::new(acceptor.accept(io).await.map_err(explained)?) as BoxIo),
+                        (false, PeerTlsMode::Require) => {
+                            Err(io::Error::other("plaintext, and peer-tls is require"))
+                        }
+                        (false, _) => Ok(io),
+                    }
+                })
+            }))
+        })
+    }
+}
+
+fn explained(error: impl fmt::Display) -> io::Error {
+    io::Error::other(format!("peer TLS failed ({error}): check that both nodes have the same secrets file"))
+}
+
+fn key_of(seed: &[u8; 32]) -> Result<Arc<CertifiedKey>, Error> {
+    let key = provider()
+        .key_provider
+        .load_private_key(PrivateKeyDer::Pkcs8([PKCS8_PREFIX, seed].concat().into()))?;
+    let public = key.public_key().ok_or(Error::NoCertificatesPresented)?.to_vec();
+    Ok(Arc::new(CertifiedKey::new(vec![public.into()], key)))
+}
+
+/// The accepted public keys.
+#[derive(Debug)]
+struct Pinned(Vec<CertificateDer<'static>>);
+
+impl Pinned {
+    fn check(&self, key: &CertificateDer<'_>) -> Result<(), Error> {
+        if self.0.iter().any(|pinned| pinned == key) {
+            Ok(())
+        } else {
+            Err(rustls::CertificateError::UnknownIssuer.into())
+        }
+    }
+}
+
+/// The methods that both verifier traits have.
+macro_rules! verify_raw_ed25519 {
+    () => {
+        fn verify_tls12_signature(
+            &self,
+            _: &[u8],
+            _: &CertificateDer<'_>,
+            _: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            Err(rustls::PeerIncompatible::Tls12NotOffered.into())
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            key: &CertificateDer<'_>,
+            signed: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            let (key, algorithms) = (key[..].into(), provider().signature_verification_algorithms);
+            rustls::crypto::verify_tls13_signature_with_raw_key(message, &key, signed, &algorithms)
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            vec![SignatureScheme::ED25519]
+        }
+
+        fn requires_raw_public_keys(&self) -> bool {
+            true
+        }
+    };
+}
+
+impl ServerCertVerifier for Pinned {
+    verify_raw_ed25519!();
+
+    fn verify_server_cert(
+        &self,
+        key: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        self.check(key).map(|()| ServerCertVerified::assertion())
+    }
+}
+
+impl ClientCertVerifier for Pinned {
+    verify_raw_ed25519!();
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        key: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.check(key).map(|()| ClientCertVerified::assertion())
+    }
+}

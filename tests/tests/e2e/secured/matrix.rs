@@ -1,0 +1,172 @@
+//! Every RPC and route, by every kind of caller. An RPC without an entry fails the test.
+
+use holdfast::PutOptions;
+use holdfast_proto::v1;
+use holdfast_proto::v1::put_stream_request::Part;
+use prost::Message;
+
+use super::*;
+use crate::scene::play;
+
+const KEY: &str = "users/alice/file";
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Who {
+    Anonymous,
+    Expired,
+    Revoked,
+    Other,
+    Owner,
+    Monitor,
+    Admin,
+}
+
+const EVERYBODY: &[Who] =
+    &[Who::Anonymous, Who::Expired, Who::Revoked, Who::Other, Who::Owner, Who::Monitor, Who::Admin];
+const OWNERS: &[Who] = &[Who::Owner, Who::Admin];
+const OPERATORS: &[Who] = &[Who::Monitor, Who::Admin];
+const ADMINS: &[Who] = &[Who::Admin];
+
+/// A request about alice's file.
+macro_rules! about {
+    ($message:ident $(, $field:ident: $value:expr)*) => {{
+        #[allow(clippy::needless_update, reason = "some messages have no other field")]
+        let message = v1::$message { bucket: "b".into(), key: KEY.into(), $($field: $value.into(),)* ..Default::default() };
+        message
+    }};
+}
+
+/// Who may call an RPC, and a valid request. The requests of administrators may be empty, since nobody else's is read.
+fn entry(rpc: &str, op: holdfast::OpId) -> (&'static [Who], Vec<Vec<u8>>) {
+    let (id, hash) = (op.to_bytes().to_vec(), blake3::hash(b"x").as_bytes().to_vec());
+    let message = match rpc {
+        "Cluster/Topology" => return (EVERYBODY, vec![Vec::new()]),
+        "Cluster/Status" => return (OPERATORS, vec![Vec::new()]),
+        "Cluster/ChangeLayout"
+        | "Cluster/Scrub"
+        | "Access/ListBuckets"
+        | "Access/PutBucket"
+        | "Access/DeleteBucket"
+        | "Access/CreateKey"
+        | "Access/ListKeys"
+        | "Access/RevokeKey"
+        | "Access/PutIssuer"
+        | "Access/ListIssuers"
+        | "Access/DeleteIssuer"
+        | "Access/Explain" => return (ADMINS, vec![Vec::new()]),
+        "Streams/Put" => {
+            let parts = [Part::Begin(about!(PutRequest)), Part::End(Default::default())];
+            return (
+                OWNERS,
+                parts.map(|part| v1::PutStreamRequest { part: Some(part) }.encode_to_vec()).into(),
+            );
+        }
+        "Streams/Get" => about!(GetStreamRequest).encode_to_vec(),
+        "Access/Sign" => about!(SignRequest).encode_to_vec(),
+        "Objects/Put" => about!(PutRequest).encode_to_vec(),
+        "Objects/Get" => about!(GetRequest).encode_to_vec(),
+        "Objects/Head" => about!(HeadRequest).encode_to_vec(),
+        "Objects/Delete" => about!(DeleteRequest).encode_to_vec(),
+        "Objects/Copy" | "Objects/Rename" => {
+            about!(CopyRequest, from_key: "users/alice/source").encode_to_vec()
+        }
+        "Objects/List" => {
+            v1::ListRequest { bucket: "b".into(), prefix: "users/alice/".into(), ..Default::default() }
+                .encode_to_vec()
+        }
+        "Objects/Outcome" => about!(OutcomeRequest, op_id: id).encode_to_vec(),
+        "Objects/PutMany" => v1::PutManyRequest { puts: vec![about!(PutRequest)] }.encode_to_vec(),
+        "Objects/GetMany" => {
+            v1::GetManyRequest { gets: vec![about!(GetRequest)], ..Default::default() }.encode_to_vec()
+        }
+        "Chunks/Begin" => about!(BeginRequest).encode_to_vec(),
+        "Chunks/Write" => about!(WriteChunkRequest, upload: id, body: "x").encode_to_vec(),
+        "Chunks/List" => about!(ListChunksRequest, upload: id).encode_to_vec(),
+        "Chunks/Complete" => about!(CompleteRequest, upload: id, size: 1_u64, hash: hash).encode_to_vec(),
+        "Chunks/Abort" => about!(AbortRequest, upload: id).encode_to_vec(),
+        "Chunks/Read" => about!(ReadChunkRequest, upload: id, size: 1_u64, hash: hash).encode_to_vec(),
+        _ => panic!("{rpc} has no entry in the authorization matrix"),
+    };
+    (OWNERS, vec![message])
+}
+
+/// The HTTP status that `who` must be refused with.
+fn refusal(allowed: &[Who], who: Who) -> Option<u16> {
+    (!allowed.contains(&who)).then_some(if matches!(who, Who::Anonymous | Who::Expired | Who::Revoked) {
+        401
+    } else {
+        403
+    })
+}
+
+#[test]
+fn every_rpc_and_route_admits_only_its_callers() {
+    play(async {
+        let bed = Bed::start(1, OWN_FOLDER, &[]).await;
+        let (revoked, monitor, admin) = tokio::join!(bed.key("admin"), bed.key("monitor"), bed.key("admin"));
+        assert_eq!(bed.ask(&revoked.token, "GET", "/metrics", &[], b"").status, 200);
+        bed.admin.revoke_key(&revoked.id).await.unwrap();
+        let expired = signed("HS256", APP_SECRET, &json!({ "exp": now_s() - 1 }));
+        let tokens =
+            [String::new(), expired, revoked.token, jwt("bob"), jwt("alice"), monitor.token, admin.token];
+        let files = prost_types::FileDescriptorSet::decode(holdfast_proto::DESCRIPTORS).unwrap().file;
+        let rpcs: Vec<_> = files
+            .iter()
+            .flat_map(|file| &file.service)
+            .flat_map(|service| {
+                service.method.iter().map(|method| format!("{}/{}", service.name(), method.name()))
+            })
+            .collect();
+        assert!(rpcs.len() > 30, "{rpcs:?}");
+        for (&who, token) in EVERYBODY.iter().zip(&tokens) {
+            bed.admin.put("b", "users/alice/source", "source", PutOptions::default()).await.unwrap();
+            let before = bed.admin.put("b", KEY, "private", PutOptions::default()).await.unwrap().version;
+            for rpc in &rpcs {
+                let (allowed, request) = entry(rpc, bed.admin.fresh_op_id());
+                let refused = match bed
+                    .rpc(token, rpc, &request)
+                    .map(|answer| String::from_utf8_lossy(&answer).into_owned())
+                {
+                    Err(UNAUTHENTICATED) => Some(401),
+                    Err(PERMISSION_DENIED) => Some(403),
+                    // Batches refuse item by item.
+                    Ok(answer) if answer.contains("unauthenticated") => Some(401),
+                    Ok(answer) if answer.contains("forbidden") => Some(403),
+                    _ => None,
+                };
+                assert_eq!(refused, refusal(allowed, who), "{rpc} by {who:?}");
+            }
+            let object = format!("/o/b/{KEY}");
+            let routes = [
+                ("PUT", &*object, OWNERS),
+                ("GET", &object, OWNERS),
+                ("HEAD", &object, OWNERS),
+                ("DELETE", &object, OWNERS),
+                ("GET", "/o/b?prefix=users/alice/", OWNERS),
+                ("GET", "/o/b?prefix=users/alice", ADMINS),
+                ("GET", "/o/b", ADMINS),
+                ("PUT", "/o/unconfigured/users/alice/file", ADMINS),
+                ("GET", "/metrics", OPERATORS),
+                ("GET", "/healthz", EVERYBODY),
+                ("GET", "/readyz", EVERYBODY),
+                ("GET", "/", EVERYBODY),
+            ];
+            for (method, path, allowed) in routes {
+                let status = bed.ask(token, method, path, &[], b"").status;
+                assert_eq!(
+                    Some(status).filter(|status| *status >= 300),
+                    refusal(allowed, who),
+                    "{method} {path} by {who:?}"
+                );
+            }
+            let after =
+                bed.admin.get("b", KEY, Default::default()).await.ok().map(|object| object.info.version);
+            assert_eq!(after == Some(before), !OWNERS.contains(&who), "whether {who:?} has changed nothing");
+        }
+        let log = std::fs::read_to_string(&bed.cluster.nodes[0].options().log).unwrap();
+        assert!(log.contains("revoke key") && log.contains("user default:bob"), "{log}");
+        for secret in tokens[1..].iter().chain([&bed.files.read("admin.key"), &APP_SECRET.to_owned()]) {
+            assert!(!log.contains(&secret[secret.len() - 20..]), "the log has a secret");
+        }
+    });
+}

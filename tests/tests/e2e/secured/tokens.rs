@@ -1,0 +1,137 @@
+//! Bad tokens, every signature scheme, and an issuer that rotates its keys or is unreachable.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+use std::sync::{Arc, Mutex};
+
+use super::*;
+use crate::scene::play;
+
+const LISTING: &str = "/o/b?prefix=users/alice/";
+
+/// Signs with Node.js, as an app would: the JWK, the PEM and a token.
+const SIGNER: &str = r#"
+const crypto = require("node:crypto"), [alg, iss] = process.argv.slice(1), bits = alg.slice(2);
+const type = { RS: "rsa", PS: "rsa", ES: "ec", Ed: "ed25519" }[alg.slice(0, 2)];
+const pair = crypto.generateKeyPairSync(type, { modulusLength: 2048, namedCurve: `P-${bits}` });
+const text = [{ alg, kid: alg }, { iss, aud: ["other", "holdfast"], sub: "alice", exp: Date.now() / 1000 + 600 }]
+  .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+const pss = alg[0] === "P" && { padding: crypto.constants.RSA_PKCS1_PSS_PADDING, saltLength: bits / 8 };
+const key = { key: pair.privateKey, dsaEncoding: "ieee-p1363", ...pss };
+const signature = crypto.sign(alg === "EdDSA" ? null : `sha${bits}`, Buffer.from(text), key).toString("base64url");
+const jwk = { ...pair.publicKey.export({ format: "jwk" }), kid: alg };
+console.log(JSON.stringify([jwk, pair.publicKey.export({ type: "spki", format: "pem" }), `${text}.${signature}`]));
+"#;
+
+fn new_key(algorithm: &str, issuer: &str) -> (Value, String, String) {
+    serde_json::from_str(&run(Command::new("node").args(["-e", SIGNER, algorithm, issuer]))).unwrap()
+}
+
+#[track_caller]
+fn assert_refused(bed: &Bed, token: &str, status: u16, cause: &str) {
+    let answer = bed.ask(token, "GET", LISTING, &[], b"");
+    assert!(answer.status == status && answer.text().contains(cause), "{cause}: {}", answer.text());
+}
+
+#[test]
+fn a_bad_token_is_refused_with_its_cause() {
+    play(async {
+        let bed = Bed::start(1, OWN_FOLDER, &[]).await;
+        let with = |changes| signed("HS256", APP_SECRET, &changes);
+        let unsigned = signed("none", "", &json!({})).rsplit_once('.').unwrap().0.to_owned() + ".";
+        for (token, cause) in [
+            (signed("HS256", "another secret", &json!({})), "signature"),
+            (unsigned, "not a signed JWT"),
+            (signed("RS256", APP_SECRET, &json!({})), "algorithm"),
+            (with(json!({ "exp": now_s() - 1 })), "expired"),
+            (with(json!({ "exp": null })), "claim exp"),
+            (with(json!({ "nbf": now_s() + 300 })), "not valid yet"),
+            (with(json!({ "aud": "other" })), "audience"),
+            (with(json!({ "aud": null })), "claim aud"),
+            (with(json!({ "aud": 1 })), "aud"),
+            (with(json!({ "iss": "other" })), "issuer"),
+            (with(json!({ "sub": "" })), "claim sub"),
+            (with(json!({ "big": "x".repeat(7000) })), "longer than 8192"),
+            (format!("hfk_root_{}", "0".repeat(64)), "access key"),
+        ] {
+            assert_refused(&bed, &token, 401, cause);
+        }
+        assert_refused(&bed, &jwt("alice/"), 403, "%2F");
+        assert_eq!(bed.ask(&jwt("alice/x"), "PUT", "/o/b/users/alice%252Fx/file", &[], b"").status, 200);
+        assert_eq!(
+            bed.ask("", "GET", &format!("/o/b/users/alice/x?token={}", jwt("alice")), &[], b"").status,
+            401
+        );
+
+        let brief = with(json!({ "exp": now_s() + 4 }));
+        assert_eq!(bed.ask(&brief, "GET", LISTING, &[], b"").status, 200);
+        tokio::time::sleep(std::time::Duration::from_secs(4)).await;
+        assert_refused(&bed, &brief, 401, "expired");
+    });
+}
+
+#[test]
+fn an_app_signs_with_its_own_key() {
+    play(async {
+        let bed = Bed::start(1, OWN_FOLDER, &[]).await;
+        for algorithm in ["RS256", "ES256", "EdDSA"] {
+            let (_, pem, token) = new_key(algorithm, "app");
+            bed.admin
+                .set_issuer(Issuer {
+                    url: "app".into(),
+                    audience: "holdfast".into(),
+                    public_key: pem.clone(),
+                    ..Issuer::default()
+                })
+                .await
+                .unwrap();
+            assert_eq!(bed.ask(&token, "GET", LISTING, &[], b"").status, 200, "{algorithm}");
+            assert_refused(&bed, &new_key(algorithm, "app").2, 401, "signature");
+            assert_refused(&bed, &signed("HS256", &pem, &json!({})), 401, "algorithm");
+        }
+    });
+}
+
+/// Serves discovery and these keys at every path, or 503 while there are none.
+fn publish(keys: Arc<Mutex<Vec<Value>>>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let issuer = url.clone();
+    std::thread::spawn(move || {
+        for mut connection in listener.incoming().flatten() {
+            BufReader::new(&connection).lines().map_while(Result::ok).find(String::is_empty);
+            let keys = keys.lock().unwrap();
+            let body = json!({ "issuer": issuer, "jwks_uri": issuer, "keys": *keys });
+            drop(write!(connection, "HTTP/1.0 {} -\r\n\r\n{body}", if keys.is_empty() { 503 } else { 200 }));
+        }
+    });
+    url
+}
+
+#[test]
+fn keys_rotate_and_outlast_an_unreachable_issuer() {
+    play(async {
+        let (bed, keys) = (Bed::start(1, OWN_FOLDER, &[]).await, Arc::default());
+        let url = publish(Arc::clone(&keys));
+        let issuer = Issuer { url: url.clone(), audience: "holdfast".into(), ..Issuer::default() };
+        assert!(bed.admin.set_issuer(issuer.clone()).await.unwrap_err().message().contains("503"));
+        let all = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"]
+            .map(|algorithm| new_key(algorithm, &url));
+        let (old, new) = all.split_at(2);
+        let offer = |offered: &[(Value, String, String)]| {
+            *keys.lock().unwrap() = offered.iter().map(|key| key.0.clone()).collect();
+        };
+        let status = |token| bed.ask(token, "GET", LISTING, &[], b"").status;
+        offer(old);
+        bed.admin.set_issuer(issuer).await.unwrap();
+        assert_eq!(status(&old[0].2), 200);
+        offer(new);
+        assert_eq!(status(&new[0].2), 200);
+        assert_refused(&bed, &old[1].2, 401, "no key");
+        offer(&[]);
+        assert_refused(&bed, &old[1].2, 503, "issuer is unreachable");
+        for (jwk, _, token) in new {
+            assert_eq!(status(token), 200, "{}", jwk["kid"]);
+        }
+    });
+}
