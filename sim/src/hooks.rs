@@ -110,6 +110,37 @@ pub unsafe extern "C" fn getrandom(buffer: *mut c_void, len: usize, flags: c_uin
     isize::try_from(len).unwrap_or(isize::MAX)
 }
 
+/// `ring` makes the `getrandom` system call itself. Seccomp traps it, and this answers from the seed.
+pub(crate) fn answer_trapped_getrandom() {
+    /// `si_code` of a trapped system call.
+    const SYS_SECCOMP: c_int = 1;
+    unsafe extern "C" fn on_sigsys(_: c_int, info: *mut libc::siginfo_t, context: *mut libc::ucontext_t) {
+        // SAFETY: the kernel passes valid pointers, and the registers hold the arguments of `getrandom(2)`.
+        unsafe {
+            if (*info).si_code != SYS_SECCOMP || !entered() {
+                libc::signal(libc::SIGSYS, libc::SIG_DFL);
+                libc::raise(libc::SIGSYS);
+                return;
+            }
+            #[cfg(target_arch = "x86_64")]
+            let (registers, [buffer, len, result]) = (
+                &mut (*context).uc_mcontext.gregs,
+                [libc::REG_RDI, libc::REG_RSI, libc::REG_RAX].map(|at| at as usize),
+            );
+            #[cfg(target_arch = "aarch64")]
+            let (registers, [buffer, len, result]) = (&mut (*context).uc_mcontext.regs, [0, 1, 0]);
+            getrandom(registers[buffer] as *mut c_void, registers[len] as usize, 0);
+            registers[result] = registers[len];
+        }
+    }
+    // SAFETY: all zeros is a valid `sigaction`, and the handler has the signature that `SA_SIGINFO` calls for.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        (action.sa_sigaction, action.sa_flags) = (on_sigsys as *const () as usize, libc::SA_SIGINFO);
+        libc::sigaction(libc::SIGSYS, &raw const action, std::ptr::null_mut());
+    }
+}
+
 /// Overrides the C library's `clock_gettime`.
 ///
 /// # Safety

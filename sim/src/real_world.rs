@@ -16,10 +16,16 @@ pub(crate) const ASKED: &str =
 pub fn forbid() {
     // The C library opens files for purposes of its own, such as how much memory there is: only its callers may not.
     hooks::forbid_files();
+    hooks::answer_trapped_getrandom();
+    filter([libc::SYS_getrandom].into_iter(), SeccompAction::Trap);
+    filter(forbidden(), SeccompAction::KillProcess);
+}
+
+fn filter(calls: impl Iterator<Item = i64>, action: SeccompAction) {
     let architecture = std::env::consts::ARCH;
     let Ok(target) = TargetArch::try_from(architecture) else { return };
-    let rules: BTreeMap<i64, Vec<_>> = forbidden().map(|call| (call, Vec::new())).collect();
-    let filter = SeccompFilter::new(rules, SeccompAction::Allow, SeccompAction::KillProcess, target);
+    let rules: BTreeMap<i64, Vec<_>> = calls.map(|call| (call, Vec::new())).collect();
+    let filter = SeccompFilter::new(rules, SeccompAction::Allow, action, target);
     let program: BpfProgram =
         filter.and_then(TryInto::try_into).expect("a list of system calls makes a filter");
     // A kernel without filters, or inside one that forbids them.
@@ -31,7 +37,6 @@ fn forbidden() -> impl Iterator<Item = i64> {
         libc::SYS_clone,
         libc::SYS_clone3,
         libc::SYS_execve,
-        libc::SYS_getrandom,
         libc::SYS_clock_gettime,
         libc::SYS_gettimeofday,
         libc::SYS_clock_nanosleep,

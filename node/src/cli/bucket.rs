@@ -41,7 +41,7 @@ pub enum BucketCommand {
 /// A command on one bucket, key or issuer.
 #[derive(Args, Clone, Debug)]
 pub struct Named {
-    /// Its name; for revoking a key, its id
+    /// Its name or id
     pub(super) name: String,
     #[command(flatten)]
     pub(super) connection: Connection,

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use clap::Args;
 use comfy_table::{Cell, CellAlignment, Table, presets};
-use holdfast::{Client, ClientOptions, ClusterStatus, NodeReport, NodeStatus};
+use holdfast::{Client, ClientOptions, ClusterStatus, Code, NodeReport, NodeStatus};
 use indicatif::BinaryBytes;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Connection;
 use super::failure::Failure;
 use super::output::{duration_text, print, print_json};
+use super::{Connection, Credentials};
 
 /// Between looks while waiting: soon enough for a script, cheap enough for a node.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -48,6 +48,8 @@ pub struct Wait {
         default_value = "http://127.0.0.1:7070"
     )]
     endpoint: Vec<String>,
+    #[command(flatten)]
+    credentials: Credentials,
     /// Nodes that must be registered, reachable and in the layout
     #[arg(long, value_name = "COUNT", default_value_t = 1)]
     nodes: usize,
@@ -83,7 +85,7 @@ async fn watch(client: &Client) -> Result<(), Failure> {
 impl Wait {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let options = ClientOptions { timeout: LOOK_TIMEOUT, ..ClientOptions::new(&self.endpoint) };
-        let client = Client::new(options)?;
+        let client = self.credentials.client(options)?;
         let deadline = Instant::now() + self.timeout;
         let mut missing = "no node answered".to_owned();
         loop {
@@ -93,6 +95,9 @@ impl Wait {
                     None => return Ok(()),
                     Some(what) => missing = what,
                 },
+                Ok(Err(error)) if matches!(error.code(), Code::Unauthenticated | Code::Forbidden) => {
+                    return Err(error.into());
+                }
                 Ok(Err(error)) => missing = error.to_string(),
                 Err(_) => {}
             }

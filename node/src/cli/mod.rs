@@ -169,6 +169,13 @@ struct Connection {
     /// five minutes for each MiB that is sent [default: until nothing has moved for 10s; 5m for uploads from 128 KiB]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
+    #[command(flatten)]
+    credentials: Credentials,
+}
+
+/// Who calls, and whom they trust.
+#[derive(Args, Clone, Debug)]
+struct Credentials {
     /// A file with an access key or a JWT. Without it, the variable HOLDFAST_TOKEN is used
     #[arg(long, env = "HOLDFAST_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<PathBuf>,
@@ -177,13 +184,9 @@ struct Connection {
     ca: Option<PathBuf>,
 }
 
-impl Connection {
-    fn client(&self) -> Result<Client, Failure> {
-        let timeout = self.timeout.unwrap_or(ClientOptions::WHEN_STALLED);
-        let client = Client::new(ClientOptions { timeout, ..ClientOptions::new(&self.endpoint) })?;
-        if self.endpoints_only {
-            client.use_endpoints_only();
-        }
+impl Credentials {
+    fn client(&self, options: ClientOptions) -> Result<Client, Failure> {
+        let client = Client::new(options)?;
         let variable = std::env::var("HOLDFAST_TOKEN").ok().filter(|token| !token.is_empty());
         if let Some(token) = self.token_file.as_deref().map(read_text).transpose()?.or(variable) {
             client.set_token(token.trim())?;
@@ -193,10 +196,23 @@ impl Connection {
         }
         Ok(client)
     }
+}
+
+impl Connection {
+    fn client(&self) -> Result<Client, Failure> {
+        let timeout = self.timeout.unwrap_or(ClientOptions::WHEN_STALLED);
+        let client =
+            self.credentials.client(ClientOptions { timeout, ..ClientOptions::new(&self.endpoint) })?;
+        if self.endpoints_only {
+            client.use_endpoints_only();
+        }
+        Ok(client)
+    }
 
     /// As options for another command, for messages that say what to run.
     fn as_flags(&self) -> String {
-        let files = [("token-file", &self.token_file), ("ca", &self.ca)].map(|(flag, file)| {
+        let Credentials { token_file, ca } = &self.credentials;
+        let files = [("token-file", token_file), ("ca", ca)].map(|(flag, file)| {
             file.as_ref()
                 .map(|file| format!(" --{flag} {}", quoted(&file.to_string_lossy())))
                 .unwrap_or_default()

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use clap::Args;
 use comfy_table::{Table, presets};
-use holdfast::{Client, ScrubStage, ScrubStatus};
+use holdfast::{ClientOptions, ScrubStage, ScrubStatus};
 use indicatif::ProgressBar;
 use tokio::time::{Instant, sleep};
 
+use super::Credentials;
 use super::failure::Failure;
 use super::output::{duration_text, print};
 
@@ -25,6 +26,8 @@ pub struct Scrub {
         default_value = "http://127.0.0.1:7070"
     )]
     endpoint: Vec<String>,
+    #[command(flatten)]
+    credentials: Credentials,
     /// How long to wait, such as 30m. The nodes go on after that
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = humantime::parse_duration)]
     timeout: Duration,
@@ -35,7 +38,7 @@ pub struct Scrub {
 
 impl Scrub {
     pub(super) async fn run(&self) -> Result<(), Failure> {
-        let (client, began) = (Client::connect(&self.endpoint)?, Instant::now());
+        let (client, began) = (self.credentials.client(ClientOptions::new(&self.endpoint))?, Instant::now());
         let scrub = self.resume.map_or_else(|| client.scrub(), |id| client.scrub_of(id));
         // Only at first is it a wrong address: later the node may just be starting again, to mend its records.
         let mut status = scrub.ask().await?;

@@ -189,7 +189,7 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_WORKER_THREADS", value_name = "THREADS")]
     pub worker_threads: Option<u16>,
 
-    /// The cluster's secrets, from `node init`. Without it there is no authentication
+    /// The cluster's secrets, from `node init`. Without it there is no authentication [default: none]
     #[arg(long, env = "HOLDFAST_SECRETS_FILE", value_name = "FILE", help_heading = "Security")]
     pub secrets_file: Option<PathBuf>,
 
@@ -201,15 +201,15 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_PEER_TLS", value_name = "MODE", help_heading = "Security")]
     pub peer_tls: Option<String>,
 
-    /// The client port's certificate chain in PEM, reloaded when it changes
+    /// The client port's certificate chain in PEM, reloaded when it changes [default: none]
     #[arg(long, env = "HOLDFAST_TLS_CERT", value_name = "FILE", help_heading = "Security")]
     pub tls_cert: Option<PathBuf>,
 
-    /// The private key of --tls-cert
+    /// The private key of --tls-cert [default: none]
     #[arg(long, env = "HOLDFAST_TLS_KEY", value_name = "FILE", help_heading = "Security")]
     pub tls_key: Option<PathBuf>,
 
-    /// Order a certificate for this name by ACME, accepting the CA's terms. Its port 443 must lead to the client port
+    /// Order a certificate for this name by ACME, accepting the CA's terms. Its port 443 must lead to the client port [default: none]
     #[arg(long, env = "HOLDFAST_ACME_DOMAIN", value_name = "NAME", help_heading = "Security")]
     pub acme_domain: Option<String>,
 
@@ -217,11 +217,11 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_ACME_DIRECTORY", value_name = "URL", help_heading = "Security")]
     pub acme_directory: Option<String>,
 
-    /// The ACME account's e-mail address
+    /// The ACME account's e-mail address [default: none]
     #[arg(long, env = "HOLDFAST_ACME_CONTACT", value_name = "EMAIL", help_heading = "Security")]
     pub acme_contact: Option<String>,
 
-    /// CAs in PEM to trust for issuers and the ACME directory, beside the system's
+    /// CAs in PEM to trust for issuers and the ACME directory, beside the system's [default: none]
     #[arg(long, env = "HOLDFAST_OUTBOUND_CA", value_name = "FILE", help_heading = "Security")]
     pub outbound_ca: Option<PathBuf>,
 
@@ -241,7 +241,7 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_ADDRESS_CONNECTIONS", value_name = "COUNT", help_heading = "Security")]
     pub address_connections: Option<u32>,
 
-    /// Addresses or CIDR ranges of reverse proxies, whose X-Forwarded-For is believed
+    /// Addresses or CIDR ranges of reverse proxies, whose X-Forwarded-For is believed [default: none]
     #[arg(
         long,
         env = "HOLDFAST_TRUSTED_PROXIES",

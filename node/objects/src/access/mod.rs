@@ -72,3 +72,18 @@ pub(crate) fn unauthenticated(why: impl Into<String>) -> Error {
 pub(crate) fn invalid(why: impl Into<String>) -> Error {
     Error::owned(Code::Invalid, why.into())
 }
+
+/// With one shard: the default asks the operating system for its CPUs, which the simulator forbids.
+fn new_cache<K: Eq + std::hash::Hash, V: Clone>(capacity: usize) -> quick_cache::sync::Cache<K, V> {
+    let options = quick_cache::OptionsBuilder::new()
+        .shards(1)
+        .estimated_items_capacity(capacity)
+        .weight_capacity(capacity as u64)
+        .build();
+    quick_cache::sync::Cache::with_options(
+        options.expect("both capacities are set"),
+        quick_cache::UnitWeighter,
+        quick_cache::DefaultHashBuilder::default(),
+        quick_cache::sync::DefaultLifecycle::default(),
+    )
+}

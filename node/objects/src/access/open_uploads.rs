@@ -30,7 +30,7 @@ pub(crate) struct OpenUploads {
 
 impl OpenUploads {
     pub(crate) fn new(backend: Arc<dyn Backend>, max: u32) -> Self {
-        Self { backend, max: max as usize, by_account: Cache::new(ACCOUNTS_MAX) }
+        Self { backend, max: max as usize, by_account: super::new_cache(ACCOUNTS_MAX) }
     }
 
     /// Notes a chunk. Errors with `Overloaded` if it starts one upload too many.

@@ -64,7 +64,7 @@ impl Drop for Reservation {
 
 impl Quotas {
     pub(crate) fn new(backend: Arc<dyn Backend>) -> Self {
-        Self { backend, usage: Cache::new(PREFIXES_MAX) }
+        Self { backend, usage: super::new_cache(PREFIXES_MAX) }
     }
 
     /// Errors unless an object of `size` fits under `prefix`. `reserves`: it is about to be written, and counts from now.

@@ -102,7 +102,7 @@ impl Snapshot {
             document,
             policies,
             unconfigured: BucketPolicy::default(),
-            verified: Cache::new(VERIFIED_MAX),
+            verified: super::new_cache(VERIFIED_MAX),
         })
     }
 

@@ -91,7 +91,9 @@ async fn so_does_the_client_unless_it_is_told_how_long() {
     for (timeout, is_stored) in [(None, true), (Some(Duration::from_secs(90)), false)] {
         let client = Client::new(ClientOptions::with_connect(["http://node:1"], Arc::new(node()))).unwrap();
         let (began, source) = (Instant::now(), vec![1; BYTES]);
-        let options = PutOptions { timeout, ..PutOptions::default() };
+        // The node's clock stands still.
+        let op_id = Some(holdfast::OpId::from_parts(1_700_000_000_000, [1; 10]));
+        let options = PutOptions { timeout, op_id, ..PutOptions::default() };
         let put = client.put_from("b", BUSY_KEY, &source[..], options).await;
         assert_eq!(put.is_ok(), is_stored, "{put:?}");
         assert!(began.elapsed() >= timeout.unwrap_or(BUSY));

@@ -71,6 +71,8 @@ fn init_leads_to_a_secured_store_by_the_command_line() {
         ] {
             files.write(name, text);
         }
+        cli("cluster wait", 0, "");
+        cli("cluster scrub", 0, "sound");
         cli("bucket create b bad", 2, "bad: bucket settings, line 2");
         cli("bucket create b rules", 0, "");
         cli("bucket show b", 0, OWN_FOLDER);
@@ -82,6 +84,7 @@ fn init_leads_to_a_secured_store_by_the_command_line() {
         cli("explain read b/users/bob/x --as-token alice", 6, "rule 1: covers only \"users/alice/\"");
         cli("explain read b/users/bob/x --user bob", 0, "allowed by rule 1");
         files.write("server", &cli("key create server --verbs read", 0, "hfk_"));
+        cli("cluster wait --token-file server", 6, "monitor key");
         cli("key list", 0, "server");
         let link = cli("sign --token-file server b/users/alice/x", 0, "?token=");
         for version in ["1.1", "2"] {
