@@ -1,4 +1,4 @@
-//! Who may do what with an object. Rules are allow-only data, and [`decide`] is a pure function of them, the caller and
+//! Who may do what with an object. Rules are allow-only data, and [`decide()`] is a pure function of them, the caller and
 //! the request. Verifying tokens and counting usage are the node's work.
 
 mod decide;
