@@ -124,8 +124,11 @@ impl Acme {
 
     async fn account(&self) -> Result<Account, BoxError> {
         let builder = Account::builder_with_http(Box::new(self.outbound.clone()));
-        if let Ok(stored) = fs::read(self.folder.join("account.json")) {
-            return Ok(builder.from_credentials(serde_json::from_slice(&stored)?).await?);
+        let path = self.folder.join("account.json");
+        if let Ok(stored) = fs::read(&path) {
+            let credentials = serde_json::from_slice(&stored)
+                .map_err(|_| format!("{} is damaged: delete it to register a new account", path.display()))?;
+            return Ok(builder.from_credentials(credentials).await?);
         }
         let contact = self.settings.contact.as_ref().map(|address| format!("mailto:{address}"));
         let contact = contact.as_deref();
