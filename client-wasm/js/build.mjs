@@ -2,11 +2,12 @@
 // and then runs this.
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { brotliCompressSync, gzipSync } from "node:zlib";
 
 import { build } from "esbuild";
 
-const here = (path) => new URL(path, import.meta.url).pathname;
+const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 const common = { bundle: true, format: "esm", target: "es2022", logLevel: "warning", absWorkingDir: here(".") };
 if (process.argv.includes("--tests")) {
   const specs = readdirSync(here("src")).filter((name) => name.endsWith(".spec.ts")).map((name) => `src/${name}`);
@@ -20,6 +21,8 @@ if (process.argv.includes("--tests")) {
   rmSync(here("dist"), { recursive: true, force: true });
   mkdirSync(here("dist"));
   cpSync(here("src/generated/core_bg.wasm"), here("dist/core_bg.wasm"));
+  // Importing holdfast/core.wasm gives a URL or a module, depending on the bundler; preload() takes both.
+  writeFileSync(here("dist/core_bg.wasm.d.ts"), 'declare const source: import("./core-source.js").PreloadSource;\nexport default source;\n');
   const minify = { minify: true, legalComments: "none" };
   await build({ ...common, ...minify, entryPoints: ["src/index.ts", "src/hash-worker.ts"], outdir: "dist" });
   await build({ ...common, ...minify, entryPoints: ["src/inline.ts"], outdir: "dist", splitting: true });
