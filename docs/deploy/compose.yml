@@ -1,10 +1,10 @@
 # Three secured nodes and etcd on one machine, to try a cluster. The image is built as the Dockerfile says.
 #
 #   export SECRETS_DIR=$HOME/holdfast
-#   node init "$SECRETS_DIR"              # then run the `export` line that it prints
+#   holdfast init "$SECRETS_DIR"              # then run the `export` line that it prints
 #   sudo chown 7070 "$SECRETS_DIR"/{secrets.toml,cert.pem,key.pem}    # the image's user; rootless: podman unshare chown
 #   docker compose -f docs/deploy/compose.yml up -d
-#   node cluster wait --nodes 3
+#   holdfast cluster wait --nodes 3
 #
 # The certificate names only localhost. etcd has no authentication, so its port is not published. For real use put the nodes on
 # three machines, and three members of etcd too.
@@ -63,9 +63,9 @@ services:
     volumes: ["node-3:/var/lib/holdfast"]
 
 secrets:
-  secrets.toml: { file: "${SECRETS_DIR:?the folder of node init}/secrets.toml" }
-  cert.pem: { file: "${SECRETS_DIR:?the folder of node init}/cert.pem" }
-  key.pem: { file: "${SECRETS_DIR:?the folder of node init}/key.pem" }
+  secrets.toml: { file: "${SECRETS_DIR:?the folder of holdfast init}/secrets.toml" }
+  cert.pem: { file: "${SECRETS_DIR:?the folder of holdfast init}/cert.pem" }
+  key.pem: { file: "${SECRETS_DIR:?the folder of holdfast init}/key.pem" }
 
 volumes:
   etcd:

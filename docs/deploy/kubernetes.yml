@@ -2,7 +2,7 @@
 # of three members, and write its address below. Only these pods may reach that etcd. Then create the secrets, here in bash for the namespace
 # `default` and up to ten pods:
 #
-#   node init holdfast --host={holdfast,holdfast-{0..9}.holdfast-nodes}.default.svc.cluster.local
+#   holdfast init holdfast --host={holdfast,holdfast-{0..9}.holdfast-nodes}.default.svc.cluster.local
 #   kubectl create secret generic holdfast --from-file=holdfast/{secrets.toml,cert.pem,key.pem,ca.pem,admin.key}
 
 apiVersion: v1
@@ -86,7 +86,7 @@ spec:
             - { name: HOLDFAST_SECRETS_FILE, value: "/etc/holdfast/secrets.toml" }
             - { name: HOLDFAST_TLS_CERT, value: "/etc/holdfast/cert.pem" }
             - { name: HOLDFAST_TLS_KEY, value: "/etc/holdfast/key.pem" }
-            # For `kubectl exec holdfast-0 -- node cluster status`.
+            # For `kubectl exec holdfast-0 -- holdfast cluster status`.
             - { name: HOLDFAST_ENDPOINT, value: "https://127.0.0.1:7070" }
             - { name: HOLDFAST_CA, value: "/etc/holdfast/ca.pem" }
             - { name: HOLDFAST_TOKEN_FILE, value: "/etc/holdfast/admin.key" }
@@ -101,7 +101,7 @@ spec:
             # the next one must not be taken away before. The price: clients wait for so long when all were down.
             initialDelaySeconds: 40
             periodSeconds: 2
-          # No livenessProbe: a node whose disk fails ends by itself, and one that mends damaged records takes its time before it answers.
+          # No livenessProbe: a node whose disk fails ends by itself, and one that repairs corrupt records takes its time before it answers.
           volumeMounts:
             - { name: data, mountPath: /var/lib/holdfast }
             - { name: secrets, mountPath: /etc/holdfast, readOnly: true }

@@ -1,0 +1,54 @@
+// Installs Holdfast by each route in an empty folder, and does a put and a get. Too slow for CI.
+
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+
+import { archive, cargo, deb, rustClient } from "./native-routes.mjs";
+import { next, node, npm, npmGit, vite, webpack } from "./npm-routes.mjs";
+import { Project, REPOSITORY } from "./project.mjs";
+
+/** @typedef {(project: Project, options: { packages: string, debug: boolean }) => Promise<void>} Route */
+
+const ROUTES = new Map(
+  Object.entries({ archive, deb, npm, node, vite, webpack, next, cargo, "rust-client": rustClient, "npm-git": npmGit }),
+);
+
+const USAGE = `usage: node tests/install/run.mjs [--packages DIR] [--debug] [ROUTE...]
+
+  --packages DIR  The output of \`cargo xtask dist\` [default: target/packages]
+  --debug         Pass --debug to \`cargo install\`
+  ROUTE           ${[...ROUTES.keys()].join(", ")} [default: all]
+
+The routes cargo, rust-client and npm-git build the last commit, in CARGO_TARGET_DIR if it is set.
+The route cargo needs protoc, etcd and etcdctl. Browser routes need Chromium, on PATH or named by CHROMIUM.`;
+
+const { values, positionals } = parseArgs({
+  options: { packages: { type: "string" }, debug: { type: "boolean" }, help: { type: "boolean", short: "h" } },
+  allowPositionals: true,
+});
+if (values.help || positionals.some((name) => !ROUTES.has(name))) {
+  console.log(USAGE);
+  process.exit(values.help ? 0 : 2);
+}
+const target = process.env.CARGO_TARGET_DIR ?? join(REPOSITORY, "target");
+const options = { packages: resolve(values.packages ?? join(target, "packages")), debug: values.debug ?? false };
+
+const failed = [];
+for (const [name, route] of ROUTES) {
+  const isSelected = positionals.length > 0 ? positionals.includes(name) : name !== "deb" || process.platform === "linux";
+  if (!isSelected) continue;
+  console.log(name);
+  const project = new Project();
+  const started = performance.now();
+  try {
+    await route(project, options);
+    console.log(`  ok in ${((performance.now() - started) / 1000).toFixed(1)} s`);
+  } catch (error) {
+    console.log(`  FAILED: ${error instanceof Error ? error.stack : error}`);
+    failed.push(name);
+  } finally {
+    project.remove();
+  }
+}
+console.log(failed.length > 0 ? `Failed: ${failed.join(", ")}` : "All selected routes passed.");
+process.exit(failed.length > 0 ? 1 : 0);
