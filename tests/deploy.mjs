@@ -1,4 +1,4 @@
-// Checks the files in docs/deploy; needs promtool. browser/proxy.mjs runs nginx.conf.
+// Checks the files in docs/deploy; needs promtool. browser/proxy.mjs runs nginx.conf and the Caddyfile.
 //
 // usage: node tests/deploy.mjs
 

@@ -1,5 +1,5 @@
-// Runs Chromium and the CLI against three nodes behind a real nginx and a shaped link. Each scenario in proxy/ starts
-// its own nodes, nginx and link. Exits with 1 if any fails.
+// Runs Chromium and the CLI against three nodes behind a real nginx or Caddy and a shaped link. Each scenario in proxy/
+// starts its own nodes, proxy and link. Exits with 1 if any fails.
 
 import { cpSync, existsSync } from "node:fs";
 import { delimiter, join, resolve } from "node:path";

@@ -1,4 +1,4 @@
-// The nginx configurations under test. Each is a function of the nodes and the port behind the link.
+// The proxy configurations under test. Each is a function of the nodes and the port behind the link.
 
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
@@ -7,6 +7,7 @@ import { APP_LOCATIONS } from "../harness/nginx.mjs";
 import { freePort } from "../harness/ports.mjs";
 
 const RECIPE = new URL("../../../docs/deploy/nginx.conf", import.meta.url);
+const CADDYFILE = new URL("../../../docs/deploy/Caddyfile", import.meta.url);
 const GUIDE = new URL("../../../docs/proxy.md", import.meta.url);
 
 /** A common site-wide setting, which the recipe has to override. */
@@ -46,6 +47,14 @@ export function recipe(listener, directives = "") {
     });
     return `${GZIP}\n${adapted}`;
   };
+}
+
+/** The documented Caddyfile with the test's ports, and without TLS. */
+export async function caddyRecipe(nodes, port) {
+  const text = await readFile(CADDYFILE, "utf8");
+  const [site, upstreams] = [/^files\.example /m, /(?<=^\treverse_proxy ).*(?= \{$)/m];
+  for (const pattern of [site, upstreams]) assert.match(text, pattern);
+  return text.replace(site, `http://127.0.0.1:${port} `).replace(upstreams, nodes.map(({ address }) => address).join(" "));
 }
 
 /** The guide's example of a token check. */

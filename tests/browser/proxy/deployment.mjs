@@ -1,4 +1,4 @@
-// The system under test: client -> link -> nginx -> three nodes.
+// The system under test: client -> link -> nginx or Caddy -> three nodes.
 //
 // Nodes never advertise the ports that they listen on, so a client has no way around the link.
 
@@ -22,14 +22,14 @@ export const sha256 = (bytes) => createHash("sha256").update(bytes).digest("hex"
 export const closedPort = async () => `http://127.0.0.1:${await freePort()}`;
 
 /** `advertise` returns one node's advertised URL; the default is the public one, `url`. */
-export async function deploy(test, { proxy = proxyPass(), prefix = "", advertise } = {}) {
+export async function deploy(test, { start = startNginx, proxy = proxyPass(), prefix = "", advertise } = {}) {
   const { scope, binary, browser, packageFolder } = test;
   const port = await freePort();
   const link = await Link.open(scope, port);
   const url = link.url + prefix;
   const flags = async () => ["--registry-dir=registry", `--client-advertise=${advertise ? await advertise() : url}`];
   const nodes = await startCluster(scope, binary, flags);
-  const nginx = await startNginx(scope, packageFolder, await proxy(nodes, port));
+  const server = await start(scope, packageFolder, await proxy(nodes, port));
 
   async function visit(address) {
     const page = await browser.newPage();
@@ -40,7 +40,7 @@ export async function deploy(test, { proxy = proxyPass(), prefix = "", advertise
 
   /** Opens a page with the globals of page-api.mjs. It is cross-origin unless `sameOrigin` is set. */
   async function openApp({ sameOrigin = false, ...options } = {}) {
-    const page = await visit(`${sameOrigin ? link.url : nginx.appOrigin}/app/`);
+    const page = await visit(`${sameOrigin ? link.url : server.appOrigin}/app/`);
     await page.evaluate(installPageApi, { bucket: BUCKET, endpoints: url, ...options });
     return page;
   }
@@ -56,5 +56,5 @@ export async function deploy(test, { proxy = proxyPass(), prefix = "", advertise
   }
 
   const cli = (...cliFlags) => new Cli(scope, binary, url, cliFlags);
-  return { url, link, nodes, nginx, visit, openApp, cli, assertStored };
+  return { url, link, nodes, nginx: server, visit, openApp, cli, assertStored };
 }

@@ -1,10 +1,16 @@
-// Plain HTTP through docs/deploy/nginx.conf. Each probe also runs without the recipe, to show that it detects its fault.
+// The nginx and Caddy recipes in docs/deploy. Each of PROBES also runs on a bare nginx, to show that it detects its fault.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { get } from "node:http";
+import { buffer } from "node:stream/consumers";
+import { gzipSync } from "node:zlib";
 
-import { GZIP, proxyPass, recipe } from "./configurations.mjs";
+import { startCaddy } from "../harness/caddy.mjs";
+import { caddyRecipe, GZIP, proxyPass, recipe } from "./configurations.mjs";
 import { BUCKET, deploy } from "./deployment.mjs";
+import { assertSameBytes } from "./expectations.mjs";
+import { call } from "./page-api.mjs";
 
 const PROBES = [
   { probe: conditionalPut, withRecipe: "stored", without: "weak ETag refused" },
@@ -18,10 +24,7 @@ const PROBES = [
 export const scenarios = {
   async recipe(test) {
     const { url } = await deploy(test, { proxy: recipe("http") });
-    for (const bucketUrl of [`${url}/o/root`, `${url}/storage/o/prefixed`]) {
-      for (const { probe, withRecipe } of PROBES)
-        assert.deepEqual([probe.name, await probe(bucketUrl)], [probe.name, withRecipe]);
-    }
+    await assertPlainHttp(url);
   },
 
   async "without-recipe"(test) {
@@ -32,12 +35,46 @@ export const scenarios = {
   },
 
   async "cli-recipe"(test) {
-    const cli = (await deploy(test, { proxy: recipe("grpc") })).cli();
-    const bytes = randomBytes(3_000_000);
-    await cli.put(`${BUCKET}/large`, bytes);
-    assert(bytes.equals(await cli.get(`${BUCKET}/large`)));
+    await assertRoundTrip((await deploy(test, { proxy: recipe("grpc") })).cli());
+  },
+
+  async "caddy-recipe"(test) {
+    const options = { start: startCaddy, proxy: caddyRecipe, prefix: "/storage" };
+    const { link, nodes, cli, openApp, assertStored } = await deploy(test, options);
+    await assertPlainHttp(link.url);
+    await assertRoundTrip(cli());
+
+    const page = await openApp();
+    nodes[2].signal("SIGKILL");
+    const files = [10, 800_000, 3_000_000].map((size) => ({ key: `file-${size}`, size }));
+    const puts = await call(page, "put", files);
+    await assertStored(puts);
+    assertSameBytes(await call(page, "get", files), puts);
+    assertSameBytes(await call(page, "getByUrl", files), puts);
   },
 };
+
+async function assertPlainHttp(origin) {
+  for (const bucketUrl of [`${origin}/o/root`, `${origin}/storage/o/prefixed`]) {
+    for (const { probe, withRecipe } of PROBES)
+      assert.deepEqual([probe.name, await probe(bucketUrl)], [probe.name, withRecipe]);
+    await assertEncodingKept(`${bucketUrl}/encoded`);
+  }
+}
+
+/** Reads with node:http, which neither sends Accept-Encoding nor decodes the body. */
+async function assertEncodingKept(url) {
+  const bytes = gzipSync("text");
+  await put(url, bytes, { "content-encoding": "gzip" });
+  const response = await new Promise((resolve, reject) => get(url, resolve).on("error", reject));
+  assert.deepEqual(await buffer(response), bytes);
+}
+
+async function assertRoundTrip(cli) {
+  const bytes = randomBytes(3_000_000);
+  await cli.put(`${BUCKET}/large`, bytes);
+  assert(bytes.equals(await cli.get(`${BUCKET}/large`)));
+}
 
 async function request(url, init) {
   const response = await fetch(url, init);
