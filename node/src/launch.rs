@@ -91,7 +91,9 @@ fn capacity(settings: &Settings) -> Result<u64, String> {
 /// be.
 fn allow_connections() {
     let limit = getrlimit(Resource::Nofile);
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
+    // macOS reports no hard limit, but refuses a soft limit above OPEN_MAX.
+    let current = limit.maximum.or(limit.current.map(|current| current.max(10_240)));
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current, ..limit }) {
         tracing::warn!(%error, "the limit of open files cannot be raised");
     }
     let clients = real::RealNet.clients_max();

@@ -176,7 +176,10 @@ impl Drop for Worker {
 /// forbids it, that is one leak that stays open; the comparison of traces still finds what comes of it.
 pub(crate) fn same_addresses() -> io::Result<()> {
     // SAFETY: changes only this process's address space of after the next exec.
-    unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) };
+    #[cfg(target_os = "linux")]
+    unsafe {
+        libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong)
+    };
     Ok(())
 }
 

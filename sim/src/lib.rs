@@ -8,6 +8,7 @@
 //!
 //! `docs/simulation.md` tells what is simulated, and how to explore, replay and shrink.
 //!
+//! * [`hosts`]: a cluster inside an ordinary `turmoil::Sim`. The other modules run only on Linux.
 //! * [`world`]: hosts, links, power: what a scenario does.
 //! * [`plan`], [`faults`], [`workload`]: random runs, written out. [`run`](mod@run) carries one out.
 //! * [`farm`], [`isolate`]: runs and scenarios in processes of their own.
@@ -34,6 +35,7 @@ pub mod fired;
 pub mod history;
 pub mod hooks;
 mod host;
+pub mod hosts;
 pub mod isolate;
 pub mod mutants;
 mod net;

@@ -124,7 +124,10 @@ fn chunk() -> Option<usize> {
     }
     let chunk = (memory as usize).next_multiple_of(HUGE_PAGE_BYTES);
     // SAFETY: within that memory. Where there are no such pages, it stays as it is.
-    unsafe { libc::madvise(chunk as *mut libc::c_void, CHUNK_BYTES, libc::MADV_HUGEPAGE) };
+    #[cfg(target_os = "linux")]
+    unsafe {
+        libc::madvise(chunk as *mut libc::c_void, CHUNK_BYTES, libc::MADV_HUGEPAGE)
+    };
     Some(chunk)
 }
 

@@ -1,11 +1,12 @@
 //! The real world is out of bounds for a simulation: a thread, the machine's clock, its randomness, its files and its
 //! network. What [`crate::hooks`] cannot answer, because it goes past the C library, ends the run.
 
-use std::collections::BTreeMap;
-
-use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, TargetArch, apply_filter};
-
-use crate::hooks;
+#[cfg(target_os = "linux")]
+use {
+    crate::hooks,
+    seccompiler::{BpfProgram, SeccompAction, SeccompFilter, TargetArch, apply_filter},
+    std::collections::BTreeMap,
+};
 
 /// What a run that asked for one of these has done, for its verdict.
 pub(crate) const ASKED: &str =
@@ -13,6 +14,7 @@ pub(crate) const ASKED: &str =
 
 /// From here on this thread may not ask the machine for anything of which the seed knows nothing: the kernel ends the
 /// process with SIGSYS. Where the kernel knows no filters, the comparison of traces is what is left.
+#[cfg(target_os = "linux")]
 pub fn forbid() {
     // The C library opens files for purposes of its own, such as how much memory there is: only its callers may not.
     hooks::forbid_files();
@@ -21,6 +23,13 @@ pub fn forbid() {
     filter(forbidden(), SeccompAction::KillProcess);
 }
 
+/// Panics: without the overrides and filters, a run would not be deterministic.
+#[cfg(not(target_os = "linux"))]
+pub fn forbid() {
+    panic!("the full simulator needs Linux; sim::hosts runs on this system");
+}
+
+#[cfg(target_os = "linux")]
 fn filter(calls: impl Iterator<Item = i64>, action: SeccompAction) {
     let architecture = std::env::consts::ARCH;
     let Ok(target) = TargetArch::try_from(architecture) else { return };
@@ -32,6 +41,7 @@ fn filter(calls: impl Iterator<Item = i64>, action: SeccompAction) {
     let _ = apply_filter(&program);
 }
 
+#[cfg(target_os = "linux")]
 fn forbidden() -> impl Iterator<Item = i64> {
     let everywhere = [
         libc::SYS_clone,

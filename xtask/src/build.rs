@@ -22,6 +22,12 @@ pub(crate) fn node() -> Result<PathBuf, String> {
     Ok(workspace::target()?.join("release/node"))
 }
 
+/// The node in the dev profile; its binary.
+pub(crate) fn debug_node() -> Result<PathBuf, String> {
+    run(&mut workspace::cargo(["build", "--package", "node"]))?;
+    Ok(workspace::target()?.join("debug/node"))
+}
+
 /// Runs a command to its end. Errors name it and its status.
 pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     match command.status() {

@@ -30,6 +30,9 @@ pub(crate) struct DemoArguments {
     /// Use a real etcd, which is started too, instead of the embedded registry
     #[arg(long)]
     etcd: bool,
+    /// Run a release build, which is faster but takes minutes longer to compile
+    #[arg(long)]
+    release: bool,
     /// How many nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
@@ -39,7 +42,8 @@ pub(crate) struct DemoArguments {
 pub(crate) fn demo(arguments: &DemoArguments) -> Result<(), String> {
     install::for_build()?;
     println!("Building the page and the node (the first time takes some minutes) ...");
-    let binary = build::everything()?;
+    build::page()?;
+    let binary = if arguments.release { build::node()? } else { build::debug_node()? };
     let kind = if arguments.etcd { "etcd" } else { "embedded" };
     let folder = workspace::target()?.join("demo").join(format!("{kind}-{}", arguments.nodes));
 

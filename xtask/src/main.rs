@@ -5,6 +5,7 @@
 mod bench;
 mod build;
 mod demo;
+mod dist;
 mod install;
 mod page;
 mod simulator;
@@ -33,10 +34,12 @@ enum Task {
     Test(test::TestArguments),
     /// Measure this machine's nodes, and the machine's own limits in the same run
     Bench(bench::BenchArguments),
-    /// Build the simulator for long runs: fitted to what it spends its time in, and half as fast again
+    /// Build the simulator for long runs, with profile-guided optimization
     Simulator(simulator::SimulatorArguments),
     /// Build the npm package, the page and the node (release)
     Build,
+    /// Build the release archive, the .deb and the npm tarballs into target/packages
+    Dist(dist::DistArguments),
     /// Build the npm package only
     Wasm,
     /// Build the npm package and the page
@@ -52,6 +55,7 @@ fn main() -> ExitCode {
             println!("For example: {} explore --seeds 0..100000", binary.display());
         }),
         Task::Build => build::everything().map(|binary| println!("The node is {}", binary.display())),
+        Task::Dist(arguments) => dist::dist(&arguments),
         Task::Wasm => wasm::build_wasm(workspace::repository()),
         Task::Page => page::build_page(workspace::repository()),
     };

@@ -99,7 +99,7 @@ fn build_core(repository: &Path) -> Result<PathBuf, String> {
     let remap = home.map_or(String::new(), |home| format!("--remap-path-prefix={home}/registry/src="));
     run(place::cargo()
         .env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUSTFLAGS", remap)
-        .args(["build", "--quiet", "--package", "holdfast-wasm", "--profile", "wasm", "--target", TARGET])
+        .args(["build", "--package", "holdfast-wasm", "--profile", "wasm", "--target", TARGET])
         .current_dir(repository))?;
     let folder =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository.join("target"), PathBuf::from);

@@ -1,6 +1,7 @@
 //! What the simulator promises, and what the store promises in it. One program: it is linked once, and its tests share
 //! both processors to the end.
 
+#![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
 mod a_cloned_node_never_votes;

@@ -20,6 +20,7 @@ mod create_and_swap_races;
 mod etcd_outage;
 mod etcd_setup;
 mod failure_report;
+mod first_steps;
 mod flipped_bits;
 mod footprint;
 mod full_disks;

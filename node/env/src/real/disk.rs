@@ -2,13 +2,13 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
-use std::num::NonZeroU64;
+
 use std::os::unix::fs::FileExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use rustix::buffer::spare_capacity;
-use rustix::fs::{Advice, SeekFrom};
+use rustix::fs::SeekFrom;
 use rustix::io::Errno;
 
 use crate::{Disk, DiskFile};
@@ -188,9 +188,10 @@ impl DiskFile for RealFile {
         self.0.set_len(len)
     }
 
+    #[cfg(target_os = "linux")]
     fn let_go(&self, offset: u64, bytes: u64) {
         // What is not on the disk yet cannot be forgotten: Linux writes it then, and does not wait for that.
-        let _ = rustix::fs::fadvise(&self.0, offset, NonZeroU64::new(bytes), Advice::DontNeed);
+        let _ = rustix::fs::fadvise(&self.0, offset, bytes.try_into().ok(), rustix::fs::Advice::DontNeed);
     }
 
     /// Without the flags that wait: with those the system would tell of a failure here, and not again.
@@ -203,6 +204,8 @@ impl DiskFile for RealFile {
         unsafe { libc::sync_file_range(self.0.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
     }
 
+    /// On macOS the standard library issues `F_FULLFSYNC` for this and for `sync_all`. Plain `fsync`, as in rustix and
+    /// libc, would leave the data in the drive's cache.
     fn sync_data(&self) -> io::Result<()> {
         self.0.sync_data()
     }
