@@ -226,10 +226,9 @@ fn message(code: &Code) -> &'static str {
     match code {
         Code::Timeout => "no node answered in time",
         Code::OutcomeUnknown => {
-            "no answer came in time, and it may or may not have happened: ask outcome() with the error's operation id, \
-             or look at the object"
+            "timed out, outcome unknown: call outcome() with the error's operation id, or check the object"
         }
-        Code::Integrity => "what every node answered was damaged on the way",
+        Code::Integrity => "every node's response was corrupted in transit",
         _ => "no node could be reached: nothing was changed",
     }
 }

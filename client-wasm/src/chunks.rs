@@ -20,7 +20,7 @@ const BODY_FIELD: u32 = 15;
 /// The hash of a chunk among others.
 pub(crate) fn hash(index: u64, chunk: &[u8]) -> Result<Hash, Fault> {
     if index >= OBJECT_BYTES_MAX / CHUNK_BYTES || chunk.len() as u64 > CHUNK_BYTES {
-        return Err(Error::new(Code::TooLarge(OBJECT_BYTES_MAX), "an object has 100 GiB at most").into());
+        return Err(Error::new(Code::TooLarge(OBJECT_BYTES_MAX), "an object can be at most 100 GiB").into());
     }
     Ok(ChunkHasher::new(index).update(chunk).finish(false))
 }
@@ -108,7 +108,7 @@ impl Large<'_> {
         let is_it =
             self.hash.try_into().is_ok_and(|hash| HashTree::new(self.size).has(hash, index, body, &proof));
         if !is_it {
-            let message = "a chunk that arrived is not the object's: it was damaged on the way";
+            let message = "a chunk was corrupted in transit";
             return Err(Error::new(Code::Integrity, message).into());
         }
         Ok(JsonObject::new().number("bodyAt", at as u64).number("bodyBytes", body.len() as u64).finish())

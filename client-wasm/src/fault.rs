@@ -37,8 +37,7 @@ impl From<Stop> for Fault {
 
 /// An answer that is not what the .proto file says.
 pub(crate) fn malformed() -> Fault {
-    Error::new(Code::Internal, "the node's answer could not be read: is it a Holdfast node of this version?")
-        .into()
+    Error::new(Code::Internal, "invalid response: is it a Holdfast node of this version?").into()
 }
 
 /// The number of the field `details` in google.rpc.Status, and of `value` in google.protobuf.Any.

@@ -99,7 +99,7 @@ pub(crate) fn get_many_limit(body_bytes_max: u32) -> Vec<u8> {
 /// Refuses a body over the limit, before anything is sent.
 fn check_body(body_bytes: usize) -> Result<(), Fault> {
     if body_bytes > BODY_BYTES_MAX {
-        let message = "the body is over 1 MiB (1048576 bytes), the most that one object can hold";
+        let message = "the body is over 1 MiB (1048576 bytes), the limit of one request";
         return Err(Error::new(Code::TooLarge(BODY_BYTES_MAX as u64), message).into());
     }
     Ok(())
@@ -185,7 +185,7 @@ pub(crate) fn list(
 ) -> Result<Vec<u8>, Fault> {
     BucketName::new(bucket)?;
     if prefix.len() > KEY_BYTES_MAX || delimiter.len() > KEY_BYTES_MAX {
-        return Err(invalid("the prefix or the delimiter is longer than a key can be, 1024 bytes"));
+        return Err(invalid("the prefix or the delimiter is longer than 1024 bytes"));
     }
     let mut request = Writer::default();
     for (field, text) in [(1, bucket), (2, prefix), (3, delimiter), (4, page_token)] {
@@ -248,5 +248,5 @@ fn write_condition(request: &mut Writer, text: &str) -> Result<(), Fault> {
 /// `""` for the whole body, else as in HTTP without the unit: `first-last`, `first-` or `-suffix`.
 pub(crate) fn byte_range(text: &str) -> Result<Option<ByteRange>, Fault> {
     let range = (!text.is_empty()).then(|| text.parse()).transpose();
-    range.map_err(|_| invalid("a range is whole numbers: start, and end after it, or a suffix"))
+    range.map_err(|_| invalid("a range needs integers: start and a greater end, or a suffix"))
 }

@@ -370,7 +370,7 @@ fn got(message: &[u8], base: usize) -> Result<JsonObject, Fault> {
 /// A body must have the object's size and hash.
 fn verify(info: &Info<'_>, body: &[u8]) -> Result<(), Fault> {
     if body.len() as u64 != info.numbers.0 || blake3::hash(body).as_bytes() != info.hash {
-        let message = "the body that arrived is not the object's: it was damaged on the way";
+        let message = "the body was corrupted in transit";
         return Err(Error::new(Code::Integrity, message).into());
     }
     Ok(())

@@ -128,7 +128,7 @@ impl Client {
     pub async fn sign(&self, bucket: &str, key: &str, options: SignOptions) -> Result<SignedUrl, Error> {
         if options.max_size == Some(0) || options.expires_in.is_some_and(|time| time.as_secs() == 0) {
             return Err(Error::invalid(
-                "a signed URL lasts at least a second, and allows at least a byte".to_owned(),
+                "a signed URL must last at least a second and allow at least a byte".to_owned(),
             ));
         }
         let request = v1::SignRequest {

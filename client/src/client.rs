@@ -171,7 +171,7 @@ impl Client {
         let is_token = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
         let value = HeaderValue::try_from(format!("Bearer {token}")).ok().filter(|_| is_token);
         let mut value =
-            value.ok_or_else(|| Error::invalid("a token is one word of visible ASCII".to_owned()))?;
+            value.ok_or_else(|| Error::invalid("a token must be visible ASCII without spaces".to_owned()))?;
         value.set_sensitive(true);
         *self.shared.authorization.lock() = Some(value);
         Ok(())
@@ -283,7 +283,7 @@ impl Client {
         let State { router, nodes, trust, .. } = &mut *state;
         let url = router.url(slot);
         if self.shared.needs_tls && !url.starts_with("https://") {
-            return Err(Error::invalid(format!("a node advertises {url}, and the endpoints are https")));
+            return Err(Error::invalid(format!("a node advertises {url}, but the endpoints are https")));
         }
         if let Some(Some(node)) = nodes.get(slot.index())
             && *node.url == *url

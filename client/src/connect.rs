@@ -71,7 +71,7 @@ pub(crate) fn open(
 ) -> Result<NodeChannel, Error> {
     let trust = url.starts_with("https://").then(|| trust.clone());
     let origin =
-        url.parse().map_err(|error| Error::invalid(format!("{url} is no address of a node: {error}")))?;
+        url.parse().map_err(|error| Error::invalid(format!("{url} is not a valid node address: {error}")))?;
     // tonic would start TLS of its own for an https address.
     let endpoint = Endpoint::from_shared(url.replacen("https://", "http://", 1))
         .map_err(|error| Error::invalid(error.to_string()))?
@@ -85,7 +85,7 @@ pub(crate) fn open(
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .executor(tasks::Executor);
     let uri = endpoint.uri();
-    let host = uri.host().ok_or_else(|| Error::invalid(format!("{url} names no host")))?;
+    let host = uri.host().ok_or_else(|| Error::invalid(format!("{url} has no host")))?;
     let address = format!("{host}:{}", uri.port_u16().unwrap_or(if trust.is_some() { 443 } else { 80 }));
     if let Some(channel) = connect.channel(&address) {
         return Ok(channel);
@@ -97,7 +97,7 @@ pub(crate) fn open(
         async move {
             let io = timeout(CONNECT_TIMEOUT, connecting)
                 .await
-                .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no connection in time"))??;
+                .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "connection timed out"))??;
             let mut io: BoxIo = Box::new(Noted { io, line });
             if let Some(trust) = trust {
                 io = timeout(HANDSHAKE_TIMEOUT, trust.handshake(io, &host, b"h2")).await??;

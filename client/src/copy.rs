@@ -105,8 +105,7 @@ impl Client {
     ) -> Result<ObjectInfo, Error> {
         if options.op_id.is_some() && options.from_version.is_none() {
             // The copy that took effect may be of an older version than the old key has now.
-            let message =
-                "renaming again under an op id needs the version that was renamed: give from_version";
+            let message = "retrying a rename with an op id needs the source version: set from_version";
             return Err(Error::invalid(message.to_owned()));
         }
         let head = self.head(bucket, from).await;

@@ -79,12 +79,13 @@ impl Error {
     /// An end that no node gave. `last` is what an attempt failed with, for people.
     pub(crate) fn from_failure(failure: Failure, last: Option<&Self>) -> Self {
         let what = match failure {
-            Failure::Unavailable => "no node could be reached in time. It did not happen",
+            Failure::Unavailable => "no node could be reached in time: nothing was changed",
             Failure::Timeout => "no answer within the deadline",
             Failure::OutcomeUnknown => {
-                "no answer has settled it: it may or may not have happened. Ask for its outcome, or repeat it with the same op id"
+                "outcome unknown: it may or may not have happened. Query the outcome, or retry with \
+                 the same op id"
             }
-            Failure::Integrity => "what came does not have the object's BLAKE3, from any node",
+            Failure::Integrity => "no node returned data that matches the object's BLAKE3",
         };
         let message = match last {
             Some(last) => Cow::Owned(format!("{what} (last: {})", last.message())),

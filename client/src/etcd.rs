@@ -48,7 +48,7 @@ pub async fn endpoints_from_etcd(etcd: &EtcdOptions, cluster: &str) -> Result<Ve
     let as_user =
         etcd.user.iter().fold(options.clone(), |options, (name, password)| options.with_user(name, password));
     let unavailable = |error: etcd_client::Error| {
-        Error::from(CoreError::owned(Code::Unavailable, format!("etcd does not answer: {error}")))
+        Error::from(CoreError::owned(Code::Unavailable, format!("etcd is unreachable: {error}")))
     };
     let connect = |options| etcd_client::Client::connect(&etcd.endpoints, Some(options));
     let connected = match connect(as_user).await {

@@ -63,7 +63,7 @@ impl GetOptions {
         if self.if_version.is_none_or(|version| version == info.version) {
             return Ok(());
         }
-        let message = "the object has another version by now: read it from its start";
+        let message = "the object changed: read it again from the start";
         Err(CoreError::new(Code::ConditionFailed(Some(info.version)), message).into())
     }
 }
@@ -129,7 +129,7 @@ impl Client {
                 // It was replaced meanwhile.
                 Err(error) if error.is_not_found() && tries > 0 => tries -= 1,
                 Err(error) if error.is_not_found() => {
-                    let message = "it was replaced again and again while it was read";
+                    let message = "the object was replaced repeatedly during the read";
                     return Err(CoreError::new(Code::Unavailable, message).into());
                 }
                 got => return got,
@@ -141,7 +141,8 @@ impl Client {
         let range = options.bytes_of(&large.info)?;
         let bytes = range.end - range.start;
         if bytes > GET_BYTES_MAX {
-            let message = format!("{bytes} bytes are asked for at once: read them piece by piece");
+            let message =
+                format!("{bytes} bytes are too many for one read: stream the object or read ranges");
             return Err(CoreError::owned(Code::TooLarge(GET_BYTES_MAX), message).into());
         }
         let info = large.info.clone();
@@ -219,7 +220,7 @@ pub(crate) fn from_wire(answer: v1::GetResponse) -> Attempted<Object> {
     };
     let is_whole = || answer.body.len() as u64 == info.size && blake3::hash(&answer.body) == info.hash;
     if !answer.not_modified && !is_whole() {
-        let error = CoreError::new(Code::Integrity, "the body does not have the object's BLAKE3");
+        let error = CoreError::new(Code::Integrity, "the body does not match the object's BLAKE3");
         return Attempted { answer: Answer::Damaged, result: Err(error.into()) };
     }
     let object = Object { info, not_modified: answer.not_modified, offset: 0, body: answer.body };

@@ -246,7 +246,7 @@ impl Client {
             let (index, chunk) = (index as u64, chunk?);
             if index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
                 let limit = Code::TooLarge(OBJECT_BYTES_MAX);
-                return Err(CoreError::new(limit, "an object has 100 GiB at most").into());
+                return Err(CoreError::new(limit, "an object can be at most 100 GiB").into());
             }
             let hash = ChunkHasher::new(index).update(&chunk).finish(false);
             let len = chunk.len() as u64;
@@ -456,7 +456,7 @@ fn proved(size: u64, hash: &Hash, index: u64, answer: v1::ReadChunkResponse) -> 
     if proof.is_ok_and(|proof| HashTree::new(size).has(hash, index, &answer.body, &proof)) {
         return wire::answered(Answer::Ok, answer.body);
     }
-    let error = CoreError::new(Code::Integrity, "a chunk that came is not the object's");
+    let error = CoreError::new(Code::Integrity, "a received chunk does not match the object's hash");
     Attempted { answer: Answer::Damaged, result: Err(error.into()) }
 }
 
@@ -476,8 +476,7 @@ async fn read_chunk(source: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, Erro
     while chunk.len() < BODY_BYTES_MAX {
         let left = (BODY_BYTES_MAX - chunk.len()) as u64;
         let read = (&mut *source).take(left).read_buf(&mut chunk).await;
-        if read.map_err(|error| Error::invalid(format!("what is to be stored cannot be read: {error}")))? == 0
-        {
+        if read.map_err(|error| Error::invalid(format!("cannot read the upload's source: {error}")))? == 0 {
             break;
         }
     }

@@ -246,7 +246,7 @@ async fn send_puts(
     };
     let results: Vec<_> = answer.results.into_iter().map(|result| put_result(result.result)).collect();
     if results.len() != asked {
-        return wire::senseless(Answer::Lost, "it has another number of results than were asked for");
+        return wire::senseless(Answer::Lost, "wrong number of results");
     }
     wire::answered(Answer::Ok, results)
 }
@@ -254,7 +254,7 @@ async fn send_puts(
 fn put_result(result: Option<v1::put_many_response::result::Result>) -> Result<ObjectInfo, Error> {
     use v1::put_many_response::result::Result as Kind;
     // Without a readable answer it may have happened.
-    let unreadable = || Error::from(CoreError::new(Code::OutcomeUnknown, "a result that cannot be read"));
+    let unreadable = || Error::from(CoreError::new(Code::OutcomeUnknown, "malformed result"));
     match result {
         Some(Kind::Info(info)) => ObjectInfo::from_wire(Some(info)).map_err(|_| unreadable()),
         Some(Kind::Error(detail)) => {
@@ -272,7 +272,7 @@ async fn send_gets(mut attempt: Attempt, message: v1::GetManyRequest) -> Attempt
         Err(status) => return wire::failed(&status),
     };
     if answer.results.len() != asked {
-        return wire::senseless(Answer::Damaged, "it has another number of results than were asked for");
+        return wire::senseless(Answer::Damaged, "wrong number of results");
     }
     let steps = answer.results.into_iter().map(|result| match result.result {
         Some(Kind::Object(object)) if !object.upload.is_empty() => Step::Alone(OpId::default(), false),

@@ -35,7 +35,7 @@ impl ObjectInfo {
     }
 
     pub(crate) fn from_wire(info: Option<v1::ObjectInfo>) -> Result<Self, Invalid> {
-        let info = info.ok_or(Invalid::new("an answer without the object's head"))?;
+        let info = info.ok_or(Invalid::new("the object's head is missing"))?;
         Ok(Self {
             key: info.key,
             version: info.version.parse()?,

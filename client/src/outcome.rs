@@ -48,7 +48,7 @@ async fn send(mut attempt: Attempt, message: v1::OutcomeRequest) -> Attempted<Ou
         Ok(Kind::Fenced) => Ok(Outcome::Fenced),
         Ok(Kind::Unknown) => Ok(Outcome::Unknown),
         Ok(Kind::Unspecified) | Err(_) => {
-            return wire::senseless(Answer::Damaged, "an outcome of an unknown kind");
+            return wire::senseless(Answer::Damaged, "unknown outcome type");
         }
     };
     match outcome {

@@ -42,7 +42,7 @@ impl Connect for Tcp {
 async fn first_of(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut untried = addresses.into_iter();
     let mut connecting = FuturesUnordered::new();
-    let mut error = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut error = io::Error::new(io::ErrorKind::NotFound, "the host name resolves to no address");
     loop {
         match untried.next() {
             Some(address) => connecting.push(TcpStream::connect(address)),

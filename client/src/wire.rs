@@ -31,7 +31,7 @@ pub(crate) fn answered<T>(answer: Answer, value: T) -> Attempted<T> {
 
 /// An attempt whose answer makes no sense: as good as none.
 pub(crate) fn senseless<T>(answer: Answer, what: &str) -> Attempted<T> {
-    let error = CoreError::owned(Code::Internal, format!("a node's answer makes no sense: {what}"));
+    let error = CoreError::owned(Code::Internal, format!("invalid response from a node: {what}"));
     Attempted { answer, result: Err(error.into()) }
 }
 
@@ -62,7 +62,7 @@ fn judge(status: &Status) -> (Answer, CoreError) {
         | tonic::Code::InvalidArgument
         | tonic::Code::Unauthenticated
         | tonic::Code::PermissionDenied => {
-            let message = format!("refused before any node looked at it: {message}");
+            let message = format!("rejected before any node processed it: {message}");
             (Answer::Foreign, CoreError::owned(Code::Invalid, message))
         }
         // A broken connection, a proxy's answer, a reset stream: the request may have got through.

@@ -54,7 +54,7 @@ impl FromStr for ByteRange {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let wrong = || Invalid::new("a range has whole numbers: FIRST-LAST, FIRST- or -COUNT");
+        let wrong = || Invalid::new("a range needs integers: FIRST-LAST, FIRST- or -COUNT");
         // More digits than fit count as "very far".
         let number = |digits: &str| {
             let is_plain = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());

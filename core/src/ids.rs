@@ -132,10 +132,10 @@ impl BucketName {
         let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
         let bytes = name.as_bytes();
         if !bytes.iter().all(|&b| plain(b) || b == b'-' || b == b'.') {
-            return Err(Invalid::new("a bucket name holds only a-z, 0-9, '-' and '.'"));
+            return Err(Invalid::new("a bucket name may contain only a-z, 0-9, '-' and '.'"));
         }
         if !plain(bytes[0]) || !plain(bytes[bytes.len() - 1]) {
-            return Err(Invalid::new("a bucket name starts and ends with a letter or a digit"));
+            return Err(Invalid::new("a bucket name must start and end with a letter or a digit"));
         }
         Ok(Self(name.into()))
     }
@@ -167,12 +167,10 @@ impl ObjectKey {
             return Err(Invalid::new("the key is longer than 1024 bytes"));
         }
         if key.chars().any(char::is_control) {
-            return Err(Invalid::new("the key holds a control character, such as NUL or a line break"));
+            return Err(Invalid::new("the key contains a control character, such as NUL or a line break"));
         }
         if key.split('/').any(|segment| segment == "." || segment == "..") {
-            return Err(Invalid::new(
-                "'.' and '..' cannot be path segments of a key: URLs drop them on the way",
-            ));
+            return Err(Invalid::new("'.' and '..' cannot be path segments of a key: URLs drop them"));
         }
         Ok(Self(key.into()))
     }
@@ -275,5 +273,5 @@ impl fmt::Display for Partition {
 pub fn check_cluster_name(name: &str) -> Result<String, Invalid> {
     BucketName::new(name)
         .map(|name| name.as_str().to_string())
-        .map_err(|_| Invalid::new("a cluster name holds 1 to 63 of a-z, 0-9, '-' and '.'"))
+        .map_err(|_| Invalid::new("a cluster name must be 1 to 63 of a-z, 0-9, '-' and '.'"))
 }

@@ -58,7 +58,7 @@ impl PartitionSet {
 
     /// From [`Self::as_bytes`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, Invalid> {
-        bytes.try_into().map(Self).map_err(|_| Invalid::new("a set of partitions has 128 bytes"))
+        bytes.try_into().map(Self).map_err(|_| Invalid::new("a partition set must have 128 bytes"))
     }
 }
 

@@ -119,12 +119,10 @@ pub fn check_metadata<'a>(
         let plain =
             |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'_' || b == b'.';
         if name.is_empty() || !name.bytes().all(plain) {
-            return Err(Invalid::new(
-                "a metadata name holds only a-z, 0-9, '-', '_' and '.', and is not empty",
-            ));
+            return Err(Invalid::new("a metadata name must be one or more of a-z, 0-9, '-', '_' and '.'"));
         }
         if value.chars().any(char::is_control) {
-            return Err(Invalid::new("a metadata value holds a control character"));
+            return Err(Invalid::new("a metadata value contains a control character"));
         }
     }
     Ok(())
@@ -136,7 +134,7 @@ pub fn check_content_type(content_type: &str) -> Result<(), Invalid> {
         return Err(Invalid::new("the content type is longer than 255 bytes"));
     }
     if !content_type.bytes().all(|b| (0x20..0x7f).contains(&b)) {
-        return Err(Invalid::new("the content type holds something other than visible ASCII"));
+        return Err(Invalid::new("the content type must be visible ASCII"));
     }
     Ok(())
 }

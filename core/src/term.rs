@@ -136,7 +136,7 @@ impl FromStr for Version {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        const WHAT: Invalid = Invalid::new("not a version: pass one exactly as it was given to you");
+        const WHAT: Invalid = Invalid::new("not a version: pass one exactly as it was returned");
         // Only the canonical text is accepted, so that equal versions have equal texts.
         let number = |part: Option<&[u8]>, digits: usize| -> Result<u128, Invalid> {
             let part = part.ok_or(WHAT)?;

@@ -21,13 +21,13 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// Apple's systems refuse a longer lifetime, also from a private CA.
 const CERTIFICATE_DAYS: u32 = 825;
 
-/// The arguments of `node init`.
+/// The arguments of `holdfast init`.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Init {
-    /// The folder for the files; made if missing. No file is overwritten
+    /// The folder for the files; created if missing. No file is overwritten
     #[arg(default_value = "holdfast")]
     folder: PathBuf,
-    /// Further names and addresses for the certificate, beside localhost. It comes from a new private CA
+    /// Additional names and addresses for the certificate, besides localhost. A new private CA signs it
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = host)]
     host: Vec<String>,
     /// Serve this public name on port 443, with a certificate from Let's Encrypt, whose terms you thereby accept
@@ -57,7 +57,7 @@ impl Init {
             ("secrets.toml", 0o600, secrets_file(&admin_key)),
             ("admin.key", 0o600, format!("{admin_key}\n")),
         ];
-        let mut config = "# `node serve --help` lists all settings.\n".to_owned()
+        let mut config = "# `holdfast serve --help` lists all settings.\n".to_owned()
             + &setting("data-dir", &path("data"))
             + &setting("secrets-file", &path("secrets.toml"));
         let variables = if let Some(domain) = &self.acme_domain {
@@ -73,8 +73,8 @@ impl Init {
             config += "trusted-proxies = [\"127.0.0.1\"]\n";
             "HOLDFAST_ENDPOINT=http://127.0.0.1:7070".to_owned()
         } else {
-            let [ca, cert, key] =
-                certificates(&self.host).map_err(|error| format!("cannot make a certificate: {error}"))?;
+            let [ca, cert, key] = certificates(&self.host)
+                .map_err(|error| format!("cannot generate a certificate: {error}"))?;
             files.extend([("ca.pem", 0o644, ca), ("cert.pem", 0o644, cert), ("key.pem", 0o600, key)]);
             config += &(setting("tls-cert", &path("cert.pem")) + &setting("tls-key", &path("key.pem")));
             format!("HOLDFAST_ENDPOINT=https://127.0.0.1:7070 HOLDFAST_CA={}", quoted(&path("ca.pem")))
@@ -83,13 +83,15 @@ impl Init {
         write_new(&folder, &files)?;
         let names: Vec<_> = files.iter().map(|(name, ..)| *name).collect();
         println!(
-            "Wrote {} to {}.\nBack secrets.toml up: every node needs the same one.\n",
+            "Wrote {} to {}.\nBack up secrets.toml: every node needs the same one.\n",
             names.join(", "),
             folder.display()
         );
-        println!("Start the node:\n  node serve --config {}\n", quoted(&path("node.toml")));
+        let program = crate::program::name();
+        println!("Start the node:\n  {program} serve --config {}\n", quoted(&path("node.toml")));
         println!(
-            "Then, in another shell:\n  export {variables} HOLDFAST_TOKEN_FILE={}\n  node cluster status",
+            "Then, in another shell:\n  export {variables} HOLDFAST_TOKEN_FILE={}\n  {program} \
+             cluster status",
             quoted(&path("admin.key"))
         );
         Ok(())

@@ -49,10 +49,10 @@ pub fn run_node(settings: &Settings) -> Result<(), String> {
 }
 
 async fn run(settings: &Settings) -> Result<(), String> {
-    let stop = stop_on_signals().map_err(|error| format!("signals cannot be listened to: {error}"))?;
+    let stop = stop_on_signals().map_err(|error| format!("cannot install signal handlers: {error}"))?;
     let folder = settings.data_dir.display();
     let env = real::env(settings.data_dir.clone())
-        .map_err(|error| format!("the data folder {folder} cannot be made: {error}"))?;
+        .map_err(|error| format!("the data folder {folder} cannot be created: {error}"))?;
     real::check_writable(
         &settings.data_dir,
         &["uploads", "wal", crate::store::IDENTITY_FILE, crate::claim::OWN_FILE],
@@ -69,7 +69,7 @@ fn capacity(settings: &Settings) -> Result<u64, String> {
         // A file system has somewhat less than the label of its disk says, and some do not tell how much.
         (Some(capacity), Ok(disk @ 1..)) if capacity > disk.saturating_add(disk / 8) => {
             let refusal = format!(
-                "capacity is {}, and the disk with {folder} has {}: give less, or none for the whole disk",
+                "capacity is {}, but the disk with {folder} has {}: give less, or none for the whole disk",
                 DecimalBytes(capacity),
                 DecimalBytes(disk)
             );
@@ -77,7 +77,7 @@ fn capacity(settings: &Settings) -> Result<u64, String> {
                 return Err(refusal);
             }
             // A file system may shrink, as one of ZFS does when its neighbours grow: what is there must still be served.
-            tracing::warn!("{refusal}. The disk's size counts until then");
+            tracing::warn!("{refusal}. Using the disk's size until then");
             Ok(disk)
         }
         (Some(capacity), _) | (None, Ok(capacity)) => Ok(capacity),
@@ -94,13 +94,14 @@ fn allow_connections() {
     // macOS reports no hard limit, but refuses a soft limit above OPEN_MAX.
     let current = limit.maximum.or(limit.current.map(|current| current.max(10_240)));
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current, ..limit }) {
-        tracing::warn!(%error, "the limit of open files cannot be raised");
+        tracing::warn!(%error, "cannot raise the open file limit");
     }
     let clients = real::RealNet.clients_max();
     if clients < CONNECTIONS_MAX {
         tracing::warn!(
             clients,
-            "so many clients can be connected at a time: raise the hard limit of open files (systemd: LimitNOFILE) for more"
+            "client connections are limited: raise the hard limit of open files (systemd: \
+             LimitNOFILE) for more"
         );
     }
 }
@@ -124,7 +125,7 @@ fn stop_on_signals() -> io::Result<CancellationToken> {
                 _ = interrupt.recv() => {}
             }
             if exit {
-                tracing::warn!("told to stop a second time: ending at once");
+                tracing::warn!("second stop signal: exiting immediately");
                 std::process::exit(1);
             }
             asked.cancel();

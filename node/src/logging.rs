@@ -23,9 +23,7 @@ const REEXPORTED: [(&str, &[&str]); 8] = [
 pub fn start_logging(format: LogFormat, filter: &str) -> Result<(), String> {
     let (directives, unknown) = directives(filter);
     let filter = EnvFilter::try_new(with_reexported(&directives)).map_err(|error| {
-        format!(
-            "the log filter {filter:?} cannot be understood ({error}): write info, or info,node::peer=debug"
-        )
+        format!("the log filter {filter:?} is invalid ({error}): write info, or info,node::peer=debug")
     })?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -38,7 +36,8 @@ pub fn start_logging(format: LogFormat, filter: &str) -> Result<(), String> {
     started.map_err(|error| format!("logging cannot be started: {error}"))?;
     for word in unknown {
         tracing::error!(
-            "log: {word:?} is not a level (off, error, warn, info, debug, trace), so it is taken for a module"
+            "log: {word:?} is not a level (off, error, warn, info, debug, trace), so it is treated \
+             as a module name"
         );
     }
     Ok(())

@@ -62,15 +62,16 @@ pub enum ServeError {
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The layout kept in the data folder cannot be read.
-    #[error("the layout kept in the data folder cannot be read: {0}")]
+    #[error("the layout stored in the data folder cannot be read: {0}")]
     Layout(io::Error),
     /// A setting is refused by the registry's rules.
     #[error("{0}")]
     Registry(Invalid),
     /// The registry and the data folder are of two clusters.
     #[error(
-        "the registry holds another cluster under the name {0:?} than the one that the data folder belongs to: check --etcd and --cluster. \
-         Only a node that is to join that other cluster, and whose objects nobody needs, is started with an empty --data-dir"
+        "the registry holds another cluster named {0:?}, not the one this data folder belongs to: \
+         check --etcd and --cluster. To join that cluster instead, and only if this node's objects \
+         are not needed, start with an empty --data-dir"
     )]
     OtherCluster(String),
     /// Another process holds this node's id, the cluster needs newer software, or a certificate is unusable.
@@ -98,7 +99,7 @@ pub async fn serve(
             return Ok(());
         }
         sometimes!("a node starts again to mend damaged records");
-        tracing::warn!("starting again, to mend damaged records");
+        tracing::warn!("restarting to repair corrupt records");
         lives.mends = true;
     }
     Ok(())
@@ -131,7 +132,7 @@ async fn serve_once(
 ) -> Result<Ended, ServeError> {
     let started_unix_ms = env.ambient.unix_ms();
     if !settings.fsync {
-        tracing::warn!("--no-fsync: a power loss takes acknowledged writes with it. For experiments only");
+        tracing::warn!("--no-fsync: a power failure can lose acknowledged writes. For experiments only");
     }
     let secured = Secured::new(env, settings).map_err(ServeError::Refused)?;
     let peer_env = &secured.peer_env.clone();
@@ -324,7 +325,7 @@ impl Running {
         let (stop_clients, stop_peers) = (CancellationToken::new(), CancellationToken::new());
         let metrics = Metrics::new();
         metrics.register_store(store.clone());
-        let help = "Chunks that came over the network without their hash";
+        let help = "Chunks received without a hash";
         metrics.register(|registry| registry.register("wrong_chunks", help, engine.wrong_chunks()));
         let extra = health::services(engine.readiness(), stop_clients.clone());
         let checked = store.clone();
@@ -404,6 +405,6 @@ async fn close(store: &Store) {
     match timeout(patience, store.close()).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::error!(%error, "the store was not closed cleanly"),
-        Err(_) => tracing::error!("the store takes too long to close: what is in its log is safe"),
+        Err(_) => tracing::error!("closing the store timed out: data in its log is safe"),
     }
 }

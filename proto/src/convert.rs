@@ -135,7 +135,7 @@ impl TryFrom<v1::Record> for Record {
 
 /// A BLAKE3 hash from the wire. Errors when there are not exactly 32 bytes.
 pub fn hash_from_slice(bytes: &[u8]) -> Result<[u8; 32], Invalid> {
-    bytes.try_into().map_err(|_| Invalid::new("a BLAKE3 hash has 32 bytes"))
+    bytes.try_into().map_err(|_| Invalid::new("a BLAKE3 hash must have 32 bytes"))
 }
 
 /// An upload's id on the wire, where empty means that there is none.
@@ -162,7 +162,7 @@ pub fn condition_from_wire(condition: Option<&v1::Condition>) -> Result<Conditio
         Ok(Kind::IfPresent) => Ok(Condition::IfPresent),
         Ok(Kind::IfVersion) => Ok(Condition::IfVersion(condition.version.parse()?)),
         Ok(Kind::Unspecified) | Err(_) => {
-            Err(Invalid::new("unknown condition: this node knows if-absent, if-present and if-version"))
+            Err(Invalid::new("unknown condition: this node supports if-absent, if-present and if-version"))
         }
     }
 }

@@ -177,7 +177,7 @@ export class Batch<T> {
   #read(message: Uint8Array<ArrayBuffer>, envelope: Envelope): Answer<T> {
     const results = this.#kind.read(message, envelope.url);
     if (results.length !== this.#attempts.get(envelope)?.length) {
-      throw new NotAReplyError("the answer to a batch has the wrong number of results");
+      throw new NotAReplyError("the batch response has the wrong number of results");
     }
     return { envelope, results };
   }

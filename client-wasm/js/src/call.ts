@@ -110,7 +110,7 @@ export class Call<T> {
     }
     this.#guard(() => {
       if (this.#client.handle.generation !== this.#generation) {
-        throw errorOf({ code: "internal", message: "the wasm core was started again under this call" });
+        throw errorOf({ code: "internal", message: "the wasm core was restarted during this call" });
       }
       this.#perform(parse<Effect[]>(this.#client.handle.use(tell)));
       this.#client.queue.poll();

@@ -92,7 +92,7 @@ export class CoreHandle {
       resetState();
       memory = currentMemory();
     }
-    const message = "the wasm core failed and was started again: please report this";
+    const message = "the wasm core failed and was restarted: please report this";
     return new InternalError({ code: "internal", message }, { cause });
   }
 }

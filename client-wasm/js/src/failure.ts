@@ -6,7 +6,7 @@ import type { Mutation } from "./mutation.js";
 
 /** What to check when no node answers: a browser does not say why. */
 export const UNREACHABLE_HINT =
-  "Is a node running there? Is the browser online? A page from https:// cannot ask http:// nodes; a public page needs the "
+  "Is a node running there? Is the browser online? A page from https:// cannot call http:// nodes; a public page needs the "
   + "user's permission for nodes in a local network; certificates must be trusted; and browsers hide a proxy's 401 or 413 "
   + "from another origin unless it has CORS headers.";
 

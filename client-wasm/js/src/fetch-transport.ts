@@ -30,7 +30,7 @@ export class FetchTransport implements Transport {
       return { status: response.status, header: (name) => response.headers.get(name), body: bytes };
     } catch (error) {
       signal.throwIfAborted();
-      throw new NoReplyError("no reply came", !(neverConnected(error) || (wasOffline && isOffline(url))), error);
+      throw new NoReplyError("no response", !(neverConnected(error) || (wasOffline && isOffline(url))), error);
     }
   }
 }

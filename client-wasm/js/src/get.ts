@@ -80,7 +80,7 @@ export class Reader {
       const fetched = await throughOutage(this.#client, limits, () => this.#fetch(key, range, known, limits));
       const currentVersion = fetched.got.info.version;
       if (wanted !== "*" && wanted !== currentVersion) {
-        const message = "the object has another version by now: read it from its start";
+        const message = "the object changed: read it again from the start";
         throw errorOf({ code: "condition-failed", message, currentVersion }, { endpoint: fetched.url });
       }
       return this.#response(key, fetched, range, limits, buffers);

@@ -78,7 +78,7 @@ function parseFrames(bytes: Uint8Array<ArrayBuffer>): GrpcReply {
     const begin = at + FRAME_HEADER_BYTES;
     const end = begin <= bytes.byteLength ? begin + view.getUint32(at + 1) : Infinity;
     if (end > bytes.byteLength) {
-      throw new NotAReplyError("the reply was cut off");
+      throw new NotAReplyError("the reply was truncated");
     }
     const flags = view.getUint8(at);
     const content = bytes.subarray(begin, end);
@@ -86,12 +86,12 @@ function parseFrames(bytes: Uint8Array<ArrayBuffer>): GrpcReply {
       return { ...statusOf(trailersOf(content)), body };
     }
     if (flags !== 0 || body !== undefined) {
-      throw new NotAReplyError(flags === 0 ? "more than one message in a reply" : "a frame of unknown kind");
+      throw new NotAReplyError(flags === 0 ? "more than one message in a reply" : "unknown frame type");
     }
     body = content;
     at = end;
   }
-  throw new NotAReplyError("the reply was cut off before its status");
+  throw new NotAReplyError("the reply was truncated before its status");
 }
 
 type Lookup = (name: string) => string | null;

@@ -5,7 +5,7 @@ import { perform, type WorkerReply, type WorkerRequest, type WorkerStart } from 
 
 // The page hears of it as an error of the worker.
 self.onmessageerror = () => {
-  throw new Error("a message to the worker that hashes was lost");
+  throw new Error("a message to the hash worker was lost");
 };
 
 self.onmessage = async ({ data: { module, endpoints } }: MessageEvent<WorkerStart>) => {

@@ -77,7 +77,7 @@ export class Hasher {
     event?.preventDefault();
     this.#create = undefined;
     this.#end();
-    const error = errorOf({ code: "unavailable", message: "the worker that hashes has failed: try again, it goes without" });
+    const error = errorOf({ code: "unavailable", message: "the hash worker failed: retry to hash without it" });
     this.#waiting.forEach(({ reject }) => reject(error));
     this.#waiting.clear();
   }

@@ -52,7 +52,7 @@ export interface LargePut {
 export async function putLarge(large: LargePut, pieces: Pieces): Promise<ObjectInfo> {
   const { client, head, head: { bucket, key }, body } = large;
   if ((pieces.size ?? 0) > OBJECT_BYTES_MAX) {
-    throw errorOf({ code: "too-large", message: "an object has 100 GiB at most", limit: OBJECT_BYTES_MAX });
+    throw errorOf({ code: "too-large", message: "an object can be at most 100 GiB", limit: OBJECT_BYTES_MAX });
   }
   // The cluster's feature level decides how chunks are framed, and whether it can store the put's headers.
   await throughOutage(client, limitsOf(undefined, large.limits.signal), (limits) => client.discovery.ready(limits));
@@ -168,7 +168,7 @@ class LargeUpload {
       throw error;
     });
     if (currentVersion !== undefined && !holds(condition, currentVersion)) {
-      throw errorOf({ code: "condition-failed", message: "the condition does not hold: nothing was sent", currentVersion }, { key: this.#key });
+      throw errorOf({ code: "condition-failed", message: "precondition failed: nothing was sent", currentVersion }, { key: this.#key });
     }
   }
 

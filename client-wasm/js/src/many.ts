@@ -72,6 +72,6 @@ async function settled<T>(call: Promise<T>, { signal }: Limits): Promise<ManyRes
 }
 
 function failed(cause: unknown): ManyResult<never> {
-  const message = "a defect of the client: please report this";
+  const message = "internal client error: please report this";
   return { ok: false, error: cause instanceof StoreError ? cause : errorOf({ code: "internal", message }, { cause }) };
 }

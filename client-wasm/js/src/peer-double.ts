@@ -334,7 +334,7 @@ export class NodeDouble {
         const isSame = (one: Uint8Array | undefined, other: Uint8Array): boolean => one !== undefined && Buffer.compare(one, other) === 0;
         const before = [...this.#cluster.objects.values()].find((object) => isSame(object.upload, upload));
         if (before !== undefined && !isSame(fields.get(7)?.[0] as Uint8Array, before.hash)) {
-          return { status: 3, code: "checksum-mismatch", message: "the bytes that came do not have the hash that was given" };
+          return { status: 3, code: "checksum-mismatch", message: "the uploaded data does not match the given hash" };
         }
         fields.set(15, [body]);
         return this.#put(fields, upload);
@@ -359,7 +359,7 @@ export class NodeDouble {
       const kind = wanted.get(1)?.[0];
       const holds = kind === 1 ? current === undefined : kind === 2 ? current !== undefined : current === text(wanted, 2);
       if (!holds) {
-        return { status: 9, code: "condition-failed", message: "the condition does not hold", currentVersion: current };
+        return { status: 9, code: "condition-failed", message: "precondition failed", currentVersion: current };
       }
     }
     this.#cluster.writes += 1;

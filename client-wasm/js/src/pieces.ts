@@ -47,7 +47,7 @@ export function piecesOf(body: PutBody, key: string, signal?: AbortSignal): Piec
   if (typeof body === "object" && body !== null && Symbol.asyncIterator in body) {
     return ofStream(body[Symbol.asyncIterator](), key, signal);
   }
-  const message = "a body is a Blob (such as a File), an ArrayBuffer, a typed array, a string, or a stream of typed arrays";
+  const message = "the body must be a Blob (such as a File), an ArrayBuffer, a typed array, a string, or a stream of typed arrays";
   throw new InvalidError({ code: "invalid", message }, { key });
 }
 
@@ -140,7 +140,7 @@ function ofStream(parts: AsyncIterator<Uint8Array>, key: string, signal: AbortSi
             break;
           }
           if (!isUint8Array(part.value)) {
-            throw new InvalidError({ code: "invalid", message: "a stream to be stored gives Uint8Arrays" }, { key });
+            throw new InvalidError({ code: "invalid", message: "a body stream must yield Uint8Arrays" }, { key });
           }
           rest = part.value;
         }

@@ -12,7 +12,7 @@ export function text(value: unknown, what: string): string {
   }
   if (/\p{Cs}/u.test(value)) {
     // It would be stored as another text, the same for many.
-    throw new InvalidError({ code: "invalid", message: `${what} holds half of a character: was it cut within an emoji?` });
+    throw new InvalidError({ code: "invalid", message: `${what} contains a lone surrogate: was it cut within an emoji?` });
   }
   return value;
 }

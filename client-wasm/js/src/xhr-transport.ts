@@ -12,7 +12,7 @@ export class XhrTransport implements Transport {
       const xhr = new XMLHttpRequest();
       const abort = (): void => xhr.abort();
       const wasOffline = isOffline(url);
-      const fail = (): void => reject(new NoReplyError("no reply came", !(wasOffline && isOffline(url))));
+      const fail = (): void => reject(new NoReplyError("no response", !(wasOffline && isOffline(url))));
       xhr.open("POST", url);
       xhr.responseType = "arraybuffer";
       for (const [name, value] of Object.entries(headers)) {

@@ -60,7 +60,9 @@ impl FromStr for Pattern {
             return Err(Invalid::new("a prefix has at most 1024 bytes, and no control characters"));
         }
         if text.contains('*') || text.contains("${") {
-            return Err(Invalid::new("a prefix has no * or $: users/{sub}/ covers all keys that start so"));
+            return Err(Invalid::new(
+                "a prefix cannot contain * or $: users/{sub}/ covers all keys below it",
+            ));
         }
         let mut parts = text.split('{');
         let head = parts.next().filter(|head| !head.contains('}')).ok_or(BRACES)?;

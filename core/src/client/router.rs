@@ -162,7 +162,7 @@ impl Router {
             }
         }
         if peers.is_empty() || peers.len() > SEEDS_MAX {
-            return Err(Invalid::new("give 1 to 64 addresses of nodes, such as http://127.0.0.1:7070"));
+            return Err(Invalid::new("give 1 to 64 node addresses, such as http://127.0.0.1:7070"));
         }
         Ok(Self {
             uploads: UploadRate::new(policy.upload_bytes_per_s_first),

@@ -61,7 +61,7 @@ impl Topology {
         placement: &[u8],
     ) -> Result<Self, Invalid> {
         if partitions != u32::from(Partition::COUNT) {
-            return Err(Invalid::new("the cluster has another number of partitions: use a newer client"));
+            return Err(Invalid::new("the cluster has a different partition count: use a newer client"));
         }
         let replication = usize::try_from(replication).unwrap_or(usize::MAX);
         if replication == 0 || replication > REPLICATION_MAX {
@@ -84,7 +84,7 @@ impl Topology {
         let placement: Vec<u16> =
             placement.chunks_exact(2).map(|pair| u16::from_be_bytes([pair[0], pair[1]])).collect();
         if placement.iter().any(|&index| index != NO_NODE && usize::from(index) >= nodes.len()) {
-            return Err(Invalid::new("the topology places a partition on a node that it does not name"));
+            return Err(Invalid::new("the topology places a partition on an unknown node"));
         }
         Ok(Self {
             cluster,
@@ -113,7 +113,9 @@ pub fn check_url(url: &str) -> Result<String, Invalid> {
     match rest {
         _ if trimmed.len() > URL_BYTES_MAX => Err(Invalid::new("the node's address is over 512 bytes")),
         Some(rest) if !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_graphic()) => Ok(trimmed.into()),
-        _ => Err(Invalid::new("a node's address looks like http://10.0.0.1:7070 or https://node.example")),
+        _ => {
+            Err(Invalid::new("a node's address must look like http://10.0.0.1:7070 or https://node.example"))
+        }
     }
 }
 

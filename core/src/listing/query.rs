@@ -37,13 +37,13 @@ impl Query {
             return Err(Invalid::new("the prefix is longer than 1024 bytes: no key can match it"));
         }
         if delimiter.is_some_and(|delimiter| delimiter.len() > KEY_BYTES_MAX) {
-            return Err(Invalid::new("the delimiter is longer than 1024 bytes: no key can hold it"));
+            return Err(Invalid::new("the delimiter is longer than 1024 bytes: no key can contain it"));
         }
         if after.is_some_and(|after| after.len() > KEY_BYTES_MAX) {
             return Err(Invalid::new("the listing's start is longer than 1024 bytes: pass a key"));
         }
         if !(1..=LIST_LIMIT_MAX).contains(&limit) {
-            return Err(Invalid::new("a listing's page holds 1 to 1000 objects and prefixes"));
+            return Err(Invalid::new("the page size must be 1 to 1000"));
         }
         let owned = |text: Option<&str>| text.filter(|text| !text.is_empty()).map(ToString::to_string);
         Ok(Self {
@@ -165,7 +165,7 @@ mod tests {
         assert!(refused(&long, "", "", 1).starts_with("the prefix is longer"));
         assert!(refused("", &long, "", 1).starts_with("the delimiter is longer"));
         assert!(refused("", "", &long, 1).starts_with("the listing's start is longer"));
-        assert!(refused("", "", "", 0).starts_with("a listing's page holds"));
-        assert!(refused("", "", "", 1001).starts_with("a listing's page holds"));
+        assert!(refused("", "", "", 0).starts_with("the page size must be"));
+        assert!(refused("", "", "", 1001).starts_with("the page size must be"));
     }
 }

@@ -49,7 +49,7 @@ impl fmt::Display for PlanError {
                 needed - have
             ),
             Self::NoCapacity { node } => {
-                write!(f, "node {node} has the capacity 0: give it at least 1 byte, or leave it out")
+                write!(f, "node {node} has capacity 0: give it at least 1 byte, or leave it out")
             }
         }
     }

@@ -181,7 +181,7 @@ impl Cluster {
                             // Said once is enough.
                             let _ = self.is_astray.set(());
                         }
-                        tracing::error!(%error, "the registry's layout cannot follow the stored one");
+                        tracing::error!(%error, "the registry's layout is not a valid successor of the stored one");
                         before.layout.clone()
                     }
                 }
@@ -278,7 +278,7 @@ impl Cluster {
     /// Puts a peer's layout in force, if it follows the one that is known here.
     async fn take_layout(self: &Arc<Self>, theirs: v1::KnownLayout) {
         if let Err(error) = self.try_take_layout(theirs).await {
-            tracing::error!(%error, "a peer's layout cannot be taken");
+            tracing::error!(%error, "rejected a peer's layout");
         }
     }
 
@@ -301,7 +301,7 @@ impl Cluster {
             check_successor(&before.layout, &layout)?;
         }
         sometimes!("a node takes its layout from a peer");
-        tracing::info!(version = layout.version, "a peer has told a newer layout");
+        tracing::info!(version = layout.version, "received a newer layout from a peer");
         let mut nodes = BTreeMap::new();
         for (id, entry) in &theirs.nodes {
             nodes.insert(id.parse::<NodeId>()?, NodeEntry::decode(entry)?);
@@ -341,7 +341,8 @@ impl Cluster {
             Ok(()) => self.set_view(view),
             Err(error) => {
                 sometimes!("a layout cannot be kept on the disk");
-                tracing::error!(%error, "the layout could not be kept in the data folder: the one before stays in force until the disk takes it, check its room and health");
+                tracing::error!(%error, "cannot store the layout in the data folder: the previous layout stays in force; \
+                 check the disk's free space and health");
                 return false;
             }
         }
@@ -365,6 +366,6 @@ pub fn is_outdated(held: &Layout, known: &Layout) -> bool {
 pub fn no_layout() -> Error {
     Error::new(
         Code::Unavailable,
-        "the cluster has no layout yet: it is made when enough nodes have registered (--bootstrap-nodes)",
+        "the cluster has no layout yet: it is created when enough nodes have registered (--bootstrap-nodes)",
     )
 }

@@ -53,27 +53,23 @@ struct ClusterGauges {
 
 impl ClusterGauges {
     fn register(&self, registry: &mut Registry) {
-        registry.register("partitions", "Partitions, by how well they are kept", self.partitions.clone());
-        registry.register("nodes", "Nodes, by what is known of them", self.nodes.clone());
-        registry.register("layout_version", "The layout in force", self.layout_version.clone());
+        registry.register("partitions", "Partitions, by health state", self.partitions.clone());
+        registry.register("nodes", "Nodes, by state", self.nodes.clone());
+        registry.register("layout_version", "Current layout version", self.layout_version.clone());
         let connected = self.registry_connected.clone();
-        registry.register("registry_connected", "1 while the registry answers", connected);
+        registry.register("registry_connected", "1 while the registry is reachable", connected);
         let writable = self.registry_writable.clone();
         registry.register(
             "registry_writable",
-            "0 while the registry refuses writes, as over its space quota",
+            "0 while the registry refuses writes, such as when over its space quota",
             writable,
         );
         registry.register("feature_level", "The cluster's feature level", self.feature_level.clone());
         let paused = self.moves_paused.clone();
-        registry.register("moves_paused", "1 while an operator wants nothing to move", paused);
-        registry.register(
-            "repairs",
-            "Records on their way to replicas that lag behind",
-            self.repairs.clone(),
-        );
+        registry.register("moves_paused", "1 while rebalancing is paused", paused);
+        registry.register("repairs", "Repairs of lagging replicas in progress", self.repairs.clone());
         let left = self.moves_left_seconds.clone();
-        registry.register("moves_left_seconds", "How long what moves will take; 0: not known", left);
+        registry.register("moves_left_seconds", "Estimated rebalancing time remaining; 0 if unknown", left);
     }
 
     fn set(&self, status: &v1::StatusResponse) {
@@ -112,10 +108,10 @@ impl Collector for ReportCollector {
         let seconds = |ms: Option<u64>| ms.map(|ms| ms / 1000);
         let gauges = [
             ("held_records", "Records on this node, tombstones included", Some(report.records)),
-            ("held_bytes", "Bytes of their keys, heads and bodies", Some(report.bytes)),
-            ("disk_free_bytes", "Of the disk that the data folder is on", Some(report.free_bytes)),
-            ("census_age_seconds", "Since it compared its copies with others", seconds(report.census_ms_ago)),
-            ("scrub_age_seconds", "Since a scrub has read everything", seconds(report.scrubbed_ms_ago)),
+            ("held_bytes", "Bytes of keys, heads and bodies on this node", Some(report.bytes)),
+            ("disk_free_bytes", "Free space on the data folder's disk", Some(report.free_bytes)),
+            ("census_age_seconds", "Time since the last anti-entropy round", seconds(report.census_ms_ago)),
+            ("scrub_age_seconds", "Time since the last completed scrub", seconds(report.scrubbed_ms_ago)),
             ("scrub_late", "1 while a scrub takes longer than scrub-every-s", Some(report.scrub_late.into())),
         ];
         for (name, help, value) in gauges {
@@ -181,9 +177,13 @@ impl Metrics {
         let (in_flight, connections) = (Gauge::default(), Gauge::default());
         let (bytes_in, bytes_out) = (Counter::default(), Counter::default());
         registry.register("requests", "Requests answered, by method and code", requests.clone());
-        registry.register("request_seconds", "Time from a request's headers to its answer", latency.clone());
-        registry.register("requests_in_flight", "Requests being answered now", in_flight.clone());
-        registry.register("client_connections", "Connections on the client port now", connections.clone());
+        registry.register(
+            "request_seconds",
+            "Request latency, from request headers to response",
+            latency.clone(),
+        );
+        registry.register("requests_in_flight", "Requests in flight", in_flight.clone());
+        registry.register("client_connections", "Open connections on the client port", connections.clone());
         registry.register(
             "object_bytes_in",
             "Bytes of object bodies received from clients",

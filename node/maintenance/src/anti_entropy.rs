@@ -287,7 +287,12 @@ impl AntiEntropy {
         };
         let Copied { complete, pages, is_refused } = self.copier.copy(view, doubtful, ranges).await;
         let ms = began.elapsed().as_millis();
-        tracing::debug!(complete = complete.len(), pages, ms, "keys were compared with other replicas");
+        tracing::debug!(
+            complete = complete.len(),
+            pages,
+            ms,
+            "anti-entropy compared keys with other replicas"
+        );
         rounds.refusals.on_fetched(is_refused);
         rounds.is_stuck = complete.is_empty();
         self.census.lock().confirm(began, &complete.iter().copied().collect());

@@ -86,8 +86,8 @@ impl Bootstrap {
                 Tried::RejoinInVain => {
                     if waits == REJOIN_EVERY.0 {
                         tracing::warn!(
-                            "the registry had lost a layout, and was given another one: one that follows both waits until more nodes tell \
-                         what they know"
+                            "the registry lost a layout and holds a divergent one: waiting for more \
+                             nodes to report theirs before reconciling"
                         );
                     }
                     sleep(REJOIN_EVERY.0).await;
@@ -114,7 +114,8 @@ impl Bootstrap {
                 if nodes.len() < self.bootstrap_nodes {
                     if seen.nodes.len() >= self.bootstrap_nodes {
                         tracing::warn!(
-                            "no first layout yet: nodes are registered at the same address, wait for the old ones to go or check --peer-advertise"
+                            "no first layout yet: nodes are registered at the same address; wait for \
+                             the old registrations to expire or check --peer-advertise"
                         );
                     }
                     return Tried::Nothing;
@@ -145,17 +146,18 @@ impl Bootstrap {
                 sometimes!(why == Why::Emptied, "a node gives an emptied registry its layout back");
                 sometimes!(why == Why::SetBack, "a node gives a restored registry the newer layout back");
                 match why {
-                    Why::First => tracing::info!("the first layout is written to the registry"),
-                    Why::Emptied => tracing::warn!("the registry was emptied: it has the layout back"),
+                    Why::First => tracing::info!("wrote the first layout to the registry"),
+                    Why::Emptied => tracing::warn!("the registry was emptied: layout restored"),
                     Why::SetBack => {
                         tracing::warn!(
-                            "the registry was restored from an older copy: it has the layout back"
+                            "the registry was restored from an older backup: newer layout written back"
                         );
                     }
                     Why::Forked => {
                         tracing::warn!(
-                            "the registry had lost a layout, and was given another one: it has one that follows both. A drain, a pause or a \
-                             number of copies that was set in the lost one is to be set again"
+                            "the registry lost a layout and held a divergent one: both are now \
+                             reconciled. Repeat any drain, pause or replication change made in the \
+                             lost layout"
                         );
                     }
                 }
@@ -165,7 +167,7 @@ impl Bootstrap {
                 sometimes!(why == Why::First, "two nodes make the first layout at the same time");
             }
             Err(error) => {
-                tracing::warn!(%error, "the layout could not be written to the registry; trying again");
+                tracing::warn!(%error, "cannot write the layout to the registry; retrying");
             }
         }
         if why == Why::Forked { Tried::Rejoin } else { Tried::Write }

@@ -136,7 +136,7 @@ impl Controller {
                 Err(error) => {
                     if presence.complaint != error.to_string() {
                         presence.complaint = error.to_string();
-                        tracing::warn!(%error, "the layout cannot follow the nodes that are there");
+                        tracing::warn!(%error, "cannot plan a layout for the current nodes");
                     }
                     next = served(&next);
                 }
@@ -166,15 +166,11 @@ impl Controller {
         let (moving, queued) = (next.moves() - next.queued.len(), next.queued.len());
         match self.cluster.registry.replace_layout(revision, &next).await {
             Ok(LayoutWrite::Done(_)) => {
-                tracing::info!(
-                    version = next.version,
-                    moving,
-                    queued,
-                    "a new layout is written to the registry"
-                );
+                tracing::info!(version = next.version, moving, queued, "wrote a new layout to the registry");
                 if next.replication == 1 && next.nodes.len() > 1 {
                     tracing::warn!(
-                        "each object has one copy, and is lost with its disk: `node cluster apply --replication 3`"
+                        "each object has one replica and is lost if its disk fails: run `holdfast \
+                         cluster apply --replication 3`"
                     );
                 }
                 return Some(next.version);

@@ -96,7 +96,7 @@ impl GarbageCollector {
         }
         sometimes!(purged > 0, "the tombstones of keys that were deleted long ago go");
         if purged > 0 {
-            tracing::info!(keys = purged, "the tombstones of keys that were deleted long ago have gone");
+            tracing::info!(keys = purged, "garbage-collected expired tombstones");
         }
     }
 

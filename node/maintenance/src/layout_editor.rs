@@ -35,7 +35,7 @@ impl LayoutEditor {
         let (layout, revision) = held.ok_or_else(no_layout)?;
         if change.layout_version != 0 && change.layout_version != layout.version {
             return Err(Invalid::owned(format!(
-                "this was planned for layout {}, and layout {} is in force now: look at it, and plan again",
+                "this was planned for layout {}, but the current layout is {}: review it and plan again",
                 change.layout_version, layout.version
             ))
             .into());
@@ -61,8 +61,8 @@ impl LayoutEditor {
             else {
                 return Err(Error::new(
                     Code::Unavailable,
-                    "too few nodes answer, or one knows a newer layout than the registry has: this change was not made. \
-                     Try again in a moment, or start more nodes",
+                    "too few nodes respond, or one has a newer layout than the registry: this change \
+                     was not made. Retry shortly, or start more nodes",
                 ));
             };
             next = left;
@@ -73,7 +73,7 @@ impl LayoutEditor {
                 LayoutWrite::Conflict(_) => {
                     return Err(Error::new(
                         Code::Unavailable,
-                        "somebody else changed the layout at the same moment, and this change was not made: try again",
+                        "the layout was changed concurrently, so this change was not made: try again",
                     ));
                 }
             }
@@ -114,13 +114,13 @@ impl LayoutEditor {
         let next = match next_layout_sparing(layout, &nodes, replication, &full, is_there) {
             Err(PlanError::TooFewNodes { needed, have }) if !change.drain.is_empty() => {
                 return Err(Invalid::owned(format!(
-                    "after this drain {have} nodes would be left for {needed} copies of every object: start {} more \
-                     first{}",
+                    "after this drain {have} nodes would be left for {needed} replicas of every \
+                     object: start {} more first{}",
                     needed - have,
                     if have == 0 {
                         String::new()
                     } else {
-                        format!(", or `node cluster apply --replication {have}`")
+                        format!(", or `holdfast cluster apply --replication {have}`")
                     }
                 )));
             }
@@ -146,7 +146,7 @@ impl LayoutEditor {
     ) -> Result<(Layout, Loss), Invalid> {
         let is_all = change.drain.is_empty() && change.undrain.is_empty() && change.replication == 0;
         if !is_all || change.paused.is_some() {
-            return Err(Invalid::new("tell which nodes are lost first, and change the layout after that"));
+            return Err(Invalid::new("declare the lost nodes first, then change the layout"));
         }
         let seen = self.cluster.registry.view().borrow().clone();
         for id in lost {
@@ -158,8 +158,9 @@ impl LayoutEditor {
                 || self.cluster.peers.links.is_healthy(*id)
             {
                 return Err(Invalid::owned(format!(
-                    "node {id} is not lost, it is there, or was a moment ago. If its disk works, `node cluster drain` \
-                     moves away what it holds; else stop it, and try again when `node cluster status` says `down`"
+                    "node {id} is not lost: it is up, or was a moment ago. If its disk works, use \
+                     `holdfast cluster drain`; otherwise stop it and retry when `holdfast cluster \
+                     status` shows `down`"
                 )));
             }
         }
@@ -171,7 +172,8 @@ impl LayoutEditor {
         };
         if let Some(silent) = layout.nodes.keys().find(is_silent) {
             return Err(Invalid::owned(format!(
-                "node {silent} does not answer either, and may have what the others lack: start it, or name it too"
+                "node {silent} is also unreachable and may have data that the others lack: start it, \
+                 or declare it lost too"
             )));
         }
         let known = Layout { nodes: with_registered(layout, &seen), ..layout.clone() };
@@ -204,15 +206,15 @@ fn crowded(replication: u8, before: Crowding, after: Crowding) -> String {
         more => format!("start nodes in {more} more"),
     };
     format!(
-        "{replication} copies would lie in {zones} zone{}, so that the loss of one takes {} copies: {instead}, choose \
-         fewer copies, or add --share-zones",
+        "{replication} replicas would be in {zones} zone{}, so a zone failure loses {} replicas: \
+         {instead}, choose fewer replicas, or add --share-zones",
         if zones == 1 { "" } else { "s" },
         after.most_in_a_zone
     )
 }
 
 fn no_such_node(id: NodeId) -> Invalid {
-    Invalid::owned(format!("the cluster has no node {id}: `node cluster status` shows its nodes"))
+    Invalid::owned(format!("the cluster has no node {id}: `holdfast cluster status` shows its nodes"))
 }
 
 /// What a layout has move, for people.
@@ -278,13 +280,10 @@ mod tests {
     fn a_refusal_asks_for_no_more_zones_than_there_were() {
         let crowding = |zones_lacking, most_in_a_zone| Crowding { zones_lacking, most_in_a_zone };
         let said = crowded(5, crowding(2, 2), crowding(2, 3));
-        assert!(
-            said.contains("3 zones, so that the loss of one takes 3 copies: start a node in one"),
-            "{said}"
-        );
+        assert!(said.contains("3 zones, so a zone failure loses 3 replicas: start a node in one"), "{said}");
         let said = crowded(5, crowding(2, 2), crowding(3, 3));
         assert!(
-            said.contains("2 zones, so that the loss of one takes 3 copies: start nodes in 1 more"),
+            said.contains("2 zones, so a zone failure loses 3 replicas: start nodes in 1 more"),
             "{said}"
         );
     }

@@ -42,7 +42,7 @@ impl LeaderBalancer {
                 self.proposer.leaderships.notify_one();
             }
             if !due.is_empty() {
-                tracing::debug!(partitions = due.len(), "taking leaderships");
+                tracing::debug!(partitions = due.len(), "taking over partition leadership");
                 self.proposer.campaign(due);
                 pause = BALANCE_EVERY;
             }

@@ -29,13 +29,13 @@ pub(crate) fn refuse_zones(
     replication: u8,
 ) -> Option<String> {
     let told = |(id, asked): (NodeId, Member)| {
-        format!("node {id} has left zone {} for {}", layout.nodes[&id].zone, asked.zone)
+        format!("node {id} changed from zone {} to {}", layout.nodes[&id].zone, asked.zone)
     };
     let refused: Vec<_> = keep_zones_apart(layout, nodes, replication).into_iter().map(told).collect();
     (!refused.is_empty()).then(|| {
         format!(
-            "{}, so that more of the {replication} copies would share a zone. The layout keeps the old zones: start \
-             it with its zone as it was, or `node cluster apply --share-zones`",
+            "{}, so more of the {replication} replicas would share a zone. The layout keeps the old \
+             zones: restart it with its previous zone, or run `holdfast cluster apply --share-zones`",
             refused.join(", ")
         )
     })

@@ -171,7 +171,7 @@ impl Rebalancer {
             after = reached;
         }
         sometimes!(keys > 0, "a node gives up what it keeps of partitions that have moved away");
-        tracing::info!(keys, "given up: their partitions have moved to other nodes");
+        tracing::info!(keys, "removed records of partitions that moved to other nodes");
         left.iter().all(|partition| free.contains(*partition))
     }
 
@@ -227,7 +227,7 @@ impl Rebalancer {
                 partitions = held.len(),
                 compared = copied,
                 ms = began.elapsed().as_millis(),
-                "this node holds everything of partitions that move here"
+                "rebalancing: finished copying incoming partitions"
             );
         }
         let config = |partition: Partition| view.layout.partition(partition).config;

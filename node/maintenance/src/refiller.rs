@@ -105,7 +105,11 @@ impl Refiller {
             enough(sources, view.layout.partition(*partition).replicas.len())
         });
         if !given_up.is_empty() {
-            tracing::warn!(partitions = given_up.len(), "what nobody else can tell is given up");
+            tracing::warn!(
+                partitions = given_up.len(),
+                "possible data loss: too few replicas to recover corrupt records; continuing because of \
+             --accept-loss"
+            );
             self.store.refilled(&given_up.into_iter().collect()).await;
         } else if is_all {
             self.store.make_room_for_lost().await;
@@ -124,7 +128,7 @@ impl Refiller {
         for (node, partitions) in &asked {
             for gap in lost.gaps() {
                 if !self.refill_gap(*node, partitions, gap, &mut missed).await {
-                    tracing::info!(%node, "it does not tell all that it has of what is lost here: asked again");
+                    tracing::info!(%node, "a replica's listing of the records to repair is incomplete; retrying");
                     missed.extend(partitions.iter());
                     // Others may be there to be asked next time.
                     progress.sources.retain(|partition, _| !partitions.contains(*partition));
@@ -150,7 +154,7 @@ impl Refiller {
         let whole = self.without_moved(view, whole, progress).await;
         if !whole.is_empty() {
             sometimes!("everything that damage has taken from a replica is back");
-            tracing::info!(partitions = whole.iter().count(), "what damage had taken is back");
+            tracing::info!(partitions = whole.iter().count(), "corrupt records repaired");
             self.store.refilled(&whole).await;
         }
         is_in_vain
@@ -220,7 +224,7 @@ impl Refiller {
         if !cannot.is_empty() && !std::mem::replace(&mut progress.is_told, true) {
             tracing::warn!(
                 partitions = cannot.len(),
-                "what damage has taken comes back when enough other replicas can be asked"
+                "repair of corrupt records is waiting for enough reachable replicas"
             );
         }
         // Who has lost its own promise gives none. So it is asked first who does, for a term that deposes nobody.

@@ -97,7 +97,10 @@ impl Status {
     /// What `Cluster.Scrub` answers. Errors: a request without an id; and until there is a layout.
     pub async fn scrub(&self, request: u64) -> Result<v1::ScrubResponse, Error> {
         if request == 0 {
-            return Err(Error::new(Code::Invalid, "a scrub needs an id: draw one at random, and keep it"));
+            return Err(Error::new(
+                Code::Invalid,
+                "a scrub needs an id: choose a random one and reuse it when polling",
+            ));
         }
         let ((), told) = join(self.cluster.peers.ask_silent(), self.reporter.ask_scrubs(request)).await;
         self.scrub_now(&told).ok_or_else(no_layout)

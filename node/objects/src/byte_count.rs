@@ -14,7 +14,7 @@ impl FromStr for ByteCount {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is no number of bytes: write 500000000, 500M or 466Mi");
+        let wrong = || format!("{text:?} is not a number of bytes: write 500000000, 500M or 466Mi");
         let text = text.trim();
         let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
         let (number, unit) = text.split_at(digits);
@@ -48,7 +48,7 @@ impl<'de> Deserialize<'de> for ByteCount {
             type Value = ByteCount;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a number of bytes, or a text such as \"500G\"")
+                f.write_str("a number of bytes, or a string such as \"500G\"")
             }
 
             fn visit_i64<E: de::Error>(self, value: i64) -> Result<ByteCount, E> {

@@ -45,7 +45,7 @@ impl CopyObject {
         let to = ObjectName::new(&request.bucket, &request.key)?;
         let from = ObjectName::new(&request.bucket, &request.from_key)?;
         if from == to {
-            return Err(Invalid::new("the copy needs another key than the object that it is made of").into());
+            return Err(Invalid::new("the source and destination keys must differ").into());
         }
         Ok(Self {
             from,
@@ -95,7 +95,7 @@ impl Copier {
         {
             Err(error) if !matches!(error.code, Code::ConditionFailed(_)) => {
                 let (from, to) = (copy.from.key.as_str(), copy.to.key.as_str());
-                let message = format!("{to} is there, but {from} may be, too: {}", error.message);
+                let message = format!("{to} was written, but {from} may still exist: {}", error.message);
                 Err(Error::owned(Code::OutcomeUnknown, message))
             }
             _ => Ok(record),
@@ -177,7 +177,7 @@ impl Copier {
     async fn source(&self, copy: &CopyObject, deadline: Instant) -> Result<Record, Error> {
         let record = self.writer.backend.get(copy.from.clone(), deadline).await?;
         if copy.from_version.is_some_and(|version| version != record.version) {
-            let message = "the object to be copied has been written to since: it has another version";
+            let message = "the object to be copied has changed: its version does not match";
             return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
         }
         Ok(record)
@@ -207,7 +207,7 @@ impl Copier {
         deadline: Instant,
     ) -> Result<UploadId, Error> {
         let copied = timeout_at(deadline, self.copy_chunks(body, &copy.to, upload, deadline)).await;
-        match copied.unwrap_or_else(|_| Err(not_yet("it takes longer"))) {
+        match copied.unwrap_or_else(|_| Err(not_yet("timed out"))) {
             Ok(()) => Ok(upload),
             Err(error) => {
                 self.give_up_after(copy, upload, &error).await;
@@ -265,7 +265,7 @@ impl Copier {
 }
 
 fn not_yet(why: &str) -> Error {
-    Error::owned(Code::Unavailable, format!("not all is copied yet, ask again and it goes on: {why}"))
+    Error::owned(Code::Unavailable, format!("copy incomplete; retry to resume: {why}"))
 }
 
 /// The same object once more.

@@ -30,7 +30,8 @@ pub fn encode_page_token(bucket: &str, prefix: &str, delimiter: &str, after: &st
 pub fn decode_page_token(bucket: &str, prefix: &str, delimiter: &str, token: &str) -> Result<String, Error> {
     const REFUSED: Error = Error::new(
         Code::Invalid,
-        "not a page token of this bucket, prefix and delimiter: pass one exactly as it was given, or none to start over",
+        "not a page token of this bucket, prefix and delimiter: pass one exactly as it was returned, \
+         or none to start over",
     );
     if token.len() > PAGE_TOKEN_BYTES_MAX {
         return Err(REFUSED);

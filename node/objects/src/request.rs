@@ -102,7 +102,7 @@ pub fn new_upload(Head { content_type, metadata, headers }: Head, uploaded: Uplo
 
 /// The refusal of an object over the limit.
 pub fn object_too_large() -> Error {
-    Error::new(Code::TooLarge(OBJECT_BYTES_MAX), "an object has 100 GiB at most")
+    Error::new(Code::TooLarge(OBJECT_BYTES_MAX), "an object can be at most 100 GiB")
 }
 
 /// The refusal of a body over the limit.
@@ -129,7 +129,7 @@ pub fn check_hash(body: &[u8], expected: Option<&[u8]>) -> Result<[u8; 32], Erro
 pub(crate) fn damaged_body() -> Error {
     Error::new(
         Code::ChecksumMismatch,
-        "the body does not have the BLAKE3 that came with it: it was damaged on the way, send it again",
+        "the body does not match its BLAKE3: it was corrupted in transit, send it again",
     )
 }
 
@@ -140,7 +140,7 @@ pub fn op_id(bytes: &[u8]) -> Result<Option<OpId>, Error> {
     }
     let op = OpId::from_slice(bytes)?;
     if op.unix_ms() > OpId::UNIX_MS_MAX {
-        return Err(Invalid::new("the op id is not a UUIDv7: its time lies after the year 2200").into());
+        return Err(Invalid::new("the op id is not a UUIDv7: its timestamp is after the year 2200").into());
     }
     Ok(Some(op))
 }
@@ -168,7 +168,10 @@ pub fn list_query(
 ) -> Result<Query, Error> {
     let bucket = BucketName::new(bucket)?;
     if prefix.chars().chain(delimiter.chars()).any(char::is_control) {
-        return Err(Invalid::new("the prefix or the delimiter holds a control character: no key does").into());
+        return Err(Invalid::new(
+            "the prefix or the delimiter contains a control character, which no key can",
+        )
+        .into());
     }
     let after = match page_token {
         "" => None,

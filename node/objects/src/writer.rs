@@ -121,7 +121,8 @@ impl Writer {
         let record = self.backend.head(name.clone(), deadline).await;
         record.ok().filter(|record| record.version == version).ok_or(Error::new(
             Code::OutcomeUnknown,
-            "it was written, but cannot be shown: it has been replaced or deleted since, or its nodes do not answer",
+            "the write succeeded, but the object cannot be returned: it has since been replaced or \
+             deleted, or its replicas are unreachable",
         ))
     }
 
@@ -174,7 +175,7 @@ impl Writer {
             return Ok(());
         }
         // A copy has two keys.
-        let message = format!("the condition on {} does not hold: nothing was stored", name.key.as_str());
+        let message = format!("precondition failed on {}: nothing was stored", name.key.as_str());
         Err(Error::owned(Code::ConditionFailed(current), message).with_tombstone(tombstone))
     }
 

@@ -105,7 +105,9 @@ impl Acceptor {
                 sometimes!("a replica cannot accept a record because it lacks the bytes");
                 let error = this.blobs.judged(error);
                 tracing::debug!(name = %body.name, %error, "a record waits for its bytes");
-                return on_done(Err(StoreError::NotWhole("its bytes are not here yet")));
+                return on_done(Err(StoreError::NotWhole(
+                    "this replica does not have the object's data yet",
+                )));
             }
             let answer = this.store.apply(op).await;
             // A newer one may have taken its place before it came.
@@ -314,7 +316,7 @@ fn store_error(error: StoreError) -> Reply {
 }
 
 fn unexpected() -> Reply {
-    Reply::Error((&Error::new(Code::Internal, "the store answered something else than was asked")).into())
+    Reply::Error((&Error::new(Code::Internal, "unexpected response type from the store")).into())
 }
 
 fn purge_of(asked: v1::Purge) -> Result<(Partition, Purge, Tombstones), Invalid> {
@@ -322,7 +324,7 @@ fn purge_of(asked: v1::Purge) -> Result<(Partition, Purge, Tombstones), Invalid>
     let term = asked.term.ok_or(Invalid::new("a purge without a term"))?.try_into()?;
     let tombstones = asked.tombstones.into_iter().map(|tombstone| {
         let name = name_of(&tombstone.key).filter(|name| name.partition() == partition);
-        let name = name.ok_or(Invalid::new("a purge of what is no key of its partition"))?;
+        let name = name.ok_or(Invalid::new("a purge of a key that is invalid or outside its partition"))?;
         let ballot = tombstone.ballot.ok_or(Invalid::new("a tombstone without a ballot"))?;
         Ok((name, ballot.try_into()?))
     });

@@ -39,7 +39,7 @@ impl CopyReader {
             sometimes!("a node cannot read its own copy of a key");
             // What is lost was told once.
             if error != StoreError::Lost {
-                tracing::error!(%name, %error, "own copy cannot be read");
+                tracing::error!(%name, %error, "cannot read the local replica");
             }
         })
     }

@@ -211,7 +211,7 @@ pub(crate) fn result(
         }
         (Operation::Resolve { .. }, Some(WireResult::Get(get))) => get_result(name, with_body, get),
         (Operation::Renew, Some(WireResult::Renewed(_))) => Ok(Done::Renewed),
-        _ => Err(Error::new(Code::Internal, "a peer answered something else than was asked")),
+        _ => Err(Error::new(Code::Internal, "unexpected response type from a peer")),
     }
 }
 

@@ -68,7 +68,8 @@ impl Lister {
             if Instant::now() + RETRY_PAUSE >= deadline {
                 return Err(Error::new(
                     Code::Unavailable,
-                    "too few nodes answered to list every key: check the nodes with `node cluster status`",
+                    "too few nodes answered to list every key: check the nodes with `holdfast \
+                     cluster status`",
                 ));
             }
             sleep(RETRY_PAUSE).await;
@@ -206,9 +207,8 @@ impl Lister {
         if node == self.cluster.me {
             let this = self.clone();
             self.store.aside(move |_| {
-                let page = this
-                    .list_here(&list)
-                    .map_err(|error| tracing::warn!(%error, "own keys cannot be listed"));
+                let page =
+                    this.list_here(&list).map_err(|error| tracing::warn!(%error, "cannot list local keys"));
                 // The receiver lives as long as the listing.
                 drop(sender.send(Event::Page(node, page)));
             });

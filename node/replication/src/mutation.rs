@@ -99,8 +99,9 @@ impl OutcomeAnswer {
             Self::Fenced => Err(refusal),
             Self::Unknown => {
                 let why = refusal.message;
-                let message =
-                    format!("{why}; an earlier attempt may have taken effect: the key has forgotten");
+                let message = format!(
+                    "{why}; an earlier attempt may have taken effect: the key's history no longer covers it"
+                );
                 Err(Error::owned(Code::OutcomeUnknown, message))
             }
         }

@@ -86,7 +86,8 @@ impl QuorumReader {
                     if Instant::now() + RETRY_PAUSE >= deadline {
                         return Err(Error::new(
                             Code::Unavailable,
-                            "no majority of the key's replicas answered in time: check the nodes with `node cluster status`",
+                            "no quorum of the key's replicas answered in time: check the nodes with \
+                             `holdfast cluster status`",
                         ));
                     }
                     sometimes!("a read waits until enough replicas answer");
@@ -112,7 +113,7 @@ impl QuorumReader {
             .await?
         {
             Done::Record(record) => Ok(record),
-            _ => Err(Error::new(Code::Internal, "the leader answered something else")),
+            _ => Err(Error::new(Code::Internal, "unexpected response type from the leader")),
         };
         let head = ask(true).await?;
         if head_only || head.is_whole() {
@@ -277,7 +278,7 @@ impl QuorumReader {
                 };
                 match forward::result(name, &operation, reply) {
                     Ok(Done::Record(record)) => return Ok(record),
-                    Ok(_) => return Err(Error::new(Code::Internal, "a peer answered something else")),
+                    Ok(_) => return Err(Error::new(Code::Internal, "unexpected response type from a peer")),
                     Err(error) if error.code.retryable() => last = error,
                     Err(error) => return Err(error),
                 }

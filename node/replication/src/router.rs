@@ -194,7 +194,7 @@ impl Router {
                             avoid.push(node);
                             Err(outcome_unknown())
                         }
-                        Ok(Ok(_)) => Err(Error::new(Code::Internal, "a peer answered something else")),
+                        Ok(Ok(_)) => Err(Error::new(Code::Internal, "unexpected response type from a peer")),
                         silent @ (Ok(Err(_)) | Err(_)) => {
                             sometimes!(
                                 silent.is_err(),
@@ -262,7 +262,8 @@ impl Router {
         } else {
             Error::new(
                 Code::Unavailable,
-                "no majority of the key's replicas answered in time: check the nodes with `node cluster status`",
+                "no quorum of the key's replicas answered in time: check the nodes with `holdfast \
+                 cluster status`",
             )
         })
     }
@@ -411,14 +412,14 @@ impl Router {
                 self.cluster.note_term(name.partition(), highest);
                 Err(Error::new(Code::Unavailable, "another node took over"))
             }
-            Answer::Unavailable => Err(Error::new(Code::Unavailable, "no majority of replicas answered")),
+            Answer::Unavailable => Err(Error::new(Code::Unavailable, "no quorum of replicas answered")),
             Answer::Crowded => Err(Error::new(Code::Timeout, CROWDED)),
             Answer::OutcomeUnknown => Err(outcome_unknown()),
         }
     }
 }
 
-const CROWDED: &str = "too many others wait for the same key: wait and try again";
+const CROWDED: &str = "too many operations are queued on this key: retry later";
 
 fn attempt(again: bool) -> Attempt {
     if again { Attempt::Again } else { Attempt::Only }
@@ -426,11 +427,13 @@ fn attempt(again: bool) -> Attempt {
 
 fn refused(code: Code) -> Error {
     let message = match &code {
-        Code::ConditionFailed(Some(_)) => "the key has another version now: read it and decide again",
-        Code::ConditionFailed(None) => "the key has no object now: read it and decide again",
-        Code::StaleOpId(_) => "the op id is older than what the key remembers: take a fresh one",
-        Code::Fenced => "the operation was fenced and never took effect: start it anew with a fresh op id",
-        _ => "too many operations are waiting on this key or partition: wait and try again",
+        Code::ConditionFailed(Some(_)) => {
+            "precondition failed: the key has a different version; read it before retrying"
+        }
+        Code::ConditionFailed(None) => "precondition failed: the object does not exist",
+        Code::StaleOpId(_) => "the op id is older than the key's history: use a new one",
+        Code::Fenced => "the operation was fenced and never took effect: retry with a new op id",
+        _ => "too many operations are queued on this key or partition: retry later",
     };
     Error::new(code, message)
 }
@@ -438,10 +441,10 @@ fn refused(code: Code) -> Error {
 fn outcome_unknown() -> Error {
     Error::new(
         Code::OutcomeUnknown,
-        "it may or may not have happened: ask Outcome with the same op id, or try again with it",
+        "it may or may not have happened: call Outcome or retry, with the same op id",
     )
 }
 
 fn unexpected() -> Error {
-    Error::new(Code::Internal, "the leader answered something else than was asked")
+    Error::new(Code::Internal, "unexpected response type from the leader")
 }

@@ -22,7 +22,7 @@ const WATCH_EVERY: Duration = Duration::from_secs(1);
 /// A node that takes longer to say how it does is asked again.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Show the nodes and how the partitions are, as the answering node sees them.
+/// Show node and partition health, as seen by the responding node.
 #[derive(Args, Clone, Debug)]
 pub struct ShowStatus {
     #[command(flatten)]
@@ -30,15 +30,15 @@ pub struct ShowStatus {
     /// Print JSON
     #[arg(long)]
     json: bool,
-    /// Go on looking, once a second
+    /// Refresh every second
     #[arg(long, conflicts_with = "json")]
     watch: bool,
 }
 
-/// Wait until enough nodes are there and every partition is whole.
+/// Wait until enough nodes are up and every partition is healthy.
 #[derive(Args, Clone, Debug)]
 pub struct Wait {
-    /// Addresses of nodes, separated by commas
+    /// Node addresses, separated by commas
     #[arg(
         long,
         env = "HOLDFAST_ENDPOINT",
@@ -114,9 +114,9 @@ impl Wait {
             status.nodes.iter().filter(|node| node.registered && node.member && is_up(status, node)).count();
         let partitions = status.partitions;
         if ready < self.nodes {
-            Some(format!("{ready} of {} nodes are there", self.nodes))
+            Some(format!("{ready} of {} nodes are up", self.nodes))
         } else if partitions.total == 0 || partitions.whole < partitions.total {
-            Some(format!("{} of {} partitions are whole", partitions.whole, partitions.total))
+            Some(format!("{} of {} partitions are healthy", partitions.whole, partitions.total))
         } else {
             None
         }
@@ -163,16 +163,15 @@ fn status_text(status: &ClusterStatus) -> String {
     }
     let counts = status.partitions;
     let mut text = format!(
-        "{}cluster {}, layout {}, copies of each object: {}, registry {}\n\
-         {} partitions: {} whole, {} degraded, {} unavailable; {} {}{}\n\
-         {}\n\
-         under way on the node that answers: {} requests, {} repairs\n",
+        "{}cluster {}, layout {}, replication factor {}, registry {}\n{} partitions: {} healthy, {} \
+         degraded, {} unavailable; {} {}{}\n{}\nin flight on the responding node: {} requests, {} \
+         repairs\n",
         status.access_warning.as_ref().map(|warning| format!("WARNING: {warning}\n")).unwrap_or_default(),
         status.cluster,
         status.layout_version,
         status.replication,
         match &status.registry_alarm {
-            _ if !status.registry_connected => "not reached".to_owned(),
+            _ if !status.registry_connected => "unreachable".to_owned(),
             Some(alarm) => format!("read-only\nwarning: {alarm}"),
             None => "connected".to_owned(),
         },
@@ -181,7 +180,7 @@ fn status_text(status: &ClusterStatus) -> String {
         counts.degraded,
         counts.unavailable,
         counts.moving,
-        if status.paused { "wait for `node cluster resume` to move" } else { "are moving" },
+        if status.paused { "are paused until `holdfast cluster resume`" } else { "are moving" },
         progress_text(status),
         census_text(status),
         status.operations,
@@ -196,7 +195,7 @@ fn status_text(status: &ClusterStatus) -> String {
 
 fn zone_text(node: &NodeStatus) -> Option<String> {
     Some(format!(
-        "the layout has node {} in zone {}, not {}: `node cluster plan` says why, or what would move",
+        "the layout has node {} in zone {}, not {}: `holdfast cluster plan` says why, or what would move",
         node.node_id,
         node.layout_zone.as_ref()?,
         node.zone
@@ -209,7 +208,7 @@ fn progress_text(status: &ClusterStatus) -> String {
         return String::new();
     }
     let left = duration_text(Duration::from_millis(status.moves_left_ms));
-    format!(", {} have arrived: about {left} left", status.moved)
+    format!(", {} done: about {left} left", status.moved)
 }
 
 /// How old the oldest look is that "whole" rests on.
@@ -218,10 +217,10 @@ fn census_text(status: &ClusterStatus) -> String {
     let ages: Option<Vec<u64>> = holders.map(|report| report.census_ms_ago).collect();
     match ages.and_then(|ages| ages.into_iter().max()) {
         Some(ms) => format!(
-            "last census: each node that answers has compared its copies within {}",
+            "anti-entropy: every responding node completed a round within {}",
             duration_text(Duration::from_millis(ms.max(1)))
         ),
-        None => "last census: not every node has compared its copies yet".to_owned(),
+        None => "anti-entropy: not every node has completed a round yet".to_owned(),
     }
 }
 
@@ -242,7 +241,7 @@ fn state_text(status: &ClusterStatus, node: &NodeStatus) -> &'static str {
         (true, false, true) => "up, not registered",
         (true, _, false) => "up, not in the layout",
         (false, false, true) if node.leaving == "drained" && node.replica_of == 0 => "drained and stopped",
-        (false, true, _) => "not reached",
+        (false, true, _) => "unreachable",
         (false, false, _) => "down",
     }
 }

@@ -13,16 +13,16 @@ use super::target::{Scope, Target};
 pub struct Cp {
     #[command(flatten)]
     connection: Connection,
-    /// Which object
+    /// The source object
     #[arg(value_name = "BUCKET/KEY")]
     from: Target,
-    /// Where to, in the same bucket. After a final slash it keeps its name, as in a folder
+    /// The destination, in the same bucket. With a trailing slash the object keeps its name
     #[arg(value_name = "BUCKET/NEW-KEY")]
     to: Scope,
-    /// Only if there is no object under the new key yet
+    /// Only if the destination does not exist
     #[arg(long, conflicts_with = "if_version")]
     if_absent: bool,
-    /// Only if the object under the new key still has this version
+    /// Only if the destination still has this version
     #[arg(long, value_name = "VERSION")]
     if_version: Option<Version>,
     /// Print JSON
@@ -36,7 +36,7 @@ impl Cp {
         let Self { connection, from, to, .. } = self;
         let to = &to.destination_of(from)?;
         if from.bucket() != to.bucket() {
-            let message = "both keys must be in one bucket: from one to another, get the object and put it";
+            let message = "both keys must be in one bucket: to copy between buckets, use get and put";
             return Err(Failure::usage(message.to_owned()));
         }
         let condition = match self.if_version {
@@ -56,7 +56,7 @@ impl Cp {
             let target = if is_of_old { from } else { to };
             if moves && *error.code() == Code::OutcomeUnknown {
                 return Failure::of(target, &error)
-                    .with("Both keys may be there now: look, and run it again");
+                    .with("Both keys may exist now: check, and run the command again");
             }
             Failure::of_mutation(target, connection, &error)
         };

@@ -11,7 +11,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::print;
 use crate::cli::target::Scope;
 
-/// `node explain`.
+/// `holdfast explain`.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Explain {
     /// read, list, create, replace or delete

@@ -66,8 +66,11 @@ impl Failure {
         let failure = Self::of(target, error);
         match error.op_id() {
             Some(op_id) if failure.exit_code == UNKNOWN => {
+                let program = crate::program::name();
                 let (flags, name) = (connection.as_flags(), quoted(&target.to_string()));
-                Self::unknown(format!("{failure}\nTo settle it, run: node outcome {flags} {name} {op_id}"))
+                Self::unknown(format!(
+                    "{failure}\nTo resolve it, run: {program} outcome {flags} {name} {op_id}"
+                ))
             }
             _ => failure,
         }
@@ -95,9 +98,9 @@ impl From<&Error> for Failure {
         };
         let message = match error.code() {
             Code::ConditionFailed(Some(version)) => {
-                format!("the condition does not hold: its version is {version}")
+                format!("precondition failed: its version is {version}")
             }
-            Code::ConditionFailed(None) => "the condition does not hold: there is no such object".to_owned(),
+            Code::ConditionFailed(None) => "precondition failed: there is no such object".to_owned(),
             Code::NotFound => "no such object".to_owned(),
             _ => error.to_string(),
         };

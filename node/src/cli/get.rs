@@ -32,16 +32,16 @@ const SWEPT_BYTES_MIN: u64 = 64 << 20;
 pub struct Get {
     #[command(flatten)]
     connection: Connection,
-    /// Which object; with --recursive, what keys must start with
+    /// The object; with --recursive, a key prefix
     #[arg(value_name = "BUCKET/KEY")]
     target: String,
-    /// Where to; '-' is standard output; a folder gets a file named after the key
+    /// The destination; '-' is standard output; a folder gets a file named after the key
     #[arg(default_value = "-")]
     file: String,
     /// All objects below BUCKET/PREFIX, into a folder
     #[arg(short, long, conflicts_with = "range")]
     recursive: bool,
-    /// Go on with what an earlier try with --resume has brought
+    /// Resume a download that was started with --resume
     #[arg(long, conflicts_with = "range")]
     resume: bool,
     /// Only these bytes: FIRST-LAST, FIRST- or -COUNT (the last ones), as in HTTP
@@ -78,7 +78,7 @@ impl Get {
             return work.await;
         }
         let listen = |kind| {
-            signal(kind).map_err(|error| Failure::failed(format!("signals cannot be listened to: {error}")))
+            signal(kind).map_err(|error| Failure::failed(format!("cannot install signal handlers: {error}")))
         };
         let (mut interrupt, mut terminate) =
             (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
@@ -88,7 +88,7 @@ impl Get {
             _ = terminate.recv() => SignalKind::terminate(),
         };
         let failure = Failure::failed(
-            "interrupted; with --resume, what has come of a file is kept for the next try".to_owned(),
+            "interrupted; with --resume, partial downloads are kept for the next attempt".to_owned(),
         );
         eprintln!("{failure}");
         // By the signal itself: only then a shell ends the loop that this command is in.
@@ -195,7 +195,7 @@ impl Get {
         let scope: Scope = self.target.parse()?;
         if self.file == "-" {
             return Err(Failure::usage(
-                "give a folder: many objects do not go to standard output".to_owned(),
+                "give a folder: multiple objects cannot be written to standard output".to_owned(),
             ));
         }
         let options = ListOptions { prefix: scope.prefix.clone(), ..ListOptions::default() };
@@ -288,8 +288,8 @@ fn number(file: &fs::Metadata) -> (u64, u64) {
 
 fn same_name(target: &Target, path: &Path) -> Failure {
     Failure::failed(format!(
-        "{target}: {} is another object's file on this disk, which does not tell their names apart: get it by itself, \
-         under another name",
+        "{target}: {} is another object's file, because this file system treats their names as \
+         equal: get it separately, under another name",
         path.display()
     ))
 }
@@ -328,7 +328,7 @@ fn finish_part(file: &fs::File, path: &Path, info: &ObjectInfo) -> io::Result<()
 fn path_in(path: &Path, target: &Target) -> Result<PathBuf, Failure> {
     if path.as_os_str().as_encoded_bytes().ends_with(b"/") {
         create_dir_durably(path)
-            .map_err(|error| Failure::file("make the folder", &path.display().to_string(), &error))?;
+            .map_err(|error| Failure::file("create the folder", &path.display().to_string(), &error))?;
     }
     if !path.is_dir() {
         return Ok(path.to_owned());

@@ -21,15 +21,15 @@ pub enum IssuerCommand {
     /// List the issuers
     #[command(alias = "ls")]
     List(Listed),
-    /// Remove an issuer, which ends its users' tokens and signed URLs
+    /// Remove an issuer, which invalidates its users' tokens and signed URLs
     #[command(alias = "rm")]
     Delete(Named),
 }
 
-/// `node issuer set`.
+/// `holdfast issuer set`.
 #[derive(Args, Clone, Debug)]
 pub struct SetIssuer {
-    /// What rules call it; a rule that names no issuer means `default`
+    /// The name used in rules; a rule that names no issuer means `default`
     #[arg(default_value = DEFAULT_ISSUER)]
     name: String,
     /// Exactly the tokens' `iss` claim
@@ -38,7 +38,7 @@ pub struct SetIssuer {
     /// Must be among the tokens' `aud` claim
     #[arg(long)]
     audience: String,
-    /// Where its JWK set is
+    /// The URL of its JWK set
     #[arg(long, value_name = "URL", group = "keys")]
     jwks_url: Option<String>,
     /// Your app's public key: PEM, or a JWK set

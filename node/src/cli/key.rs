@@ -14,7 +14,7 @@ use crate::cli::output::{print, print_rows, time_text};
 /// The commands on access keys.
 #[derive(Subcommand, Clone, Debug)]
 pub enum KeyCommand {
-    /// Create an access key, and print its token this once
+    /// Create an access key and print its token, which is shown only once
     Create {
         #[command(flatten)]
         key: Named,

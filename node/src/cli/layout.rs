@@ -18,18 +18,18 @@ use super::output::{duration_text, print, print_json};
 const IN_FORCE_WITHIN: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Have the layout follow the nodes that are there: new ones take part at once.
+/// Rebalance over the current nodes: new nodes join immediately.
 #[derive(Args, Clone, Debug)]
 pub struct Apply {
     #[command(flatten)]
     connection: Connection,
-    /// Copies of every object from now on
-    #[arg(long, value_name = "COPIES", value_parser = clap::value_parser!(u8).range(1..))]
+    /// The new replication factor
+    #[arg(long, value_name = "REPLICAS", value_parser = clap::value_parser!(u8).range(1..))]
     replication: Option<u8>,
-    /// The layout that was planned for: nothing happens when there is another one by now
+    /// Apply only if the layout still has this version
     #[arg(long, value_name = "VERSION")]
     layout: Option<u64>,
-    /// Also where more copies would share a zone than before
+    /// Allow more replicas to share a zone than before
     #[arg(long)]
     share_zones: bool,
     /// Print JSON
@@ -37,21 +37,21 @@ pub struct Apply {
     json: bool,
 }
 
-/// Have nodes give away all that they hold, or not any more.
+/// Drain nodes, or cancel a drain.
 #[derive(Args, Clone, Debug)]
 pub struct Drain {
     #[command(flatten)]
     connection: Connection,
-    /// Ids of nodes, or their beginnings
+    /// Node ids, or unique prefixes of them
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
     /// Only show what would move
     #[arg(long)]
     dry_run: bool,
-    /// The layout that was planned for: nothing happens when there is another one by now
+    /// Apply only if the layout still has this version
     #[arg(long, value_name = "VERSION")]
     layout: Option<u64>,
-    /// Also where more copies would share a zone than before
+    /// Allow more replicas to share a zone than before
     #[arg(long)]
     share_zones: bool,
     /// Print JSON
@@ -64,10 +64,10 @@ pub struct Drain {
 pub struct Lost {
     #[command(flatten)]
     connection: Connection,
-    /// Ids of nodes, or their beginnings
+    /// Node ids, or unique prefixes of them
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
-    /// Do it; else only what would be missing is shown
+    /// Accept the data loss; without this flag, only show what would be lost
     #[arg(long)]
     accept_loss: bool,
     /// Print JSON
@@ -75,7 +75,7 @@ pub struct Lost {
     json: bool,
 }
 
-/// Have nothing move, or everything again.
+/// Pause or resume rebalancing.
 #[derive(Args, Clone, Debug)]
 pub struct Pause {
     #[command(flatten)]
@@ -94,8 +94,10 @@ impl Pause {
         }
         let moving = plan.moving;
         let text = match paused {
-            true => format!("nothing moves until `node cluster resume`: {moving} partitions wait for it\n"),
-            false => format!("{moving} partitions move; `node cluster status` shows how far it is\n"),
+            true => format!(
+                "rebalancing is paused until `holdfast cluster resume`: {moving} partitions are waiting\n"
+            ),
+            false => format!("{moving} partitions are moving; `holdfast cluster status` shows progress\n"),
         };
         print(text.as_bytes())
     }
@@ -133,26 +135,29 @@ impl Lost {
 
     fn text(&self, plan: &LayoutPlan) -> String {
         let mut text = match (plan.outdated, plan.gone) {
-            (0, 0) => "nothing is missing: the other nodes have most copies of everything\n".to_owned(),
+            (0, 0) => "no data is lost: the other nodes have a quorum of every partition\n".to_owned(),
             (0, _) => String::new(),
             (outdated, _) => format!(
-                "{outdated} partitions have too few copies left to tell whether the last writes and deletes are among them\n"
+                "{outdated} partitions have lost their quorum: recent writes and deletes may be missing\n"
             ),
         };
         if plan.gone > 0 {
             text += &format!(
-                "{} partitions have no copy left: their objects are gone, but for those that were being copied just then\n",
+                "{} partitions have no replica left: their objects are lost, except those already \
+                 copied by rebalancing\n",
                 plan.gone
             );
         }
         if self.accept_loss {
-            text += "what is left is copied as soon as enough nodes are there, unless moves are paused: `node cluster \
-                     status` shows how far it is. Never start the lost nodes with their old disks again\n";
+            text += "the remaining data is re-replicated once enough nodes are up, unless rebalancing is \
+             paused: `holdfast cluster status` shows progress. Never start the lost nodes with their \
+             old disks again\n";
         } else {
             let nodes = self.nodes.join(" ");
+            let program = crate::program::name();
             writeln!(
                 text,
-                "nothing has changed yet. To go on like this: node cluster lost {nodes} --accept-loss"
+                "nothing has changed yet. To proceed: {program} cluster lost {nodes} --accept-loss"
             )
             .expect("writing to a String cannot fail");
         }
@@ -168,10 +173,10 @@ async fn named(client: &Client, beginnings: &[String]) -> Result<Vec<NodeId>, Fa
         match (fitting.next(), fitting.next()) {
             (Some(id), None) => Ok(*id),
             (None, _) => Err(Failure::usage(format!(
-                "no node's id begins with {beginning}: `node cluster status` shows them"
+                "no node id begins with {beginning}: `holdfast cluster status` lists them"
             ))),
             (Some(_), Some(_)) => {
-                Err(Failure::usage(format!("several nodes' ids begin with {beginning}: give more of it")))
+                Err(Failure::usage(format!("several node ids begin with {beginning}: give a longer prefix")))
             }
         }
     };
@@ -199,7 +204,7 @@ async fn show(client: &Client, change: &LayoutChange, json: bool) -> Result<(), 
 fn plan_text(plan: &LayoutPlan, change: &LayoutChange) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
-    table.set_header(["NODE", "PARTITIONS NOW", "THEN"]);
+    table.set_header(["NODE", "PARTITIONS NOW", "AFTER"]);
     for node in &plan.nodes {
         let number = |count: u32| Cell::new(count).set_alignment(CellAlignment::Right);
         table.add_row([Cell::new(node.node_id), number(node.holds), number(node.will_hold)]);
@@ -208,11 +213,12 @@ fn plan_text(plan: &LayoutPlan, change: &LayoutChange) -> String {
     let mut text = match (plan.moving, change.dry_run) {
         (0, _) => format!("layout {version}: nothing moves\n"),
         (moving, true) => format!(
-            "layout {version}: {moving} partitions would move, {} copies of them would be made\n",
+            "layout {version}: {moving} partitions would move, {} replicas would be created\n",
             plan.copies
         ),
         (moving, false) => format!(
-            "layout {version}: {moving} partitions are to move, {} copies of them to be made; `node cluster status` shows how far it is\n",
+            "layout {version}: {moving} partitions will move, {} replicas will be created; `holdfast \
+             cluster status` shows progress\n",
             plan.copies
         ),
     };
@@ -228,8 +234,9 @@ fn plan_text(plan: &LayoutPlan, change: &LayoutChange) -> String {
             ([], nodes, _) => format!("undrain {}", ids(nodes)),
             (nodes, ..) => format!("drain {}", ids(nodes)),
         };
+        let program = crate::program::name();
         let zones = if change.share_zones { " --share-zones" } else { "" };
-        writeln!(text, "to have it so: node cluster {command}{zones} --layout {version}")
+        writeln!(text, "to apply: {program} cluster {command}{zones} --layout {version}")
             .expect("writing to a String cannot fail");
     }
     text
@@ -244,10 +251,10 @@ fn cost_text(plan: &LayoutPlan) -> String {
     let mut text =
         format!("{} in {} records to be copied: about {idle}", BinaryBytes(plan.bytes), plan.records);
     if busy != idle {
-        text += &format!(", up to {busy} where it gives way to clients");
+        text += &format!(", up to {busy} under client load");
     }
     if plan.copies_unmeasured > 0 {
-        text += &format!("; and {} copies of which no replica tells the size", plan.copies_unmeasured);
+        text += &format!("; plus {} replicas of unknown size", plan.copies_unmeasured);
     }
     text + "\n"
 }

@@ -21,7 +21,7 @@ pub(super) fn local<'a>(
     all: &[ObjectInfo],
 ) -> Result<Local<'a>, Failure> {
     let target = scope.target(&info.key)?;
-    let unnamed = || Failure::usage(format!("{target}: no file can have this name, get it by itself"));
+    let unnamed = || Failure::usage(format!("{target}: not a valid file name, get it separately"));
     if let (Some(key), 0) = (info.key.strip_suffix('/'), info.size) {
         let path = if info.key == scope.prefix { Some(Path::new("")) } else { below(scope, key) };
         return path.map(Local::Folder).ok_or_else(unnamed);
@@ -30,7 +30,8 @@ pub(super) fn local<'a>(
     let next = all.get(all.partition_point(|other| other.key < folder));
     if let Some(inside) = next.filter(|other| other.key.starts_with(&folder)) {
         return Err(Failure::failed(format!(
-            "{target} clashes with {}, which needs a folder of that name: get it by itself, under another name",
+            "{target} clashes with {}, which needs a folder of that name: get it separately, under \
+             another name",
             scope.target(&inside.key)?
         )));
     }

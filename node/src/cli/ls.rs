@@ -17,10 +17,10 @@ use super::target::Scope;
 pub struct Ls {
     #[command(flatten)]
     connection: Connection,
-    /// The bucket, and what keys must start with
+    /// The bucket and an optional key prefix
     #[arg(value_name = "BUCKET[/PREFIX]")]
     scope: Scope,
-    /// All keys, nothing rolled up
+    /// List all keys, without grouping by prefix
     #[arg(short, long)]
     recursive: bool,
     /// Print JSON: one line for each entry

@@ -38,56 +38,56 @@ pub(crate) use output::quoted;
 
 /// Shown below each command's help.
 const EXIT_CODES: &str = "Exit codes:
-  0  done
-  1  failed, and did not happen; but mv may have copied, and --recursive have done some of the files
-  2  wrong usage, or a request that breaks a rule
+  0  success
+  1  failed with no effect, except that mv may have copied and --recursive may have processed some files
+  2  usage error or invalid request
   3  no such object
-  4  the condition does not hold
+  4  precondition failed
   5  outcome unknown: it may or may not have happened; the op id and what to run are printed
-  6  denied: no valid token, or no right to it";
+  6  denied: no valid token, or no permission";
 /// The largest token, key, certificate or rules file.
 const TEXT_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// What a client can do with a cluster.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClientCommand {
-    /// Store a file as an object, or a folder of them
+    /// Upload a file or a folder
     ///
-    /// Prints its version and its BLAKE3, which is what `b3sum` prints of the file.
+    /// Prints the object's version and BLAKE3 hash, which matches the output of `b3sum`.
     #[command(after_help = EXIT_CODES)]
     Put(put::Put),
-    /// Fetch an object into a file, or to standard output
+    /// Download an object to a file or standard output
     ///
-    /// With --recursive all below a prefix. A file appears whole and verified, or not at all.
+    /// With --recursive, downloads all objects below a prefix. Files are verified and written atomically.
     #[command(after_help = EXIT_CODES)]
     Get(get::Get),
     /// List a bucket
     ///
-    /// Size, time and key of each object. Keys below a slash are rolled up, as folders are.
+    /// Prints each object's size, time and key. Keys are grouped at slashes, like folders.
     #[command(after_help = EXIT_CODES)]
     Ls(ls::Ls),
     /// Delete an object, or with --recursive all below a prefix
     ///
-    /// That there is none is no failure, unless --must-exist is given.
+    /// A missing object is not an error unless --must-exist is given.
     #[command(after_help = EXIT_CODES)]
     Rm(rm::Rm),
     /// Copy an object to another key of its bucket
     ///
-    /// On the nodes: its bytes do not come here.
+    /// The copy is server-side: no data is downloaded.
     #[command(after_help = EXIT_CODES)]
     Cp(cp::Cp),
-    /// Give an object another key
+    /// Rename an object
     #[command(after_help = EXIT_CODES)]
     Mv(cp::Cp),
-    /// Show what is known of an object, and which nodes keep it
+    /// Show an object's metadata and replicas
     #[command(after_help = EXIT_CODES)]
     Stat(stat::Stat),
-    /// Settle what became of a put or rm whose outcome is unknown
+    /// Resolve a put or rm whose outcome is unknown
     ///
-    /// It took effect, or from now on it never will.
+    /// Either it took effect, or it is fenced so that it never will.
     #[command(after_help = EXIT_CODES)]
     Outcome(outcome::Settle),
-    /// How the cluster does
+    /// Inspect and manage the cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Create, list, configure and delete buckets
@@ -99,7 +99,7 @@ pub enum ClientCommand {
     /// Set the identity providers whose tokens users sign in with
     #[command(subcommand)]
     Issuer(issuer::IssuerCommand),
-    /// Say why a request would be allowed or denied
+    /// Explain why a request would be allowed or denied
     #[command(after_help = EXIT_CODES)]
     Explain(explain::Explain),
     /// Print a signed URL for one object
@@ -110,41 +110,42 @@ pub enum ClientCommand {
 /// What can be asked of the cluster as a whole.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClusterCommand {
-    /// Show the nodes and how the partitions are
+    /// Show node and partition health
     #[command(after_help = EXIT_CODES)]
     Status(cluster::ShowStatus),
-    /// Wait until the nodes are there and every partition is whole
+    /// Wait until the nodes are up and every partition is healthy
     ///
     /// Fails when that takes longer than --timeout.
     #[command(after_help = EXIT_CODES)]
     Wait(cluster::Wait),
-    /// Have every node read all that it holds now, and wait until all is found right or is mended
+    /// Verify all stored data now, and wait until any corruption is repaired
     ///
-    /// `status` knows only of damage that somebody has met. This looks, and takes up to half of each disk's time for it.
+    /// `status` reports only corruption that was already detected. A scrub reads everything, using up to half
+    /// of each disk's time.
     #[command(after_help = EXIT_CODES)]
     Scrub(scrub::Scrub),
-    /// Show what would move if the layout followed the nodes that are there
+    /// Show what rebalancing over the current nodes would move
     #[command(after_help = EXIT_CODES)]
     Plan(layout::Apply),
-    /// Have the layout follow the nodes that are there, now
+    /// Start rebalancing over the current nodes
     #[command(after_help = EXIT_CODES)]
     Apply(layout::Apply),
-    /// Have nodes give away all that they hold, so that they can be stopped for good
+    /// Move all data off nodes so that they can be removed
     #[command(after_help = EXIT_CODES)]
     Drain(layout::Drain),
-    /// Have drained nodes take part again
+    /// Return drained nodes to service
     #[command(after_help = EXIT_CODES)]
     Undrain(layout::Drain),
-    /// Go on without nodes whose disks are gone for good, and without what only they had
+    /// Declare nodes permanently lost, giving up data that only they had
     ///
-    /// Where they had most copies of something, reads and writes fail until then: the others cannot know what was written
-    /// last. Never start such a node with its old disk again.
+    /// Until then, reads and writes fail on partitions that lost their quorum, because the other replicas may
+    /// lack the latest writes. Never start a lost node with its old disk again.
     #[command(after_help = EXIT_CODES)]
     Lost(layout::Lost),
-    /// Have nothing move until `resume`: partitions stay where they are, and keep what was copied
+    /// Pause rebalancing until `resume`; data already copied is kept
     #[command(after_help = EXIT_CODES)]
     Pause(layout::Pause),
-    /// Have partitions move again
+    /// Resume rebalancing
     #[command(after_help = EXIT_CODES)]
     Resume(layout::Pause),
 }
@@ -152,7 +153,7 @@ pub enum ClusterCommand {
 /// Which cluster, and how long.
 #[derive(Args, Clone, Debug)]
 struct Connection {
-    /// Addresses of nodes, separated by commas. One is enough; more help while that one is down
+    /// Node addresses, separated by commas. One is enough; more allow failover
     #[arg(
         long,
         env = "HOLDFAST_ENDPOINT",
@@ -165,8 +166,8 @@ struct Connection {
     /// Contact only these addresses, not those that the nodes advertise
     #[arg(long, env = "HOLDFAST_ENDPOINTS_ONLY", value_parser = clap::builder::BoolishValueParser::new())]
     endpoints_only: bool,
-    /// How long it may take, such as 10s or 500ms. Over 1 MiB it is for each step, which has a minute at least, and
-    /// five minutes for each MiB that is sent [default: until nothing has moved for 10s; 5m for uploads from 128 KiB]
+    /// Timeout, such as 10s or 500ms. Above 1 MiB it applies to each step, with a minimum of one minute, or
+    /// five minutes per MiB sent [default: 10s without progress; 5m for uploads from 128 KiB]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
     #[command(flatten)]

@@ -14,7 +14,7 @@ use super::target::Target;
 pub struct Settle {
     #[command(flatten)]
     connection: Connection,
-    /// The object that it was about
+    /// The object of the put or rm
     #[arg(value_name = "BUCKET/KEY")]
     target: Target,
     /// The op id that was printed
@@ -43,7 +43,7 @@ impl Settle {
             ),
             Outcome::Unknown => {
                 return Err(Failure::unknown(
-                    "unknown: it was so long ago that the object's history cannot tell".to_owned(),
+                    "unknown: the operation is older than the object's history".to_owned(),
                 ));
             }
         };

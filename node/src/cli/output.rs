@@ -23,7 +23,7 @@ pub(super) fn print(bytes: &[u8]) -> Result<(), Failure> {
 /// would do it again.
 pub(super) fn report(text: &str) {
     if let Err(failure) = print(text.as_bytes()) {
-        eprintln!("warning: it was done, but {failure}");
+        eprintln!("warning: the operation succeeded, but {failure}");
     }
 }
 

@@ -74,8 +74,9 @@ pub(super) fn sum_up(files: usize, failures: Vec<Failure>) -> Result<(), Failure
     failures.iter().skip(1).for_each(|failure| eprintln!("error: {failure}"));
     match failures.into_iter().next() {
         None => Ok(()),
-        Some(first) => Err(first
-            .with(&format!("{failed} of {files} files failed; see to that, and run it again with --resume"))),
+        Some(first) => Err(first.with(&format!(
+            "{failed} of {files} files failed; fix the cause and run it again with --resume"
+        ))),
     }
 }
 

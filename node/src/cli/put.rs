@@ -27,23 +27,22 @@ use node_objects::media_type;
 pub struct Put {
     #[command(flatten)]
     connection: Connection,
-    /// Where to: the key is everything after the first slash, taken as it is typed
+    /// The destination: the key is everything after the first slash, taken literally
     #[arg(value_name = "BUCKET/KEY")]
     target: String,
-    /// What; '-' is standard input
+    /// The file to upload; '-' is standard input
     #[arg(default_value = "-")]
     file: String,
     /// All files below this folder: each becomes an object under BUCKET/PREFIX
     #[arg(short, long, value_name = "FOLDER", conflicts_with_all = ["file", "op_id", "if_version"])]
     recursive: Option<PathBuf>,
-    /// Skip the files of a folder that are stored already. A file that was sent in part goes on where it was, with this
-    /// or without
+    /// Skip a folder's files that are already stored. Partial uploads resume with or without this flag
     #[arg(long)]
     resume: bool,
     /// Media type; guessed from the name of the file, or else of the key
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
-    /// A name and value of your own; may be given several times
+    /// Custom metadata; may be given several times
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_meta)]
     meta: Vec<(String, String)>,
     /// A header to serve it with: Cache-Control, Content-Disposition, Content-Encoding, Content-Language or Expires; may
@@ -56,7 +55,7 @@ pub struct Put {
     /// Only if the object still has this version
     #[arg(long, value_name = "VERSION")]
     if_version: Option<Version>,
-    /// Repeat a put whose outcome is unknown, under its op id: it takes effect at most once
+    /// Retry a put whose outcome is unknown, with its op id: it takes effect at most once
     #[arg(long, value_name = "ID")]
     op_id: Option<OpId>,
     /// Print JSON
@@ -110,7 +109,7 @@ impl Put {
         }
         if meta.len() > OBJECT_BYTES_MAX {
             return Err(Failure::usage(format!(
-                "{} is too large: an object has 100 GiB at most",
+                "{} is too large: an object can be at most 100 GiB",
                 path.display()
             )));
         }
@@ -208,7 +207,7 @@ fn files_below(
     let there = std::fs::metadata(folder);
     if !there.map_err(|error| Failure::file("read", &folder.display().to_string(), &error))?.is_dir() {
         return Err(Failure::usage(format!(
-            "{} is no folder: give it without --recursive",
+            "{} is not a folder: give it without --recursive",
             folder.display()
         )));
     }
@@ -229,7 +228,7 @@ fn file_at(entry: DirEntry, folder: &Path, scope: &Scope) -> Result<Option<(Path
     let meta = std::fs::metadata(entry.path()).map_err(|error| Failure::file("read", &shown, &error))?;
     if entry.path_is_symlink() && meta.is_dir() && entry.depth() > 0 {
         return Err(Failure::usage(format!(
-            "{shown} is a link to another folder, which is not followed: put that folder by itself"
+            "{shown} is a link to another folder, which is not followed: put that folder separately"
         )));
     }
     if !meta.is_file() || is_part(entry.file_name()) {

@@ -18,7 +18,7 @@ const DELETES_PARALLEL: usize = 32;
 pub struct Rm {
     #[command(flatten)]
     connection: Connection,
-    /// Which object; with --recursive, which folder
+    /// The object; with --recursive, a folder
     #[arg(value_name = "BUCKET/KEY")]
     target: String,
     /// All objects below BUCKET/PREFIX/; a missing final slash is added. Prints each key
@@ -33,7 +33,7 @@ pub struct Rm {
     /// Exit with 4 when there is no such object
     #[arg(long)]
     must_exist: bool,
-    /// Repeat an rm whose outcome is unknown, under its op id: it takes effect at most once
+    /// Retry an rm whose outcome is unknown, with its op id: it takes effect at most once
     #[arg(long, value_name = "ID")]
     op_id: Option<OpId>,
     /// Print JSON

@@ -14,10 +14,10 @@ use super::output::{duration_text, print};
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// Have every node read all that it holds, and wait until all is found right or is mended.
+/// Verify all stored data, and wait until any corruption is repaired.
 #[derive(Args, Clone, Debug)]
 pub struct Scrub {
-    /// Addresses of nodes, separated by commas
+    /// Node addresses, separated by commas
     #[arg(
         long,
         env = "HOLDFAST_ENDPOINT",
@@ -28,10 +28,10 @@ pub struct Scrub {
     endpoint: Vec<String>,
     #[command(flatten)]
     credentials: Credentials,
-    /// How long to wait, such as 30m. The nodes go on after that
+    /// How long to wait, such as 30m. The scrub continues after the timeout
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = humantime::parse_duration)]
     timeout: Duration,
-    /// Go on waiting for the scrub of this number, instead of having the nodes begin anew
+    /// Keep waiting for the scrub with this id instead of starting a new one
     #[arg(long, value_name = "NUMBER")]
     resume: Option<u64>,
 }
@@ -55,25 +55,27 @@ impl Scrub {
         print(format!("{}\n", table(&status)).as_bytes())?;
         let took = duration_text(began.elapsed());
         if status.is_sound {
-            return print(format!("every copy was read and is right now, after {took}\n").as_bytes());
+            return print(format!("every replica was verified and is intact, after {took}\n").as_bytes());
         }
         let (why, id) = (why_not(&status), scrub.id());
-        Err(Failure::failed(format!("no verdict after {took}: {why}\nTo go on waiting, add: --resume {id}")))
+        Err(Failure::failed(format!(
+            "scrub incomplete after {took}: {why}\nTo keep waiting, add: --resume {id}"
+        )))
     }
 }
 
 fn table(status: &ScrubStatus) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
-    table.set_header(["NODE", "ADDRESS", "SCRUB", "DAMAGE FOUND SINCE ITS START"]);
+    table.set_header(["NODE", "ADDRESS", "SCRUB", "CORRUPTION SINCE START"]);
     for node in &status.nodes {
         let stage = match node.stage {
             ScrubStage::Unknown => "no answer".to_owned(),
             ScrubStage::Checkpointing => "checkpointing its log".to_owned(),
             ScrubStage::Reading(percent) => format!("reading, {percent} %"),
-            ScrubStage::Repairing => "damaged, not mended yet".to_owned(),
-            ScrubStage::Comparing => "comparing with the others".to_owned(),
-            ScrubStage::Sound => "sound".to_owned(),
+            ScrubStage::Repairing => "corrupt, not repaired yet".to_owned(),
+            ScrubStage::Comparing => "running anti-entropy".to_owned(),
+            ScrubStage::Sound => "healthy".to_owned(),
         };
         let found = node.damage_found.map_or_else(|| "?".to_owned(), |count| count.to_string());
         table.add_row([node.node_id.to_string(), node.client_url.clone(), stage, found]);
@@ -84,12 +86,12 @@ fn table(status: &ScrubStatus) -> String {
 fn why_not(status: &ScrubStatus) -> String {
     let any = |stage| status.nodes.iter().any(|node| node.stage == stage);
     if any(ScrubStage::Unknown) {
-        "a node does not answer, or its version is too old for this. See `node cluster status`".to_owned()
+        "a node does not answer, or its version is too old for this. See `holdfast cluster status`".to_owned()
     } else if any(ScrubStage::Repairing) {
-        "damage is not mended. The log of that node says what it is".to_owned()
+        "corruption is not repaired yet. See that node's log".to_owned()
     } else if status.nodes.iter().all(|node| node.stage == ScrubStage::Sound) {
-        format!("{} partitions are not whole. See `node cluster status`", status.not_whole)
+        format!("{} partitions are not healthy. See `holdfast cluster status`", status.not_whole)
     } else {
-        "it takes longer. A node whose disk is full does not get beyond its checkpoint".to_owned()
+        "it is still running. A node with a full disk cannot finish its checkpoint".to_owned()
     }
 }

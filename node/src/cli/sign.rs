@@ -10,7 +10,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::print;
 use crate::cli::target::Target;
 
-/// `node sign`.
+/// `holdfast sign`.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Sign {
     /// The object
@@ -19,7 +19,7 @@ pub struct Sign {
     /// What the URL allows: read, create, replace, delete
     #[arg(long, value_delimiter = ',', default_value = "read")]
     verbs: Vec<Verb>,
-    /// How long it works, at most 7d
+    /// How long the URL is valid, at most 7d
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
     expires_in: Duration,
     /// The largest upload, such as 10Mi

@@ -15,7 +15,7 @@ use super::target::Target;
 pub struct Stat {
     #[command(flatten)]
     connection: Connection,
-    /// Which object
+    /// The source object
     #[arg(value_name = "BUCKET/KEY")]
     target: Target,
     /// Print JSON

@@ -31,7 +31,7 @@ impl FromStr for Target {
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let (bucket, key) = text
             .split_once('/')
-            .ok_or(Invalid::new("first comes the object as bucket/key, such as photos/2026/cat.jpg"))?;
+            .ok_or(Invalid::new("expected the object first, as bucket/key, such as photos/2026/cat.jpg"))?;
         ObjectName::new(bucket, key).map(Self)
     }
 }

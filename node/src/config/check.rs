@@ -140,7 +140,7 @@ impl Settings {
         let replication = input.replication.unwrap_or(if alone { 1 } else { 3 });
         if alone && replication != 1 {
             return Err(wrong(
-                "a node on its own keeps one copy: give --etcd or --registry-dir for --replication",
+                "a standalone node keeps one replica: give --etcd or --registry-dir for --replication",
             ));
         }
         if !(1..=REPLICATION_MAX).contains(&replication) {
@@ -149,7 +149,8 @@ impl Settings {
         let bootstrap_nodes = input.bootstrap_nodes.unwrap_or(u16::from(replication));
         if bootstrap_nodes < u16::from(replication) {
             return Err(wrong(format!(
-                "bootstrap-nodes is {bootstrap_nodes}: {replication} copies need at least {replication} nodes"
+                "bootstrap-nodes is {bootstrap_nodes}: {replication} replicas need at least \
+                 {replication} nodes"
             )));
         }
         let lease_ttl_s = in_range("lease-ttl-s", input.lease_ttl_s, 10, LEASE_TTL_S_MIN..=LEASE_TTL_S_MAX)?;
@@ -182,9 +183,7 @@ impl Settings {
         }
         let copy_rate = input.copy_rate.map(|count| count.0);
         if copy_rate.is_some_and(|rate| rate < COPY_RATE_MIN) {
-            return Err(wrong(
-                "copy-rate is below 64Ki: what is missing here would not come in a useful time",
-            ));
+            return Err(wrong("copy-rate is below 64Ki: repair and rebalancing would be too slow"));
         }
         let client_listen = address("client-listen", input.client_listen.unwrap_or("127.0.0.1:7070".into()))?;
         let peer_listen = address("peer-listen", input.peer_listen.unwrap_or("127.0.0.1:7071".into()))?;
@@ -267,7 +266,7 @@ fn etcd_settings(urls: &[String], input: &SettingsInput) -> Result<EtcdSettings,
     let urls: Vec<String> =
         urls.iter().map(|url| url.trim().to_owned()).filter(|url| !url.is_empty()).collect();
     if urls.is_empty() {
-        return Err(wrong("etcd names no address: write http://host:2379"));
+        return Err(wrong("etcd has no address: write http://host:2379"));
     }
     for url in &urls {
         if !url.starts_with("http://") && !url.starts_with("https://") {
@@ -316,7 +315,8 @@ fn needs_advertise(who: &str, listen: &str, advertise: Option<&String>) -> Resul
     let everywhere = listen.starts_with("0.0.0.0:") || listen.starts_with("[::]:");
     if everywhere && advertise.is_none() {
         return Err(wrong(format!(
-            "{who}-listen is {listen}, every address: say with {who}-advertise under which one others reach it"
+            "{who}-listen is {listen}, a wildcard address: set {who}-advertise to the address that \
+             others should use"
         )));
     }
     Ok(())

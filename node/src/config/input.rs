@@ -11,46 +11,47 @@ use super::seconds;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// Every setting of `node serve`, each optional. In the file, the names are those of the flags without the dashes.
+/// Every setting of `holdfast serve`, each optional. In the file, the names are those of the flags without
+/// the dashes.
 #[derive(Clone, Debug, Default, Deserialize, clap::Args)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct SettingsInput {
-    /// A TOML file with any of these settings, under the names of the flags: `data-dir = "/var/lib/holdfast"`.
-    /// Flags and environment win over it
+    /// A TOML file with any of these settings, under the names of the flags: `data-dir =
+    /// "/var/lib/holdfast"`. Flags and environment variables take precedence
     #[arg(long, env = "HOLDFAST_CONFIG", value_name = "FILE")]
     #[serde(skip)]
     pub config: Option<PathBuf>,
 
-    /// Folder with everything that this node keeps; made if missing. One node each, never shared or copied
-    /// [default: holdfast-data]
+    /// The data folder; created if missing. Never share it between nodes or copy it [default: holdfast-data]
     #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "FOLDER")]
     pub data_dir: Option<PathBuf>,
 
-    /// Name of the cluster: a data folder of another one is refused [default: holdfast]
+    /// Cluster name; a data folder from another cluster is rejected [default: holdfast]
     #[arg(long, env = "HOLDFAST_CLUSTER", value_name = "NAME")]
     pub cluster: Option<String>,
 
-    /// Where clients connect: gRPC, grpc-web and HTTP on one port (port 0: any free one) [default: 127.0.0.1:7070]
+    /// Listen address for clients: gRPC, grpc-web and HTTP on one port (port 0: any free one)
+    /// [default: 127.0.0.1:7070]
     #[arg(long, env = "HOLDFAST_CLIENT_LISTEN", value_name = "HOST:PORT")]
     pub client_listen: Option<String>,
 
-    /// Where other nodes connect [default: 127.0.0.1:7071]
+    /// Listen address for other nodes [default: 127.0.0.1:7071]
     #[arg(long, env = "HOLDFAST_PEER_LISTEN", value_name = "HOST:PORT")]
     pub peer_listen: Option<String>,
 
-    /// URL under which clients reach this node, with a path if a proxy adds one
-    /// [default: http:// and the address it listens on]
+    /// URL at which clients reach this node, with a path if a proxy adds one [default: http:// and the
+    /// address it listens on]
     #[arg(long, env = "HOLDFAST_CLIENT_ADVERTISE", value_name = "URL")]
     pub client_advertise: Option<String>,
 
-    /// Address under which other nodes reach this one [default: the address it listens on]
+    /// Address at which other nodes reach this one [default: the address it listens on]
     #[arg(long, env = "HOLDFAST_PEER_ADVERTISE", value_name = "HOST:PORT")]
     pub peer_advertise: Option<String>,
 
@@ -59,23 +60,23 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_ZONE", value_name = "NAME")]
     pub zone: Option<String>,
 
-    /// Bytes this node offers, such as 500G or 2Ti: load is spread in proportion
-    /// [default: the size of the disk with the data folder]
+    /// Storage capacity of this node, such as 500G or 2Ti: load is spread in proportion [default: the size of
+    /// the disk with the data folder]
     #[arg(long, env = "HOLDFAST_CAPACITY", value_name = "BYTES")]
     pub capacity: Option<ByteCount>,
 
-    /// Bytes of the disk that are kept free, so that objects can be deleted when it is full: new ones are refused
-    /// before [default: 512Mi, or a fifth of `capacity` if that is less]
+    /// Free space to reserve so that deletes work on a full disk; new objects are refused below it
+    /// [default: 512Mi, or a fifth of `capacity` if that is less]
     #[arg(long, env = "HOLDFAST_RESERVE", value_name = "BYTES")]
     pub reserve: Option<ByteCount>,
 
-    /// Objects that damage has taken from this node, and that too few other nodes can be asked for, are given up: what
-    /// the others have counts, even if it is older or nothing. See docs/operations.md [default: false]
+    /// Accept data loss when too few replicas are reachable to repair this node's corrupt records: objects
+    /// may revert to an older version or disappear. See docs/operations.md [default: false]
     #[arg(long, env = "HOLDFAST_ACCEPT_LOSS", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     pub accept_loss: Option<bool>,
 
     /// etcd's addresses, separated by commas: http://10.0.0.5:2379,http://10.0.0.6:2379. Without --etcd and
-    /// --registry-dir the node is on its own [default: none]
+    /// --registry-dir the node is standalone [default: none]
     #[arg(
         long,
         env = "HOLDFAST_ETCD",
@@ -85,11 +86,11 @@ pub struct SettingsInput {
     )]
     pub etcd: Option<Vec<String>>,
 
-    /// PEM file with the authority that signed etcd's certificate [default: none]
+    /// PEM file with the CA that signed etcd's certificate [default: none]
     #[arg(long, env = "HOLDFAST_ETCD_CA", value_name = "FILE")]
     pub etcd_ca: Option<PathBuf>,
 
-    /// PEM file with the certificate shown to etcd; needs --etcd-key [default: none]
+    /// PEM file with the client certificate for etcd; needs --etcd-key [default: none]
     #[arg(long, env = "HOLDFAST_ETCD_CERT", value_name = "FILE")]
     pub etcd_cert: Option<PathBuf>,
 
@@ -97,11 +98,11 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_ETCD_KEY", value_name = "FILE")]
     pub etcd_key: Option<PathBuf>,
 
-    /// User at etcd; needs --etcd-password [default: none]
+    /// etcd user name; needs --etcd-password [default: none]
     #[arg(long, env = "HOLDFAST_ETCD_USER", value_name = "NAME")]
     pub etcd_user: Option<String>,
 
-    /// Password at etcd; give it by environment or file, since others can see a command line [default: none]
+    /// etcd password; give it by environment or file, since others can see a command line [default: none]
     #[arg(long, env = "HOLDFAST_ETCD_PASSWORD", value_name = "PASSWORD", hide_env_values = true)]
     pub etcd_password: Option<Secret>,
 
@@ -109,79 +110,80 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_REGISTRY_DIR", value_name = "FOLDER")]
     pub registry_dir: Option<PathBuf>,
 
-    /// Copies of every object, when the first layout is made [default: 3; 1 for a node on its own]
-    #[arg(long, env = "HOLDFAST_REPLICATION", value_name = "COPIES")]
+    /// Replication factor of the first layout [default: 3; 1 for a standalone node]
+    #[arg(long, env = "HOLDFAST_REPLICATION", value_name = "REPLICAS")]
     pub replication: Option<u8>,
 
-    /// The first layout is made when so many nodes are registered [default: --replication]
+    /// Number of registered nodes needed to create the first layout [default: --replication]
     #[arg(long, env = "HOLDFAST_BOOTSTRAP_NODES", value_name = "NODES")]
     pub bootstrap_nodes: Option<u16>,
 
-    /// A node counts as gone so many seconds after its last sign of life at the registry [default: 10]
+    /// Registry lease TTL: seconds after its last heartbeat until a node counts as down [default: 10]
     #[arg(long, env = "HOLDFAST_LEASE_TTL_S", value_name = "SECONDS", value_parser = seconds::parse)]
     #[serde(deserialize_with = "seconds::deserialize")]
     pub lease_ttl_s: Option<u32>,
 
-    /// Acknowledge writes before they are on disk: a power loss takes them. For experiments only [default: false]
+    /// Acknowledge writes before they are on disk: a power failure can lose them. For experiments only
+    /// [default: false]
     #[arg(long, env = "HOLDFAST_NO_FSYNC", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     pub no_fsync: Option<bool>,
 
-    /// So much log begins a checkpoint: what is in memory until then, and what a start reads again; four times as
-    /// much at most [default: 16Mi]
+    /// Log size that triggers a checkpoint. The log is held in memory and replayed at startup, and can reach
+    /// four times this size [default: 16Mi]
     #[arg(long, env = "HOLDFAST_CHECKPOINT_LOG", value_name = "BYTES")]
     pub checkpoint_log: Option<ByteCount>,
 
-    /// So many seconds after the last write the rest is checkpointed [default: 5]
+    /// Seconds without writes before a checkpoint [default: 5]
     #[arg(long, env = "HOLDFAST_CHECKPOINT_QUIET_S", value_name = "SECONDS", value_parser = seconds::parse)]
     #[serde(deserialize_with = "seconds::deserialize")]
     pub checkpoint_quiet_s: Option<u32>,
 
-    /// An upload that nobody goes on with is given up after so many seconds [default: 86400, a day]
+    /// Seconds before an idle upload is discarded [default: 86400, a day]
     #[arg(long, env = "HOLDFAST_UPLOAD_EXPIRY_S", value_name = "SECONDS", value_parser = seconds::parse)]
     #[serde(deserialize_with = "seconds::deserialize")]
     pub upload_expiry_s: Option<u32>,
 
-    /// Of a deleted key nothing is kept any more after so many seconds. Whoever tries an older operation again learns
-    /// no more what became of it [default: 86400, a day]
+    /// Seconds to keep a deleted key's tombstone. After that, the outcome of older operations on the key is
+    /// unknown [default: 86400, a day]
     #[arg(long, env = "HOLDFAST_TOMBSTONE_EXPIRY_S", value_name = "SECONDS", value_parser = seconds::parse)]
     #[serde(deserialize_with = "seconds::deserialize")]
     pub tombstone_expiry_s: Option<u32>,
 
-    /// Everything on the disk is read again every so many seconds, and mended where it is damaged [default: 604800, a
-    /// week]
+    /// Seconds between scrubs, which verify all stored data and repair corruption [default: 604800, a week]
     #[arg(long, env = "HOLDFAST_SCRUB_EVERY_S", value_name = "SECONDS", value_parser = seconds::parse)]
     #[serde(deserialize_with = "seconds::deserialize")]
     pub scrub_every_s: Option<u32>,
 
-    /// A new node takes part in a cluster once it has been registered for so many seconds [default: 30]
+    /// Seconds that a new node must be registered before it joins the layout [default: 30]
     #[arg(long, env = "HOLDFAST_JOIN_DELAY_S", value_name = "SECONDS", value_parser = seconds::parse)]
     #[serde(deserialize_with = "seconds::deserialize")]
     pub join_delay_s: Option<u32>,
 
-    /// So many of the 1024 partitions move at a time; the others are queued. Give all nodes the same [default: 128]
+    /// How many of the 1024 partitions are rebalanced at a time. Use the same value on all nodes
+    /// [default: 128]
     #[arg(long, env = "HOLDFAST_WAVE", value_name = "PARTITIONS")]
     pub wave: Option<u32>,
 
-    /// When partitions move here, or this node has missed writes, at most so many bytes are copied in a second
-    /// [default: no limit; it gives way to clients anyway]
+    /// Maximum bytes per second copied to this node for rebalancing and repair [default: no limit; client
+    /// requests have priority]
     #[arg(long, env = "HOLDFAST_COPY_RATE", value_name = "BYTES")]
     pub copy_rate: Option<ByteCount>,
 
-    /// What a node holds is copied to others once it has been away for so many seconds [default: 600]
+    /// Seconds that a node may be down before its data is re-replicated to other nodes [default: 600]
     #[arg(long, env = "HOLDFAST_OUT_AFTER_S", value_name = "SECONDS", value_parser = seconds::parse)]
     #[serde(deserialize_with = "seconds::deserialize")]
     pub out_after_s: Option<u32>,
 
-    /// On a stop, requests in flight have so many seconds to finish [default: 10]
+    /// Seconds that requests in flight have to finish at shutdown [default: 10]
     #[arg(long, env = "HOLDFAST_STOP_GRACE_S", value_name = "SECONDS", value_parser = seconds::parse)]
     #[serde(deserialize_with = "seconds::deserialize")]
     pub stop_grace_s: Option<u32>,
 
-    /// How log lines look [default: text]
+    /// Log format [default: text]
     #[arg(long, env = "HOLDFAST_LOG_FORMAT", value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,
 
-    /// What is logged: error, warn, info, debug or trace, also per module: info,node::peer=debug [default: info]
+    /// Log level: error, warn, info, debug or trace, also per module: info,node::peer=debug [default: info]
     #[arg(long, env = "HOLDFAST_LOG", value_name = "FILTER")]
     pub log: Option<String>,
 
@@ -189,7 +191,7 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_WORKER_THREADS", value_name = "THREADS")]
     pub worker_threads: Option<u16>,
 
-    /// The cluster's secrets, from `node init`. Without it there is no authentication [default: none]
+    /// The cluster's secrets, from `holdfast init`. Without it there is no authentication [default: none]
     #[arg(long, env = "HOLDFAST_SECRETS_FILE", value_name = "FILE", help_heading = "Security")]
     pub secrets_file: Option<PathBuf>,
 
@@ -241,7 +243,7 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_ADDRESS_CONNECTIONS", value_name = "COUNT", help_heading = "Security")]
     pub address_connections: Option<u32>,
 
-    /// Addresses or CIDR ranges of reverse proxies, whose X-Forwarded-For is believed [default: none]
+    /// Addresses or CIDR ranges of reverse proxies, whose X-Forwarded-For is trusted [default: none]
     #[arg(
         long,
         env = "HOLDFAST_TRUSTED_PROXIES",

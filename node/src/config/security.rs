@@ -82,7 +82,7 @@ impl Security {
             }
         };
         if secrets.is_none() && (is_enforced || input.peer_tls.is_some()) {
-            return Err(wrong("access and peer-tls need a secrets-file: `node init` writes one"));
+            return Err(wrong("access and peer-tls need a secrets-file: `holdfast init` writes one"));
         }
         let usual = UserLimits::default();
         let limits = UserLimits {
@@ -143,7 +143,7 @@ impl Secrets {
             )
         })?;
         if !(1..=2).contains(&secrets.peer_secrets.len()) {
-            return Err("peer-secrets has one secret, or two during a rotation".to_owned());
+            return Err("peer-secrets must have one secret, or two during a rotation".to_owned());
         }
         let is_weak = |secret: &Secret| {
             secret.reveal().len() < SECRET_CHARS_MIN
@@ -151,7 +151,7 @@ impl Secrets {
         };
         if secrets.peer_secrets.iter().chain(&secrets.admin_keys).chain([&secrets.data_key]).any(is_weak) {
             return Err(
-                "each secret is one word of at least 32 random characters: try `openssl rand -hex 32`"
+                "each secret must be one word of at least 32 random characters: try `openssl rand -hex 32`"
                     .to_owned(),
             );
         }

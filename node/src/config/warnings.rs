@@ -54,8 +54,9 @@ pub(crate) fn unknown_variables(variables: impl Iterator<Item = String>, typos_o
             (..=TYPO_DISTANCE_MAX, meant) => {
                 Some(format!("the variable {name:?} is ignored: did you mean {meant}?"))
             }
-            _ => (!typos_only)
-                .then(|| format!("the variable {name:?} is ignored: `node serve --help` lists the settings")),
+            _ => (!typos_only).then(|| {
+                format!("the variable {name:?} is ignored: `holdfast serve --help` lists the settings")
+            }),
         };
     variables.filter(is_ours).filter_map(warning).collect()
 }

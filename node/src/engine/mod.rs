@@ -324,7 +324,7 @@ impl Engine {
 
     fn admit(&self) -> Result<SemaphorePermit<'_>, Error> {
         self.operations.try_acquire().map_err(|_| {
-            Error::new(Code::Overloaded, "too many operations are under way on this node: wait and try again")
+            Error::new(Code::Overloaded, "too many operations are in flight on this node: retry later")
         })
     }
 }

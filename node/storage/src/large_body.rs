@@ -36,7 +36,7 @@ impl LargeBody {
         hash: &[u8],
     ) -> Result<Self, Invalid> {
         if size > OBJECT_BYTES_MAX {
-            return Err(Invalid::new("an object has 100 GiB at most"));
+            return Err(Invalid::new("an object can be at most 100 GiB"));
         }
         let (name, upload) = (ObjectName::new(bucket, key)?, UploadId::from_slice(upload)?);
         Ok(Self { name, upload, size, hash: hash_from_slice(hash)? })

@@ -68,7 +68,7 @@ async fn a_last_frame_that_has_changed_is_named() {
         let disk = disk.crash_point("written").kill();
         disk.edit(WAL_1, |bytes| bytes[end - back] ^= 4);
         let error = open(&disk, large()).await.unwrap_err();
-        assert!(error.to_string().contains("the last frame is not what was written"), "{back}: {error}");
+        assert!(error.to_string().contains("the last frame is corrupt"), "{back}: {error}");
     }
 }
 
@@ -87,7 +87,7 @@ async fn a_torn_table_is_no_excuse_for_later_damage() {
         disk.power_loss();
         disk.edit(WAL_1, |bytes| bytes[end - 100] ^= 3);
         let error = open(&disk, large()).await.unwrap_err();
-        return assert!(error.to_string().contains("the last frame is not what was written"), "{error}");
+        return assert!(error.to_string().contains("the last frame is corrupt"), "{error}");
     }
     panic!("no frame ends just behind the border of a sector");
 }
@@ -106,7 +106,7 @@ async fn a_bad_frame_before_a_good_one_is_named() {
     });
     let error = open(&disk, large()).await.unwrap_err();
     assert!(matches!(error, OpenError::Damaged(_)), "{error}");
-    assert!(error.to_string().contains("wal damaged at wal/0000000000000001.log offset "), "{error}");
+    assert!(error.to_string().contains("wal corrupt at wal/0000000000000001.log offset "), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -162,7 +162,7 @@ async fn a_segment_that_was_only_begun_hides_no_damage_before_it() {
             let end = frames_end(&disk.contents()[WAL_1]);
             disk.edit(WAL_1, |bytes| bytes[end - back] ^= 3);
             let error = open(&disk, large()).await.unwrap_err().to_string();
-            assert!(error.contains(&format!("wal damaged at {WAL_1}")), "{case}, {back}: {error}");
+            assert!(error.contains(&format!("wal corrupt at {WAL_1}")), "{case}, {back}: {error}");
         }
     }
 }

@@ -127,7 +127,7 @@ impl Acme {
         let path = self.folder.join("account.json");
         if let Ok(stored) = fs::read(&path) {
             let credentials = serde_json::from_slice(&stored)
-                .map_err(|_| format!("{} is damaged: delete it to register a new account", path.display()))?;
+                .map_err(|_| format!("{} is corrupt: delete it to register a new account", path.display()))?;
             return Ok(builder.from_credentials(credentials).await?);
         }
         let contact = self.settings.contact.as_ref().map(|address| format!("mailto:{address}"));

@@ -83,7 +83,7 @@ impl Net for PeerTls {
                     match (is_tls, mode) {
                         (true, _) => Ok(Box::new(acceptor.accept(io).await.map_err(explained)?) as BoxIo),
                         (false, PeerTlsMode::Require) => {
-                            Err(io::Error::other("plaintext, and peer-tls is require"))
+                            Err(io::Error::other("plaintext connection, but peer-tls is require"))
                         }
                         (false, _) => Ok(io),
                     }

@@ -18,10 +18,10 @@ use crate::world::Mode;
 /// `explore`.
 #[derive(Args)]
 pub(super) struct Explore {
-    /// Which seeds: `from..to`, or how many from 0.
+    /// Seeds to run: `from..to`, or a count starting at 0.
     #[arg(long, value_parser = seeds, default_value = "0..1000")]
     seeds: Range<u64>,
-    /// Stop after so many minutes, and say which seeds are left.
+    /// Stop after this many minutes and print the remaining seeds.
     #[arg(long, value_parser = minutes)]
     minutes: Option<Duration>,
     /// `direct` is several times as fast; `wire` has HTTP/2 and TCP; `mixed` is a tenth of wire.
@@ -30,22 +30,23 @@ pub(super) struct Explore {
     /// Run every seed in two processes, and compare their traces.
     #[arg(long)]
     twice: bool,
-    /// Say which points of the product's code were reached, in how many runs.
+    /// Report which coverage points were reached, and in how many runs.
     #[arg(long)]
     points: bool,
-    /// Go on after the first failure.
+    /// Continue after the first failure.
     #[arg(long)]
     all: bool,
-    /// Real seconds for making the first failure small, at the end; its plan and its page are kept. 0: none.
+    /// Wall-clock seconds for shrinking the first failure at the end; its plan and report are kept. 0
+    /// disables shrinking.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(..=86_400))]
     shrink_seconds: u64,
-    /// Nodes do not sync, so that seeds fail: to see what a failure looks like.
+    /// Disable fsync so that seeds fail, to demonstrate a failure.
     #[arg(long)]
     no_fsync: bool,
     /// Where the plans of failing seeds are written.
     #[arg(long, default_value = "target/sim-failures")]
     keep: PathBuf,
-    /// Processes at a time: as many as processors, if it is not said.
+    /// Parallel processes; defaults to the number of processors.
     #[arg(long)]
     workers: Option<usize>,
 }
@@ -60,20 +61,20 @@ pub(super) fn seeds(text: &str) -> Result<Range<u64>, String> {
         Some((from, to)) => number(from)?..number(to)?,
         None => 0..number(text)?,
     };
-    if range.is_empty() { Err(format!("{text:?} holds no seed")) } else { Ok(range) }
+    if range.is_empty() { Err(format!("{text:?} is an empty seed range")) } else { Ok(range) }
 }
 
 fn minutes(text: &str) -> Result<Duration, String> {
     let time = text.parse().ok().and_then(|minutes: f64| Duration::try_from_secs_f64(minutes * 60.0).ok());
     time.filter(|time| !time.is_zero())
-        .ok_or_else(|| "give a number of minutes above 0, as 5 or 0.5".to_owned())
+        .ok_or_else(|| "give a number of minutes above 0, such as 5 or 0.5".to_owned())
 }
 
 pub(super) fn mode(text: &str) -> Result<Mode, String> {
     match text {
         "direct" => Ok(Mode::Direct),
         "wire" => Ok(Mode::Wire),
-        _ => Err(format!("{text:?} is no mode: direct or wire")),
+        _ => Err(format!("{text:?} is not a mode: use direct or wire")),
     }
 }
 
@@ -137,7 +138,7 @@ impl Explore {
         let next = self.seeds.start + sum.runs / times as u64;
         if next < self.seeds.end {
             say!(
-                "seeds {}..{next} have run; go on with --seeds {next}..{}",
+                "seeds {}..{next} have run; continue with --seeds {next}..{}",
                 self.seeds.start,
                 self.seeds.end
             );
@@ -164,7 +165,7 @@ impl Explore {
         say!("shrinking seed {}, for {} s at most", plan.seed, self.shrink_seconds);
         let (small, page) = (self.path_of(&plan, "-small.json"), self.path_of(&plan, "-small.html"));
         let Some(shrunk) = shrink(farm, plan, Duration::from_secs(self.shrink_seconds))? else {
-            say!("it does not fail again: something is not simulated");
+            say!("the failure does not reproduce: the run is nondeterministic");
             return Ok(());
         };
         replay::tell(&shrunk);
@@ -173,7 +174,7 @@ impl Explore {
         // Of a run that had to be ended from outside there is none.
         if let Some(record) = farm.run_one(Job::Plan(Box::new(shrunk.plan)), true)?.record {
             write(&page, &report::render(&record))?;
-            say!("the page is {}", page.display());
+            say!("the report is {}", page.display());
         }
         Ok(())
     }

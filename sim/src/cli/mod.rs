@@ -21,7 +21,7 @@ use clap::{Parser, Subcommand};
 
 use crate::farm::Farm;
 
-/// Whole clusters in one process, broken on purpose. One seed decides everything.
+/// Deterministic simulation of clusters with fault injection. A seed reproduces a run.
 #[derive(Parser)]
 #[command(name = "sim", version)]
 struct Cli {
@@ -33,15 +33,15 @@ struct Cli {
 enum Command {
     /// Run many seeds, each in a process of its own, keep the plans of those that fail, and shrink the first.
     Explore(explore::Explore),
-    /// Run a plan file again, and make a page of what happened.
+    /// Replay a plan file and write a report.
     Replay(replay::Replay),
     /// Write the plan of a seed.
     Plan(replay::WritePlan),
-    /// Take from a failing plan what it does not need to fail.
+    /// Shrink a failing plan to a minimal one.
     Shrink(replay::ShrinkPlan),
-    /// Plant known mistakes into a copy of the product, and see whether they are found.
+    /// Apply mutants to a copy of the source and check that the simulator detects them.
     Mutants(mutants::Mutants),
-    /// Measure how much simulated time passes in a second of the processor's.
+    /// Measure simulated time per CPU second.
     Speed(speed::Speed),
 }
 

@@ -15,21 +15,21 @@ use crate::world::Mode;
 /// `mutants`.
 #[derive(Args)]
 pub(super) struct Mutants {
-    /// Which, by name; none: all that are not equivalent.
+    /// Mutant names; defaults to all that are not equivalent.
     names: Vec<String>,
-    /// Show the list, and run nothing.
+    /// List the mutants without running them.
     #[arg(long)]
     list: bool,
-    /// Seeds that each gets at most.
+    /// Maximum seeds per mutant.
     #[arg(long, default_value_t = 256)]
     seeds: u64,
-    /// Make the failing plans small, and keep them in `target/mutants/plans`.
+    /// Shrink the failing plans and keep them in `target/mutants/plans`.
     #[arg(long)]
     shrink: bool,
     /// Where the results are written as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
-    /// Processes at a time: as many as processors, if it is not said.
+    /// Parallel processes; defaults to the number of processors.
     #[arg(long)]
     workers: Option<usize>,
 }
@@ -44,7 +44,9 @@ struct Results<'a> {
 impl Mutants {
     pub(super) fn run(self) -> Done {
         // The list is of the sources that this program was built from.
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().ok_or("the sources are in no workspace")?;
+        let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .parent()
+            .ok_or("the sources are not in a Cargo workspace")?;
         let catalog = Catalog::read(root)?;
         let chosen = catalog.chosen(&self.names)?;
         if self.list {
@@ -115,7 +117,7 @@ fn line(verdict: &Verdict) -> String {
             "  [{} faults, {} operations{}, {} runs, {} replays]",
             small.faults,
             small.ops,
-            if small.last_act { ", a last act" } else { "" },
+            if small.last_act { ", a final phase" } else { "" },
             small.runs,
             small.replays
         );

@@ -16,7 +16,7 @@ use crate::world::Mode;
 pub(super) struct Replay {
     /// The plan file.
     plan: PathBuf,
-    /// Write a page of the run that any browser shows, without a network.
+    /// Write a self-contained HTML report of the run.
     #[arg(long)]
     html: Option<PathBuf>,
     /// Write the record of the run as JSON.
@@ -31,14 +31,14 @@ impl Replay {
         if let Some(record) = &outcome.record {
             if let Some(path) = &self.html {
                 write(path, &report::render(record))?;
-                say!("the page is {}", path.display());
+                say!("the report is {}", path.display());
             }
             if let Some(path) = &self.record {
                 write(path, &record.to_json())?;
             }
         }
         if outcome.record.is_none() && (self.html.is_some() || self.record.is_some()) {
-            say!("there is no page and no record: the run was ended before they could be made");
+            say!("no report or record: the run was terminated before they could be written");
         }
         let Some(failure) = outcome.failure else {
             say!("passed: {} operations, trace {}", outcome.ops, outcome.hash);
@@ -76,7 +76,7 @@ pub(super) struct ShrinkPlan {
     /// Where the smaller plan is written.
     #[arg(long, short)]
     output: PathBuf,
-    /// Real seconds that it may take.
+    /// Time limit in wall-clock seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
 }

@@ -13,10 +13,10 @@ use crate::world::{Mode, World, WorldOptions};
 /// `speed`.
 #[derive(Args)]
 pub(super) struct Speed {
-    /// Simulated seconds of each loaded world.
+    /// Simulated seconds for each load scenario.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=240))]
     seconds: u64,
-    /// Only one of them: what a profiler looks at.
+    /// Run only this scenario, for profiling.
     #[arg(long, value_parser = ["direct", "wire", "idle", "start", "restart"])]
     only: Option<String>,
 }
@@ -26,7 +26,7 @@ const OPS_PER_S: u64 = 10;
 
 impl Speed {
     pub(super) fn run(self) -> Done {
-        say!("simulated time for one second of one processor; two processors run two worlds side by side");
+        say!("simulated time per CPU second; two processors run two simulations in parallel");
         let wanted = |name: &str| self.only.as_deref().is_none_or(|only| only == name);
         for (name, mode, limit) in [("direct", Mode::Direct, 60.0), ("wire", Mode::Wire, 6.0)] {
             if !wanted(name) {
@@ -41,11 +41,11 @@ impl Speed {
         }
         if wanted("start") {
             let ms = started(40);
-            say!("start of a new cluster of 5 nodes, until it is whole: {ms:.1} ms of one processor");
+            say!("start of a new cluster of 5 nodes, until healthy: {ms:.1} ms of one processor");
         }
         if wanted("restart") {
             let ms = restarted(60);
-            say!("kill and start of one of 5 nodes, until all is whole: {ms:.1} ms of one processor");
+            say!("kill and restart of one of 5 nodes, until healthy: {ms:.1} ms of one processor");
         }
         if wanted("idle") {
             let times = idle(3_000);

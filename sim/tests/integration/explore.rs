@@ -14,7 +14,7 @@ fn a_run_that_is_out_of_time_says_where_to_go_on() {
     let said = String::from_utf8(output.stdout).unwrap();
     let runs: u64 = said.split(' ').next().unwrap().parse().unwrap();
     assert!(output.status.success() && runs.is_multiple_of(2), "{said}");
-    assert!(said.ends_with(&format!("go on with --seeds {}..100000\n", 7 + runs / 2)), "{said}");
+    assert!(said.ends_with(&format!("continue with --seeds {}..100000\n", 7 + runs / 2)), "{said}");
 }
 
 #[test]
@@ -25,7 +25,7 @@ fn a_failure_is_kept_with_its_page() {
     let said = String::from_utf8(output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(1), "{said}");
     let named = |what: &str| said.lines().find_map(|line| line.strip_prefix(what)).expect(&said);
-    assert!(fs::read_to_string(named("the page is ")).unwrap().contains("</html>"), "{said}");
+    assert!(fs::read_to_string(named("the report is ")).unwrap().contains("</html>"), "{said}");
     let path = named("the plan is ");
     let again = Command::new(env!("CARGO_BIN_EXE_sim")).args(["replay", path]).output().unwrap();
     assert_eq!(again.status.code(), Some(1));
@@ -34,7 +34,7 @@ fn a_failure_is_kept_with_its_page() {
 #[test]
 fn times_and_seeds_that_cannot_be_are_refused() {
     let minutes = ["-1", "0", "nan", "1e300", "soon"].map(|text| (format!("--minutes={text}"), "above 0"));
-    let seeds = [("--seeds=x".to_owned(), "not a number"), ("--seeds=9..3".to_owned(), "holds no seed")];
+    let seeds = [("--seeds=x".to_owned(), "not a number"), ("--seeds=9..3".to_owned(), "empty seed range")];
     for (argument, why) in minutes.into_iter().chain(seeds) {
         let output = explore(&[&argument]);
         let said = String::from_utf8(output.stderr).unwrap();

@@ -94,7 +94,7 @@ fn bad_parts_are_refused_and_the_upload_goes_on() {
         assert_refused(raw.write(wrong_hash).await, &Code::ChecksumMismatch, "send it again");
         assert!(counted_by_all(&cluster, "wrong_chunks") >= 2);
         let other_bytes = WriteChunkRequest { index: 0, ..chunk(1, 1) };
-        assert_refused(raw.write(other_bytes).await, &Code::Invalid, "other bytes");
+        assert_refused(raw.write(other_bytes).await, &Code::Invalid, "different data");
         let beyond = WriteChunkRequest { index: u64::MAX, ..chunk(1, 1) };
         assert_refused(raw.write(beyond).await, &Code::TooLarge(100 << 30), "100 GiB");
         let empty = WriteChunkRequest { body: Vec::new().into(), ..chunk(1, 1) };

@@ -101,7 +101,7 @@ fn a_scrub_that_is_asked_for_finds_and_mends_what_the_status_cannot_know() {
         assert_eq!(request("PUT", &url, &[], body, PATIENCE).unwrap().status, 200);
     }
     let (code, said) = scrub(&cluster.nodes[0], &["--timeout", "60s"]);
-    assert!(code == Some(0) && said.matches("sound").count() == 3, "{said}");
+    assert!(code == Some(0) && said.matches("healthy").count() == 3, "{said}");
 
     // That has had every record checkpointed. The node that is asked starts again to mend its own.
     let data = cluster.nodes[1].options().data.clone();

@@ -71,7 +71,7 @@ fn the_copies_that_are_left_count_once_an_operator_says_so() {
         // Who answers now may have heard of them a moment ago.
         let is_told = async || {
             let text = String::from_utf8(lost(&[]).stdout).unwrap();
-            text.contains("1024 partitions have too few copies left") && text.contains("--accept-loss")
+            text.contains("1024 partitions have lost their quorum") && text.contains("--accept-loss")
         };
         until("the loss is told", PATIENCE, is_told).await;
         // So may the next.

@@ -38,7 +38,7 @@ impl Operator {
 
     /// The command that a plan ends with.
     fn planned(&self, words: &str) -> String {
-        self.run(words).unwrap().trim_end().split_once("to have it so: node cluster ").unwrap().1.to_owned()
+        self.run(words).unwrap().trim_end().split_once("to apply: node cluster ").unwrap().1.to_owned()
     }
 
     /// Until `status --watch` has printed a line with these words.
@@ -132,7 +132,7 @@ fn a_plan_tells_what_is_copied_then() {
     operator.run("pause").unwrap();
     operator.is_refused(&outdated, "plan again");
     operator.run(&operator.planned(&format!("drain {first} --dry-run"))).unwrap();
-    operator.until_status("1024 wait for `node cluster resume`", 1);
+    operator.until_status("1024 are paused until `holdfast cluster resume`", 1);
     assert_eq!(counted(&cluster.nodes[3], "copied_bytes"), 0);
     operator.run("resume").unwrap();
     operator.watch_for("s left");
@@ -142,29 +142,29 @@ fn a_plan_tells_what_is_copied_then() {
     let is_scrubbed = |node: &Value| node["report"]["scrubbed_ms_ago"].is_u64();
     let are_all = async || operator.json("status")["nodes"].as_array().unwrap().iter().all(is_scrubbed);
     play(until("every node is scrubbed", PATIENCE, are_all));
-    operator.until_status("last census: each node that answers has compared its copies within", 1);
+    operator.until_status("anti-entropy: every responding node completed a round within", 1);
 }
 
 #[test]
 fn what_cannot_be_is_refused_before_anything_changes() {
     let (cluster, operator) = three_and_one();
     let [first, second, third, fourth] = [0, 1, 2, 3].map(|at| operator.id_of(&cluster.nodes[at]));
-    operator.is_refused(&format!("drain {first} {second}"), "2 nodes would be left for 3 copies");
+    operator.is_refused(&format!("drain {first} {second}"), "2 nodes would be left for 3 replicas");
     operator.is_refused(&format!("drain {first} {second} {third} {fourth}"), "0 nodes would be left");
-    operator.is_refused(&format!("drain {second}"), "3 copies would lie in 2 zones");
-    operator.is_refused("apply --replication 4", "4 copies would lie in 3 zones");
+    operator.is_refused(&format!("drain {second}"), "3 replicas would be in 2 zones");
+    operator.is_refused("apply --replication 4", "4 replicas would be in 3 zones");
     operator.is_refused("apply --replication 5", "5 replicas need 5 nodes");
     operator.is_refused("apply --replication 8", "choose 1 to 7");
     operator.is_refused("apply --replication 0", "1..");
-    operator.is_refused("drain nobody", "no node's id begins with nobody");
+    operator.is_refused("drain nobody", "no node id begins with nobody");
 
     let outdated = operator.planned("plan --replication 4 --share-zones");
     operator.run("pause").unwrap();
     operator.is_refused(&outdated, "plan again");
     operator.run(&operator.planned("plan --replication 4 --share-zones")).unwrap();
     operator.run("resume").unwrap();
-    operator.until_status("1024 whole, 0 degraded, 0 unavailable; 0 are moving", 1);
-    operator.until_status("copies of each object: 4", 1);
+    operator.until_status("1024 healthy, 0 degraded, 0 unavailable; 0 are moving", 1);
+    operator.until_status("replication factor 4", 1);
 }
 
 /// Stops a node, and starts it with other settings.
@@ -182,14 +182,14 @@ fn another_zone_or_capacity_is_planned_and_refused_as_any_change_is() {
     let zones = [1, 2].map(|at| cluster.nodes[at].options().zone.clone());
     let version = operator.json("plan")["layout_version"].clone();
     start_again(&mut cluster, 2, |options| options.zone.clone_from(&zones[0]));
-    let refusal = format!("has left zone {} for {}, so that more of the 3 copies", zones[1], zones[0]);
+    let refusal = format!("changed from zone {} to {}, so more of the 3 replicas", zones[1], zones[0]);
     let is_logged = async || cluster.nodes.iter().any(|node| node.output().contains(&refusal));
     play(until("the planner warns", PATIENCE, is_logged));
     let is_refused = async || operator.run("plan").is_err_and(|why| why.contains(&refusal));
     play(until("it is refused", PATIENCE, is_refused));
     assert!(operator.run("apply").unwrap_err().contains(&refusal));
     assert_eq!(operator.json("plan --share-zones")["layout_version"], version);
-    let not_followed = format!("in zone {}, not {}: `node cluster plan` says why", zones[1], zones[0]);
+    let not_followed = format!("in zone {}, not {}: `holdfast cluster plan` says why", zones[1], zones[0]);
     operator.until_status(&not_followed, 1);
     // A failing disk does not wait for that. By the new zones this would leave two of them.
     let [first, fourth] = [0, 3].map(|at| operator.id_of(&cluster.nodes[at]));
@@ -198,7 +198,8 @@ fn another_zone_or_capacity_is_planned_and_refused_as_any_change_is() {
     let zone_of_two = cluster.nodes[0].options().zone.clone();
     start_again(&mut cluster, 2, |options| options.zone.clone_from(&zone_of_two));
     let drain = format!("drain --dry-run {}", operator.id_of(&cluster.nodes[1]));
-    let both = ["3 copies would lie in 2 zones", &format!("has left zone {} for {zone_of_two}", zones[1])];
+    let both =
+        ["3 replicas would be in 2 zones", &format!("changed from zone {} to {zone_of_two}", zones[1])];
     let tells_both = |why: String| both.iter().all(|part| why.contains(part));
     play(until("both are told", PATIENCE, async || operator.run(&drain).is_err_and(tells_both)));
     start_again(&mut cluster, 2, |options| options.zone.clone_from(&zones[1]));
@@ -213,7 +214,7 @@ fn another_zone_or_capacity_is_planned_and_refused_as_any_change_is() {
     };
     until_planned(512);
     operator.run("apply").unwrap();
-    operator.until_status("1024 whole, 0 degraded, 0 unavailable; 0 are moving", 1);
+    operator.until_status("1024 healthy, 0 degraded, 0 unavailable; 0 are moving", 1);
     operator.run("pause").unwrap();
     // Next to nothing of what its zone offers.
     start_again(&mut cluster, 3, |options| options.extra.extend(["--capacity".to_owned(), "1M".to_owned()]));
@@ -228,5 +229,5 @@ fn another_zone_or_capacity_is_planned_and_refused_as_any_change_is() {
     assert!(said.contains("give less, or none for the whole disk"), "{said}");
     // Who holds something already goes on serving it.
     start_again(&mut cluster, 1, |again| again.extra.extend(options.extra));
-    assert!(cluster.nodes[1].output().contains("The disk's size counts until then"));
+    assert!(cluster.nodes[1].output().contains("Using the disk's size until then"));
 }

@@ -44,13 +44,13 @@ pub(crate) struct GrowArguments {
     /// Folder for the servers' data, on the disk to be measured
     #[arg(long)]
     data: PathBuf,
-    /// Objects that are there before, and move
+    /// Objects stored before rebalancing
     #[arg(long, default_value_t = 30_000, value_parser = clap::value_parser!(u32).range(1..))]
     keys: u32,
-    /// Of each
+    /// Size of each object
     #[arg(long, default_value_t = 4096, value_parser = clap::value_parser!(u32).range(1..=1 << 20))]
     bytes: u32,
-    /// Loops of puts and gets
+    /// Concurrent loops of puts and gets
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u32).range(0..=1024))]
     clients: u32,
 }
@@ -124,8 +124,8 @@ async fn step(
     let (moving, took) = (load.take(), began.elapsed());
     settled(client, to, true).await?;
     println!(
-        "{from} nodes become {to} in {took:.1?}; the plan said {:.1?} to {:.1?}. Operations a second: {:.0} before, {:.0} \
-         meanwhile; the slowest took {:.0} and {:.0} ms",
+        "{from} nodes become {to} in {took:.1?}; estimated {:.1?} to {:.1?}. Operations/s: {:.0} \
+         before, {:.0} during rebalancing; max latency {:.0} and {:.0} ms",
         plan.time_idle,
         plan.time_busy,
         calm.len() as f64 / CALM.as_secs_f64(),
@@ -162,7 +162,7 @@ async fn step(
     if !calm.is_empty() {
         let [calm, moving] = [calm, moving].map(|took| took.value_at_quantile(0.99) as f64 / 1e3);
         bars.push(Bar {
-            asked: format!("p99: at most {P99_GROWTH_MAX} times that before, {calm:.1} ms"),
+            asked: format!("p99: at most {P99_GROWTH_MAX} times the baseline, {calm:.1} ms"),
             measured: format!("{moving:.1} ms, {:.2} times", moving / calm),
             met: moving <= P99_GROWTH_MAX * calm,
         });
@@ -172,7 +172,7 @@ async fn step(
 
 fn reports(status: &ClusterStatus) -> Result<Vec<NodeReport>, Failure> {
     let reports = status.nodes.iter().map(|node| node.report);
-    Ok(reports.collect::<Option<_>>().ok_or("a node tells nothing of itself")?)
+    Ok(reports.collect::<Option<_>>().ok_or("a node reports no status")?)
 }
 
 /// Waits until nothing moves any more, and so many nodes hold everything. `is_compared`: until all have reported, and
@@ -189,7 +189,7 @@ async fn settled(client: &Client, nodes: u32, is_compared: bool) -> Result<Clust
         }
         sleep(ASK_EVERY).await;
     }
-    Err(format!("{nodes} nodes do not come to hold everything").into())
+    Err(format!("rebalancing to {nodes} nodes did not finish").into())
 }
 
 /// Closed loops: a put of an own key, a get of it, a get of an object that was there before.

@@ -59,10 +59,10 @@ pub(crate) struct LargeArguments {
     /// Folder for the servers' data, on the disk to be measured
     #[arg(long)]
     data: PathBuf,
-    /// Rounds over everything. Each leaves twelve times `--mib` on the disk until the end
+    /// Number of rounds. Each leaves twelve times `--mib` on the disk until the end
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// MiB that each measurement moves
+    /// MiB transferred per measurement
     #[arg(long, default_value_t = 512)]
     mib: usize,
 }
@@ -159,11 +159,11 @@ async fn measure(arguments: &LargeArguments) -> Result<(), Failure> {
         let peaks = nodes.iter().filter_map(|&id| usage::resident(id)).map(|(_, peak)| peak);
         peaks.max().unwrap_or(0) as f64 / MIB as f64
     };
-    println!("most memory of a node so far: {:.0} MiB", peak_mib());
+    println!("peak memory of a node so far: {:.0} MiB", peak_mib());
     slow_clients(&client, large).await?;
-    println!("after {SLOW_CLIENTS} slow programs: {:.0} MiB", peak_mib());
+    println!("after {SLOW_CLIENTS} slow clients: {:.0} MiB", peak_mib());
     slow_lines(cluster.nodes[0].address(), large).await?;
-    println!("after {SLOW_CLIENTS} slow lines to one node: {:.0} MiB", peak_mib());
+    println!("after {SLOW_CLIENTS} slow connections to one node: {:.0} MiB", peak_mib());
     streams(&cluster.nodes[1].url(), large, SLOW_PAUSE).await?;
     println!("after {SLOW_CLIENTS} slow gRPC streams to another: {:.0} MiB", peak_mib());
     let with_slow_clients_mib = peak_mib();
@@ -291,7 +291,7 @@ where
     let mut under_way = JoinSet::new();
     for number in 0..load.count {
         if number >= load.in_flight {
-            under_way.join_next().await.ok_or("nothing is under way")???;
+            under_way.join_next().await.ok_or("no request is in flight")???;
         }
         under_way.spawn(work(number));
     }
@@ -406,7 +406,7 @@ fn expect_success(line: &mut TcpStream) -> Result<(), Failure> {
     line.read_exact(&mut status)?;
     match &status {
         b"HTTP/1.1 200" => Ok(()),
-        _ => Err(format!("a slow line is answered with {}", status.escape_ascii()).into()),
+        _ => Err(format!("a slow connection received {}", status.escape_ascii()).into()),
     }
 }
 

@@ -46,7 +46,7 @@ enum Task {
     Large(large::LargeArguments),
     /// Measure many small objects on one node
     ManyKeys(many_keys::ManyKeysArguments),
-    /// Measure how a node that has missed a few of many writes gets them
+    /// Measure anti-entropy on a node that missed a few writes
     MissedWrites(missed_writes::MissedWritesArguments),
     /// Measure a cluster that grows and shrinks under load
     Grow(grow::GrowArguments),

@@ -53,16 +53,16 @@ pub(crate) struct ManyKeysArguments {
     /// Folder for the servers' data, on the disk to be measured
     #[arg(long)]
     data: PathBuf,
-    /// Objects in the end
+    /// Total number of objects
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(i64::from(FEW) + 1..))]
     keys: u32,
     /// Rounds, each of which measures a node with few objects, and then the one with many
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// Operations begun in a second, on both nodes alike. Without it each follows the one before at once
+    /// Operations started per second on each node. Without it the load is closed-loop
     #[arg(long, value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
     rate: Option<u32>,
-    /// Leaves the objects on the disk: the next run with as many need not store them again
+    /// Keep the objects on disk for the next run with the same count
     #[arg(long)]
     keep: bool,
 }
@@ -162,7 +162,7 @@ async fn compare(mut few: Filled, mut many: Filled, rounds: u32) -> Result<[Bar;
         ),
         growth("get", median(&few.get_p99), median(&many.get_p99), median(&get_limit)),
         Bar {
-            asked: format!("killed, until it serves again: at most {} s", RESTART_MAX.as_secs()),
+            asked: format!("recovery after a kill: at most {} s", RESTART_MAX.as_secs()),
             measured: format!("{:.2} s", restart.as_secs_f64()),
             met: restart <= RESTART_MAX,
         },
@@ -186,12 +186,12 @@ impl Filled {
         node.wait_ready(PATIENCE)?;
         let (client, done) = (Client::connect([node.url()])?, folder.join("filled"));
         if done.exists() {
-            println!("{keys} objects are there from an earlier run");
+            println!("reusing {keys} objects from an earlier run");
         } else {
             let began = Instant::now();
             fill(&client, 0..keys, BODY_BYTES).await?;
             let puts_per_s = f64::from(keys) / began.elapsed().as_secs_f64();
-            println!("{keys} objects are stored: {puts_per_s:.0} a second, {BATCH} with one call");
+            println!("{keys} objects stored: {puts_per_s:.0}/s in batches of {BATCH}");
             fs::write(done, [])?;
         }
         let [put_p99, busy_get_p99, get_p99] = Default::default();
@@ -245,7 +245,7 @@ impl Filled {
         }
         let [p50, p99, most] = [0.5, 0.99, 1.0].map(|part| all.value_at_quantile(part) as f64 / 1e3);
         println!(
-            "{what:>16} among {:>8}: {:>6.0} a second, p50 {p50:>5.2} ms, p99 {p99:>5.2} ms, the slowest \
+            "{what:>16} among {:>8}: {:>6.0} ops/s, p50 {p50:>5.2} ms, p99 {p99:>5.2} ms, max \
              {most:>4.0} ms, {:>3} µs of the node's CPU each",
             self.keys,
             f64::from(OPERATIONS) / began.elapsed().as_secs_f64(),
@@ -264,7 +264,7 @@ impl Filled {
             }
             sleep(Duration::from_millis(200)).await;
         }
-        Err("a node does not end its checkpoints".into())
+        Err("a node did not finish checkpointing".into())
     }
 
     /// Kills the node. From its start until it has served an object.
@@ -317,7 +317,7 @@ pub(crate) async fn fill(client: &Client, numbers: Range<u32>, bytes: usize) -> 
     let mut calls = JoinSet::new();
     for batch in numbers.chunks(BATCH.min(BATCH_BYTES / bytes)) {
         if calls.len() >= BATCHES {
-            calls.join_next().await.ok_or("nothing is under way")???;
+            calls.join_next().await.ok_or("no request is in flight")???;
         }
         let item = |number: &u32| PutItem {
             bucket: BUCKET.to_owned(),

@@ -80,7 +80,9 @@ async fn measure(arguments: &MissedWritesArguments) -> Result<(), Failure> {
 
     let bars = [
         Bar {
-            asked: format!("{keys} equal objects: at most {ROUND_BYTES_MAX} bytes a round of a node"),
+            asked: format!(
+                "{keys} equal objects: at most {ROUND_BYTES_MAX} bytes per node and anti-entropy round"
+            ),
             measured: round.to_string(),
             met: round <= ROUND_BYTES_MAX,
         },
@@ -112,5 +114,5 @@ async fn whole(client: &Client) -> Result<u32, Failure> {
         }
         sleep(ASK_EVERY).await;
     }
-    Err("the cluster does not become whole".into())
+    Err("the cluster did not become healthy".into())
 }

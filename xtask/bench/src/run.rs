@@ -72,7 +72,7 @@ pub(crate) struct RunArguments {
 /// Runs everything and writes the results.
 pub(crate) fn run(arguments: &RunArguments) -> Result<(), Failure> {
     if arguments.connections == 0 || arguments.threads == 0 || arguments.rounds == Some(0) {
-        return Err("--connections, --threads and --rounds are at least 1".into());
+        return Err("--connections, --threads and --rounds must be at least 1".into());
     }
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(arguments.threads).enable_all().build()?;
@@ -128,7 +128,7 @@ async fn measure_all(arguments: &RunArguments) -> Result<Report, Failure> {
     let cells: Vec<Cell> = cells().into_iter().filter(wanted).collect();
     if cells.is_empty() {
         return Err(
-            "nothing is left to be measured: choose among 1,16,64 in flight and 1024,65536 bytes".into()
+            "the filters match no benchmark: choose among 1,16,64 in flight and 1024,65536 bytes".into()
         );
     }
     let mut samples: BTreeMap<Cell, Vec<Sample>> = BTreeMap::new();

@@ -44,5 +44,5 @@ pub(crate) fn loopback_bytes() -> Result<u64, crate::Failure> {
 /// Not known here.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn loopback_bytes() -> Result<u64, crate::Failure> {
-    Err("only Linux tells what goes over loopback".into())
+    Err("loopback traffic can be measured only on Linux".into())
 }

@@ -47,7 +47,7 @@ pub(super) async fn dial(
     let io = timeout(CONNECT_TIMEOUT, env.net.connect(address.to_owned()))
         .await
         .inspect_err(|_| sometimes!("a peer cannot be connected to in time"))
-        .map_err(|_| "no connection in time".to_owned())?
+        .map_err(|_| "connection timed out".to_owned())?
         .inspect_err(|_| sometimes!("a peer refuses to be connected to"))
         .map_err(|error| format!("cannot connect: {error}"))?;
     let moved = Arc::new(Moved::default());
@@ -65,8 +65,8 @@ pub(super) async fn dial(
     let first = timeout(CONNECT_TIMEOUT, greeting)
         .await
         .inspect_err(|_| sometimes!("a peer takes a connection and says nothing"))
-        .map_err(|_| "no greeting in time".to_owned())?
-        .map_err(|error| format!("no greeting: {error}"))?;
+        .map_err(|_| "handshake timed out".to_owned())?
+        .map_err(|error| format!("handshake failed: {error}"))?;
     match first.and_then(|frame| frame.replies.into_iter().next()).and_then(|reply| reply.body) {
         Some(Reply::Pong(pong)) if NodeId::from_slice(&pong.node) == Ok(node) => {
             Ok(Connection { outbox, writer, frames, pong, moved })
@@ -79,6 +79,6 @@ pub(super) async fn dial(
             }
             Err(error.message)
         }
-        _ => Err("an unexpected greeting".to_owned()),
+        _ => Err("unexpected handshake message".to_owned()),
     }
 }

@@ -79,7 +79,7 @@ impl Asked {
 impl Drop for Asked {
     fn drop(&mut self) {
         if !self.answered {
-            let error = Error::new(Code::Internal, "a defect of the node: see its log");
+            let error = Error::new(Code::Internal, "internal error: see the node's log");
             self.outbox.push(PeerReply { id: self.id, body: Some(Reply::Error((&error).into())) });
         }
         if self.under_way.count.fetch_sub(1, Ordering::AcqRel) == 1 {
@@ -113,7 +113,9 @@ impl Exchange {
                 outbox.close();
                 return drop(timeout(GREETING_MAX, writer.write()).await);
             }
-            Err(_) => return tracing::warn!(from, "a connection to the peer port said nothing: closed"),
+            Err(_) => {
+                return tracing::warn!(from, "closed a connection to the peer port: handshake timed out");
+            }
         };
         // Set anew only when it rings: not for every frame.
         let mut silence = pin!(sleep(SILENT_MAX));
@@ -131,7 +133,7 @@ impl Exchange {
                 frame = frames.next::<PeerRequests>() => frame,
                 () = &mut silence => {
                     if heard.elapsed() >= SILENT_MAX {
-                        return tracing::warn!(peer = %asker, "a peer's stream was silent: closed");
+                        return tracing::warn!(peer = %asker, "closed a peer stream: idle timeout");
                     }
                     silence.as_mut().reset(heard + SILENT_MAX);
                     continue;
@@ -143,14 +145,14 @@ impl Exchange {
                     heard = Instant::now();
                     let under_way = self.under_way.count.fetch_add(frame.requests.len(), Ordering::AcqRel);
                     if under_way > UNDER_WAY_MAX {
-                        return tracing::error!(peer = %asker, under_way, "a peer asks without end: closed");
+                        return tracing::error!(peer = %asker, under_way, "closed a peer stream: too many requests in flight");
                     }
                     for request in frame.requests {
                         self.on_request(asker, request, &outbox);
                     }
                 }
                 Ok(None) => return,
-                Err(error) => return tracing::warn!(peer = %asker, %error, "a peer's stream broke"),
+                Err(error) => return tracing::warn!(peer = %asker, %error, "peer stream failed"),
             }
         }
         sometimes!(
@@ -175,7 +177,7 @@ impl Exchange {
         let first = frames.next::<PeerRequests>().await.map_err(|error| error.to_string())?;
         let first = first.and_then(|frame| frame.requests.into_iter().next());
         let Some(PeerRequest { id, body: Some(Request::Ping(ping)) }) = first else {
-            return Err("it did not begin with a greeting".to_owned());
+            return Err("the first message was not a handshake".to_owned());
         };
         let asker = NodeId::from_slice(&ping.node).map_err(|invalid| invalid.to_string());
         let asker = asker.and_then(|asker| {
@@ -221,7 +223,7 @@ impl Exchange {
             Some(body) => self.handler.handle(body, Box::new(move |body| asked.answer(body))),
             None => asked.answer(Reply::Error(v1::ErrorDetail {
                 code: "invalid".to_owned(),
-                message: "this node does not know what was asked: its version is older".to_owned(),
+                message: "unsupported request: this node runs an older version".to_owned(),
                 ..v1::ErrorDetail::default()
             })),
         }

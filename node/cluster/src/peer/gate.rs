@@ -104,7 +104,7 @@ impl Gate {
     /// Raises the level; it never falls.
     pub fn raise(&self, level: FeatureLevel) {
         if FeatureLevel::new(self.level.fetch_max(level.number(), Ordering::AcqRel)) < level {
-            tracing::info!(%level, "the cluster's feature level has risen");
+            tracing::info!(%level, "cluster feature level raised");
             self.changed.notify_one();
         }
     }

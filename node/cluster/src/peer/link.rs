@@ -403,7 +403,7 @@ impl Shared {
                 return;
             }
             sometimes!("a peer that owes answers becomes suspected");
-            tracing::warn!(peer = %self.node, silent_ms = silent.as_millis(), "peer suspected: it owes answers");
+            tracing::warn!(peer = %self.node, silent_ms = silent.as_millis(), "peer suspected: responses are overdue");
             // Something stays pending, so that the silence goes on being measured.
             let lost = state.take_questions();
             state
@@ -473,7 +473,7 @@ impl Runner {
                     tracing::info!(%peer, "peer lost");
                 }
                 Err(reason) if !told => {
-                    tracing::info!(%peer, address = %self.address, %reason, "peer not reached; trying on");
+                    tracing::info!(%peer, address = %self.address, %reason, "peer unreachable; retrying");
                     told = true;
                 }
                 Err(_) => {}
@@ -504,7 +504,7 @@ impl Runner {
                     Ok(Some(frame)) if self.me.gate.is_valid(pass) => self.shared.on_frame(frame),
                     Ok(_) => return,
                     Err(error) => {
-                        tracing::debug!(peer = %self.shared.node, %error, "a peer's stream broke");
+                        tracing::debug!(peer = %self.shared.node, %error, "peer stream failed");
                         return;
                     }
                 },

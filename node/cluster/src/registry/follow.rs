@@ -59,7 +59,7 @@ impl Follower {
                         Left::Doubt(why) => debug!(why, "the registry is listed again"),
                         Left::Silent => {
                             sometimes!("the watch of the registry goes quiet");
-                            outage.on_failure(&StoreError::Unreachable("the watch went silent".into()));
+                            outage.on_failure(&StoreError::Unreachable("the watch timed out".into()));
                             self.disconnect();
                         }
                     }
@@ -108,7 +108,7 @@ impl Follower {
                         return Left::Resync;
                     }
                 }
-                () = self.doubts.notified() => return Left::Doubt("a call was not answered".into()),
+                () = self.doubts.notified() => return Left::Doubt("a request timed out".into()),
                 // Since it spoke last, whatever else wakes this loop meanwhile.
                 item = timeout_at(heard + self.timing.silence, watch.next()) => match item {
                     Err(_) => return Left::Silent,
@@ -122,7 +122,7 @@ impl Follower {
                         let trusted = changes.iter().all(|change| self.model.on_change(change).is_ok());
                         self.publish();
                         if !trusted {
-                            return Left::Doubt("the watch went back in time".into());
+                            return Left::Doubt("the watch's revision went backwards".into());
                         }
                     }
                 },

@@ -279,7 +279,7 @@ pub fn check_layout(layout: &Layout) -> Result<(), Invalid> {
     for (partition, goal) in &layout.queued {
         check_replicas(layout, *partition, goal)?;
         if layout.partition(*partition).next.is_some() {
-            return Err(Invalid::owned(format!("partition {partition} moves, and is queued to move")));
+            return Err(Invalid::owned(format!("partition {partition} is both moving and queued to move")));
         }
     }
     Ok(())
@@ -288,7 +288,7 @@ pub fn check_layout(layout: &Layout) -> Result<(), Invalid> {
 /// Whether `next` can have come from `last`, at whatever distance. A registry that was emptied or restored from an old
 /// copy can hold a valid layout that gives the same config to other replicas: two majorities that never meet.
 pub fn check_successor(last: &Layout, next: &Layout) -> Result<(), Invalid> {
-    const ASK: &str = "was the registry emptied, or restored from an old copy?";
+    const ASK: &str = "was the registry emptied, or restored from an old backup?";
     if next.cluster != last.cluster {
         return Err(Invalid::owned(format!(
             "the layout is of cluster {:016x}, not of {:016x}",
@@ -303,14 +303,15 @@ pub fn check_successor(last: &Layout, next: &Layout) -> Result<(), Invalid> {
     }
     if next.version == last.version && next != last {
         return Err(Invalid::owned(format!(
-            "the layout is another one of the same version {}: {ASK}",
+            "two different layouts have the same version {}: {ASK}",
             last.version
         )));
     }
     for (partition, (old, new)) in Partition::all().zip(last.partitions.iter().zip(&next.partitions)) {
         if new != old && new.config.changes() <= old.config.changes() {
             return Err(Invalid::owned(format!(
-                "the layout gives partition {partition} other replicas or next ones without a higher config: {ASK}"
+                "the layout changes the current or next replicas of partition {partition} without a \
+                 higher config: {ASK}"
             )));
         }
     }

@@ -26,10 +26,10 @@ pub enum LayoutWrite {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RegistryError {
     /// Nothing was changed. It may work later.
-    #[error("the registry is away: {0}")]
+    #[error("the registry is unavailable: {0}")]
     Unavailable(String),
     /// The change may have been made: the view or `layout` will tell once the registry answers.
-    #[error("the registry did not say what became of the change: {0}")]
+    #[error("the outcome of the registry write is unknown: {0}")]
     OutcomeUnknown(String),
     /// Nothing was changed, and will not be until somebody mends it.
     #[error("the registry refused: {0}")]
@@ -123,5 +123,5 @@ fn decode(entry: &Entry) -> Result<(Arc<Layout>, Revision), RegistryError> {
 }
 
 fn too_long() -> String {
-    "it took too long to answer".into()
+    "the request timed out".into()
 }

@@ -164,6 +164,6 @@ async fn within<T>(
 ) -> Result<T, StoreError> {
     match tokio::time::timeout(patience, call).await {
         Ok(answer) => answer,
-        Err(_) => Err(StoreError::Unreachable(format!("nothing within {} ms", patience.as_millis()))),
+        Err(_) => Err(StoreError::Unreachable(format!("timed out after {} ms", patience.as_millis()))),
     }
 }

@@ -114,7 +114,7 @@ impl NodeEntry {
 /// or a slip, and would put nodes together or apart unseen.
 pub fn check_zone(zone: &str) -> Result<(), Invalid> {
     if zone.is_empty() || zone.trim() != zone {
-        return Err(Invalid::new("a node's zone is empty, or begins or ends with a blank"));
+        return Err(Invalid::new("a node's zone is empty, or begins or ends with whitespace"));
     }
     check_text("zone", zone, LABEL_BYTES_MAX)
 }
@@ -125,7 +125,7 @@ pub(super) fn check_text(what: &str, text: &str, bytes_max: usize) -> Result<(),
         return Err(Invalid::owned(format!("a node's {what} is longer than {bytes_max} bytes")));
     }
     if text.chars().any(char::is_control) {
-        return Err(Invalid::owned(format!("a node's {what} holds a control character")));
+        return Err(Invalid::owned(format!("a node's {what} contains a control character")));
     }
     Ok(())
 }

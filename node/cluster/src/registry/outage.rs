@@ -40,7 +40,7 @@ impl Outage {
                 doing = self.doing,
                 for_ms = u64::try_from(now.duration_since(since).as_millis()).unwrap_or(u64::MAX),
                 error = %error,
-                "the registry is away: going on with what is known, trying again"
+                "the registry is unavailable: using cached state and retrying"
             );
         }
     }
@@ -48,7 +48,7 @@ impl Outage {
     pub(super) fn on_success(&mut self) {
         if let Some((since, _)) = self.failing.take() {
             let for_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
-            info!(registry = self.registry, doing = self.doing, for_ms, "the registry answers again");
+            info!(registry = self.registry, doing = self.doing, for_ms, "the registry is available again");
         }
     }
 }

@@ -117,7 +117,7 @@ impl Keeper {
                 Ok(()) | Err(StoreError::LeaseGone) => info!(node = %self.id, "deregistered"),
                 Err(error) => {
                     sometimes!("a node stops and cannot take itself out of the registry");
-                    warn!(node = %self.id, error = %error, "not deregistered: the lease will run out");
+                    warn!(node = %self.id, error = %error, "deregistration failed: the lease will expire");
                 }
             }
         }
@@ -191,12 +191,14 @@ impl Keeper {
         if self.layout_known.load(Ordering::Relaxed)
             && within(patience, self.store.get(&self.layout_key)).await?.is_none()
         {
-            return Err(StoreError::Refused("it holds no layout: this node gives it back first".to_owned()));
+            return Err(StoreError::Refused(
+                "the registry has no layout: this node restores it first".to_owned(),
+            ));
         }
         within(patience, self.store.put(&self.key, &value, Some(lease))).await?;
         self.told = value;
         if std::mem::take(&mut self.was_lost) {
-            warn!(node = %self.id, key = self.key, "registered: it was not there under its lease, or was changed");
+            warn!(node = %self.id, key = self.key, "registered: the entry was missing from its lease, or had changed");
         } else {
             info!(node = %self.id, key = self.key, "registered");
         }

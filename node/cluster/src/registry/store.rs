@@ -95,10 +95,10 @@ pub enum StoreError {
     #[error("no answer: {0}")]
     Unreachable(String),
     /// The lease has expired or was revoked. Nothing was changed.
-    #[error("the lease is gone")]
+    #[error("the lease has expired")]
     LeaseGone,
     /// The watch cannot go on from that revision: list again.
-    #[error("the history from there on is gone (compacted)")]
+    #[error("the requested revision was compacted")]
     Compacted,
     /// Answered with no. Nothing was changed, and asking again helps only once somebody mends what the text says.
     #[error("refused: {0}")]

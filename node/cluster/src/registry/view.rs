@@ -176,7 +176,7 @@ impl Model {
 
     fn on_node(&mut self, id: NodeId, entry: &Entry) {
         if self.nodes.len() >= NODES_MAX && !self.nodes.contains_key(&id) {
-            warn!(node = %id, most = NODES_MAX, "a registration is left out: there are too many");
+            warn!(node = %id, most = NODES_MAX, "registration ignored: too many nodes");
             return;
         }
         match NodeEntry::decode(&entry.value) {
@@ -184,7 +184,7 @@ impl Model {
                 self.nodes.insert(id, node);
             }
             Err(invalid) => {
-                warn!(node = %id, error = %invalid, "a registration is left out");
+                warn!(node = %id, error = %invalid, "registration ignored");
                 self.nodes.remove(&id);
             }
         }
@@ -221,7 +221,7 @@ impl Model {
             sometimes!("the registry's layout is gone, or none that can follow the one before");
             self.layout_refused = Some(revision);
             let in_force = self.layout.as_ref().map(|(layout, _)| layout.version);
-            error!(key = self.keys.layout(), why, in_force, "the layout in the registry is not taken");
+            error!(key = self.keys.layout(), why, in_force, "rejected the registry's layout");
         }
     }
 }

@@ -102,7 +102,10 @@ pub async fn serve_connections<S>(
     connections.close();
     if timeout(grace, connections.wait()).await.is_err() {
         sometimes!("a node stops while requests are under way, and cuts them off");
-        tracing::warn!(connections = connections.len(), "requests were still in flight and are cut off");
+        tracing::warn!(
+            connections = connections.len(),
+            "shutdown timeout: aborting requests still in flight"
+        );
         cut.cancel();
         connections.wait().await;
     }
@@ -180,7 +183,7 @@ async fn serve_one<S>(
                 let is_stuck = waiting.look() || (blocked.is_some() && blocked == blocked_at);
                 blocked_at = blocked;
                 if is_stuck && leaving && !is_in_use {
-                    tracing::debug!("a client takes nothing of an answer: its connection is closed");
+                    tracing::debug!("closing a connection: the client is not reading its response");
                     return;
                 }
                 if is_stuck {

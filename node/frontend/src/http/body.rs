@@ -75,7 +75,7 @@ impl Charge {
         if before.saturating_add(bytes) > HELD_BYTES_MAX {
             return Err(Error::new(
                 Code::Overloaded,
-                "the node holds too many requests and answers at once: wait and try again",
+                "the node's memory budget for requests and responses is exhausted: retry later",
             ));
         }
         Ok(())
@@ -247,7 +247,7 @@ impl Refused {
 pub(super) fn stalled() -> Error {
     Error::new(
         Code::Timeout,
-        "the request's body arrives too slowly: nothing for 30 s, or that much behind 4 KiB a second",
+        "the request body arrives too slowly: idle for 30 s, or 30 s behind a rate of 4 KiB/s",
     )
 }
 
@@ -313,7 +313,7 @@ where
 pub(super) fn broken(error: &BodyError) -> Error {
     match error.downcast_ref::<Refused>() {
         Some(refused) => refused.error.clone(),
-        None => Error::owned(Code::Invalid, format!("the request's body broke off: {error}")),
+        None => Error::owned(Code::Invalid, format!("the request body was interrupted: {error}")),
     }
 }
 
@@ -331,7 +331,7 @@ impl<B: Body<Data = Bytes, Error: Into<BodyError>> + Unpin> Body for ToItsEnd<B>
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let frame = ready!(Pin::new(&mut self.0).poll_frame(cx));
         if frame.is_none() && !self.0.is_end_stream() {
-            return Poll::Ready(Some(Err("it was given up before its end".into())));
+            return Poll::Ready(Some(Err("it was cancelled before its end".into())));
         }
         Poll::Ready(frame.map(|frame| frame.map_err(Into::into)))
     }

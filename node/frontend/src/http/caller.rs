@@ -108,7 +108,7 @@ impl Listener for Limited {
                     });
                     return Ok((Box::new(io) as BoxIo, from));
                 }
-                tracing::debug!(%address, "connection refused: the address is at its limit");
+                tracing::debug!(%address, "connection refused: the address is at its connection limit");
             }
         })
     }

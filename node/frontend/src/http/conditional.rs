@@ -94,15 +94,13 @@ pub(super) fn mutation_condition(headers: &HeaderMap) -> Result<Condition, Error
     let if_none_match = Tags::parse(headers, &IF_NONE_MATCH)?;
     // Two changes may have one second.
     if if_match.is_none() && headers.contains_key(IF_UNMODIFIED_SINCE) {
-        return Err(
-            Invalid::new("a change cannot have If-Unmodified-Since: pass the ETag as If-Match").into()
-        );
+        return Err(Invalid::new("a write cannot have If-Unmodified-Since: pass the ETag as If-Match").into());
     }
     match (if_match, if_none_match) {
         (None, None) => Ok(Condition::Always),
         (None, Some(Tags::Any)) => Ok(Condition::IfAbsent),
         (None, Some(Tags::List(_))) => {
-            Err(Invalid::new("If-None-Match on a change can only be *: create if absent").into())
+            Err(Invalid::new("If-None-Match on a write can only be *: create if absent").into())
         }
         (Some(Tags::Any), None) => Ok(Condition::IfPresent),
         (Some(Tags::List(list)), None) => {
@@ -111,11 +109,11 @@ pub(super) fn mutation_condition(headers: &HeaderMap) -> Result<Condition, Error
                 list.iter().filter(|(_, is_weak)| !is_weak).filter_map(|(tag, _)| tag.parse().ok());
             match (versions.next(), versions.next()) {
                 (version, None) => Ok(Condition::IfVersion(version.unwrap_or(NO_VERSION))),
-                _ => Err(Invalid::new("If-Match on a change must be * or name one version").into()),
+                _ => Err(Invalid::new("If-Match on a write must be * or name one version").into()),
             }
         }
         (Some(_), Some(_)) => {
-            Err(Invalid::new("a change can have If-Match or If-None-Match, not both").into())
+            Err(Invalid::new("a write can have If-Match or If-None-Match, not both").into())
         }
     }
 }

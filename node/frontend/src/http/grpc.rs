@@ -91,7 +91,7 @@ where
     };
     if dialect == Dialect::Native {
         if request.version() < Version::HTTP_2 {
-            let text = "gRPC needs HTTP/2: speak application/grpc-web+proto on HTTP/1.1\n";
+            let text = "gRPC needs HTTP/2: use application/grpc-web+proto on HTTP/1.1\n";
             return refuse_unread(request, text, charge).await;
         }
     } else {

@@ -63,7 +63,7 @@ impl Room {
             Ok(taken) => Ok(taken.expect("nobody closes it")),
             Err(_) => Err(Error::new(
                 Code::Overloaded,
-                "the node takes in too many bodies at once: wait and try again",
+                "the node's memory budget for uploads is exhausted: retry later",
             )),
         }
     }

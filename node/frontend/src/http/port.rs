@@ -391,10 +391,7 @@ impl Parts {
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
             let (parts, body) = request.into_parts();
             discard(&parts, body, charge).await;
-            let error = Error::new(
-                Code::Invalid,
-                "there is nothing to change here: objects are at /o/{bucket}/{key}",
-            );
+            let error = Error::new(Code::Invalid, "this path is read-only: objects are at /o/{bucket}/{key}");
             let mut response = reply::error(&error);
             *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
             response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));

@@ -82,7 +82,7 @@ pub(super) async fn read(
     let is_newer = |than| is_modified_since(&parts.headers, &than, object.modified_unix_ms);
     let is_other = if_match.map(|tags| !tags.matches(&version, false));
     if is_other.or_else(|| is_newer(IF_UNMODIFIED_SINCE)) == Some(true) {
-        let message = "the object has another version than If-Match or If-Unmodified-Since asks for";
+        let message = "the object's version does not satisfy If-Match or If-Unmodified-Since";
         return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
     }
     let is_known = if_none_match.map(|tags| tags.matches(&version, true));

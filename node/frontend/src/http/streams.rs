@@ -94,7 +94,7 @@ impl StreamsService {
         let record = self.api.get(&context, name.clone()).await?;
         let object = object_of(&record)?;
         if if_version.is_some_and(|version| version != record.version) {
-            let message = "the object has another version by now: read it from its start";
+            let message = "the object changed: read it again from the start";
             return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
         }
         let bytes = bytes_wanted(range, object.size)?;
@@ -167,7 +167,7 @@ fn body_of(
         match next(&mut messages).await? {
             // They would keep a call alive that brings nothing.
             Part::Body(bytes) if bytes.is_empty() => {
-                Err(Invalid::new("a `body` has 1 byte to 64 KiB").into())
+                Err(Invalid::new("a `body` must have 1 byte to 64 KiB").into())
             }
             Part::Body(bytes) => Ok(Some((bytes, (messages, hash)))),
             Part::End(end) if end.hash.is_empty() => Ok(None),
@@ -188,7 +188,7 @@ async fn next(messages: &mut Streaming<v1::PutStreamRequest>) -> Result<Part, Er
         Ok(message) => message.and_then(|message| message.part).ok_or(OUT_OF_ORDER.into()),
         Err(status) if status.code() == tonic::Code::OutOfRange => Err(too_large(FRAME_BYTES)),
         Err(status) => {
-            Err(Error::owned(Code::Invalid, format!("the stream broke off: {}", status.message())))
+            Err(Error::owned(Code::Invalid, format!("the stream was interrupted: {}", status.message())))
         }
     }
 }

@@ -127,10 +127,9 @@ pub(super) fn check(
 ) -> Result<(StreamedPut, Option<Hash>, ContentMd5), Error> {
     check_is_whole(headers)?;
     let content_type = match headers.get(CONTENT_TYPE) {
-        Some(value) => value
-            .to_str()
-            .map_err(|_| Invalid::new("the content type holds something other than visible ASCII"))?
-            .to_owned(),
+        Some(value) => {
+            value.to_str().map_err(|_| Invalid::new("the content type must be visible ASCII"))?.to_owned()
+        }
         None => String::new(),
     };
     let (metadata, op) = (metadata(headers)?, op_id(headers)?);
@@ -165,8 +164,8 @@ fn check_is_whole(headers: &HeaderMap) -> Result<(), Error> {
         return Ok(());
     }
     Err(Invalid::new(
-        "a PUT brings a whole object, and its Content-Range says that this is a part of one: send all of it. `node put` \
-         goes on where a large one was broken off",
+        "a PUT with a partial Content-Range is not supported: send the whole object. `holdfast put` \
+         resumes interrupted uploads",
     )
     .into())
 }
@@ -190,7 +189,7 @@ fn metadata(headers: &HeaderMap) -> Result<BTreeMap<String, String>, Error> {
             .decode_utf8()
             .map_err(|_| Invalid::new("a metadata value is not UTF-8 once percent-decoded"))?;
         if metadata.insert(name.to_owned(), value.into_owned()).is_some() {
-            return Err(Invalid::new("a metadata name comes twice").into());
+            return Err(Invalid::new("duplicate metadata name").into());
         }
     }
     Ok(metadata)

@@ -25,11 +25,7 @@ const PAGE_POLICY: HeaderValue = HeaderValue::from_static(
 pub(crate) fn answer(path: &str, headers: &HeaderMap) -> Response<Body> {
     let wanted = if path == "/" { "/index.html" } else { path };
     let Ok(at) = FILES.binary_search_by(|(name, _)| (*name).cmp(wanted)) else {
-        let text = if path == "/" {
-            NOT_BUILT
-        } else {
-            "There is nothing here. Objects are at /o/{bucket}/{key}.\n"
-        };
+        let text = if path == "/" { NOT_BUILT } else { "Not found. Objects are at /o/{bucket}/{key}.\n" };
         let mut response = Response::new(Body::new(Full::new(Bytes::from_static(text.as_bytes()))));
         *response.status_mut() = StatusCode::NOT_FOUND;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));

@@ -181,7 +181,7 @@ impl Arrival {
     /// Errors when it may not be carried out: its client may have been told that it did nothing.
     pub(super) fn check(&self) -> Result<(), Error> {
         match self.role {
-            Role::Spare => Err(unknown("one before it may have been refused")),
+            Role::Spare => Err(unknown("an earlier duplicate may have been refused")),
             Role::Only | Role::First(..) | Role::Copy { .. } => Ok(()),
         }
     }
@@ -211,7 +211,7 @@ impl Arrival {
         match lately.get(key) {
             Some(First::Copied) | None if is_refused => {
                 sometimes!("a request is refused of which a copy may have come meanwhile");
-                Err(unknown("another came before this one was refused"))
+                Err(unknown("it arrived before this one was refused"))
             }
             Some(first) => {
                 *first = if is_refused { First::Refused } else { First::Ended };
@@ -223,7 +223,7 @@ impl Arrival {
 }
 
 fn unknown(why: &str) -> Error {
-    let message = format!("there is another copy of this request, and what became of it is not known: {why}");
+    let message = format!("this request has a duplicate whose outcome is unknown: {why}");
     Error::owned(Code::OutcomeUnknown, message)
 }
 

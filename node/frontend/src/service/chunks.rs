@@ -90,7 +90,7 @@ impl<O: 'static> v1::chunks_server::Chunks for ObjectsService<O> {
                 let name = ObjectName::new(&request.bucket, &request.key)?;
                 let upload = upload_of(&name, &request.upload)?;
                 if !(1..=CHUNK_BYTES).contains(&(request.body.len() as u64)) {
-                    return Err(Invalid::new("a chunk has 1 byte to 1 MiB").into());
+                    return Err(Invalid::new("a chunk must have 1 byte to 1 MiB").into());
                 }
                 if request.index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
                     return Err(object_too_large());

@@ -41,7 +41,7 @@ impl<O: 'static> v1::cluster_server::Cluster for ClusterService<O> {
         self.admin.topology().map(Response::new).ok_or_else(|| {
             to_status(&Error::new(
                 Code::Unavailable,
-                "this node has no layout yet: it waits for the registry, or for more nodes to make the first one",
+                "this node has no layout yet: it is waiting for the registry, or for more nodes to register",
             ))
         })
     }
@@ -72,7 +72,9 @@ impl<O: 'static> v1::cluster_server::Cluster for ClusterService<O> {
 /// Browsers name the page that asks. Any page that is open where this port can be reached might.
 fn refuse_pages<T>(request: &Request<T>) -> Result<(), Status> {
     if request.metadata().contains_key("origin") {
-        return Err(Status::permission_denied("a page may not operate the cluster: use `node cluster`"));
+        return Err(Status::permission_denied(
+            "a web page may not administer the cluster: use `holdfast cluster`",
+        ));
     }
     Ok(())
 }

@@ -22,7 +22,7 @@ pub fn deadline_of(headers: &HeaderMap, now: Instant) -> Result<Instant, Error> 
     if timeout.is_zero() {
         return Err(Error::new(
             Code::Timeout,
-            "the deadline had passed before anything was done: allow more time",
+            "the deadline passed before the request started: raise the timeout",
         ));
     }
     Ok(now + timeout.min(DEADLINE_MAX))

@@ -136,7 +136,8 @@ fn fit(object: v1::GetResponse, room: &AtomicUsize) -> Result<v1::GetResponse, E
         return Err(Error::owned(
             Code::TooLarge(MANY_BODY_BYTES_MAX as u64),
             format!(
-                "the answer's bodies are over {MANY_BODY_BYTES_MAX} bytes together: get this one separately"
+                "the response's bodies are over {MANY_BODY_BYTES_MAX} bytes together: get this one \
+                 separately"
             ),
         ));
     }

@@ -122,7 +122,7 @@ impl<O: 'static> ObjectsService<O> {
         if span.end - span.start > body_bytes_max {
             return Err(Error::new(
                 Code::TooLarge(body_bytes_max),
-                "the body is over body_bytes_max: get it by itself",
+                "the body is over body_bytes_max: get it separately",
             ));
         }
         let body = room.take_in(slice_body(object.body.as_ref(), span)?)?;
@@ -179,7 +179,8 @@ enum Original {
 
 /// A span of a body. Errors with `Internal` when the engine gave a head where a body was asked for.
 pub(crate) fn slice_body(body: Option<&Bytes>, span: std::ops::Range<u64>) -> Result<Bytes, Error> {
-    const NO_BODY: Error = Error::new(Code::Internal, "the record came without its body: report this");
+    const NO_BODY: Error =
+        Error::new(Code::Internal, "internal error: the record has no body; please report this");
     let body = body.ok_or(NO_BODY)?;
     let start = usize::try_from(span.start).map_err(|_| NO_BODY)?;
     let end = usize::try_from(span.end).map_err(|_| NO_BODY)?;
@@ -272,7 +273,7 @@ impl<O: 'static> v1::objects_server::Objects for ObjectsService<O> {
             async {
                 let name = ObjectName::new(&request.bucket, &request.key)?;
                 let op = op_id(&request.op_id)?
-                    .ok_or(Error::new(Code::Invalid, "op_id is empty: name the operation to settle"))?;
+                    .ok_or(Error::new(Code::Invalid, "op_id is empty: name the operation to resolve"))?;
                 let (kind, version) = match self.api.outcome(context, name, op).await? {
                     OutcomeAnswer::Committed(version) => (Kind::Committed, version.to_text()),
                     OutcomeAnswer::Fenced => (Kind::Fenced, String::new()),

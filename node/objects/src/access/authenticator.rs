@@ -126,7 +126,7 @@ impl Authenticator {
         let id = token.split('_').nth(1).unwrap_or_default();
         // Hashes compare in constant time.
         if blake3::hash(key_token(&self.data_key, id).as_bytes()) != blake3::hash(token.as_bytes()) {
-            return Err(unauthenticated("the access key is not one of this cluster's"));
+            return Err(unauthenticated("the access key does not belong to this cluster"));
         }
         let key =
             settings.document.keys.get(id).ok_or_else(|| unauthenticated("the access key was revoked"))?;
@@ -150,8 +150,9 @@ impl Authenticator {
         })?;
         let issuer =
             settings.document.issuers.iter().find(|(_, issuer)| unverified.claims["iss"] == issuer.url);
-        let (name, issuer) = issuer
-            .ok_or_else(|| unauthenticated("the token's issuer is not configured: see `node issuer set`"))?;
+        let (name, issuer) = issuer.ok_or_else(|| {
+            unauthenticated("the token's issuer is not configured: see `holdfast issuer set`")
+        })?;
         let (algorithm, kid) = (unverified.header.alg, unverified.header.kid);
         if !issuer.allows(algorithm) {
             return Err(unauthenticated(format!(

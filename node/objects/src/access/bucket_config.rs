@@ -23,7 +23,7 @@ pub fn parse_bucket_config(text: &str) -> Result<BucketPolicy, Error> {
     if text.len() > CONFIG_BYTES_MAX {
         return Err(Error::new(
             Code::TooLarge(CONFIG_BYTES_MAX as u64),
-            "a bucket's settings have at most 64 KiB",
+            "a bucket's settings can be at most 64 KiB",
         ));
     }
     let text = text.trim_start_matches('\u{feff}');
@@ -113,13 +113,13 @@ impl RuleConfig {
         let Self { prefix: Parsed(prefix), anonymous, issuer, .. } = self;
         let claims = flatten_claims(self.claims);
         if anonymous && (prefix.has_placeholder() || issuer.is_some() || !claims.is_empty()) {
-            return Err("an anonymous rule has no placeholder, claims or issuer");
+            return Err("an anonymous rule cannot have a placeholder, claims or issuer");
         }
         if self.verbs.is_empty() {
             return Err("a rule needs at least one verb");
         }
         if claims.values().any(Vec::is_empty) {
-            return Err("a claim's value is a text, a number, a boolean or a list of them");
+            return Err("a claim's value must be a string, a number, a boolean or a list of them");
         }
         let issuer = (!anonymous).then(|| issuer.unwrap_or_else(|| DEFAULT_ISSUER.to_owned()));
         // Only whom it covers: a signed URL follows later changes of its verbs and limits.
@@ -197,7 +197,7 @@ mod tests {
     fn a_mistake_is_refused_with_its_line() {
         for (mistake, line, says) in [
             ("prefix = 'users/{sub}'\nverbs = ['read']", 5, "followed by /"),
-            ("prefix = 'users/*'\nverbs = ['read']", 5, "no *"),
+            ("prefix = 'users/*'\nverbs = ['read']", 5, "cannot contain *"),
             ("prefix = ''\nverbs = ['write']", 6, "unknown verb"),
             ("prefix = ''\nverbs = ['read']\nmaxsize = 1", 7, "unknown field"),
             ("prefix = ''\nverbs = ['read']\nquota = 'much'", 7, "bytes"),

@@ -61,7 +61,7 @@ impl SettingsEditor<'_> {
             if create_only && created.is_some() {
                 return Err(Error::owned(
                     Code::ConditionFailed(None),
-                    format!("bucket {name} exists already"),
+                    format!("bucket {name} already exists"),
                 ));
             }
             let created_unix_ms = created.unwrap_or_else(|| self.writer.ambient.unix_ms());
@@ -94,7 +94,8 @@ impl SettingsEditor<'_> {
             || [&name, &prefix].iter().any(|text| text.contains(char::is_control))
         {
             return Err(invalid(
-                "a key's name has 1 to 128 bytes, its prefix at most 1024, and neither a control character",
+                "a key's name must have 1 to 128 bytes and its prefix at most 1024, without control \
+                 characters",
             ));
         }
         let key =
@@ -137,7 +138,7 @@ impl SettingsEditor<'_> {
             request.issuer.unwrap_or_default();
         let name = if name.is_empty() { DEFAULT_ISSUER.to_owned() } else { name };
         BucketName::new(&name)
-            .map_err(|_| invalid("an issuer's name has 1 to 63 of a-z, 0-9, '-' and '.'"))?;
+            .map_err(|_| invalid("an issuer's name must be 1 to 63 of a-z, 0-9, '-' and '.'"))?;
         let issuer = StoredIssuer { url, audience, jwks_url, public_key, secret, algorithms };
         issuer.check()?;
         if let Some(fetch) = self.fetch {
@@ -147,7 +148,7 @@ impl SettingsEditor<'_> {
             if let Some((other, _)) =
                 document.issuers.iter().find(|(other, known)| **other != name && known.url == issuer.url)
             {
-                return Err(invalid(format!("the issuer {other} has this url already")));
+                return Err(invalid(format!("the issuer {other} already has this url")));
             }
             document.issuers.insert(name.clone(), issuer.clone());
             Ok(())
@@ -215,7 +216,7 @@ impl SettingsEditor<'_> {
         let authenticator = self.authorizer.authenticator.as_ref();
         authenticator
             .map(|authenticator| &authenticator.data_key)
-            .ok_or_else(|| invalid("keys and issuers need a secured cluster: see `node init`"))
+            .ok_or_else(|| invalid("keys and issuers need a secured cluster: see `holdfast init`"))
     }
 }
 

@@ -48,13 +48,13 @@ impl StoredIssuer {
             return Err(invalid("an issuer needs its url (the tokens' iss) and an audience"));
         }
         if sources.into_iter().chain([&self.url, &self.audience]).any(|field| field.len() > FIELD_BYTES_MAX) {
-            return Err(invalid("each field of an issuer has at most 16 KiB"));
+            return Err(invalid("each field of an issuer can be at most 16 KiB"));
         }
         if sources.iter().filter(|source| !source.is_empty()).count() > 1 {
             return Err(invalid("give only one of a JWKS URL, a public key and a secret"));
         }
         if (1..SECRET_BYTES_MIN).contains(&self.secret.len()) || self.secret.contains("-----BEGIN") {
-            return Err(invalid("an issuer's secret is random text of at least 32 bytes"));
+            return Err(invalid("an issuer's secret must be random text of at least 32 bytes"));
         }
         match self.algorithms.iter().find(|name| !name.parse().is_ok_and(|algorithm| self.allows(algorithm)))
         {
@@ -114,7 +114,10 @@ impl StoredIssuer {
             let found: Value =
                 serde_json::from_slice(&found).map_err(|_| "the issuer's discovery document is not JSON")?;
             if found["issuer"] != self.url {
-                return Err(format!("the issuer calls itself {}, not {:?}", found["issuer"], self.url));
+                return Err(format!(
+                    "the issuer identifies itself as {}, not {:?}",
+                    found["issuer"], self.url
+                ));
             }
             found["jwks_uri"]
                 .as_str()

@@ -67,7 +67,7 @@ impl StoredKey {
                 prefix: self.prefix.clone(),
                 verbs: parse_verbs(&self.verbs)?,
             }),
-            _ => Err(invalid("a key's role is admin, monitor or data")),
+            _ => Err(invalid("a key's role must be admin, monitor or data")),
         }
     }
 }

@@ -104,7 +104,7 @@ impl SettingsStore {
         if self.is_enforced && !is_within(cached.read_at, STALE_MAX) {
             return Err(Error::new(
                 Code::Unavailable,
-                "the access settings cannot be read: check `node cluster status`",
+                "the access settings cannot be read: check `holdfast cluster status`",
             ));
         }
         Ok(cached.snapshot.clone())
@@ -213,7 +213,7 @@ impl SettingsStore {
         if body.len() > BODY_BYTES_MAX {
             return Err(Error::new(
                 Code::TooLarge(BODY_BYTES_MAX as u64),
-                "all buckets, keys and issuers together have at most 1 MiB of settings",
+                "the settings of all buckets, keys and issuers are limited to 1 MiB in total",
             ));
         }
         let object = new_object(

@@ -92,7 +92,7 @@ pub(crate) async fn ask_majority<A: Future<Output = Result<Reply, LinkError>>>(
 fn unanswered() -> Error {
     Error::new(
         Code::Unavailable,
-        "no majority of the key's replicas answered in time: check the nodes with `node cluster status`",
+        "no quorum of the key's replicas answered in time: check the nodes with `holdfast cluster status`",
     )
 }
 

@@ -139,7 +139,7 @@ impl ChunkFetcher {
 
     fn on_wrong_chunk(&self, from: NodeId, body: &LargeBody, index: u64) {
         self.wrong_chunks.inc();
-        tracing::warn!(%from, name = %body.name, chunk = index, "a chunk that came is not the object's");
+        tracing::warn!(%from, name = %body.name, chunk = index, "a received chunk does not match the object's hash");
     }
 
     /// What a replica has of a chunk. Errors with the code that it gives, if it gives one.

@@ -200,7 +200,7 @@ impl BlobRepair {
         if is_news {
             sometimes!("a replica finds its own bytes of a large object damaged");
             self.store.count_damage();
-            tracing::error!(name = %body.name, chunk = index, %error, "the bytes of a large object are damaged: they are fetched anew");
+            tracing::error!(name = %body.name, chunk = index, %error, "a large object is corrupt: repairing it from other replicas");
             // The others are told.
             self.found.notify_one();
         }
@@ -277,7 +277,7 @@ impl BlobRepair {
             let (disk, written) = (self.disk.clone(), text.clone());
             match self.store.ask_aside(move |_| checked_file::write(&*disk, FILE, &written)).await {
                 Ok(Ok(())) => *kept = text,
-                Ok(Err(error)) => tracing::warn!(%error, "what is damaged could not be written down"),
+                Ok(Err(error)) => tracing::warn!(%error, "cannot persist the list of corrupt objects"),
                 Err(_) => {}
             }
         }

@@ -189,7 +189,7 @@ impl BlobReplicator {
             if Instant::now() + pause >= deadline {
                 return Err(Error::new(
                     Code::Unavailable,
-                    "no replica has good bytes of this chunk, or answers",
+                    "no reachable replica has an intact copy of this chunk",
                 ));
             }
             sleep(pause).await;
@@ -200,5 +200,8 @@ impl BlobReplicator {
 
 /// The refusal of bytes that nobody has any more.
 fn gone() -> Error {
-    Error::new(Code::NotFound, "these bytes are gone: the object was replaced or deleted, get it again")
+    Error::new(
+        Code::NotFound,
+        "this version's data is gone: the object was replaced or deleted, get it again",
+    )
 }

@@ -73,7 +73,7 @@ impl BlobServer {
                 Ask::ReadChunk(asked) => this.on_read_chunk(&asked).await,
                 Ask::Abort(asked) => this.on_abort(&asked).await,
                 Ask::Seal(asked) => this.on_seal(&asked).await,
-                _ => Err(Invalid::new("this is no question about bytes").into()),
+                _ => Err(Invalid::new("not a blob request").into()),
             };
             reply(answer.unwrap_or_else(|error| Reply::Error((&error).into())));
         });

@@ -31,5 +31,5 @@ pub(super) fn is_wanted() -> bool {
 /// Ends the attempt. No panic hook hears of it.
 pub(super) fn give_up() -> ! {
     sometimes!("a read that would wait for the disk is given up, and begun again where it may");
-    resume_unwind(Box::new("it is not at hand"))
+    resume_unwind(Box::new("the read would block"))
 }

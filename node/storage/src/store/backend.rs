@@ -73,7 +73,7 @@ impl Backend {
         let StoreOptions { fsync, accept_unreadable, .. } = *options;
         let (mut first, there) =
             read_first(&*file).map_err(|error| match accept_unreadable && is_unreadable(&error) {
-                true => OpenError::Damaged(format!("the beginning of the records cannot be read: {error}")),
+                true => OpenError::Damaged(format!("cannot read the header of the records file: {error}")),
                 false => OpenError::Io(error),
             })?;
         let as_found = first.clone();
@@ -146,7 +146,7 @@ impl Backend {
             found => found? == state.first[..there],
         };
         if !is_right {
-            tracing::warn!("the first block of the records was damaged, and is put right");
+            tracing::warn!("repaired the corrupt first block of the records file");
             count(&self.integrity_errors, 1);
             self.file.write_at(0, &state.first[..there])?;
         }
@@ -175,7 +175,7 @@ impl Backend {
             Err(error) if self.accept_unreadable && is_unreadable(&error) => {
                 for (number, block) in (first..).zip(blocks.chunks_mut(BLOCK_BYTES)) {
                     if let Err(error) = self.file.read_at(number * BLOCK_BYTES as u64, block) {
-                        tracing::error!(block = number, %error, "a block of the records cannot be read, and counts as damaged");
+                        tracing::error!(block = number, %error, "a block of the records file is unreadable: treating it as corrupt");
                         block.fill(u8::MAX);
                         state.sums.give_up(number);
                     }

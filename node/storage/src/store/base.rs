@@ -155,9 +155,10 @@ impl Base {
             Err(TableError::TableDoesNotExist(_)) => return Ok(None),
             other => other?,
         };
-        let node = meta.get(META_NODE)?.ok_or_else(|| wrong("it names no node"))?;
+        let node = meta.get(META_NODE)?.ok_or_else(|| wrong("the node id is missing"))?;
         let node = NodeId::from_slice(node.value()).map_err(|e| wrong(&e.to_string()))?;
-        let wal_first = meta.get(META_WAL_FIRST)?.ok_or_else(|| wrong("it names no log segment"))?;
+        let wal_first =
+            meta.get(META_WAL_FIRST)?.ok_or_else(|| wrong("the log segment number is missing"))?;
         let wal_first = wal_first.value().try_into().map_err(|_| wrong("its log segment is not a number"))?;
         let (mut promised, mut purged) = (Vec::new(), Vec::new());
         let mut read_promises = || -> Result<(), redb::Error> {
@@ -418,7 +419,7 @@ fn by_partition<T>(
         let (partition, value) = row?;
         let partition = Partition::new(partition.value().into()).map_err(|e| wrong(&e.to_string()))?;
         if value.value().len() != bytes {
-            return Err(wrong("what is kept of a partition has another length"));
+            return Err(wrong("a partition's stored state has the wrong length"));
         }
         Ok((partition, read(value.value())))
     };
@@ -449,7 +450,7 @@ pub(super) fn guarded<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     done.map_err(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("unknown");
-        format!("{BASE_FILE} holds what cannot be: {text}")
+        format!("{BASE_FILE} contains invalid data: {text}")
     })
 }
 
@@ -468,7 +469,7 @@ impl Drop for Guarded {
     fn drop(&mut self) {
         let database = self.0.take();
         if let Err(what) = guarded(|| drop(database)) {
-            tracing::warn!(what, "the checkpoint's files could not be closed in order");
+            tracing::warn!(what, "the checkpoint's files could not be closed cleanly");
         }
     }
 }

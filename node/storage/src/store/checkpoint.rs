@@ -168,7 +168,7 @@ impl Checkpointer {
                 Err(CommitError::Full) => {
                     sometimes!("a checkpoint finds no room");
                     count(&self.shared.counters.disk_full, 1);
-                    tracing::warn!("the disk is full: a checkpoint waits for room");
+                    tracing::warn!("the disk is full: a checkpoint is waiting for free space");
                     match &mut self.pieces {
                         Some(pieces) => pieces.shrink(),
                         none => *none = Some(Pieces::new()),
@@ -183,8 +183,9 @@ impl Checkpointer {
                 Err(CommitError::Damaged(why)) if self.on_damage == OnDamage::Keep => {
                     tracing::error!(
                         why,
-                        "records are damaged, and there was no room to mend them: new ones stay in the log, \
-                         and are refused once that is full. Make room and start the node again"
+                        "records are corrupt and there was no free space to repair them: new writes \
+                         stay in the log, and are refused once it is full. Free some space and \
+                         restart the node"
                     );
                     // redb has taken back what it had begun. Nothing is written there any more, so readers go on.
                     self.on_damage = OnDamage::Kept;

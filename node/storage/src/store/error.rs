@@ -12,7 +12,7 @@ pub enum OpenError {
     InUse,
     /// It belongs to another cluster.
     #[error(
-        "the data folder belongs to cluster {found:?}, this node is of {asked:?}: start it with --cluster \
+        "the data folder belongs to cluster {found:?}, not to {asked:?}: start it with --cluster \
          {found} or with another data folder"
     )]
     OtherCluster {
@@ -34,8 +34,9 @@ pub enum OpenError {
     },
     /// What is on the disk cannot be what was written: never papered over.
     #[error(
-        "the data folder is damaged: {0}. Restore it. Or, only where other nodes have copies of everything, start this \
-         node with an empty folder: it then joins as a new node, and the others refill it"
+        "the data folder is corrupt: {0}. Restore it from a backup. Or, only if other nodes have \
+         replicas of all its data, start this node with an empty folder: it joins as a new node and \
+         is repopulated by rebalancing"
     )]
     Damaged(String),
     /// The disk failed.
@@ -47,18 +48,18 @@ pub enum OpenError {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum StoreError {
     /// The disk is full. It did not happen.
-    #[error("the disk is full, or nearly so: delete something, make room, or add nodes")]
+    #[error("the disk is full, or nearly so: delete objects, free some space, or add nodes")]
     DiskFull,
     /// The queue is full (only where the asker does not wait). It did not happen.
-    #[error("the store's queue is full: ask again later")]
+    #[error("the store's queue is full: retry later")]
     Overloaded,
     /// Stored bytes do not have their checksum; what they said is not known.
-    #[error("stored bytes do not have their checksum: {0}")]
+    #[error("checksum mismatch in stored data: {0}")]
     Integrity(String),
     /// Damage has taken what this replica held there. Other replicas have it.
     #[error(
-        "damage to the disk has taken what this node held there: it comes back from other nodes, or is given up with \
-         --accept-loss"
+        "this replica lost the data to disk corruption: wait for repair from other replicas, or give \
+         it up with --accept-loss"
     )]
     Lost,
     /// The record does not hold what it names. It was not stored.
@@ -66,7 +67,8 @@ pub enum StoreError {
     NotWhole(&'static str),
     /// The disk failed, now or before: the node must stop. A write may or may not be on disk.
     #[error(
-        "the store has failed and takes no more work: {0}. Restart the node; replace the disk if it fails again"
+        "the store has failed and accepts no more requests: {0}. Restart the node; replace the disk \
+         if it fails again"
     )]
     Failed(String),
     /// [`super::Store::close`] was called.

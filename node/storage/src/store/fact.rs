@@ -104,7 +104,7 @@ pub(super) fn read_all(payload: &Bytes) -> Result<Vec<Fact>, String> {
     let mut facts = Vec::new();
     let mut rest = payload.clone();
     while !rest.is_empty() {
-        facts.push(read_one(&mut rest).ok_or("a log frame holds something unknown")?);
+        facts.push(read_one(&mut rest).ok_or("a log frame contains an unknown entry")?);
     }
     Ok(facts)
 }

@@ -121,7 +121,7 @@ pub(super) fn check(key: &[u8], value: &[u8]) -> Result<Checked, StoreError> {
         0 => Place::Inside,
         1 => Place::Beside,
         2 => Place::Upload,
-        _ => return Err(wrong("its body is in an unknown place")),
+        _ => return Err(wrong("its body has an unknown location")),
     };
     Ok(Checked { ballot: read_ballot(&value[BALLOT_AT..PLACE_AT]), place })
 }
@@ -217,7 +217,7 @@ pub(super) fn decode_entry(key: &[u8], entry: &Entry, with_body: bool) -> Result
     {
         let body = entry.body.clone().ok_or_else(|| wrong("its body is missing"))?;
         if body.len() as u64 != object.size || *blake3::hash(&body).as_bytes() != object.hash {
-            return Err(wrong("its body does not have its hash"));
+            return Err(wrong("its body does not match its hash"));
         }
         object.body = Some(body);
     }

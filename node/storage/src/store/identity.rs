@@ -52,7 +52,7 @@ impl Identity {
         file.read_at(0, &mut bytes)?;
         let is_right = |bytes: &[u8]| std::str::from_utf8(bytes).is_ok_and(|text| said(text).is_some());
         if !is_right(&bytes) && flip_back(&mut bytes, is_right) {
-            tracing::warn!("a flipped bit of the file {IDENTITY_FILE} is put right");
+            tracing::warn!("corrected a flipped bit in the file {IDENTITY_FILE}");
             file.write_at(0, &bytes)?;
         }
         Self::parse(std::str::from_utf8(&bytes).map_err(|_| damaged("it is not text"))?).map(Some)
@@ -71,7 +71,7 @@ impl Identity {
         if format >= FORMAT_CHECKED {
             said(text).ok_or_else(|| damaged("its checksum is missing or wrong"))?;
         }
-        let node = field("node")?.parse().map_err(|_| damaged("the node is not an id"))?;
+        let node = field("node")?.parse().map_err(|_| damaged("the node id is invalid"))?;
         Ok(Self { format, cluster: field("cluster")?.to_owned(), node })
     }
 

@@ -64,9 +64,7 @@ pub(super) fn keep(disk: &dyn Disk, lost: &Lost, change: Change) -> io::Result<(
 pub(super) fn make_room(disk: &dyn Disk) -> io::Result<()> {
     let aside = BaseFiles::SET_ASIDE;
     if aside.is_there(disk)? && disk.free()? < disk.open(aside.base, false)?.len()? {
-        tracing::warn!(
-            "the damaged records are removed: there may be no room for them and what comes from other replicas"
-        );
+        tracing::warn!("removing the corrupt records file to free space for repair from other replicas");
         aside.remove(disk)?;
     }
     Ok(())

@@ -43,10 +43,12 @@ pub(super) fn mend(
     earlier: Option<Lost>,
 ) -> Result<bool, OpenError> {
     if disk.free()? < damaged.bytes()? {
-        tracing::error!("there is no room to mend damaged records: make some and start the node again");
+        tracing::error!(
+            "not enough free space to repair corrupt records: free some space and restart the node"
+        );
         return Ok(false);
     }
-    tracing::warn!("records are damaged: what can be read goes into a new file");
+    tracing::warn!("records are corrupt: salvaging readable records into a new file");
     let new = BaseFiles::MENDED;
     new.remove(&**disk)?;
     new.create(&**disk)?;
@@ -67,7 +69,7 @@ pub(super) fn mend(
                 records = mending.records,
                 gaps = lost.gaps().len(),
                 damaged = lost.keys().len(),
-                "a new file has taken the place of the damaged one. What is missing comes from other replicas"
+                "replaced the corrupt records file; missing records will be repaired from other replicas"
             );
             drop(mending);
             sometimes!("what can be read of a damaged store goes into a new file");
@@ -77,14 +79,13 @@ pub(super) fn mend(
         Err(CommitError::Full) => {
             drop(mending);
             new.remove(&**disk)?;
-            tracing::error!(
-                "the disk has filled up while records were mended: make room and start the node again"
-            );
+            tracing::error!("the disk filled up during repair: free some space and restart the node");
             Ok(false)
         }
         Err(CommitError::Damaged(why)) => Err(OpenError::Damaged(why)),
         Err(CommitError::Failed(why)) => Err(OpenError::Io(io::Error::other(format!(
-            "damaged records could not be mended: {why}. If the disk stays like this, start the node once with --accept-loss"
+            "corrupt records could not be repaired: {why}. If the error persists, start the node \
+             once with --accept-loss"
         )))),
     }
 }

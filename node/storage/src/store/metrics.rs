@@ -16,12 +16,8 @@ impl Collector for Store {
             ("store_commits", "Group commits: writes and syncs of the log", stats.commits),
             ("store_log_bytes", "Bytes appended to the log", stats.log_bytes),
             ("store_checkpoints", "Checkpoints written", stats.checkpoints),
-            (
-                "store_integrity_errors",
-                "Times that stored bytes were found to be damaged",
-                stats.integrity_errors,
-            ),
-            ("store_disk_full", "Writes that found no room", stats.disk_full),
+            ("store_integrity_errors", "Corruption detected in stored data", stats.integrity_errors),
+            ("store_disk_full", "Writes that failed for lack of free space", stats.disk_full),
         ];
         for (name, help, value) in counters {
             let counter = ConstCounter::new(value);

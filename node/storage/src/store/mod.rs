@@ -384,7 +384,7 @@ impl Store {
     /// Has damage mended that was met too soon after the last time, once that is over: the store fails, as when damage
     /// is met.
     pub fn mend_if_due(&self) {
-        self.shared.mend_if_due("they were met some time ago");
+        self.shared.mend_if_due("the corruption was detected earlier");
     }
 
     /// What damage has taken and other replicas have not told yet.
@@ -447,7 +447,7 @@ impl Store {
         });
         if let Ok(Err(error)) = receiver.await {
             // It is looked for again after the next start.
-            tracing::warn!(%error, "it could not be written down which lost records are back");
+            tracing::warn!(%error, "cannot persist the repair progress of lost records");
         }
     }
 

@@ -67,7 +67,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         (Err(OpenError::Damaged(why)), Some(wal_first)) if heals => {
             tracing::error!(
                 why,
-                "nothing can be read of the checkpointed records: they come from other replicas"
+                "the checkpointed records are unreadable: they will be repaired from other replicas"
             );
             count(&options.integrity_errors, 1);
             begin_anew(&env.disk, options, identity.node, *wal_first)?;
@@ -105,7 +105,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     }
     if meta.node != identity.node {
         return Err(OpenError::Damaged(format!(
-            "{BASE_FILE} is of node {}, the folder of node {}",
+            "{BASE_FILE} belongs to node {}, but the data folder to node {}",
             meta.node, identity.node
         )));
     }
@@ -168,7 +168,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     let options = StoreOptions { mend_after, ..options.clone() };
     let shared = Arc::new(Shared::new(published, claim, env, identity.node, meta.given_back, &options));
     if on_damage != OnDamage::Fail {
-        shared.on_damage("there was no room to mend them");
+        shared.on_damage("there was no free space to repair them");
     }
     shared.look_for_room();
     witnessed::opened(&shared, identity.node);
@@ -222,7 +222,7 @@ fn upgraded(disk: &dyn Disk, identity: Identity) -> Result<Identity, OpenError> 
     if identity.format >= FORMAT {
         return Ok(identity);
     }
-    tracing::info!(from = identity.format, to = FORMAT, "the data folder is brought to a newer format");
+    tracing::info!(from = identity.format, to = FORMAT, "upgrading the data folder to a newer format");
     if identity.format < FORMAT_SUMMED {
         BaseFiles::IN_USE.add_sums(disk)?;
     }
@@ -265,6 +265,6 @@ fn check_unused(env: &Env, options: &StoreOptions) -> Result<(), OpenError> {
     if !unused {
         return Err(lost());
     }
-    tracing::info!("a first start that was interrupted is made again");
+    tracing::info!("repeating an interrupted initialization of the data folder");
     Ok(())
 }

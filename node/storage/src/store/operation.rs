@@ -290,7 +290,7 @@ fn check_whole(record: &Record) -> Result<(), &'static str> {
         None if object.upload.is_some() => Ok(()),
         Some(_) if object.upload.is_some() => Err("its body is in two places"),
         None => Err("its body is missing"),
-        Some(body) if body.len() as u64 != object.size => Err("its body has another length than it says"),
+        Some(body) if body.len() as u64 != object.size => Err("its body does not match its declared length"),
         Some(body) if body.len() > BODY_BYTES_MAX => Err("its body is over 1 MiB"),
         Some(_) => Ok(()),
     }

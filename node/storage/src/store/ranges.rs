@@ -218,7 +218,7 @@ fn decode(value: &[u8]) -> Result<Option<Held>, StorageError> {
     };
     match read() {
         None if !value.is_empty() => {
-            Err(StorageError::Corrupted("a range's digests are cut short".to_owned()))
+            Err(StorageError::Corrupted("a range's digests are truncated".to_owned()))
         }
         held => Ok(held),
     }

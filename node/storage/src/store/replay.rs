@@ -58,7 +58,7 @@ pub(super) fn replay(disk: &dyn Disk, first: u64) -> Result<Replayed, OpenError>
                     sometimes!("a crash left a log segment whose header is torn");
                     Ok(Replayed { abandoned: Some(number), ..before })
                 }
-                _ => Err(damaged(number, 0, "the segment's header is not whole")),
+                _ => Err(damaged(number, 0, "the segment's header is incomplete or corrupt")),
             };
         };
         match replayed {
@@ -93,7 +93,7 @@ fn replay_segment(
     let mut last_payload = None;
     while let Some(Frame { sequence: found, payload, end }) = frame::open(&segment, bytes, at) {
         if found != sequence {
-            return Err(damaged(segment.number, at as u64, "a frame has another's sequence number"));
+            return Err(damaged(segment.number, at as u64, "a frame has the wrong sequence number"));
         }
         last_payload = Some(payload.clone());
         let payload = bytes.slice(payload);
@@ -127,10 +127,10 @@ fn replay_segment(
 fn check_end(segment: &SegmentHeader, bytes: &[u8], end: u64) -> Result<(), OpenError> {
     let at = usize::try_from(end).expect("the segment is in memory");
     if frame::find(segment, bytes, at).is_some() {
-        return Err(damaged(segment.number, end, "a frame is not whole, but one after it is"));
+        return Err(damaged(segment.number, end, "a corrupt frame precedes a valid one"));
     }
     if frame::tail(segment, bytes, at) == Tail::Damaged {
-        return Err(damaged(segment.number, end, "the last frame is not what was written"));
+        return Err(damaged(segment.number, end, "the last frame is corrupt"));
     }
     Ok(())
 }
@@ -144,5 +144,5 @@ fn read_segment(disk: &dyn Disk, number: u64) -> io::Result<Bytes> {
 }
 
 fn damaged(segment: u64, offset: u64, what: &str) -> OpenError {
-    OpenError::Damaged(format!("wal damaged at {} offset {offset}: {what}", segment_path(segment)))
+    OpenError::Damaged(format!("wal corrupt at {} offset {offset}: {what}", segment_path(segment)))
 }

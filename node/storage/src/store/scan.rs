@@ -104,7 +104,7 @@ pub(super) fn page(shared: &Shared, span: &Span) -> Result<ScanPage, StoreError>
         let (ballot, record) = format::decode_listed(&key, row.head())?;
         let text = key.split(|byte| *byte == 0).nth(1).and_then(|text| std::str::from_utf8(text).ok());
         let text = text.and_then(|text| ObjectKey::new(text).ok());
-        let text = text.ok_or_else(|| StoreError::Integrity("a stored key is not a key".to_owned()))?;
+        let text = text.ok_or_else(|| StoreError::Integrity("a stored key is invalid".to_owned()))?;
         Ok(listing::Entry { key: text, ballot, record })
     };
     let mut entries = Vec::with_capacity(rows.len());
@@ -228,7 +228,7 @@ pub(super) fn check_some(shared: &Shared, after: &[u8]) -> Result<Option<Checked
         for (key, head) in rows {
             let entry = match format::says_body(&head, format::Place::Beside) {
                 true => {
-                    base.find(&key, true)?.ok_or(StoreError::Integrity("a record has vanished".to_owned()))?
+                    base.find(&key, true)?.ok_or(StoreError::Integrity("a record is missing".to_owned()))?
                 }
                 false => Entry { ballot: format::check(&key, &head)?.ballot, head, body: None },
             };
@@ -261,12 +261,13 @@ pub(super) fn check_seen(shared: &Shared, from: u64) -> Result<Option<u64>, Stor
     match is_damaged {
         Ok(false) => {}
         Ok(true) => {
-            let what = "what was read or written before is not on the disk any more".to_owned();
+            let what = "previously stored data is missing from the disk".to_owned();
             return shared.counted(Err(StoreError::Integrity(what)));
         }
         Err(error) => {
             // What memory has of it serves until the next start. To end now would help nobody.
-            tracing::error!(%error, "a part of the file of records cannot be read: nothing moves to this node until it can. Replace the disk, or start the node with --accept-loss");
+            tracing::error!(%error, "part of the records file is unreadable, which blocks rebalancing to this node. Replace \
+             the disk, or start the node with --accept-loss");
             shared.on_unreadable();
         }
     }

@@ -208,12 +208,12 @@ impl Shared {
                     tracing::warn!(
                         free,
                         reserve = self.reserve_bytes,
-                        "the disk is nearly full: it takes no new objects until there is more room"
+                        "the disk is nearly full: refusing new objects until there is more free space"
                     );
                 }
                 (Room::Short | Room::Scarce, Room::Enough) => {
                     sometimes!("a disk that was nearly full has room again");
-                    tracing::info!(free, "the disk has room again");
+                    tracing::info!(free, "the disk has free space again");
                 }
                 _ => {}
             }
@@ -305,7 +305,7 @@ impl Shared {
     pub(super) fn counted<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(StoreError::Integrity(what)) = &result {
             sometimes!("stored bytes are found to be damaged");
-            tracing::error!(what, "stored bytes are damaged");
+            tracing::error!(what, "stored data is corrupt");
             self.on_damage(what);
         }
         result
@@ -318,7 +318,7 @@ impl Shared {
             && self.mend_from.is_some()
             && let Err(error) = unmended::note(&*self.disk)
         {
-            tracing::error!(%error, "that records are damaged could not be noted for the next start");
+            tracing::error!(%error, "cannot mark the records as corrupt for the next start");
         }
         self.damage_met.notify_one();
         self.mend_if_due(what);
@@ -343,7 +343,7 @@ impl Shared {
             && self.mend_from.is_some_and(|from| Instant::now() >= from)
         {
             self.damaged.store(true, Ordering::Release);
-            self.fail(&format!("stored records are damaged, and are mended at the next start: {what}"));
+            self.fail(&format!("stored records are corrupt and will be repaired at the next start: {what}"));
         }
     }
 

@@ -100,7 +100,7 @@ impl Sums {
             |at: usize| u64::from_le_bytes(header[at..at + 8].try_into().expect("8 bytes were sliced"));
         let is_right = |block: &[u8]| [number(8), number(16)].contains(&block_sum(0, block));
         if !is_right(first_block) && !flip_back(first_block, is_right) {
-            return Err(damaged(": the first block of the file beside it is not what was written"));
+            return Err(damaged(": the first block of its records file is corrupt"));
         }
         let found = block_sum(0, first_block);
         Ok(Self { first: (found, found), ..new })
@@ -109,7 +109,7 @@ impl Sums {
     /// Nobody can tell what the first block should be: redb has sums of its own in it. All other blocks have theirs.
     /// It is written anew with the next sync.
     fn without_header(self, why: &str, first_block: &[u8]) -> Self {
-        tracing::error!(why, "the header of the checksums is damaged, and is written anew");
+        tracing::error!(why, "the checksum file's header is corrupt: rewriting it");
         let found = block_sum(0, first_block);
         Self { first: (found, found), ..self }
     }
@@ -229,11 +229,11 @@ impl Sums {
             }
             if !self.hopeless.lock().contains(&number) && flip_block_back(number, block, sum) {
                 sometimes!("a flipped bit in the records is put right");
-                tracing::warn!(block = number, file = self.path, "a flipped bit is put right");
+                tracing::warn!(block = number, file = self.path, "corrected a flipped bit");
                 corrected.push(number);
                 continue;
             }
-            tracing::error!(block = number, file = self.path, "a block does not have its checksum");
+            tracing::error!(block = number, file = self.path, "a block does not match its checksum");
             self.hopeless.lock().insert(number);
             is_damaged = true;
         }

@@ -74,13 +74,14 @@ impl Wal {
             // Nothing is lost: what is written goes to the one before, and a new one is tried again.
             Err(error) if is_disk_full(&error) || is_out_of_files(&error) => {
                 if is_out_of_files(&error) {
-                    tracing::warn!(%error, "no new log segment: raise the limit of open files, or writes are refused soon");
+                    tracing::warn!(%error, "cannot create a log segment: raise the limit of open files, or writes will soon \
+                     be refused");
                 }
                 // Best effort: a segment without frames is ignored by the replay.
                 let _ = env.disk.remove(&segment_path(number));
                 return Err(WalError::Full);
             }
-            Err(error) => return Err(failed("a new log segment cannot be made", &error)),
+            Err(error) => return Err(failed("cannot create a log segment", &error)),
         };
         let end = SEGMENT_HEADER_BYTES as u64;
         Ok(Self { fsync, segment, file, end, filled: end, sequence, tail_dirty: false })
@@ -151,7 +152,7 @@ impl Wal {
             Ok(()) => self.filled = from + FILL_AHEAD.len() as u64,
             // The frame itself may still find room. Whatever part of the zeros was written is no frame.
             Err(error) if is_disk_full(&error) => {}
-            Err(error) => return Err(failed("filling the log ahead failed", &error)),
+            Err(error) => return Err(failed("preallocating the log failed", &error)),
         }
         Ok(())
     }
@@ -174,7 +175,7 @@ impl Wal {
     fn cut_tail(&mut self) -> Result<(), WalError> {
         if self.tail_dirty {
             sometimes!("what a full disk left of a frame is cut off the log");
-            let cut = |error: io::Error| failed("cutting the log's tail failed", &error);
+            let cut = |error: io::Error| failed("truncating the log failed", &error);
             self.file.set_len(self.end).map_err(cut)?;
             // What was half written must not shine through a later frame that is torn.
             if self.fsync {

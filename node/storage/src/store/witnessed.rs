@@ -87,7 +87,7 @@ pub(super) fn committed(shared: &Shared, frame: &Bytes, judged: &[Judged]) {
             Judged::Stored { key, placed, installed } => {
                 let (_, entry) = placed.entry(frame);
                 let (Some(name), Ok(record)) = (name_of(key), format::decode_entry(key, &entry, true)) else {
-                    tracing::error!(key = format::readable(key), "what was just stored cannot be read back");
+                    tracing::error!(key = format::readable(key), "newly stored data cannot be read back");
                     continue;
                 };
                 let (ballot, installed) = (entry.ballot, *installed);

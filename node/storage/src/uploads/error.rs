@@ -14,10 +14,10 @@ pub enum UploadError {
     #[error("there is no such upload here")]
     Absent,
     /// The chunk came before with other bytes, which stay.
-    #[error("chunk {0} came before with other bytes: abort this upload and begin another")]
+    #[error("chunk {0} was already uploaded with different data: abort this upload and begin another")]
     Other(u64),
     /// A chunk does not have the hash that came with it.
-    #[error("chunk {0} does not have the hash that came with it: it was damaged on the way, send it again")]
+    #[error("chunk {0} does not match its hash: it was corrupted in transit, send it again")]
     Corrupt(u64),
     /// No object has such a chunk, or not this upload.
     #[error("chunk {0} is beyond the object's end, empty, or longer than 1 MiB")]
@@ -26,19 +26,19 @@ pub enum UploadError {
     #[error("the upload is not complete: {}", says(.0))]
     Incomplete(Incomplete),
     /// All is here, and it is another object than was said.
-    #[error("the bytes that came do not have the hash that was given: abort this upload and begin another")]
+    #[error("the uploaded data does not match the given hash: abort this upload and begin another")]
     Mismatch,
     /// Another object has these bytes.
-    #[error("the upload is another object's: begin one for each object")]
+    #[error("the upload belongs to another object: begin one for each object")]
     Taken,
     /// Stored bytes do not have their hash.
-    #[error("stored bytes of chunk {0} do not have their hash")]
+    #[error("stored chunk {0} is corrupt: hash mismatch")]
     Damaged(u64),
     /// As many as there may be come in already, or somebody else does the same just now.
-    #[error("too many uploads come in at a time: ask again later")]
+    #[error("too many concurrent uploads: retry later")]
     Overloaded,
     /// No room. What was written before stays.
-    #[error("the disk is full, or nearly so: delete something, make room, or add nodes")]
+    #[error("the disk is full, or nearly so: delete objects, free some space, or add nodes")]
     DiskFull,
     /// The disk failed: the node must stop.
     #[error("the disk has failed: {0}")]
@@ -52,9 +52,9 @@ fn says(incomplete: &Incomplete) -> String {
             let last = first.end.saturating_sub(1);
             let to = if last > first.start { format!(" to {last}") } else { String::new() };
             let more = if ranges.len() > 1 { " and others" } else { "" };
-            format!("send chunk {}{to}{more} again, and complete it then", first.start)
+            format!("send chunk {}{to}{more} again, then complete the upload", first.start)
         }
-        Incomplete::Size(chunk) => format!("an object of that size has another chunk {chunk}"),
+        Incomplete::Size(chunk) => format!("chunk {chunk} does not fit an object of that size"),
     }
 }
 

@@ -477,7 +477,7 @@ impl Uploads {
         .await;
         receiver
             .await
-            .unwrap_or_else(|_| Err(UploadError::Failed("the work panicked: see the log".to_owned())))
+            .unwrap_or_else(|_| Err(UploadError::Failed("the upload task panicked: see the log".to_owned())))
     }
 }
 

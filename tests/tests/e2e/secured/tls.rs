@@ -72,7 +72,7 @@ fn init_leads_to_a_secured_store_by_the_command_line() {
             files.write(name, text);
         }
         cli("cluster wait", 0, "");
-        cli("cluster scrub", 0, "sound");
+        cli("cluster scrub", 0, "healthy");
         cli("bucket create b bad", 2, "bad: bucket settings, line 2");
         cli("bucket create b rules", 0, "");
         cli("bucket show b", 0, OWN_FOLDER);

@@ -64,7 +64,7 @@ impl Folder {
                     return Err(io::Error::new(
                         io::ErrorKind::WouldBlock,
                         format!(
-                            "another process holds {}: is one stopped?",
+                            "another process holds the lock {}: is it suspended?",
                             self.path.join(FILE_LOCK).display()
                         ),
                     ));

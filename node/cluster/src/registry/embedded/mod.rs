@@ -58,7 +58,7 @@ impl EmbeddedStore {
 
     fn damaged(&self, why: &str) -> StoreError {
         StoreError::Refused(format!(
-            "the registry file {} is damaged ({why}): put a good copy in its place",
+            "the registry file {} is corrupt ({why}): restore it from a backup",
             self.folder.file().display()
         ))
     }

@@ -65,7 +65,7 @@ impl State {
         }
         let newest = state.entries.values().map(|entry| entry.revision).max().unwrap_or(0);
         if newest > state.revision || state.compacted > state.revision {
-            return Err("an entry is newer than the file says it is".into());
+            return Err("an entry's revision is newer than the file's".into());
         }
         Ok(state)
     }

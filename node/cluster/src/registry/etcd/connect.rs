@@ -39,7 +39,7 @@ pub(super) async fn connect(config: &EtcdConfig, endpoint: &str) -> Result<Clien
     };
     match timeout(allowed, connecting).await {
         Ok(connected) => connected.map_err(|error| config.explain(error)),
-        Err(_) => Err(StoreError::Unreachable(format!("nothing within {} ms", allowed.as_millis()))),
+        Err(_) => Err(StoreError::Unreachable(format!("timed out after {} ms", allowed.as_millis()))),
     }
 }
 

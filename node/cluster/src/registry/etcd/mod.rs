@@ -92,7 +92,7 @@ impl EtcdStore {
     }
 
     fn too_long(&self) -> StoreError {
-        StoreError::Unreachable(format!("nothing within {} ms", self.config.request_timeout.as_millis()))
+        StoreError::Unreachable(format!("timed out after {} ms", self.config.request_timeout.as_millis()))
     }
 }
 
@@ -128,7 +128,7 @@ impl RegistryStore for EtcdStore {
             })
             .await?;
         let at = answer.header().map(|header| revision(header.revision()));
-        let at = at.ok_or_else(|| StoreError::Unreachable("etcd named no revision".into()))?;
+        let at = at.ok_or_else(|| StoreError::Unreachable("etcd returned no revision".into()))?;
         Ok(Listing { revision: at, entries: answer.kvs().iter().map(entry).collect() })
     }
 
@@ -162,7 +162,7 @@ impl RegistryStore for EtcdStore {
         }
         match answer.op_responses().first() {
             Some(TxnOpResponse::Get(now)) => Ok(Swap::Conflict(now.kvs().first().map(entry))),
-            _ => Err(StoreError::Unreachable("etcd did not say how the key stands".into())),
+            _ => Err(StoreError::Unreachable("etcd did not return the key's current state".into())),
         }
     }
 
@@ -200,7 +200,7 @@ impl RegistryStore for EtcdStore {
         let answer = self.call(async |mut client| client.lease_grant(seconds, None).await).await?;
         match u64::try_from(answer.id()) {
             Ok(id) if id != 0 => Ok(LeaseId(id)),
-            _ => Err(StoreError::Unreachable("etcd named no lease".into())),
+            _ => Err(StoreError::Unreachable("etcd returned no lease".into())),
         }
     }
 
