@@ -22,7 +22,8 @@ const REEXPORTED: [(&str, &[&str]); 8] = [
 /// Starts logging for the process. Errors when `filter` cannot be understood, or when it was started before.
 pub fn start_logging(format: LogFormat, filter: &str) -> Result<(), String> {
     let (directives, unknown) = directives(filter);
-    let filter = EnvFilter::try_new(with_reexported(&directives)).map_err(|error| {
+    // s3s logs every 404 as an error, and at debug level valid signatures.
+    let filter = EnvFilter::try_new(with_reexported(&directives) + ",s3s=off").map_err(|error| {
         format!("the log filter {filter:?} is invalid ({error}): write info, or info,node::peer=debug")
     })?;
     let builder = tracing_subscriber::fmt()

@@ -306,7 +306,7 @@ struct Running {
 
     stop_clients: CancellationToken,
     stop_peers: CancellationToken,
-    _renewal: Workers,
+    _workers: Workers,
 }
 
 impl Running {
@@ -320,8 +320,8 @@ impl Running {
         secured: Secured,
     ) -> Self {
         let clients = secured.client_port(clients, settings);
-        let mut renewal = Workers::default();
-        secured.renewal.into_iter().for_each(|worker| renewal.spawn(worker));
+        let mut workers = Workers::default();
+        secured.renewal.into_iter().for_each(|worker| workers.spawn(worker));
         let (stop_clients, stop_peers) = (CancellationToken::new(), CancellationToken::new());
         let metrics = Metrics::new();
         metrics.register_store(store.clone());
@@ -335,9 +335,10 @@ impl Running {
         });
         let api = Arc::new(ObjectApi::new(engine.clone(), env.ambient.clone(), Some(&secured.access)));
         let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)));
-        let proxies = settings.security.trusted_proxies.clone();
+        workers.spawn(api.multipart().sweeper(settings.upload_expiry));
+        let options = (settings.security.trusted_proxies.clone(), settings.security.s3.clone());
         let port =
-            ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra, proxies);
+            ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra, options);
         let calls = port.clone();
         env.net.offer(
             &settings.client_listen,
@@ -356,7 +357,7 @@ impl Running {
         ));
         let peers =
             tasks::spawn(serve_peers(peers, engine.identity(), Arc::new(engine.clone()), stop_peers.clone()));
-        Self { clients, peers, stop_clients, stop_peers, _renewal: renewal }
+        Self { clients, peers, stop_clients, stop_peers, _workers: workers }
     }
 
     /// Until somebody asks for a stop, or the store fails.

@@ -14,6 +14,9 @@ pub(crate) struct BenchArguments {
     /// Large objects, in place of small ones
     #[arg(long)]
     large: bool,
+    /// Running S3 endpoints of any make, side by side
+    #[arg(long, conflicts_with_all = ["large", "many_keys", "missed_writes", "grow"])]
+    s3: bool,
     /// Very many small objects on one node: takes minutes
     #[arg(long, conflicts_with = "large")]
     many_keys: bool,
@@ -44,6 +47,9 @@ pub(crate) fn bench(arguments: &BenchArguments) -> Result<(), String> {
     let target = workspace::target()?;
     let programs = target.join(profile);
     let mut bench = std::process::Command::new(programs.join("holdfast-bench"));
+    if arguments.s3 {
+        return build::run(bench.arg("s3").args(&arguments.options));
+    }
     let tasks = [
         (arguments.large, "large"),
         (arguments.many_keys, "many-keys"),

@@ -129,6 +129,10 @@ fn explain(nodes: &[Node], etcd: Option<&Etcd>, folder: &Path) {
     println!("\nFrom a terminal:");
     println!("  curl -T README.md {}/o/demo/README.md", nodes[0].url());
     println!("  curl {}/o/demo/README.md", nodes[nodes.len() - 1].url());
+    println!(
+        "  AWS_ACCESS_KEY_ID=demo AWS_SECRET_ACCESS_KEY=demo aws --region us-east-1 --endpoint-url {} s3 ls",
+        nodes[0].url()
+    );
     println!("\nCtrl-C stops everything; the data stays in {}", folder.display());
 }
 

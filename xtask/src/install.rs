@@ -13,7 +13,8 @@ struct Need {
     package: &'static str,
 }
 
-const NEEDS: [Need; 9] = [
+const NEEDS: [Need; 10] = [
+    Need { programs: &["rclone"], package: "rclone" },
     Need { programs: &["curl"], package: "curl" },
     Need { programs: &["pebble"], package: "pebble" },
     Need { programs: &["etcdctl"], package: "etcd-client" },

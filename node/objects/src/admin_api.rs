@@ -86,9 +86,7 @@ impl AdminApi {
     /// The calls on buckets, keys and issuers. They need an admin key as soon as the node has secrets, also while access
     /// to objects is still open.
     pub fn settings<'a>(&'a self, context: &'a RequestContext) -> Result<SettingsEditor<'a>, Error> {
-        if self.authorizer.is_enforced || self.authorizer.authenticator.is_some() {
-            self.authorizer.check_role(context, &Caller::Admin)?;
-        }
+        self.authorizer.check_editor(context)?;
         Ok(SettingsEditor {
             context,
             authorizer: &self.authorizer,

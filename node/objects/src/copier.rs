@@ -19,7 +19,9 @@ use tokio::time::{Instant, timeout_at};
 use crate::access::authorizer::{Authorizer, Intent, Quota};
 use crate::access::open_uploads::OpenUploads;
 use crate::context::{DEADLINE_DEFAULT, RequestContext};
+use crate::request::Head;
 use crate::request::{Put, object_of, op_id};
+use crate::stream_writer::StreamedPut;
 use crate::writer::Writer;
 
 /// Chunks that a node copies at a time, of all objects; more wait for their turn.
@@ -171,6 +173,41 @@ impl Copier {
             self.writer.give_up_if_spare(&copy.to, upload, &record).await;
         }
         Ok(record)
+    }
+
+    /// A copy onto itself. The new record names the same upload, so a large body does not move.
+    pub(crate) async fn replace_head(
+        &self,
+        put: StreamedPut,
+        context: &RequestContext,
+    ) -> Result<Record, Error> {
+        let (StreamedPut { name, op, retry, condition, head }, deadline) = (put, context.deadline);
+        let checked = async {
+            let record = self.writer.backend.get(name.clone(), deadline).await?;
+            if !condition.holds(Some(record.version)) {
+                return Err(Error::new(
+                    Code::ConditionFailed(Some(record.version)),
+                    "the object has another version",
+                ));
+            }
+            let (old, condition) = (object_of(&record)?, Condition::IfVersion(record.version));
+            let Head { content_type, metadata, headers } = head;
+            let intent = Intent { name: &name, condition, size: old.size, content_type: Some(&content_type) };
+            self.authorizer.check_write(context, intent, Quota::Ignore).await?;
+            let object = NewObject {
+                content_type,
+                metadata,
+                headers,
+                ..new_object(old, old.upload.zip(Some(old.size)))
+            };
+            Ok(Put { name: name.clone(), op, retry, condition, object })
+        };
+        match (checked.await, op) {
+            (Err(refusal), Some(op)) if retry && !refusal.code.is_transient() => {
+                self.writer.written_before(&name, op, refusal, deadline).await
+            }
+            (put, _) => self.writer.put(put?, deadline).await,
+        }
     }
 
     /// What is to be copied. Errors when there is no such object.

@@ -4,10 +4,12 @@
 mod access;
 mod admin_api;
 mod backend;
+mod buckets;
 mod byte_count;
 mod context;
 mod copier;
 pub mod media_type;
+mod multipart;
 mod object_api;
 mod operations;
 mod page_token;
@@ -25,9 +27,11 @@ pub use access::fuzz;
 pub use access::limiter::Admission;
 pub use access::{AccessOptions, Fetch, UserLimits};
 pub use admin_api::AdminApi;
+pub use buckets::Buckets;
 pub use byte_count::ByteCount;
 pub use context::{DEADLINE_DEFAULT, DEADLINE_MAX, RequestContext};
 pub use copier::CopyObject;
+pub use multipart::{Completion, Multipart, MultipartUpload, OpenUpload, PARTS_MAX, Parts};
 pub use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
 pub use node_storage::{LargeBody, Proved};
 pub use object_api::ObjectApi;
@@ -38,4 +42,4 @@ pub use request::{
     Head, Put, Uploaded, check_hash, check_head, list_query, new_object, new_upload, object_info,
     object_infos, object_of, object_too_large, op_id, range_from_wire,
 };
-pub use stream_writer::StreamedPut;
+pub use stream_writer::{NewBody, StreamedPut, Trailer};

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures_util::TryStreamExt as _;
-use futures_util::stream::BoxStream;
-use holdfast_core::access::{Action, BucketPolicy, Caller, Verb, decide};
+use holdfast_core::access::Verb;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
@@ -19,24 +17,21 @@ use node_env::Ambient;
 use node_replication::{Deleted, NewChunk, OutcomeAnswer};
 use node_storage::{LargeBody, Proved};
 
+use crate::access::AccessOptions;
 use crate::access::authorizer::{Authorizer, Intent, Quota};
 use crate::access::limiter::{Admission, Limiter};
-use crate::access::link::LinkToken;
 use crate::access::open_uploads::OpenUploads;
-use crate::access::settings::parse_verbs;
-use crate::access::{AccessOptions, invalid};
 use crate::backend::Backend;
+use crate::buckets::Buckets;
 use crate::context::RequestContext;
 use crate::copier::{Copier, CopyObject};
+use crate::multipart::Multipart;
 use crate::operations::Operations;
 use crate::principal::Principal;
 use crate::request::Put;
-use crate::stream_writer::{StreamWriter, StreamedPut};
+use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::writer::Writer;
 
-/// The lifetime of a signed URL in seconds, by default and at most.
-const LINK_S_DEFAULT: u64 = 3600;
-const LINK_S_MAX: u64 = 7 * 86_400;
 const WRITES: &[Verb] = &[Verb::Create, Verb::Replace];
 
 /// The only way from a front end to objects.
@@ -45,7 +40,8 @@ pub struct ObjectApi {
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) writer: Writer,
     copier: Copier,
-    streams: StreamWriter,
+    streams: Arc<StreamWriter>,
+    multipart: Multipart,
     limiter: Limiter,
     open_uploads: Arc<OpenUploads>,
 }
@@ -62,9 +58,11 @@ impl ObjectApi {
         let authorizer = Arc::new(Authorizer::new(&writer, access));
         let limits = access.map(|access| access.limits).unwrap_or_default();
         let open_uploads = Arc::new(OpenUploads::new(backend.clone(), limits.uploads));
+        let streams = Arc::new(StreamWriter::new(writer.clone()));
         Self {
             copier: Copier::new(writer.clone(), authorizer.clone(), open_uploads.clone()),
-            streams: StreamWriter::new(writer.clone()),
+            multipart: Multipart::new(writer.clone(), authorizer.clone(), streams.clone()),
+            streams,
             limiter: Limiter::new(limits),
             open_uploads,
             backend,
@@ -96,6 +94,31 @@ impl ObjectApi {
             Some(error) => Err(self.authorizer.logged(&principal, error)),
             None => Ok((principal, admission)),
         }
+    }
+
+    /// The secret that S3 requests with this access key id are signed with: the key's token. Where access is not enforced,
+    /// any other id is its own secret.
+    pub async fn secret_of(&self, id: &str) -> Result<Option<String>, Error> {
+        let token = match &self.authorizer.authenticator {
+            Some(authenticator) => authenticator.token_of_key(id).await?,
+            None => None,
+        };
+        Ok(token.or_else(|| (!self.authorizer.is_enforced).then(|| id.to_owned())))
+    }
+
+    /// Logs a request whose signature the front end has refused.
+    pub fn log_refusal(&self, principal: &Principal, reason: String) {
+        self.authorizer.logged(principal, Error::owned(Code::Unauthenticated, reason));
+    }
+
+    /// The calls on multipart uploads.
+    pub fn multipart(&self) -> &Multipart {
+        &self.multipart
+    }
+
+    /// The calls on buckets that S3 needs.
+    pub fn buckets<'a>(&'a self, context: &'a RequestContext) -> Buckets<'a> {
+        Buckets::new(context, &self.authorizer, &self.writer)
     }
 
     /// Charges the items of a batch to its caller's rate.
@@ -160,15 +183,21 @@ impl ObjectApi {
         Ok(record)
     }
 
-    /// Stores all of a body of several chunks, or nothing. Each piece but the last is 1 MiB. `expected` is asked for the
-    /// body's BLAKE3 after the last piece. Each step has its own timeout, in place of the context's deadline.
-    pub async fn put_stream(
+    /// Stores all of a body, or nothing. `trailer` is called after its last byte. Each step has its own timeout, in place
+    /// of the context's deadline.
+    pub async fn put_body(
         &self,
         context: &RequestContext,
         put: StreamedPut,
-        pieces: BoxStream<'_, Result<Bytes, Error>>,
-        expected: &(dyn Fn() -> Option<Hash> + Sync),
+        body: NewBody<'_>,
+        trailer: &(dyn Fn() -> Trailer + Sync),
     ) -> Result<Record, Error> {
+        let pieces = match body {
+            NewBody::Whole(body) => {
+                return self.put(&context.renewed(), put.with_body(body, trailer())?).await;
+            }
+            NewBody::Chunks(pieces) => pieces,
+        };
         let (name, content_type, retried) =
             (put.name.clone(), put.head.content_type.clone(), put.op.filter(|_| put.retry));
         let mut intent =
@@ -181,10 +210,19 @@ impl ObjectApi {
             async move { self.authorizer.check_write(context, intent, Quota::Check).await.map(|_| piece) }
         });
         let admit = |size| self.authorizer.check_write(context, Intent { size, ..first }, Quota::Reserve);
-        match self.streams.put(put, pieces, expected, admit).await {
+        match self.streams.put(put, pieces, trailer, admit).await {
             Err(refusal) => self.settle(&context.renewed(), &name, retried, refusal).await,
             stored => stored,
         }
+    }
+
+    /// Gives an object another head and a new version, and keeps its body. Errors with `ConditionFailed` if the object
+    /// changes meanwhile.
+    pub async fn replace_head(&self, context: &RequestContext, put: StreamedPut) -> Result<Record, Error> {
+        self.check(context, &put.name, &[Verb::Read]).await?;
+        self.check(context, &put.name, &[Verb::Replace]).await?;
+        self.writer.check_op_id(&put.name, put.op, context.deadline).await?;
+        self.copier.replace_head(put, context).await
     }
 
     /// Errors if a put of `size` bytes would be denied, to spare the client an upload. The put checks again.
@@ -315,56 +353,7 @@ impl ObjectApi {
         context: &RequestContext,
         request: v1::SignRequest,
     ) -> Result<v1::SignResponse, Error> {
-        let v1::SignRequest { bucket, key, mut verbs, expires_in_s, max_size } = request;
-        let name = ObjectName::new(&bucket, &key)?;
-        if verbs.is_empty() {
-            verbs.push(Verb::Read.name().to_owned());
-        }
-        let wanted = parse_verbs(&verbs)?;
-        if expires_in_s > LINK_S_MAX || wanted.contains(&Verb::List) {
-            return Err(invalid("a signed URL lasts at most 7 days, and cannot list"));
-        }
-        let expires_unix_ms = self.writer.ambient.unix_ms()
-            + 1000 * if expires_in_s == 0 { LINK_S_DEFAULT } else { expires_in_s };
-        for verb in &wanted {
-            self.check(context, &name, &[*verb]).await?;
-        }
-        // What an anonymous caller may do needs no token.
-        let Some((authenticator, signer)) =
-            self.authorizer.authenticator.as_ref().zip(context.principal.identity.as_ref())
-        else {
-            return Ok(v1::SignResponse { token: String::new(), expires_unix_ms });
-        };
-        if matches!(signer.caller, Caller::Link(_)) {
-            return Err(self.authorizer.logged(
-                &context.principal,
-                Error::new(Code::Forbidden, "a signed URL cannot sign another"),
-            ));
-        }
-        let action =
-            |&verb| Action { bucket: &bucket, key: &key, verb, size: 0, content_type: None, origin: None };
-        let rests_on_rules = wanted
-            .iter()
-            .any(|verb| decide(&BucketPolicy::default(), &signer.caller, &action(verb)).is_err());
-        let settings = self.authorizer.settings_for(&context.principal, &name.bucket).await?;
-        let rules = settings
-            .policy(&bucket)
-            .rules
-            .iter()
-            .filter_map(|rule| Some((rule.id, rule.covers(&signer.caller, &key).ok()? as u32)))
-            .collect();
-        let link = LinkToken {
-            bucket,
-            key,
-            verbs,
-            expires_unix_ms,
-            max_size: Some(max_size).filter(|max| *max > 0),
-            authority: signer.authority.clone(),
-            signer: signer.id.to_be_bytes().into(),
-            rests_on_rules,
-            rules,
-        };
-        Ok(v1::SignResponse { token: link.sign(&authenticator.data_key), expires_unix_ms })
+        crate::access::signer::sign(&self.authorizer, context, request, self.writer.ambient.unix_ms()).await
     }
 
     /// A random upload id.

@@ -8,7 +8,7 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
-use holdfast_core::headers::check_headers;
+use holdfast_core::headers::{check_headers, without_attributes};
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
 use holdfast_core::record::{
@@ -52,10 +52,22 @@ impl Put {
 
 /// What a new object has beside its body, checked.
 #[allow(missing_docs, reason = "the fields are those of `NewObject`")]
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
 pub struct Head {
     pub content_type: String,
     pub metadata: BTreeMap<String, String>,
     pub headers: BTreeMap<String, String>,
+}
+
+impl Head {
+    /// Of a stored object, with its attributes.
+    pub fn of(object: &Object) -> Self {
+        Self {
+            content_type: object.content_type.clone(),
+            metadata: object.metadata.clone(),
+            headers: object.headers.clone(),
+        }
+    }
 }
 
 /// Checks a new object's body against the hash that came with it.
@@ -193,7 +205,7 @@ pub fn object_info(key: &ObjectKey, version: Version, object: &Object) -> v1::Ob
         size: object.size,
         content_type: object.content_type.clone(),
         metadata: object.metadata.clone(),
-        headers: object.headers.clone(),
+        headers: without_attributes(object.headers.clone()),
         hash: Bytes::copy_from_slice(&object.hash),
         modified_unix_ms: object.modified_unix_ms,
     }
@@ -210,7 +222,7 @@ pub fn object_infos(objects: Vec<(ObjectKey, Version, Object)>) -> Vec<v1::Objec
         size: object.size,
         content_type: object.content_type,
         metadata: object.metadata,
-        headers: object.headers,
+        headers: without_attributes(object.headers),
         hash: hashes.split_to(object.hash.len()),
         modified_unix_ms: object.modified_unix_ms,
     };

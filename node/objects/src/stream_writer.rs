@@ -1,13 +1,15 @@
 //! Stores a body that arrives as one stream of unknown length.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, ready};
+use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::hash_tree::{CHUNK_BYTES, Hash, HashTree};
+use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::Record;
 use holdfast_core::upload::OBJECT_BYTES_MAX;
@@ -19,7 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::access::authorizer::WritePermit;
 use crate::context::{DEADLINE_DEFAULT, DEADLINE_MAX};
-use crate::request::{Head, Put, Uploaded, damaged_body, new_upload, object_too_large};
+use crate::request::{Head, Put, Uploaded, damaged_body, new_object, new_upload, object_too_large};
 use crate::writer::Writer;
 
 /// Chunks of one stream that are being written at a time.
@@ -44,6 +46,42 @@ pub struct StreamedPut {
     pub head: Head,
 }
 
+impl StreamedPut {
+    /// With an op id of the node's own.
+    pub fn new(name: ObjectName, condition: Condition, head: Head) -> Self {
+        Self { name, op: None, retry: false, condition, head }
+    }
+
+    pub(crate) fn with_body(self, body: Bytes, trailer: Trailer) -> Result<Put, Error> {
+        let Self { name, op, retry, condition, mut head } = self;
+        head.headers.extend(trailer.attributes);
+        let object = new_object(head, body, trailer.hash.as_ref().map(Hash::as_slice))?;
+        Ok(Put { name, op, retry, condition, object })
+    }
+}
+
+/// The body of a put.
+pub enum NewBody<'a> {
+    /// At most 1 MiB.
+    Whole(Bytes),
+    /// Several chunks. Each but the last is 1 MiB.
+    Chunks(BoxStream<'a, Result<Bytes, Error>>),
+}
+
+/// What is known only after the last byte of a body.
+#[derive(Default)]
+pub struct Trailer {
+    /// The BLAKE3 that the body must have.
+    pub hash: Option<Hash>,
+    /// Stored with the object. See [`holdfast_core::headers::ATTRIBUTE_PREFIX`].
+    pub attributes: BTreeMap<String, String>,
+}
+
+/// The time for a put from an upload. A replica that has just started hashes the bytes before it syncs them.
+pub(crate) fn seal_timeout(size: u64) -> Duration {
+    DEADLINE_MAX.max(Duration::from_millis(2 * size / SEALED_BYTES_PER_MS))
+}
+
 /// Turns streams into uploads.
 pub(crate) struct StreamWriter {
     writer: Writer,
@@ -56,29 +94,30 @@ impl StreamWriter {
         Self { writer, behind: Semaphore::new(WRITES_BEHIND) }
     }
 
-    /// See [`crate::ObjectApi::put_stream`]. `admit` judges the final size.
+    /// See [`crate::ObjectApi::put_body`]. `admit` judges the final size.
     pub(crate) async fn put<A: Future<Output = Result<WritePermit, Error>>>(
         &self,
         put: StreamedPut,
         pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
-        expected: impl FnOnce() -> Option<Hash>,
+        trailer: impl FnOnce() -> Trailer,
         admit: impl FnOnce(u64) -> A,
     ) -> Result<Record, Error> {
-        let (StreamedPut { name, op, retry, head, .. }, writer) = (put, &self.writer);
+        let (StreamedPut { name, op, retry, mut head, .. }, writer) = (put, &self.writer);
         let (uploaded, upload) = match (self.upload(&name, pieces).await, op) {
             (Err(refusal), Some(op)) if retry && refusal.code == Code::DiskFull => {
                 return writer.written_before(&name, op, refusal, Instant::now() + DEADLINE_DEFAULT).await;
             }
             (uploaded, _) => uploaded?,
         };
-        if expected().is_some_and(|expected| expected != uploaded.hash) {
+        let trailer = trailer();
+        head.headers.extend(trailer.attributes);
+        if trailer.hash.is_some_and(|expected| expected != uploaded.hash) {
             return Err(damaged_body());
         }
         let permit = admit(uploaded.size).await?;
         let condition = permit.condition;
         let object = new_upload(head, uploaded);
-        // It takes long to make much durable, and twice as long where a replica has to hash it first, after a start.
-        let time = DEADLINE_MAX.max(Duration::from_millis(2 * uploaded.size / SEALED_BYTES_PER_MS));
+        let time = seal_timeout(uploaded.size);
         let outcome =
             writer.put_uploaded(Put { name, op, retry, condition, object }, Instant::now() + time).await;
         if outcome.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {
@@ -97,12 +136,26 @@ impl StreamWriter {
     ) -> Result<(Uploaded, Unnamed), Error> {
         let upload = self.writer.fresh_upload_id();
         let unnamed = Unnamed { writer: self.writer.clone(), upload: Some((name.clone(), upload)) };
+        Ok((self.write_chunks(name, upload, pieces, &[]).await?, unnamed))
+    }
+
+    /// Writes the chunks of an upload. Those that are `present` are only hashed.
+    pub(crate) async fn write_chunks(
+        &self,
+        name: &ObjectName,
+        upload: UploadId,
+        pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
+        present: &[std::ops::Range<u64>],
+    ) -> Result<Uploaded, Error> {
         let write = |(index, bytes): (u64, Result<Bytes, Error>)| async move {
             let bytes = bytes?;
             if index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
                 return Err(object_too_large());
             }
             let len = bytes.len() as u64;
+            if present.iter().any(|range| range.contains(&index)) {
+                return Ok((len, ChunkHasher::new(index).update(&bytes).finish(false)));
+            }
             let chunk = NewChunk { index, bytes, hash: None };
             Ok((len, self.write_chunk(name, upload, chunk).await?))
         };
@@ -113,7 +166,7 @@ impl StreamWriter {
         let mut tree = chunks.into_iter().map(|(_, hash)| hash).collect();
         HashTree::new(size).grow(&mut tree);
         let hash = *tree.last().expect("a tree has a root");
-        Ok((Uploaded { upload, size, hash }, unnamed))
+        Ok(Uploaded { upload, size, hash })
     }
 
     /// Again and again, while only time is wanting.

@@ -61,14 +61,7 @@ impl Writer {
         else {
             return Ok(());
         };
-        // No object has this version, so the probe changes nothing. Its refusal tells the key's floor.
-        let probe =
-            Mutation { op: OpId(1), condition: Condition::IfVersion(Version(Ballot::ZERO)), retry: false };
-        let floor = match self.backend.delete(name.clone(), probe, deadline).await {
-            Err(Error { code: Code::StaleOpId(floor), .. }) => floor,
-            Err(error) if error.code.is_transient() => return Err(error),
-            _ => OpId(1),
-        };
+        let floor = self.floor_of(name, deadline).await?;
         if op.unix_ms() <= floor.unix_ms() + OP_ID_STEP_MS_MAX {
             return Ok(());
         }
@@ -76,6 +69,18 @@ impl Writer {
             Code::StaleOpId(floor),
             "the op id is more than a year ahead of the node's clock: check both clocks",
         ))
+    }
+
+    /// The op id up to which a key's history has forgotten.
+    pub(crate) async fn floor_of(&self, name: &ObjectName, deadline: Instant) -> Result<OpId, Error> {
+        // No object has this version, so the probe changes nothing. Its refusal tells the floor.
+        let probe =
+            Mutation { op: OpId(1), condition: Condition::IfVersion(Version(Ballot::ZERO)), retry: false };
+        match self.backend.delete(name.clone(), probe, deadline).await {
+            Err(Error { code: Code::StaleOpId(floor), .. }) => Ok(floor),
+            Err(error) if error.code.is_transient() => Err(error),
+            _ => Ok(OpId(1)),
+        }
     }
 
     /// Deletes.
@@ -131,23 +136,23 @@ impl Writer {
         &self,
         attempt: impl Fn(OpId) -> F,
     ) -> Result<T, Error> {
-        // For this request only: one key's wrong clock must not come to others through this node.
-        let mut clock = OpClock::new();
-        let mut fresh = |above| {
-            let mut random = [0; 10];
-            self.ambient.random(&mut random);
-            // A clock that is centuries ahead would close the key to all others.
-            let now = self.ambient.unix_ms();
-            clock.op_id(if now > OpId::UNIX_MS_MAX { 0 } else { now }, random, above)
-        };
-        let mut op = fresh(OpId::default());
+        let mut op = self.fresh_op(OpId::default());
         for _ in 1..OWN_OP_ATTEMPTS_MAX {
             match attempt(op).await {
-                Err(Error { code: Code::StaleOpId(floor), .. }) => op = fresh(floor),
+                Err(Error { code: Code::StaleOpId(floor), .. }) => op = self.fresh_op(floor),
                 answer => return answer,
             }
         }
         attempt(op).await
+    }
+
+    /// An op id of the node's own. It keeps no state: one key's wrong clock must not reach other keys through this node.
+    pub(crate) fn fresh_op(&self, above: OpId) -> OpId {
+        let mut random = [0; 10];
+        self.ambient.random(&mut random);
+        // A clock that is centuries ahead would close the key to all others.
+        let now = self.ambient.unix_ms();
+        OpClock::new().op_id(if now > OpId::UNIX_MS_MAX { 0 } else { now }, random, above)
     }
 
     pub(crate) fn fresh_upload_id(&self) -> UploadId {

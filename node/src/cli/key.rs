@@ -53,6 +53,7 @@ impl KeyCommand {
                 };
                 let created = connection.client()?.create_key(key).await?;
                 eprintln!("created key {}; its token is not shown again", created.id);
+                eprintln!("for S3, that id is the access key id and the token is the secret access key");
                 print(format!("{}\n", created.token).as_bytes())
             }
             Self::List(Listed { json, connection }) => print_rows(

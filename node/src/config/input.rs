@@ -252,6 +252,20 @@ pub struct SettingsInput {
         help_heading = "Security"
     )]
     pub trusted_proxies: Option<Vec<String>>,
+
+    /// Domains for virtual-host addressing: BUCKET.DOMAIN then names a bucket [default: localhost]
+    #[arg(
+        long,
+        env = "HOLDFAST_S3_DOMAINS",
+        value_name = "DOMAIN",
+        value_delimiter = ',',
+        help_heading = "S3"
+    )]
+    pub s3_domains: Option<Vec<String>>,
+
+    /// Accept the obsolete Signature Version 2 [default: false]
+    #[arg(long, env = "HOLDFAST_S3_SIGV2", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "S3")]
+    pub s3_sigv2: Option<bool>,
 }
 
 impl SettingsInput {
@@ -308,6 +322,8 @@ impl SettingsInput {
             user_uploads: self.user_uploads.or(other.user_uploads),
             address_connections: self.address_connections.or(other.address_connections),
             trusted_proxies: self.trusted_proxies.or(other.trusted_proxies),
+            s3_domains: self.s3_domains.or(other.s3_domains),
+            s3_sigv2: self.s3_sigv2.or(other.s3_sigv2),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use holdfast_core::register::DigestKey;
-use node_frontend::http::TrustedProxies;
+use node_frontend::http::{S3Options, TrustedProxies};
 use node_objects::{DataKey, UserLimits};
 use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
 use serde::Deserialize;
@@ -38,6 +38,8 @@ pub struct Security {
     pub address_connections: u32,
     /// Whose `X-Forwarded-For` is believed.
     pub trusted_proxies: TrustedProxies,
+    /// How S3 requests are addressed and signed.
+    pub s3: S3Options,
 }
 
 /// Where the client port's certificate comes from.
@@ -95,6 +97,7 @@ impl Security {
             is_enforced,
             peer_tls,
             client_tls: client_tls(input)?,
+            s3: s3_options(input)?,
             outbound_ca: input.outbound_ca.clone(),
             limits,
             address_connections: in_range("address-connections", input.address_connections, 256, 1..=8192)?,
@@ -102,6 +105,21 @@ impl Security {
                 .map_err(|why| wrong(format!("trusted-proxies: {why}")))?,
         })
     }
+}
+
+fn s3_options(input: &SettingsInput) -> Result<S3Options, ConfigError> {
+    let domains: Vec<_> =
+        input.s3_domains.iter().flatten().map(|domain| domain.trim().to_ascii_lowercase()).collect();
+    if let Some(domain) = domains.iter().find(|domain| !is_dns_name(domain)) {
+        return Err(wrong(format!(
+            "s3-domains has {domain:?}: give a name such as s3.example.com, without a scheme or port"
+        )));
+    }
+    Ok(S3Options {
+        domains,
+        allows_sigv2: input.s3_sigv2.unwrap_or(false),
+        is_https: client_tls(input)?.is_some(),
+    })
 }
 
 fn client_tls(input: &SettingsInput) -> Result<Option<ClientTls>, ConfigError> {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::Hash;
-use holdfast_core::headers::check_headers;
+use holdfast_core::headers::check_stored;
 use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
@@ -176,7 +176,7 @@ impl Engine {
     /// Errors unless every node would keep these headers.
     pub fn check_headers(&self, headers: &BTreeMap<String, String>) -> Result<(), Error> {
         // The level rises at a slightly different time on each node, so another attempt may succeed elsewhere.
-        check_headers(headers, self.cluster.peers.identity.gate.level())
+        check_stored(headers, self.cluster.peers.identity.gate.level())
             .map_err(|invalid| Error::owned(Code::Unavailable, invalid.to_string()))
     }
 

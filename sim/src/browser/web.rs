@@ -146,7 +146,7 @@ impl Web {
         }
         let mut request = request.map(Full::new);
         request.headers_mut().insert(HOST, HeaderValue::from_str(address).ok()?);
-        *request.uri_mut() = request.uri().path().parse().ok()?;
+        *request.uri_mut() = request.uri().path_and_query()?.clone().into();
         let (sender, response) = loop {
             let (mut sender, waited) = self.connection(address).await?;
             match sender.send_request(request.clone()).await {

@@ -50,6 +50,24 @@ impl SimClient {
         self.change_http(op, key, course, || (head(), body.clone()), written).await
     }
 
+    /// One request that the history does not record. `None`: no response within `limit`.
+    pub async fn request(
+        &self,
+        node: &str,
+        head: request::Builder,
+        body: Bytes,
+        limit: std::time::Duration,
+    ) -> Option<Response<Bytes>> {
+        let node = crate::hosts::url(node);
+        let url = format!("{node}{}", head.uri_ref()?);
+        let request = head
+            .uri(url)
+            .header(http::header::CONTENT_LENGTH, body.len())
+            .body(body)
+            .expect("a request of plain parts");
+        timeout(limit, self.web.exchange(&node, request)).await.ok().flatten()
+    }
+
     /// Deletes, in the same way.
     pub async fn delete_http(&self, key: &str, condition: Condition, course: Course) {
         let op = self.history.begin(&self.name, key, Action::Delete(condition));

@@ -22,6 +22,7 @@ mod large_objects_come_whole_and_once;
 mod many_with_one_call;
 mod most_copies_lost;
 mod moves;
+mod multipart_completes_once;
 mod nodes_serve_without_the_registry;
 mod operators_at_once;
 mod registry_contract;

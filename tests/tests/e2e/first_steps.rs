@@ -4,22 +4,16 @@ use std::process::Command;
 
 use holdfast_tests::place;
 
-use crate::scene::run;
-
-fn script(path: &str) {
-    let mut script = Command::new("node");
-    script.args([path, "--binary"]).arg(place::node_binary().unwrap());
-    println!("{}", run(script.current_dir(place::repository())));
-}
+use crate::scene::{run, script};
 
 #[test]
 fn the_snippets_and_links_of_the_manual_work() {
-    script("tests/docs/run.mjs");
+    script("tests/docs/run.mjs", "--binary");
 }
 
 #[test]
 fn npx_starts_a_store_from_the_tarballs() {
-    script("tests/install/npm-server.mjs");
+    script("tests/install/npm-server.mjs", "--binary");
 }
 
 #[test]

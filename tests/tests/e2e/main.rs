@@ -37,6 +37,7 @@ mod most_copies_lost;
 mod operators_commands;
 mod real_files;
 mod released_data;
+mod s3;
 mod scale;
 mod scene;
 mod secured;

@@ -17,6 +17,7 @@ mod plan;
 mod pour;
 mod report;
 mod run;
+mod s3;
 mod table;
 mod target;
 mod usage;
@@ -50,6 +51,8 @@ enum Task {
     MissedWrites(missed_writes::MissedWritesArguments),
     /// Measure a cluster that grows and shrinks under load
     Grow(grow::GrowArguments),
+    /// Measure running S3 endpoints
+    S3(s3::S3Arguments),
     /// The bare tonic server that nodes are compared with
     #[command(hide = true)]
     Echo(echo::EchoArguments),
@@ -57,6 +60,7 @@ enum Task {
 
 fn main() -> ExitCode {
     let result = match Arguments::parse().command {
+        Task::S3(arguments) => s3::run(&arguments),
         Task::Run(arguments) => run::run(&arguments),
         Task::Large(arguments) => large::run(&arguments),
         Task::ManyKeys(arguments) => many_keys::run(&arguments),

@@ -86,7 +86,14 @@ impl Charge {
     pub(super) fn hold(self: &Arc<Self>, bytes: Bytes) -> Bytes {
         self.own.fetch_add(bytes.len(), Ordering::Relaxed);
         self.all.fetch_add(bytes.len(), Ordering::Relaxed);
-        Bytes::from_owner(Held { bytes, charge: self.clone() })
+        Bytes::from_owner(Held { counted: bytes.len(), bytes, charge: self.clone() })
+    }
+
+    /// Counts a piece of a request as long as anybody has it. Also returns all that the request holds.
+    pub(super) fn take_piece(self: &Arc<Self>, bytes: Bytes) -> Result<(Bytes, usize), Error> {
+        let held = Held { counted: bytes.len() + PIECE_BYTES, bytes, charge: self.clone() };
+        self.add(held.counted)?;
+        Ok((Bytes::from_owner(held), self.own.load(Ordering::Relaxed)))
     }
 
     /// Counts the body of an answer that is being made. Refused where there is no room for it: many requests may have
@@ -99,6 +106,7 @@ impl Charge {
 
 /// A part of an answer.
 struct Held {
+    counted: usize,
     bytes: Bytes,
     charge: Arc<Charge>,
 }
@@ -111,8 +119,8 @@ impl AsRef<[u8]> for Held {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        self.charge.own.fetch_sub(self.bytes.len(), Ordering::Relaxed);
-        self.charge.all.fetch_sub(self.bytes.len(), Ordering::Relaxed);
+        self.charge.own.fetch_sub(self.counted, Ordering::Relaxed);
+        self.charge.all.fetch_sub(self.counted, Ordering::Relaxed);
     }
 }
 
@@ -137,6 +145,8 @@ where
     inner: Option<B>,
     began: Instant,
     received: u64,
+    /// False for the decoded form of a body that has its own guard.
+    is_timed: bool,
     slow: Option<Pin<Box<Sleep>>>,
     /// `None`: whoever reads it has set memory aside.
     charge: Option<Arc<Charge>>,
@@ -152,13 +162,33 @@ where
             inner: Some(inner),
             began: Instant::now(),
             received: 0,
+            is_timed: true,
             slow: None,
         }
     }
 
     /// For one who has set memory aside for what it reads.
     pub(super) fn uncounted(inner: B) -> Self {
-        Self { charge: None, inner: Some(inner), began: Instant::now(), received: 0, slow: None }
+        Self {
+            charge: None,
+            inner: Some(inner),
+            began: Instant::now(),
+            received: 0,
+            is_timed: true,
+            slow: None,
+        }
+    }
+
+    /// Neither timed nor drained.
+    pub(super) fn untimed(inner: B) -> Self {
+        let mut body = Self::uncounted(inner);
+        body.is_timed = false;
+        body
+    }
+
+    /// Drops the rest without reading it.
+    pub(super) fn abandon(&mut self) {
+        self.inner = None;
     }
 
     /// Nobody has read it for so long: that was not the client's doing.
@@ -173,7 +203,7 @@ where
 {
     fn drop(&mut self) {
         let Some(rest) = self.inner.take().filter(|inner| !inner.is_end_stream()) else { return };
-        if Handle::try_current().is_ok() {
+        if self.is_timed && Handle::try_current().is_ok() {
             tasks::spawn(drain(rest, 0));
         }
     }
@@ -208,6 +238,9 @@ where
                 _ => this.inner = None,
             }
             return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
+        }
+        if !this.is_timed {
+            return Poll::Pending;
         }
         let until = || this.began + BEHIND_MAX + Duration::from_secs(this.received / BYTES_PER_S_MIN);
         // Made when nothing is at hand: so long a silence is too long, however much came before.
@@ -307,6 +340,22 @@ where
             return Unread::TooLargeToDrain;
         }
     }
+}
+
+/// Keeps a request in flight, for its caller's limit, until its response has been sent.
+pub(super) fn until_sent(
+    response: http::Response<tonic::body::Body>,
+    admission: node_objects::Admission,
+) -> http::Response<tonic::body::Body> {
+    if admission.is_none() || response.body().is_end_stream() {
+        return response;
+    }
+    response.map(|body| {
+        tonic::body::Body::new(body.map_err(move |error| {
+            let _held = &admission;
+            error
+        }))
+    })
 }
 
 /// Why a body ended early, for its client.

@@ -50,7 +50,7 @@ pub(super) async fn list(
                 "size": object.size,
                 "content_type": object.content_type,
                 "metadata": object.metadata,
-                "headers": object.headers,
+                "headers": holdfast_core::headers::without_attributes(object.headers.clone()),
                 "hash": hex(&object.hash),
                 "modified_unix_ms": object.modified_unix_ms,
             })

@@ -99,8 +99,21 @@ where
     B: Body<Data = Bytes> + Unpin + Send + 'static,
     B::Error: Into<BodyError>,
 {
+    pieces_of(Guarded::uncounted(body), size, room)
+}
+
+/// As [`in_pieces`], of a body that is guarded already.
+pub(super) fn pieces_of<B>(
+    body: Guarded<B>,
+    size: usize,
+    room: &Room,
+) -> impl Stream<Item = Result<Piece, Error>> + use<B>
+where
+    B: Body<Data = Bytes> + Unpin + Send + 'static,
+    B::Error: Into<BodyError>,
+{
     let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= size as u64);
-    let state = (Guarded::uncounted(body), BytesMut::new(), room.clone(), BEGIN_WITHIN, Instant::now());
+    let state = (body, BytesMut::new(), room.clone(), BEGIN_WITHIN, Instant::now());
     stream::try_unfold(Some(state), move |state| async move {
         let Some((mut body, mut rest, room, within, left_at)) = state else { return Ok(None) };
         let to_come = body.size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());

@@ -27,11 +27,14 @@ use tonic::service::Routes;
 use tower::{Layer as _, Service, ServiceExt};
 use tower_http::cors::{AllowHeaders, AllowMethods, Any, Cors, CorsLayer, ExposeHeaders};
 
+use super::body::until_sent;
 use super::body::{Budget, Charge, MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, ToItsEnd};
+use super::code_label::code_label;
 use super::framing::has_unknown_coding;
 use super::object_path::Target;
 use super::pieces::Room;
 use super::route::{Route, Rpc, route};
+use super::s3::{S3Options, S3Port};
 use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
 use super::{grpc, listing, probes, read, reply, write};
 use crate::http::caller::{TrustedProxies, token_of};
@@ -79,7 +82,7 @@ impl<O: Operations> ClientPort<O> {
         let api = Arc::new(ObjectApi::new(operations.clone(), ambient.clone(), None));
         let admin = Arc::new(AdminApi::new(&api, None));
         let ClientPort { sorter, cors, .. } =
-            ClientPort::over(api, admin, ambient, metrics, store_check, extra, TrustedProxies::default());
+            ClientPort::over(api, admin, ambient, metrics, store_check, extra, Default::default());
         Self { backend: PhantomData, sorter, cors }
     }
 }
@@ -93,7 +96,7 @@ impl ClientPort {
         metrics: Metrics,
         store_check: StoreCheck,
         extra: Routes,
-        proxies: TrustedProxies,
+        (proxies, s3): (TrustedProxies, S3Options),
     ) -> Self {
         let objects = ObjectsService::over(api.clone(), ambient.clone(), metrics.clone());
         let server = ObjectsServer::new(objects.clone()).max_encoding_message_size(usize::MAX);
@@ -106,6 +109,13 @@ impl ClientPort {
             answers: large_answers.clone(),
         };
         let parts = Parts {
+            s3: S3Port::new(
+                api.clone(),
+                ambient.clone(),
+                metrics.clone(),
+                (puts.clone(), large_answers.clone()),
+                &s3,
+            ),
             streams: StreamsServer::new(streams).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX),
             one: server.clone().max_decoding_message_size(MESSAGE_BYTES_MAX),
             many: server.max_decoding_message_size(MANY_MESSAGE_BYTES_MAX),
@@ -155,6 +165,11 @@ impl<O> hyper::service::Service<Request<Incoming>> for ClientPort<O> {
 impl<O> ClientPort<O> {
     /// Answers one request.
     pub fn answer(&self, request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
+        if self.sorter.parts.s3.takes(&request) {
+            let parts = self.sorter.parts.clone();
+            let sender = parts.proxies.sender(&request);
+            return Box::pin(async move { Ok(parts.s3.answer(request, sender).await) });
+        }
         // Programs' gRPC calls have no Origin and skip what only browsers need.
         let plain = request.version() == Version::HTTP_2
             && request.method() == Method::POST
@@ -209,6 +224,7 @@ struct Parts {
     chunks: ChunksServer<ObjectsService>,
     streams: StreamsServer<StreamsService>,
     others: Routes,
+    s3: S3Port,
     proxies: TrustedProxies,
     api: Arc<ObjectApi>,
     admin: Arc<AdminApi>,
@@ -317,15 +333,7 @@ impl Parts {
         }
         // That of a large object has one already.
         response.extensions_mut().get_or_insert(charge);
-        match admitted {
-            Ok(Some(admission)) if !response.body().is_end_stream() => response.map(|body| {
-                Body::new(body.map_err(move |error| {
-                    let _until_the_answer_has_left = &admission;
-                    error
-                }))
-            }),
-            _ => response,
-        }
+        until_sent(response, admitted.ok().flatten())
     }
 
     /// Authenticates a request before its body is read, and puts its principal among its extensions.
@@ -441,52 +449,4 @@ fn counted(body: Body, metrics: Metrics) -> Body {
         metrics.count_bytes_out(frame.data_ref().map_or(0, bytes::Bytes::len));
         frame
     }))
-}
-
-/// A short, fixed list of labels: gRPC's code names, or HTTP statuses.
-fn code_label(response: &Response<Body>) -> &'static str {
-    const GRPC: [&str; 17] = [
-        "OK",
-        "CANCELLED",
-        "UNKNOWN",
-        "INVALID_ARGUMENT",
-        "DEADLINE_EXCEEDED",
-        "NOT_FOUND",
-        "ALREADY_EXISTS",
-        "PERMISSION_DENIED",
-        "RESOURCE_EXHAUSTED",
-        "FAILED_PRECONDITION",
-        "ABORTED",
-        "OUT_OF_RANGE",
-        "UNIMPLEMENTED",
-        "INTERNAL",
-        "UNAVAILABLE",
-        "DATA_LOSS",
-        "UNAUTHENTICATED",
-    ];
-    if let Some(code) = response.headers().get(Status::GRPC_STATUS) {
-        let number = code.to_str().ok().and_then(|text| text.parse::<usize>().ok());
-        return number.and_then(|number| GRPC.get(number).copied()).unwrap_or("UNKNOWN");
-    }
-    match response.status().as_u16() {
-        200..=399 => "OK",
-        400 => "400",
-        401 => "401",
-        403 => "403",
-        404 => "404",
-        405 => "405",
-        409 => "409",
-        412 => "412",
-        413 => "413",
-        415 => "415",
-        416 => "416",
-        429 => "429",
-        500 => "500",
-        502 => "502",
-        503 => "503",
-        504 => "504",
-        507 => "507",
-        402..=499 => "4xx",
-        _ => "5xx",
-    }
 }

@@ -333,8 +333,13 @@ fn cache_headers(headers: &mut HeaderMap, record: &Record, object: &Object, is_p
     if let Some(modified) = modified.filter(|_| object.modified_unix_ms < YEAR_9999_UNIX_MS) {
         headers.insert(LAST_MODIFIED, ascii(httpdate::fmt_http_date(modified)));
     }
+    sandbox(headers, &object.content_type);
+}
+
+/// Keeps a stored page or picture from running script in the node's origin.
+pub(super) fn sandbox(headers: &mut HeaderMap, content_type: &str) {
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    if !object.content_type.eq_ignore_ascii_case(PDF) {
+    if !content_type.eq_ignore_ascii_case(PDF) {
         headers.insert(CONTENT_SECURITY_POLICY, OBJECT_POLICY);
     }
     // Pages of other origins that isolate themselves may show it: who may read is decided elsewhere.
@@ -342,7 +347,7 @@ fn cache_headers(headers: &mut HeaderMap, record: &Record, object: &Object, is_p
 }
 
 /// `httpdate` panics from the year 9999 on.
-const YEAR_9999_UNIX_MS: u64 = 253_370_764_800_000;
+pub(super) const YEAR_9999_UNIX_MS: u64 = 253_370_764_800_000;
 
 /// `?download` and `?download=name`: saved rather than shown, under the key's last segment or `name`.
 pub(super) fn disposition(key: &ObjectKey, query: Option<&str>) -> Option<HeaderValue> {

@@ -5,7 +5,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::error::Error;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::record::Record;
-use node_objects::{ObjectApi, Put, RequestContext, StreamedPut, new_object};
+use node_objects::{NewBody, ObjectApi, RequestContext, StreamedPut, Trailer};
 
 use super::pieces::Piece;
 
@@ -15,22 +15,27 @@ pub(super) async fn store_pieces(
     api: &ObjectApi,
     context: &RequestContext,
     put: StreamedPut,
-    first: Option<Piece>,
+    mut first: Option<Piece>,
     rest: BoxStream<'_, Result<Piece, Error>>,
     expected: &(dyn Fn() -> Option<Hash> + Sync),
 ) -> Result<Record, Error> {
     api.check_headers(&put.head.headers)?;
-    match first {
-        Some(first) if !first.is_last => {
-            let pieces = stream::iter([Ok(first)]).chain(rest).map_ok(Piece::into_bytes);
-            api.put_stream(context, put, pieces.boxed(), expected).await
+    api.put_body(context, put, new_body(&mut first, rest), &|| Trailer {
+        hash: expected(),
+        ..Trailer::default()
+    })
+    .await
+}
+
+/// A body of one piece stays in `first`, which keeps its memory budget until it is stored.
+pub(super) fn new_body<'a>(
+    first: &mut Option<Piece>,
+    rest: BoxStream<'a, Result<Piece, Error>>,
+) -> NewBody<'a> {
+    match first.take_if(|piece| !piece.is_last) {
+        Some(first) => {
+            NewBody::Chunks(stream::iter([Ok(first)]).chain(rest).map_ok(Piece::into_bytes).boxed())
         }
-        // It keeps its room until it is stored.
-        whole => {
-            let StreamedPut { name, op, retry, condition, head } = put;
-            let body = whole.as_ref().map(|piece| piece.bytes.clone()).unwrap_or_default();
-            let object = new_object(head, body, expected().as_ref().map(Hash::as_slice))?;
-            api.put(&context.renewed(), Put { name, op, retry, condition, object }).await
-        }
+        None => NewBody::Whole(first.as_ref().map(|piece| piece.bytes.clone()).unwrap_or_default()),
     }
 }

@@ -21,6 +21,11 @@ const PAGE_POLICY: HeaderValue = HeaderValue::from_static(
      media-src * blob:; object-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
 );
 
+/// Whether `path` is the page's. Browsers ask for the icon by themselves.
+pub(crate) fn has(path: &str) -> bool {
+    matches!(path, "/" | "/favicon.ico") || FILES.binary_search_by(|(name, _)| (*name).cmp(path)).is_ok()
+}
+
 /// Answers `GET` or `HEAD` of `path`.
 pub(crate) fn answer(path: &str, headers: &HeaderMap) -> Response<Body> {
     let wanted = if path == "/" { "/index.html" } else { path };

@@ -102,6 +102,18 @@ impl Authenticator {
         Ok(identity)
     }
 
+    /// `None`: there is no access key with this id.
+    pub(crate) async fn token_of_key(&self, id: &str) -> Result<Option<String>, Error> {
+        Ok(self
+            .settings
+            .current()
+            .await?
+            .document
+            .keys
+            .contains_key(id)
+            .then(|| key_token(&self.data_key, id)))
+    }
+
     /// Errors if the key or issuer that vouches for `identity` is gone.
     pub(crate) fn check_authority(&self, identity: &Identity, settings: &Snapshot) -> Result<(), Error> {
         let stands = match identity.authority.split_once(':') {

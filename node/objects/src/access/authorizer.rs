@@ -46,6 +46,11 @@ pub(crate) struct WritePermit {
 }
 
 impl WritePermit {
+    /// For a write to the reserved bucket, on behalf of a call that was checked.
+    pub(crate) fn internal() -> Self {
+        Self { condition: Condition::Always, reservations: Vec::new() }
+    }
+
     /// The object was written, and counts towards its quotas.
     pub(crate) fn commit(self) {
         self.reservations.into_iter().for_each(Reservation::commit);
@@ -176,6 +181,15 @@ impl Authorizer {
         Err(self.logged(&context.principal, Error::owned(code, format!("this call needs {needed}"))))
     }
 
+    /// Errors unless the caller may change settings. That needs an admin key as soon as the node has secrets.
+    pub(crate) fn check_editor(&self, context: &RequestContext) -> Result<(), Error> {
+        if self.is_enforced || self.authenticator.is_some() {
+            self.check_role(context, &Caller::Admin)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Logs a refusal.
     pub(crate) fn logged(&self, principal: &Principal, error: Error) -> Error {
         if self.log_rate.lock().take(1, LOGGED_PER_S, self.started.elapsed().as_micros() as u64) {
@@ -185,7 +199,7 @@ impl Authorizer {
         error
     }
 
-    fn caller<'a>(&self, context: &'a RequestContext) -> &'a Caller {
+    pub(crate) fn caller<'a>(&self, context: &'a RequestContext) -> &'a Caller {
         if self.is_enforced { context.principal.caller() } else { &Caller::Admin }
     }
 

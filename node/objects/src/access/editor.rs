@@ -14,7 +14,7 @@ use crate::access::data_key::DataKey;
 use crate::access::explain::explain;
 use crate::access::issuer::StoredIssuer;
 use crate::access::settings::{Document, StoredBucket, StoredKey};
-use crate::access::settings_store::SYSTEM_BUCKET;
+use crate::access::settings_store::{FRESH_FOR, SYSTEM_BUCKET};
 use crate::access::{Fetch, invalid};
 use crate::context::RequestContext;
 use crate::writer::Writer;
@@ -23,7 +23,7 @@ const KEY_NAME_BYTES_MAX: usize = 128;
 /// Buckets that are checked for an object at a time.
 const PROBES: usize = 16;
 
-/// Edits the settings for one request. Only [`crate::AdminApi::settings`] makes one, after checking the caller.
+/// Edits the settings for one request. Only [`crate::AdminApi::settings`] hands one out, after checking the caller.
 pub struct SettingsEditor<'a> {
     pub(crate) context: &'a RequestContext,
     pub(crate) authorizer: &'a Authorizer,
@@ -40,12 +40,8 @@ impl SettingsEditor<'_> {
         let probes = stream::iter(others)
             .map(|name| async move { Ok::<_, Error>(self.has_objects(&name).await?.then_some(name)) });
         let used: Vec<_> = probes.buffered(PROBES).try_collect().await?;
-        buckets.extend(
-            used.into_iter()
-                .flatten()
-                .map(|name| (name.to_string(), StoredBucket { config: String::new(), created_unix_ms: 0 })),
-        );
-        let buckets = buckets.into_iter().map(|(name, StoredBucket { config, created_unix_ms })| {
+        buckets.extend(used.into_iter().flatten().map(|name| (name.to_string(), StoredBucket::default())));
+        let buckets = buckets.into_iter().map(|(name, StoredBucket { config, created_unix_ms, .. })| {
             v1::Bucket { name, config, created_unix_ms }
         });
         Ok(v1::ListBucketsResponse { buckets: buckets.collect() })
@@ -65,7 +61,8 @@ impl SettingsEditor<'_> {
                 ));
             }
             let created_unix_ms = created.unwrap_or_else(|| self.writer.ambient.unix_ms());
-            document.buckets.insert(name.clone(), StoredBucket { config: config.clone(), created_unix_ms });
+            let bucket = document.buckets.entry(name.clone()).or_default();
+            (bucket.config, bucket.created_unix_ms) = (config.clone(), created_unix_ms);
             Ok(())
         })
         .await
@@ -185,22 +182,34 @@ impl SettingsEditor<'_> {
         Ok(self.authorizer.settings.read(self.context.deadline).await?.document.clone())
     }
 
-    async fn change(
+    /// Returns once every node follows the change.
+    pub(crate) async fn change(
         &self,
         action: &'static str,
         name: &str,
         request: &[u8],
         change: &(dyn Fn(&mut Document) -> Result<(), Error> + Sync),
     ) -> Result<v1::Changed, Error> {
+        self.write(action, name, request, change).await?;
+        tokio::time::sleep(FRESH_FOR).await;
+        Ok(v1::Changed {})
+    }
+
+    pub(crate) async fn write(
+        &self,
+        action: &'static str,
+        name: &str,
+        request: &[u8],
+        change: &(dyn Fn(&mut Document) -> Result<(), Error> + Sync),
+    ) -> Result<(), Error> {
         let (principal, name) = (self.context.principal.clone(), name.to_owned());
         self.authorizer
             .settings
             .update(request, self.context.deadline, change, move || principal.log_action(action, &name))
-            .await?;
-        Ok(v1::Changed {})
+            .await
     }
 
-    async fn has_objects(&self, bucket: &BucketName) -> Result<bool, Error> {
+    pub(crate) async fn has_objects(&self, bucket: &BucketName) -> Result<bool, Error> {
         let mut after = None;
         loop {
             let query = Query::new(bucket.clone(), "", None, after.as_deref(), 1)?;

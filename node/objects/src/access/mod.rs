@@ -17,6 +17,7 @@ pub(crate) mod open_uploads;
 pub(crate) mod quota;
 pub(crate) mod settings;
 pub(crate) mod settings_store;
+pub(crate) mod signer;
 
 use std::sync::Arc;
 

@@ -29,9 +29,12 @@ pub(crate) struct Document {
     pub(crate) requests: VecDeque<String>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StoredBucket {
+    /// S3's documents on it, such as its CORS rules, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) attributes: BTreeMap<String, String>,
     pub(crate) config: String,
     pub(crate) created_unix_ms: u64,
 }

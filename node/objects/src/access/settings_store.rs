@@ -13,7 +13,7 @@ use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_core::term::Version;
 use node_env::tasks;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::access::data_key::DataKey;
 use crate::access::invalid;
@@ -26,7 +26,7 @@ pub(crate) const SYSTEM_BUCKET: &str = "holdfast.system.5f1c9a7e";
 /// An older snapshot is refreshed in the background.
 const REFRESH_AFTER: Duration = Duration::from_millis(500);
 /// A request waits for the refresh of an older one, and a change is answered after this time.
-const FRESH_FOR: Duration = Duration::from_secs(1);
+pub(crate) const FRESH_FOR: Duration = Duration::from_secs(1);
 /// While the register is unavailable, a node that enforces access uses its snapshot for this long.
 const STALE_MAX: Duration = Duration::from_secs(300);
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -162,7 +162,7 @@ impl SettingsStore {
         Snapshot::new(Some(record.version), document).map(Arc::new)
     }
 
-    /// Applies `change` by compare-and-swap, once for each `request`, and waits until all caches have expired. Calls
+    /// Applies `change` by compare-and-swap, once for each `request`. Caches follow within [`FRESH_FOR`]. Calls
     /// `on_written` if this call may be the one that wrote it.
     pub(crate) async fn update(
         self: &Arc<Self>,
@@ -201,7 +201,7 @@ impl SettingsStore {
             }
         }
         self.refresh_soon();
-        sleep(FRESH_FOR).await;
+
         Ok(())
     }
 

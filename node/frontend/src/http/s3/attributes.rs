@@ -1,0 +1,84 @@
+//! The stored form of what S3 keeps about an object, among its headers. See [`holdfast_core::headers`].
+
+use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
+
+use holdfast_core::record::Object;
+use s3s::dto::{ETag, Timestamp};
+
+use super::checksum::{Algorithm, Checksum};
+use crate::http::read::YEAR_9999_UNIX_MS;
+
+pub(super) type Attributes = BTreeMap<String, String>;
+
+/// Without quotes.
+pub(super) const ETAG: &str = "s3:etag";
+/// `ALGORITHM VALUE`. In an unfinished multipart upload, the checksum type stands in place of the value.
+pub(super) const CHECKSUM: &str = "s3:checksum";
+/// A line `KEY TAB VALUE` for each tag.
+pub(super) const TAGS: &str = "s3:tags";
+/// `SIZE*COUNT` for each run of parts with one size, separated by spaces.
+const PART_SIZES: &str = "s3:part-sizes";
+/// The checksum of each part, separated by spaces.
+const PART_CHECKSUMS: &str = "s3:part-checksums";
+/// A longer list of either kind is not kept. Both and the largest tags fit the limit on attributes.
+const PART_LIST_BYTES_MAX: usize = 1800;
+
+pub(super) fn of_digests(etag: String, checksum: Option<Checksum>) -> Attributes {
+    [(ETAG.to_owned(), etag)].into_iter().chain(checksum.map(|checksum| of_checksum(&checksum))).collect()
+}
+
+pub(super) fn of_checksum(checksum: &Checksum) -> (String, String) {
+    (CHECKSUM.to_owned(), format!("{} {}", checksum.algorithm.name(), checksum.value))
+}
+
+/// From each part's checksum, which may be empty, and size.
+pub(super) fn of_parts(parts: &[(String, u64)]) -> impl Iterator<Item = (String, String)> {
+    let sizes: Vec<_> =
+        parts.chunk_by(|a, b| a.1 == b.1).map(|run| format!("{}*{}", run[0].1, run.len())).collect();
+    let checksums: Vec<_> = parts.iter().map(|(checksum, _)| checksum.as_str()).collect();
+    let lists = [(PART_SIZES.to_owned(), sizes.join(" ")), (PART_CHECKSUMS.to_owned(), checksums.join(" "))];
+    lists.into_iter().filter(|(_, list)| (1..=PART_LIST_BYTES_MAX).contains(&list.trim().len()))
+}
+
+/// An object from a native put has no MD5. The `-1` keeps clients from taking its ETag for one.
+pub(super) fn etag(object: &Object) -> ETag {
+    ETag::Strong(
+        object.headers.get(ETAG).cloned().unwrap_or_else(|| format!("{}-1", hex::encode(&object.hash[..16]))),
+    )
+}
+
+pub(super) fn checksum(attributes: &Attributes) -> Option<Checksum> {
+    let (algorithm, value) = attributes.get(CHECKSUM)?.split_once(' ')?;
+    Some(Checksum { algorithm: Algorithm::parse(algorithm).ok()?, value: value.to_owned() })
+}
+
+/// `None`: it was not a multipart upload.
+pub(super) fn part_count(object: &Object) -> Option<i32> {
+    object.headers.get(ETAG)?.split_once('-')?.1.parse().ok()
+}
+
+/// The size and checksum of each part. `None`: they were not kept.
+pub(super) fn parts(object: &Object) -> Option<Vec<(u64, Option<Checksum>)>> {
+    let whole = checksum(&object.headers);
+    if part_count(object).is_none() {
+        return Some(vec![(object.size, whole)]);
+    }
+    let mut values = object.headers.get(PART_CHECKSUMS).into_iter().flat_map(|list| list.split(' '));
+    let mut next_checksum =
+        || Some(Checksum { algorithm: whole.as_ref()?.algorithm, value: values.next()?.to_owned() });
+    let mut parts = Vec::new();
+    for run in object.headers.get(PART_SIZES)?.split(' ') {
+        let (size, count) = run.split_once('*')?;
+        parts.extend(
+            std::iter::repeat_n(size.parse::<u64>().ok()?, count.parse().ok()?)
+                .map(|size| (size, next_checksum())),
+        );
+    }
+    Some(parts)
+}
+
+/// In whole seconds, so that listings, `Last-Modified` and conditions on dates agree.
+pub(super) fn timestamp(unix_ms: u64) -> Timestamp {
+    (UNIX_EPOCH + Duration::from_secs(unix_ms.min(YEAR_9999_UNIX_MS) / 1000)).into()
+}

@@ -1,0 +1,181 @@
+//! Calls on buckets, and the true answers to questions about features that no bucket has.
+
+use holdfast_core::error::Code;
+use holdfast_core::ids::{BucketName, ObjectName};
+use s3s::dto::*;
+use s3s::{S3ErrorCode, S3Result, s3_error, xml};
+
+use super::attributes::timestamp;
+use super::calls::Call;
+use super::error::OrS3 as _;
+
+/// A cluster has one account, and accepts signatures for any region.
+pub(super) const OWNER: &str = "holdfast";
+const REGION: &str = "us-east-1";
+
+pub(super) async fn list_buckets(call: &Call, input: ListBucketsInput) -> S3Result<ListBucketsOutput> {
+    let max @ 1..=10_000 = input.max_buckets.unwrap_or(10_000) else {
+        return Err(s3_error!(InvalidArgument, "max-buckets is from 1 to 10000"));
+    };
+    let mut all = call.buckets().list().await.or_s3()?;
+    all.retain(|bucket| {
+        bucket.name.starts_with(input.prefix.as_deref().unwrap_or_default())
+            && Some(&bucket.name) > input.continuation_token.as_ref()
+    });
+    let continuation_token = (all.len() > max as usize).then(|| all[max as usize - 1].name.clone());
+    let buckets = all.into_iter().take(max as usize).map(|bucket| Bucket {
+        name: Some(bucket.name),
+        creation_date: Some(timestamp(bucket.created_unix_ms)),
+        bucket_region: None,
+    });
+    Ok(ListBucketsOutput {
+        buckets: Some(buckets.collect()),
+        continuation_token,
+        owner: Some(owner()),
+        prefix: input.prefix,
+    })
+}
+
+/// Creating one's own bucket again succeeds, as in us-east-1.
+pub(super) async fn create_bucket(call: &Call, input: CreateBucketInput) -> S3Result<CreateBucketOutput> {
+    if !s3s::path::check_bucket_name(&input.bucket) && call.bucket(&input.bucket).await.is_err() {
+        return Err(s3_error!(
+            InvalidBucketName,
+            "a new bucket's name has 3 to 63 of a-z, 0-9, '-' and '.', and is not an IP address"
+        ));
+    }
+    match call.buckets().create(&BucketName::new(&input.bucket).or_s3()?).await {
+        Err(error) if error.code == Code::QuotaExceeded => {
+            Err(s3_error!(TooManyBuckets, "{}", error.message))
+        }
+        created => {
+            created.or_s3().map(|()| CreateBucketOutput { location: Some(format!("/{}", input.bucket)) })
+        }
+    }
+}
+
+pub(super) async fn delete_bucket(call: &Call, input: DeleteBucketInput) -> S3Result<DeleteBucketOutput> {
+    let bucket = BucketName::new(&input.bucket).or_s3()?;
+    match call.buckets().delete(&bucket).await {
+        Err(error) if matches!(error.code, Code::ConditionFailed(_)) => {
+            return Err(s3_error!(BucketNotEmpty, "{}", error.message));
+        }
+        deleted => deleted.or_absent(S3ErrorCode::NoSuchBucket)?,
+    }
+    if let Err(error) = call.api().multipart().abort_all(&call.context, &bucket).await {
+        tracing::debug!(%bucket, %error, "multipart uploads of a deleted bucket stay until they expire");
+    }
+    Ok(DeleteBucketOutput::default())
+}
+
+pub(super) async fn head_bucket(call: &Call, input: HeadBucketInput) -> S3Result<HeadBucketOutput> {
+    call.bucket(&input.bucket)
+        .await
+        .map(|_| HeadBucketOutput { bucket_region: Some(REGION.to_owned()), ..Default::default() })
+}
+
+pub(super) async fn get_bucket_location(
+    call: &Call,
+    input: GetBucketLocationInput,
+) -> S3Result<GetBucketLocationOutput> {
+    call.bucket(&input.bucket).await.map(|_| GetBucketLocationOutput::default())
+}
+
+pub(super) async fn get_bucket_versioning(
+    call: &Call,
+    input: GetBucketVersioningInput,
+) -> S3Result<GetBucketVersioningOutput> {
+    call.bucket(&input.bucket).await.map(|_| GetBucketVersioningOutput::default())
+}
+
+pub(super) async fn get_bucket_policy(
+    call: &Call,
+    input: GetBucketPolicyInput,
+) -> S3Result<GetBucketPolicyOutput> {
+    call.bucket(&input.bucket).await.and(Err(s3_error!(NoSuchBucketPolicy)))
+}
+
+pub(super) async fn get_bucket_encryption(
+    call: &Call,
+    input: GetBucketEncryptionInput,
+) -> S3Result<GetBucketEncryptionOutput> {
+    call.bucket(&input.bucket).await.and(Err(s3_error!(ServerSideEncryptionConfigurationNotFoundError)))
+}
+
+pub(super) async fn get_bucket_lifecycle_configuration(
+    call: &Call,
+    input: GetBucketLifecycleConfigurationInput,
+) -> S3Result<GetBucketLifecycleConfigurationOutput> {
+    call.bucket(&input.bucket).await.and(Err(s3_error!(NoSuchLifecycleConfiguration)))
+}
+
+pub(super) async fn get_object_lock_configuration(
+    call: &Call,
+    input: GetObjectLockConfigurationInput,
+) -> S3Result<GetObjectLockConfigurationOutput> {
+    call.bucket(&input.bucket).await.and(Err(s3_error!(ObjectLockConfigurationNotFoundError)))
+}
+
+pub(super) async fn get_bucket_acl(call: &Call, input: GetBucketAclInput) -> S3Result<GetBucketAclOutput> {
+    call.bucket(&input.bucket)
+        .await
+        .map(|_| GetBucketAclOutput { grants: Some(owner_only()), owner: Some(owner()) })
+}
+
+pub(super) async fn get_object_acl(call: &Call, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
+    call.read(&ObjectName::new(&input.bucket, &input.key).or_s3()?, false).await?;
+    Ok(GetObjectAclOutput { grants: Some(owner_only()), owner: Some(owner()), ..Default::default() })
+}
+
+/// Even `private` is refused: it could not take back what the bucket's rules grant.
+pub(super) async fn put_bucket_acl(call: &Call, input: PutBucketAclInput) -> S3Result<PutBucketAclOutput> {
+    call.bucket(&input.bucket).await.and(Err(s3_error!(NotImplemented, "ACLs are not supported")))
+}
+
+pub(super) async fn put_object_acl(call: &Call, input: PutObjectAclInput) -> S3Result<PutObjectAclOutput> {
+    call.bucket(&input.bucket).await.and(Err(s3_error!(NotImplemented, "ACLs are not supported")))
+}
+
+pub(super) fn owner() -> Owner {
+    Owner { display_name: Some(OWNER.to_owned()), id: Some(OWNER.to_owned()) }
+}
+
+/// A stored document on a bucket, for a caller with a key to it.
+pub(super) async fn attribute(call: &Call, bucket: &str, name: &str) -> S3Result<Option<String>> {
+    if !call.is_signed {
+        return Err(s3_error!(AccessDenied, "reading a bucket's configuration needs a signed request"));
+    }
+    call.buckets().attribute(&call.bucket(bucket).await?, name).await.or_s3()
+}
+
+pub(super) async fn set_attribute<O: Default>(
+    call: &Call,
+    bucket: &str,
+    name: &str,
+    text: Option<String>,
+) -> S3Result<O> {
+    call.buckets()
+        .set_attribute(&call.bucket(bucket).await?, name, text.as_deref())
+        .await
+        .or_s3()
+        .map(|()| O::default())
+}
+
+pub(super) fn from_xml<T: for<'a> xml::Deserialize<'a>>(text: &str) -> S3Result<T> {
+    T::deserialize(&mut xml::Deserializer::new(text.as_bytes())).map_err(|_| s3_error!(MalformedXML))
+}
+
+fn owner_only() -> Vec<Grant> {
+    let Owner { display_name, id } = owner();
+    let grantee = Grantee {
+        display_name,
+        id,
+        email_address: None,
+        uri: None,
+        type_: Type::from_static(Type::CANONICAL_USER),
+    };
+    vec![Grant {
+        grantee: Some(grantee),
+        permission: Some(Permission::from_static(Permission::FULL_CONTROL)),
+    }]
+}

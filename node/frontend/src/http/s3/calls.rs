@@ -1,0 +1,188 @@
+//! The supported S3 calls and their handlers. s3s answers all others with `NotImplemented`.
+
+use std::sync::Arc;
+
+use holdfast_core::access::Verb;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::record::{Object, Record, State};
+use holdfast_core::term::Version;
+use http::HeaderMap;
+use node_objects::{Buckets, ObjectApi, RequestContext};
+use s3s::{S3, S3Request, S3Response, S3Result, TrailingHeaders, dto, s3_error};
+
+use super::error::OrS3 as _;
+use super::intake::Intake;
+use super::{buckets, complete, copy, cors, delete, get, list, multipart, put, tags};
+use crate::http::body::Budget;
+use crate::http::pieces::Room;
+use crate::metrics::Metrics;
+use crate::service::context_of;
+
+/// What the handlers use of the client port.
+#[derive(Clone)]
+pub(super) struct Backend {
+    pub(super) api: Arc<ObjectApi>,
+    pub(super) metrics: Metrics,
+    /// The memory for bodies that come in, and for those that go out.
+    pub(super) room: Room,
+    pub(super) answers: Budget,
+    pub(super) allows_sigv2: bool,
+    pub(super) is_https: bool,
+}
+
+/// One request, without its parsed input.
+pub(super) struct Call {
+    pub(super) backend: Backend,
+    pub(super) context: RequestContext,
+    pub(super) uri: http::Uri,
+    pub(super) headers: HeaderMap,
+    pub(super) trailers: Option<TrailingHeaders>,
+    pub(super) intake: Intake,
+    pub(super) is_signed: bool,
+    /// Added to a successful response.
+    pub(super) response_headers: HeaderMap,
+    pub(super) response_extensions: http::Extensions,
+}
+
+macro_rules! calls {
+    ($($module:ident::$call:ident($input:ident) -> $output:ident;)*) => {
+        #[async_trait::async_trait]
+        impl S3 for Backend {
+            $(async fn $call(&self, request: S3Request<dto::$input>) -> S3Result<S3Response<dto::$output>> {
+                let (mut call, input) = Call::new(self, request)?;
+                let output = $module::$call(&mut call, input).await?;
+                Ok(S3Response { output, status: None, headers: call.response_headers, extensions: call.response_extensions })
+            })*
+        }
+    };
+}
+
+calls! {
+    buckets::list_buckets(ListBucketsInput) -> ListBucketsOutput;
+    buckets::create_bucket(CreateBucketInput) -> CreateBucketOutput;
+    buckets::delete_bucket(DeleteBucketInput) -> DeleteBucketOutput;
+    buckets::head_bucket(HeadBucketInput) -> HeadBucketOutput;
+    buckets::get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput;
+    buckets::get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput;
+    buckets::get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput;
+    buckets::get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput;
+    buckets::get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput;
+    buckets::get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput;
+    buckets::get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput;
+    buckets::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
+    buckets::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
+    buckets::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
+    complete::complete_multipart_upload(CompleteMultipartUploadInput) -> CompleteMultipartUploadOutput;
+    copy::copy_object(CopyObjectInput) -> CopyObjectOutput;
+    copy::upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput;
+    cors::get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput;
+    cors::put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput;
+    cors::delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput;
+    delete::delete_object(DeleteObjectInput) -> DeleteObjectOutput;
+    delete::delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput;
+    get::get_object(GetObjectInput) -> GetObjectOutput;
+    get::head_object(HeadObjectInput) -> HeadObjectOutput;
+    get::get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput;
+    list::list_objects(ListObjectsInput) -> ListObjectsOutput;
+    list::list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output;
+    list::list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput;
+    multipart::create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput;
+    multipart::upload_part(UploadPartInput) -> UploadPartOutput;
+    multipart::abort_multipart_upload(AbortMultipartUploadInput) -> AbortMultipartUploadOutput;
+    multipart::list_parts(ListPartsInput) -> ListPartsOutput;
+    multipart::list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput;
+    put::put_object(PutObjectInput) -> PutObjectOutput;
+    put::post_object(PostObjectInput) -> PostObjectOutput;
+    tags::get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;
+    tags::put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput;
+    tags::delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput;
+    tags::get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput;
+    tags::put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput;
+    tags::delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput;
+}
+
+impl Call {
+    fn new<I>(backend: &Backend, request: S3Request<I>) -> S3Result<(Self, I)> {
+        let is_signed = request.credentials.is_some();
+        // A form's signature version shows only now, in that SigV2 names no region.
+        if is_signed
+            && request.region.is_none()
+            && super::is_form(&request.method, &request.headers)
+            && !backend.allows_sigv2
+        {
+            return Err(super::signature::sigv2_refused());
+        }
+        if request.method == http::Method::GET {
+            backend.answers.charge().admit().or_s3()?;
+        }
+        let call = Self {
+            backend: backend.clone(),
+            context: context_of(&request.extensions),
+            intake: Intake::of(&request.extensions),
+            uri: request.uri,
+            headers: request.headers,
+            trailers: request.trailing_headers,
+            is_signed,
+            response_headers: HeaderMap::new(),
+            response_extensions: http::Extensions::new(),
+        };
+        Ok((call, request.input))
+    }
+
+    pub(super) fn api(&self) -> &ObjectApi {
+        &self.backend.api
+    }
+
+    pub(super) fn buckets(&self) -> Buckets<'_> {
+        self.api().buckets(&self.context)
+    }
+
+    /// A bucket that exists, and that the caller has some right to.
+    pub(super) async fn bucket(&self, name: &str) -> S3Result<BucketName> {
+        let bucket = BucketName::new(name).or_s3()?;
+        self.buckets().check_visible(&bucket).await.or_s3()?;
+        self.check_exists(&bucket).await?;
+        Ok(bucket)
+    }
+
+    pub(super) async fn check_exists(&self, bucket: &BucketName) -> S3Result {
+        bucket_found(self.api().buckets(&self.context.renewed()).exists(bucket).await)
+    }
+
+    /// A name that the caller may write, in a bucket that exists.
+    pub(super) async fn writable(&self, bucket: &str, key: &str) -> S3Result<ObjectName> {
+        self.changeable(bucket, key, &[Verb::Create, Verb::Replace]).await
+    }
+
+    pub(super) async fn changeable(&self, bucket: &str, key: &str, verbs: &[Verb]) -> S3Result<ObjectName> {
+        let name = ObjectName::new(bucket, key).or_s3()?;
+        bucket_found(
+            self.api().buckets(&self.context.renewed()).exists_for_write(&name.bucket, key, verbs).await,
+        )?;
+        Ok(name)
+    }
+
+    pub(super) async fn read(&self, name: &ObjectName, with_body: bool) -> S3Result<(Version, Object)> {
+        let (api, context) = (self.api(), &self.context.renewed());
+        match if with_body {
+            api.get(context, name.clone()).await
+        } else {
+            api.head(context, name.clone()).await
+        } {
+            Ok(Record { version, state: State::Object(object), .. }) => Ok((version, object)),
+            Err(error) if error.code != Code::NotFound => Err(error).or_s3(),
+            _ => self
+                .check_exists(&name.bucket)
+                .await
+                .and(Err(s3_error!(NoSuchKey, "The specified key does not exist."))),
+        }
+    }
+}
+
+fn bucket_found(exists: Result<bool, Error>) -> S3Result {
+    exists
+        .or_s3()?
+        .then_some(())
+        .ok_or_else(|| s3_error!(NoSuchBucket, "The specified bucket does not exist"))
+}

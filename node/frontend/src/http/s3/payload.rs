@@ -1,0 +1,155 @@
+//! Stores a decoded body as an object or a part. A wrong length or digest fails the body before anything is committed.
+
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::error::Error;
+use holdfast_core::record::{BODY_BYTES_MAX, Object};
+use holdfast_core::upload::OBJECT_BYTES_MAX;
+use http_body::{Frame, SizeHint};
+use node_objects::{MultipartUpload, StreamedPut, Trailer, object_of, object_too_large};
+use s3s::dto::StreamingBlob;
+use s3s::stream::ByteStream as _;
+use s3s::{S3Error, S3ErrorCode, S3Result, StdError, TrailingHeaders, s3_error};
+
+use super::attributes::{self, Attributes};
+use super::calls::Call;
+use super::checksum::{Digests, payload_mismatch};
+use super::error::OrS3 as _;
+use super::intake::Intake;
+use crate::http::body::Guarded;
+use crate::http::pieces::pieces_of;
+use crate::http::streamed_put::new_body;
+
+/// What a payload becomes.
+pub(super) enum Target<'a> {
+    Object(StreamedPut),
+    Part(&'a MultipartUpload, u32),
+}
+
+/// A body that is verified as it is read.
+pub(super) struct Payload {
+    source: BoxStream<'static, S3Result<Bytes>>,
+    /// The announced bytes that have not arrived.
+    remaining: Option<u64>,
+    /// `None` after the end.
+    digests: Option<Digests>,
+    trailers: Option<TrailingHeaders>,
+    intake: Intake,
+    verified: Arc<OnceLock<Attributes>>,
+}
+
+impl Payload {
+    pub(super) fn new(
+        call: &Call,
+        source: BoxStream<'static, S3Result<Bytes>>,
+        size: Option<u64>,
+        digests: Digests,
+    ) -> Self {
+        Self {
+            source,
+            remaining: size,
+            digests: Some(digests),
+            trailers: call.trailers.clone(),
+            intake: call.intake.clone(),
+            verified: Arc::default(),
+        }
+    }
+
+    /// The body of the request.
+    pub(super) fn sent(call: &Call, body: Option<StreamingBlob>, digests: Digests) -> Self {
+        let size = body.as_ref().map_or(Some(0), |body| body.remaining_length().exact());
+        let metrics = call.backend.metrics.clone();
+        let source = stream::iter(body)
+            .flatten()
+            .map_err(|error| decoding_failure(&error))
+            .inspect_ok(move |data| metrics.count_bytes_in(data.len()));
+        Self::new(call, source.boxed(), size.map(|size| size as u64), digests)
+    }
+
+    /// Returns the head of what was stored.
+    pub(super) async fn store(self, call: &Call, target: Target<'_>) -> S3Result<Object> {
+        let (api, size, verified) = (call.api(), self.remaining.unwrap_or(0), self.verified.clone());
+        if size > OBJECT_BYTES_MAX {
+            return Err(object_too_large()).or_s3();
+        }
+        if let Target::Object(put) = &target {
+            api.check_put(&call.context, put, size).await.or_s3()?;
+            if size > BODY_BYTES_MAX as u64 {
+                api.check_headers(&attributes::of_digests(String::new(), None)).or_s3()?;
+                api.check_condition(&call.context, &put.name, put.condition).await.or_s3()?;
+            }
+        }
+        // The intake times the client. Here nothing arrives until a whole aws-chunk has.
+        let mut pieces = pieces_of(Guarded::untimed(self), BODY_BYTES_MAX, &call.backend.room).boxed();
+        let mut first = pieces.try_next().await.or_s3()?;
+        let body = new_body(&mut first, pieces);
+        let trailer = || Trailer {
+            hash: None,
+            attributes: verified.get().cloned().expect("the body has ended without an error"),
+        };
+        let record = match target {
+            Target::Object(put) => api.put_body(&call.context, put, body, &trailer).await.or_s3()?,
+            Target::Part(upload, number) => api
+                .multipart()
+                .put_part(&call.context, upload, number, body, &trailer)
+                .await
+                .or_absent(S3ErrorCode::NoSuchUpload)?,
+        };
+        object_of(&record).cloned().or_s3()
+    }
+
+    fn on_next(&mut self, next: Option<Bytes>) -> S3Result<Option<Frame<Bytes>>> {
+        let wrong_length = || s3_error!(IncompleteBody, "the body does not have its announced length");
+        if let (Some(data), Some(digests)) = (next, &mut self.digests) {
+            self.remaining = self
+                .remaining
+                .map(|bytes| bytes.checked_sub(data.len() as u64).ok_or_else(wrong_length))
+                .transpose()?;
+            digests.update(&data);
+            return Ok(Some(Frame::data(data)));
+        }
+        // To s3s, a body that ends between two aws-chunks looks complete.
+        if self.remaining.is_some_and(|bytes| bytes > 0) {
+            return Err(wrong_length());
+        }
+        if let Some(digests) = self.digests.take() {
+            let (etag, checksum) =
+                digests.finish(self.trailers.as_ref().and_then(TrailingHeaders::take).as_ref())?;
+            self.verified.get_or_init(|| attributes::of_digests(etag, checksum));
+        }
+        Ok(None)
+    }
+}
+
+impl http_body::Body for Payload {
+    type Data = Bytes;
+    type Error = Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Error>>> {
+        let frame = ready!(self.source.poll_next_unpin(cx)).transpose().and_then(|next| self.on_next(next));
+        Poll::Ready(frame.map_err(|failure| self.intake.fail(failure)).transpose())
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.remaining.map(SizeHint::with_exact).unwrap_or_default()
+    }
+}
+
+/// s3s does not export these error types.
+fn decoding_failure(error: &StdError) -> S3Error {
+    match error.to_string() {
+        text if text.ends_with("SignatureMismatch") => {
+            s3_error!(SignatureDoesNotMatch, "the signature of a chunk or trailer is wrong")
+        }
+        text if text.ends_with("Sha256Mismatch") => payload_mismatch(),
+        text => s3_error!(IncompleteBody, "the body is truncated or malformed ({text})"),
+    }
+}

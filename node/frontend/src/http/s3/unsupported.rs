@@ -1,0 +1,85 @@
+//! Refuses options that Holdfast does not have. Ignoring one would report a protection that is not there.
+
+use http::{HeaderMap, Uri};
+use s3s::{S3Result, s3_error};
+
+use super::parameters;
+use crate::http::framing::has_unknown_coding;
+
+/// Header prefixes, and the features that they ask for.
+const FEATURES: [(&str, &str); 9] = [
+    ("x-amz-server-side-encryption", "server-side encryption"),
+    ("x-amz-copy-source-server-side-encryption", "server-side encryption"),
+    ("x-amz-object-lock-", "object lock"),
+    ("x-amz-bucket-object-lock-", "object lock"),
+    ("x-amz-website-redirect-location", "website hosting"),
+    ("x-amz-write-offset-bytes", "appending"),
+    ("x-amz-rename-source", "renaming"),
+    ("x-amz-if-match-", "a condition on size or time"),
+    ("x-amz-mfa", "MFA delete"),
+];
+/// These grant nothing.
+const OWNER_ACLS: [&str; 3] = ["private", "bucket-owner-full-control", "bucket-owner-read"];
+
+pub(super) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result {
+    if has_unknown_coding(headers) {
+        return Err(s3_error!(NotImplemented, "only Transfer-Encoding: chunked is supported"));
+    }
+    // s3s takes a request for a subresource that it does not know for one of these.
+    let is_fallback =
+        matches!(operation, "PutObject" | "CopyObject" | "DeleteObject" | "CreateBucket" | "DeleteBucket");
+    for (name, value) in parameters(uri) {
+        if name == "versionId" {
+            check_version(Some(&value))?;
+        } else if is_fallback
+            && (value.is_empty() && !name.contains('-') || name == "uploadId" || name == "partNumber")
+        {
+            return Err(s3_error!(NotImplemented, "the parameter {name:?} is not supported in this request"));
+        }
+    }
+    headers
+        .iter()
+        .try_for_each(|(name, value)| check_option(name.as_str(), &String::from_utf8_lossy(value.as_bytes())))
+}
+
+/// One header, or the form field that stands for it.
+pub(super) fn check_option(name: &str, value: &str) -> S3Result {
+    if value.is_empty()
+        || !name.starts_with("x-amz-")
+        || name.ends_with("-enabled") && value.eq_ignore_ascii_case("false")
+    {
+        return Ok(());
+    }
+    if name.starts_with("x-amz-grant-") || name == "x-amz-acl" && !OWNER_ACLS.contains(&value) {
+        return Err(no_acls());
+    }
+    if name.ends_with("-expected-bucket-owner") && value != super::buckets::OWNER {
+        return Err(s3_error!(AccessDenied, "the owner of every bucket is {}", super::buckets::OWNER));
+    }
+    // s3s panics on this.
+    if name.starts_with("x-amz-meta-") && value.split_whitespace().any(|word| word == "=?=") {
+        return Err(s3_error!(InvalidArgument, "{name} has a malformed RFC 2047 word"));
+    }
+    if name == "x-amz-storage-class" && value != "STANDARD" {
+        return Err(s3_error!(InvalidStorageClass, "the only storage class is STANDARD"));
+    }
+    match FEATURES.iter().find(|(prefix, _)| name.starts_with(prefix)) {
+        Some((_, feature)) => Err(s3_error!(NotImplemented, "{feature} is not supported ({name})")),
+        None => Ok(()),
+    }
+}
+
+fn no_acls() -> s3s::S3Error {
+    s3_error!(
+        AccessControlListNotSupported,
+        "ACLs are not supported: grant access with `holdfast bucket` and `holdfast key`"
+    )
+}
+
+/// In an unversioned bucket every object has the version `null`.
+pub(super) fn check_version(version: Option<&str>) -> S3Result {
+    match version {
+        None | Some("null") => Ok(()),
+        Some(_) => Err(s3_error!(InvalidArgument, "invalid version id: versioning is not supported")),
+    }
+}

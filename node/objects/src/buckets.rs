@@ -1,0 +1,166 @@
+//! Buckets as S3 sees them: they exist or not, and the holders of data keys create and list them too.
+//!
+//! A bucket exists if it has a record in the settings, or an object: native puts need no record.
+
+use holdfast_core::access::{Caller, Verb};
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::BucketName;
+use holdfast_proto::v1;
+
+use crate::access::authorizer::{Authorizer, check_not_reserved};
+use crate::access::editor::SettingsEditor;
+use crate::access::invalid;
+use crate::access::settings::{Document, StoredBucket};
+use crate::context::RequestContext;
+use crate::writer::Writer;
+
+/// Records that can be made here. A data key must not be able to fill the settings.
+const BUCKETS_MAX: usize = 1000;
+const ATTRIBUTE_BYTES_MAX: usize = 32 << 10;
+
+/// The calls on buckets, for one request.
+pub struct Buckets<'a> {
+    context: &'a RequestContext,
+    authorizer: &'a Authorizer,
+    editor: SettingsEditor<'a>,
+}
+
+impl<'a> Buckets<'a> {
+    pub(crate) fn new(context: &'a RequestContext, authorizer: &'a Authorizer, writer: &'a Writer) -> Self {
+        Self { context, authorizer, editor: SettingsEditor { context, authorizer, writer, fetch: None } }
+    }
+
+    /// The buckets in the scope of the caller's key.
+    pub async fn list(&self) -> Result<Vec<v1::Bucket>, Error> {
+        let scope = match self.authorizer.caller(self.context) {
+            Caller::Admin => &None,
+            Caller::Key { bucket, .. } => bucket,
+            _ => {
+                return Err(self.authorizer.logged(
+                    &self.context.principal,
+                    Error::new(Code::Forbidden, "listing buckets needs a data or admin key"),
+                ));
+            }
+        };
+        let buckets = self.editor.list_buckets().await?.buckets.into_iter();
+        let visible = buckets.filter(|bucket| scope.as_ref().is_none_or(|scope| *scope == bucket.name));
+        Ok(visible.map(|bucket| v1::Bucket { config: String::new(), ..bucket }).collect())
+    }
+
+    /// Errors unless the caller has some right to the bucket, within the prefix of its key.
+    pub async fn check_visible(&self, bucket: &BucketName) -> Result<(), Error> {
+        self.authorizer.check(self.context, bucket, self.own_prefix(), &Verb::ALL).await
+    }
+
+    /// Whether the bucket exists. Tell only a caller who has passed another check on it.
+    pub async fn exists(&self, bucket: &BucketName) -> Result<bool, Error> {
+        Ok(self.has_record(bucket).await? || self.editor.has_objects(bucket).await?)
+    }
+
+    /// As [`Self::exists`], before a change of `key`. Gives the bucket a record, so that it outlives its last object.
+    pub async fn exists_for_write(
+        &self,
+        bucket: &BucketName,
+        key: &str,
+        verbs: &[Verb],
+    ) -> Result<bool, Error> {
+        self.authorizer.check(self.context, bucket, key, verbs).await?;
+        if self.has_record(bucket).await? {
+            return Ok(true);
+        }
+        let exists = self.editor.has_objects(bucket).await?;
+        if exists && let Err(error) = self.add_record(bucket).await {
+            tracing::debug!(%bucket, %error, "the bucket stays without a record");
+        }
+        Ok(exists)
+    }
+
+    /// Creates a bucket unless it exists. A caller who may create objects in it may do so, as with a native put.
+    pub async fn create(&self, bucket: &BucketName) -> Result<(), Error> {
+        self.authorizer.check(self.context, bucket, self.own_prefix(), &[Verb::Create]).await?;
+        self.add_record(bucket).await
+    }
+
+    /// Deletes a bucket. Errors with `ConditionFailed` unless it is empty. Only an administrator may drop settings.
+    pub async fn delete(&self, bucket: &BucketName) -> Result<(), Error> {
+        self.authorizer.check(self.context, bucket, "", &[Verb::Delete]).await?;
+        if self.editor.has_objects(bucket).await? {
+            return Err(Error::new(Code::ConditionFailed(None), "the bucket is not empty"));
+        }
+        let remove = |document: &mut Document| match document.buckets.remove(bucket.as_str()) {
+            None => Err(Error::new(Code::NotFound, "there is no such bucket")),
+            Some(stored) if stored.config.is_empty() && stored.attributes.is_empty() => Ok(()),
+            Some(_) => self.authorizer.check_editor(self.context),
+        };
+        self.editor.change("delete bucket", bucket.as_str(), &self.request_id(), &remove).await.map(drop)
+    }
+
+    /// A document on the bucket, from the cached settings. It is not authorized: CORS preflights have no caller.
+    pub async fn attribute(&self, bucket: &BucketName, name: &str) -> Result<Option<String>, Error> {
+        let settings = self.authorizer.settings_for(&self.context.principal, bucket).await?;
+        Ok(settings
+            .document
+            .buckets
+            .get(bucket.as_str())
+            .and_then(|stored| stored.attributes.get(name).cloned()))
+    }
+
+    /// Sets or removes such a document. Needs an administrator.
+    pub async fn set_attribute(
+        &self,
+        bucket: &BucketName,
+        name: &str,
+        text: Option<&str>,
+    ) -> Result<(), Error> {
+        self.authorizer.check_editor(self.context)?;
+        check_not_reserved(bucket)?;
+        if text.is_some_and(|text| text.len() > ATTRIBUTE_BYTES_MAX) {
+            return Err(invalid(format!("a bucket's {name} configuration has at most 32 KiB")));
+        }
+        let set = |document: &mut Document| {
+            let attributes = &mut document.buckets.entry(bucket.to_string()).or_default().attributes;
+            attributes.remove(name);
+            attributes.extend(text.map(|text| (name.to_owned(), text.to_owned())));
+            Ok(())
+        };
+        self.editor.change("configure bucket", bucket.as_str(), &self.request_id(), &set).await.map(drop)
+    }
+
+    /// Reads through the cache on a miss, so a new bucket is usable at once on every node.
+    async fn has_record(&self, bucket: &BucketName) -> Result<bool, Error> {
+        let has = |document: &Document| document.buckets.contains_key(bucket.as_str());
+        Ok(has(&self.authorizer.settings_for(&self.context.principal, bucket).await?.document)
+            || has(&self.authorizer.settings.read(self.context.deadline).await?.document))
+    }
+
+    async fn add_record(&self, bucket: &BucketName) -> Result<(), Error> {
+        let add = |document: &mut Document| {
+            let created = StoredBucket {
+                created_unix_ms: self.editor.writer.ambient.unix_ms(),
+                ..StoredBucket::default()
+            };
+            match document.buckets.insert(bucket.to_string(), created) {
+                Some(_) => Err(Error::new(Code::ConditionFailed(None), "the bucket exists")),
+                None if document.buckets.len() > BUCKETS_MAX => {
+                    Err(Error::new(Code::QuotaExceeded, "S3 creates at most 1000 buckets"))
+                }
+                None => Ok(()),
+            }
+        };
+        match self.editor.write("create bucket", bucket.as_str(), &self.request_id(), &add).await {
+            Err(Error { code: Code::ConditionFailed(_), .. }) => Ok(()),
+            written => written,
+        }
+    }
+
+    fn own_prefix(&self) -> &str {
+        match self.context.principal.caller() {
+            Caller::Key { prefix, .. } => prefix,
+            _ => "",
+        }
+    }
+
+    fn request_id(&self) -> [u8; 16] {
+        self.editor.writer.fresh_upload_id().to_bytes()
+    }
+}

@@ -1,0 +1,178 @@
+//! Completes a multipart upload: copies the parts, records an op id, puts the object, records the result.
+//!
+//! It may stop after any step, and run on several nodes at once. The copy's id follows from the parts, so another
+//! attempt resumes it. Recording the op id decides a race with an abort, and makes all attempts one put.
+
+use bytes::{Bytes, BytesMut};
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::{Hash, HashTree};
+use holdfast_core::ids::{OpId, UploadId};
+use holdfast_core::record::{BODY_BYTES_MAX, Object};
+use node_replication::NewObject;
+use node_storage::LargeBody;
+use tokio::time::Instant;
+
+use super::Completion;
+use super::ledger::{Ledger, MultipartUpload, Slot, State, no_such_upload, soon};
+use crate::access::invalid;
+use crate::request::{Put, new_object, new_upload, object_of};
+use crate::stream_writer::{StreamWriter, seal_timeout};
+
+/// An attempt is repeated when another call has changed the record, or the copy was bad.
+const ATTEMPTS_MAX: u32 = 5;
+/// Chunks of parts that are read at a time.
+const READS: usize = 4;
+
+/// One call to complete an upload.
+pub(super) struct Completer<'a> {
+    pub(super) ledger: &'a Ledger,
+    pub(super) streams: &'a StreamWriter,
+    pub(super) slot: &'a Slot,
+    pub(super) completion: &'a Completion,
+    pub(super) size: u64,
+    /// The caller's condition, as its rights restrict it.
+    pub(super) condition: Condition,
+}
+
+impl Completer<'_> {
+    pub(super) async fn run(&self) -> Result<(), Error> {
+        for _ in 0..ATTEMPTS_MAX {
+            let upload = self.ledger.load(self.slot).await?;
+            match &upload.stored.state {
+                State::Completed { attributes } if *attributes == self.completion.attributes => return Ok(()),
+                State::Completed { .. } => return Err(no_such_upload()),
+                State::Committing { fingerprint, .. } if *fingerprint != self.copy_id(&upload).0 => {
+                    self.ledger.settle(upload).await?;
+                }
+                _ => {
+                    if self.attempt(upload).await? {
+                        return Ok(());
+                    }
+                }
+            }
+        }
+        Err(Error::new(Code::OutcomeUnknown, "other calls keep changing this upload; retry"))
+    }
+
+    /// Whether it has put the object. If not, the record tells how to go on.
+    async fn attempt(&self, upload: MultipartUpload) -> Result<bool, Error> {
+        let (writer, name, copy) = (&self.ledger.writer, upload.name.clone(), self.copy_id(&upload));
+        let attributes = || self.completion.attributes.clone();
+        let object = match self.assemble(&upload, copy).await {
+            Ok(object) => object,
+            Err(error) if error.code.is_transient() => return Err(error),
+            Err(_) if !upload.is_open() => return self.ledger.settle(upload).await.map(|()| false),
+            Err(error) => return self.on_lost(upload, copy, Some(error)).await.map(|()| false),
+        };
+
+        let (op, upload) = if let State::Committing { op, .. } = upload.stored.state {
+            (OpId(op), upload)
+        } else {
+            // Once the id is recorded, nobody can tell a stale one from one that took effect long ago.
+            let op = writer.fresh_op(writer.floor_of(&name, soon()).await?);
+            let committing = State::Committing { op: op.0, fingerprint: copy.0, attributes: attributes() };
+            match self.ledger.advance(upload.clone(), committing).await? {
+                Some(upload) => (op, upload),
+                None => return self.on_lost(upload, copy, None).await.map(|()| false),
+            }
+        };
+        let put = Put { name: name.clone(), op: Some(op), retry: true, condition: self.condition, object };
+        let Err(error) = writer.put(put, Instant::now() + seal_timeout(self.size)).await else {
+            // If this fails, a retry or the sweeper finds the op id in the key's history.
+            drop(self.ledger.advance(upload, State::Completed { attributes: attributes() }).await);
+            return Ok(true);
+        };
+        if error.code.is_transient() {
+            return Err(error);
+        }
+        self.ledger.settle(upload).await?;
+        // These two have fenced the op id.
+        if matches!(error.code, Code::ConditionFailed(_) | Code::DiskFull) { Err(error) } else { Ok(false) }
+    }
+
+    /// Frees a copy that no attempt can commit any more. `refusal` stands only if no other call has come between.
+    async fn on_lost(
+        &self,
+        upload: MultipartUpload,
+        copy: UploadId,
+        refusal: Option<Error>,
+    ) -> Result<(), Error> {
+        let name = upload.name.clone();
+        let stands = refusal.is_some() && self.ledger.advance(upload, State::Open).await?.is_some();
+        let is_spare = match self.ledger.load(self.slot).await {
+            Ok(now) => self.copy_id(&now) != copy,
+            Err(error) => error.code == Code::NotFound,
+        };
+        if is_spare {
+            self.ledger.writer.give_up(&name, copy).await;
+        }
+        refusal.filter(|_| stands).map_or(Ok(()), Err)
+    }
+
+    fn copy_id(&self, upload: &MultipartUpload) -> UploadId {
+        upload.copy_id(&self.completion.parts)
+    }
+
+    async fn assemble(&self, upload: &MultipartUpload, copy: UploadId) -> Result<NewObject, Error> {
+        let mut head = upload.head().clone();
+        head.headers.extend(self.completion.attributes.clone());
+        let mut chunks = in_chunks(self.read_parts());
+        if self.size <= BODY_BYTES_MAX as u64 {
+            return new_object(head, chunks.try_next().await?.unwrap_or_default(), None);
+        }
+        let present = self.ledger.writer.backend.uploaded(upload.name.clone(), copy, soon()).await?;
+        Ok(new_upload(head, self.streams.write_chunks(&upload.name, copy, chunks, &present).await?))
+    }
+
+    fn read_parts(&self) -> BoxStream<'_, Result<Bytes, Error>> {
+        let reads = self.completion.parts.iter().flat_map(move |(number, part)| {
+            (0..HashTree::new(part.size).chunks()).map(move |index| self.read_chunk(*number, part, index))
+        });
+        stream::iter(reads).buffered(READS).boxed()
+    }
+
+    async fn read_chunk(&self, number: u32, part: &Object, index: u64) -> Result<Bytes, Error> {
+        let backend = &self.ledger.writer.backend;
+        if let Some(body) = LargeBody::of(&self.slot.part(number), part)
+            && let Ok(chunk) = backend.read_chunk(&body, index, soon()).await
+        {
+            return Ok(chunk.bytes);
+        }
+        self.read_current(number, part.hash, index).await.map_err(|error| match error.code {
+            Code::NotFound => invalid(format!("part {number} was replaced during the completion")),
+            _ => error,
+        })
+    }
+
+    /// A late retry of a part replaces it with the same bytes, which serve as well.
+    async fn read_current(&self, number: u32, hash: Hash, index: u64) -> Result<Bytes, Error> {
+        let (backend, name) = (&self.ledger.writer.backend, self.slot.part(number));
+        let record = backend.get(name.clone(), soon()).await?;
+        let part =
+            Some(object_of(&record)?).filter(|part| part.hash == hash).ok_or(Error::not_found(None))?;
+        match LargeBody::of(&name, part) {
+            Some(body) => Ok(backend.read_chunk(&body, index, soon()).await?.bytes),
+            None => Ok(part.body.clone().unwrap_or_default()),
+        }
+    }
+}
+
+/// Cuts pieces of at most one chunk into whole chunks. Aligned ones pass without a copy.
+fn in_chunks(pieces: BoxStream<'_, Result<Bytes, Error>>) -> BoxStream<'_, Result<Bytes, Error>> {
+    stream::try_unfold((pieces.fuse(), BytesMut::new()), async |(mut pieces, mut rest)| {
+        while rest.len() < BODY_BYTES_MAX
+            && let Some(piece) = pieces.try_next().await?
+        {
+            if rest.is_empty() && piece.len() == BODY_BYTES_MAX {
+                return Ok(Some((piece, (pieces, rest))));
+            }
+            rest.extend_from_slice(&piece);
+        }
+        let chunk = rest.split_to(rest.len().min(BODY_BYTES_MAX)).freeze();
+        Ok((!chunk.is_empty()).then_some((chunk, (pieces, rest))))
+    })
+    .boxed()
+}

@@ -1,0 +1,348 @@
+//! The registers of multipart uploads, in the reserved bucket.
+//!
+//! `uploads/BUCKET:ID` holds an upload's record as JSON, and `parts/BUCKET:ID/NNNNN` its parts. A record changes only by
+//! compare-and-swap: open, committing, then completed or open again. Aborting deletes an open one.
+
+use std::collections::BTreeMap;
+
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, UploadId};
+use holdfast_core::listing::{LIST_LIMIT_MAX, Listing, Query};
+use holdfast_core::record::Object;
+use holdfast_core::term::Version;
+use node_env::tasks;
+use node_replication::OutcomeAnswer;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::Parts;
+use crate::access::settings_store::SYSTEM_BUCKET;
+use crate::context::DEADLINE_DEFAULT;
+use crate::request::{Head, object_of};
+use crate::stream_writer::{StreamedPut, Trailer};
+use crate::writer::Writer;
+
+pub(super) const UPLOADS: &str = "uploads/";
+pub(super) const PARTS: &str = "parts/";
+/// The attribute of an unfinished upload's record that shows its key to a listing.
+const OPEN_KEY: &str = "s3:key";
+/// Parts that are deleted at a time.
+const DELETES: usize = 16;
+
+/// `BUCKET:ID`.
+#[derive(Clone)]
+pub(super) struct Slot(pub(super) String);
+
+/// One version of an upload's record.
+#[derive(Clone)]
+pub struct MultipartUpload {
+    pub(super) slot: Slot,
+    pub(super) name: ObjectName,
+    pub(super) version: Version,
+    pub(super) stored: Stored,
+}
+
+/// An unfinished upload in a listing.
+pub struct OpenUpload {
+    /// Its object's key.
+    pub key: String,
+    /// Ids sort by their time of creation.
+    pub id: UploadId,
+    /// When it was created.
+    pub created_unix_ms: u64,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Stored {
+    bucket: String,
+    key: String,
+    head: Head,
+    /// Counts failed commits. Each round copies to a new file, so that a bad one cannot block the upload.
+    pub(super) round: u32,
+    pub(super) state: State,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) enum State {
+    Open,
+    /// A put with this op id, of the parts with this fingerprint, may take effect.
+    Committing {
+        op: u128,
+        fingerprint: u128,
+        attributes: BTreeMap<String, String>,
+    },
+    Completed {
+        attributes: BTreeMap<String, String>,
+    },
+}
+
+/// Reads and changes those registers, for any caller.
+#[derive(Clone)]
+pub(super) struct Ledger {
+    pub(super) writer: Writer,
+}
+
+impl Slot {
+    pub(super) fn new(bucket: &BucketName, id: UploadId) -> Self {
+        Self(format!("{bucket}:{id}"))
+    }
+
+    pub(super) fn part(&self, number: u32) -> ObjectName {
+        ObjectName::new(SYSTEM_BUCKET, &format!("{PARTS}{}/{number:05}", self.0))
+            .expect("a slot is short and plain")
+    }
+
+    fn record(&self) -> ObjectName {
+        ObjectName::new(SYSTEM_BUCKET, &format!("{UPLOADS}{}", self.0)).expect("a slot is short and plain")
+    }
+
+    /// From what follows [`UPLOADS`] or [`PARTS`] in a key.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (bucket, id) = text.trim_end_matches('/').split_once(':')?;
+        Some(Self::new(&BucketName::new(bucket).ok()?, id.parse().ok()?))
+    }
+}
+
+impl MultipartUpload {
+    /// The head that it was created with.
+    pub fn head(&self) -> &Head {
+        &self.stored.head
+    }
+
+    /// Whether it has certainly not become an object.
+    pub fn is_open(&self) -> bool {
+        matches!(self.stored.state, State::Open)
+    }
+
+    /// The id under which these parts are copied in this round.
+    pub(super) fn copy_id(&self, parts: &Parts) -> UploadId {
+        let mut hasher = blake3::Hasher::new_derive_key("holdfast multipart copy");
+        hasher.update(self.slot.0.as_bytes()).update(&self.stored.round.to_be_bytes());
+        for part in parts.values() {
+            hasher.update(&part.hash);
+        }
+        UploadId(u128::from_be_bytes(*hasher.finalize().as_bytes().first_chunk().expect("a hash is longer")))
+    }
+
+    /// The attributes that it was completed with.
+    pub fn result(&self) -> Option<&BTreeMap<String, String>> {
+        match &self.stored.state {
+            State::Completed { attributes } => Some(attributes),
+            _ => None,
+        }
+    }
+}
+
+impl Ledger {
+    pub(super) async fn create(&self, name: &ObjectName, head: Head) -> Result<UploadId, Error> {
+        let id = UploadId(
+            OpId::from_parts(
+                self.writer.ambient.unix_ms(),
+                *self.writer.fresh_upload_id().to_bytes().first_chunk().expect("an id is longer"),
+            )
+            .0,
+        );
+        let stored = Stored {
+            bucket: name.bucket.to_string(),
+            key: name.key.to_string(),
+            head,
+            round: 0,
+            state: State::Open,
+        };
+        self.store(&Slot::new(&name.bucket, id), Condition::IfAbsent, &stored).await?;
+        Ok(id)
+    }
+
+    pub(super) async fn load(&self, slot: &Slot) -> Result<MultipartUpload, Error> {
+        let record = match self.writer.backend.get(slot.record(), soon()).await {
+            Err(error) if error.code == Code::NotFound => return Err(no_such_upload()),
+            record => record?,
+        };
+        let stored: Stored = serde_json::from_slice(object_of(&record)?.body.as_deref().unwrap_or_default())
+            .map_err(|_| {
+                Error::new(Code::Integrity, "the upload's record is corrupt, or from a newer version")
+            })?;
+        Ok(MultipartUpload {
+            slot: slot.clone(),
+            name: ObjectName::new(&stored.bucket, &stored.key)?,
+            version: record.version,
+            stored,
+        })
+    }
+
+    /// Access is decided by the name, so the id must be that of an upload to it.
+    pub(super) async fn load_for(&self, name: &ObjectName, id: UploadId) -> Result<MultipartUpload, Error> {
+        Some(self.load(&Slot::new(&name.bucket, id)).await?)
+            .filter(|upload| upload.name == *name)
+            .ok_or_else(no_such_upload)
+    }
+
+    /// Whether the upload is completed or aborted, and needs no parts.
+    pub(super) async fn has_ended(&self, slot: &Slot) -> Result<bool, Error> {
+        match self.load(slot).await {
+            Err(error) if error.code == Code::NotFound => Ok(true),
+            upload => Ok(upload?.result().is_some()),
+        }
+    }
+
+    /// Changes the state. `None`: another call has changed the record first.
+    pub(super) async fn advance(
+        &self,
+        mut upload: MultipartUpload,
+        state: State,
+    ) -> Result<Option<MultipartUpload>, Error> {
+        upload.stored.round += u32::from(matches!(state, State::Open));
+        upload.stored.state = state;
+        upload.version =
+            match self.store(&upload.slot, Condition::IfVersion(upload.version), &upload.stored).await {
+                Err(Error { code: Code::ConditionFailed(_), .. }) => return Ok(None),
+                version => version?,
+            };
+        if upload.result().is_some() {
+            self.delete_parts_soon(&upload.slot);
+        }
+        Ok(Some(upload))
+    }
+
+    /// Ends the committing state: finds that the put took effect, or fences it.
+    pub(super) async fn settle(&self, upload: MultipartUpload) -> Result<(), Error> {
+        let State::Committing { op, attributes, fingerprint } = upload.stored.state.clone() else {
+            return Ok(());
+        };
+        match self.writer.backend.outcome(upload.name.clone(), OpId(op), soon()).await? {
+            OutcomeAnswer::Committed(_) => {
+                self.advance(upload, State::Completed { attributes }).await.map(drop)
+            }
+            OutcomeAnswer::Fenced => {
+                self.advance(upload.clone(), State::Open).await?;
+                self.writer.give_up(&upload.name, UploadId(fingerprint)).await;
+                Ok(())
+            }
+            OutcomeAnswer::Unknown => {
+                self.remove(&upload).await?;
+                Err(Error::new(
+                    Code::OutcomeUnknown,
+                    "the upload may have been completed; its key has changed too often since to tell",
+                ))
+            }
+        }
+    }
+
+    pub(super) async fn abort(&self, mut upload: MultipartUpload) -> Result<(), Error> {
+        let slot = upload.slot.clone();
+        while upload.result().is_none() {
+            if upload.is_open() && self.remove(&upload).await? {
+                return Ok(());
+            }
+            self.settle(upload).await?;
+            upload = self.load(&slot).await?;
+        }
+        Err(no_such_upload())
+    }
+
+    /// Deletes this version of the record, and then the parts. `false`: it has changed.
+    pub(super) async fn remove(&self, upload: &MultipartUpload) -> Result<bool, Error> {
+        match self
+            .writer
+            .delete(upload.slot.record(), None, Condition::IfVersion(upload.version), false, soon())
+            .await
+        {
+            Err(Error { code: Code::ConditionFailed(_), .. }) => return Ok(false),
+            deleted => deleted?,
+        };
+        if upload.result().is_none() {
+            // A completion that was cut off has most likely copied all parts. Any other copy expires.
+            if let Ok(parts) = self.parts(&upload.slot).await {
+                self.writer.give_up(&upload.name, upload.copy_id(&parts)).await;
+            }
+            self.delete_parts_soon(&upload.slot);
+        }
+        Ok(true)
+    }
+
+    pub(super) async fn parts(&self, slot: &Slot) -> Result<Parts, Error> {
+        let numbered = |key: &ObjectKey, part| Some((key.as_str().rsplit('/').next()?.parse().ok()?, part));
+        self.objects(format!("{PARTS}{}/", slot.0), numbered).try_collect().await
+    }
+
+    pub(super) fn open_uploads(&self, bucket: &BucketName) -> BoxStream<'_, Result<OpenUpload, Error>> {
+        self.objects(format!("{UPLOADS}{bucket}:"), |key, mut record| {
+            let id: UploadId = key.as_str().rsplit(':').next()?.parse().ok()?;
+            Some(OpenUpload {
+                key: record.headers.remove(OPEN_KEY)?,
+                id,
+                created_unix_ms: OpId(id.0).unix_ms(),
+            })
+        })
+    }
+
+    pub(super) async fn delete_parts(&self, slot: &Slot) -> Result<(), Error> {
+        let delete = |number| self.writer.delete(slot.part(number), None, Condition::Always, false, soon());
+        stream::iter(self.parts(slot).await?.into_keys())
+            .map(delete)
+            .buffer_unordered(DELETES)
+            .map_ok(drop)
+            .try_collect()
+            .await
+    }
+
+    /// In the background. The sweeper finds what this misses.
+    pub(super) fn delete_parts_soon(&self, slot: &Slot) {
+        let (this, slot) = (self.clone(), slot.clone());
+        tasks::spawn(async move { this.delete_parts(&slot).await });
+    }
+
+    pub(super) fn objects<T: Send + 'static>(
+        &self,
+        prefix: String,
+        read: fn(&ObjectKey, Object) -> Option<T>,
+    ) -> BoxStream<'_, Result<T, Error>> {
+        let items = move |page: Listing| {
+            stream::iter(
+                page.objects.into_iter().filter_map(move |(key, _, object)| read(&key, object).map(Ok)),
+            )
+        };
+        self.pages(prefix).map_ok(items).try_flatten().boxed()
+    }
+
+    /// One level of the reserved bucket.
+    pub(super) fn pages(&self, prefix: String) -> BoxStream<'_, Result<Listing, Error>> {
+        stream::try_unfold((prefix, Some(String::new())), move |(prefix, after)| async move {
+            let Some(after) = after else { return Ok(None) };
+            let query = Query::new(
+                BucketName::new(SYSTEM_BUCKET)?,
+                &prefix,
+                Some("/"),
+                Some(&after),
+                LIST_LIMIT_MAX,
+            )?;
+            let mut page = self.writer.backend.list(query, soon()).await?;
+            let after = page.next_after.take();
+            Ok(Some((page, (prefix, after))))
+        })
+        .boxed()
+    }
+
+    async fn store(&self, slot: &Slot, condition: Condition, stored: &Stored) -> Result<Version, Error> {
+        let mut head = Head::default();
+        if !matches!(stored.state, State::Completed { .. }) {
+            head.headers.insert(OPEN_KEY.to_owned(), stored.key.clone());
+        }
+        let body = serde_json::to_vec(stored).expect("it is text and numbers");
+        let put =
+            StreamedPut::new(slot.record(), condition, head).with_body(body.into(), Trailer::default())?;
+        Ok(self.writer.put(put, soon()).await?.version)
+    }
+}
+
+pub(super) fn no_such_upload() -> Error {
+    Error::new(Code::NotFound, "there is no such upload: it was completed or aborted, or has expired")
+}
+
+/// The deadline of one step.
+pub(super) fn soon() -> Instant {
+    Instant::now() + DEADLINE_DEFAULT
+}

@@ -1,0 +1,244 @@
+//! Multipart uploads. Each part is an ordinary object in the reserved bucket, and completing copies them into one.
+//!
+//! A chunk's hash depends on its offset, which a part does not have until then. All state is in registers, so any node
+//! can continue an upload. ETags and checksums are the front end's: here they are opaque attributes.
+
+mod completer;
+mod ledger;
+mod sweeper;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{TryStreamExt as _, future};
+use holdfast_core::access::Verb;
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{BucketName, ObjectName, UploadId};
+use holdfast_core::record::{Object, Record};
+
+use crate::access::authorizer::{Authorizer, Intent, Quota, WritePermit};
+use crate::access::invalid;
+use crate::context::RequestContext;
+use crate::request::{Head, object_too_large};
+use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
+use crate::writer::Writer;
+use completer::Completer;
+use ledger::{Ledger, Slot, no_such_upload};
+
+pub use ledger::{MultipartUpload, OpenUpload};
+
+/// The highest part number, as in S3.
+pub const PARTS_MAX: u32 = 10_000;
+
+/// The heads of an upload's parts, by number.
+pub type Parts = BTreeMap<u32, Object>;
+
+/// What an upload is to become.
+pub struct Completion {
+    /// The chosen parts.
+    pub parts: Parts,
+    /// Added to the head that the upload was created with.
+    pub attributes: BTreeMap<String, String>,
+    /// What must hold of the key.
+    pub condition: Condition,
+}
+
+/// The authorized calls on multipart uploads. `NotFound` means that there is no such upload.
+pub struct Multipart {
+    ledger: Ledger,
+    authorizer: Arc<Authorizer>,
+    streams: Arc<StreamWriter>,
+}
+
+impl Multipart {
+    pub(crate) fn new(writer: Writer, authorizer: Arc<Authorizer>, streams: Arc<StreamWriter>) -> Self {
+        Self { ledger: Ledger { writer }, authorizer, streams }
+    }
+
+    /// Starts an upload of an object with this head.
+    pub async fn create(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        head: Head,
+    ) -> Result<UploadId, Error> {
+        self.check(context, name).await?;
+        self.check_write(context, name, &head, (Condition::Always, 0), Quota::Check).await?;
+        self.ledger.create(name, head).await
+    }
+
+    /// An upload that takes parts.
+    pub async fn open(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        id: UploadId,
+    ) -> Result<MultipartUpload, Error> {
+        self.check(context, name).await?;
+        let upload = self.ledger.load_for(name, id).await?;
+        if upload.result().is_some() { Err(no_such_upload()) } else { Ok(upload) }
+    }
+
+    /// An upload, perhaps a completed one, and its parts.
+    pub async fn inspect(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        id: UploadId,
+    ) -> Result<(MultipartUpload, Parts), Error> {
+        self.check(context, name).await?;
+        // In this order: parts are deleted only after the record says why.
+        let parts = self.ledger.parts(&Slot::new(&name.bucket, id)).await?;
+        Ok((self.ledger.load_for(name, id).await?, parts))
+    }
+
+    /// Stores a part durably, in place of an earlier one with its number.
+    pub async fn put_part(
+        &self,
+        context: &RequestContext,
+        upload: &MultipartUpload,
+        number: u32,
+        body: NewBody<'_>,
+        trailer: &(dyn Fn() -> Trailer + Sync),
+    ) -> Result<Record, Error> {
+        if !(1..=PARTS_MAX).contains(&number) {
+            return Err(invalid("a part number is from 1 to 10000"));
+        }
+        let check = |size| {
+            self.check_write(context, &upload.name, upload.head(), (Condition::Always, size), Quota::Check)
+        };
+        let put = StreamedPut::new(upload.slot.part(number), Condition::Always, Head::default());
+        let record = match body {
+            NewBody::Whole(body) => {
+                check(body.len() as u64).await?;
+                self.ledger.writer.put(put.with_body(body, trailer())?, context.renewed().deadline).await?
+            }
+            NewBody::Chunks(chunks) => {
+                let mut size = 0;
+                let chunks = chunks.and_then(move |chunk| {
+                    size += chunk.len() as u64;
+                    async move { check(size).await.map(|_| chunk) }
+                });
+                self.streams.put(put, chunks, trailer, |_| future::ok(WritePermit::internal())).await?
+            }
+        };
+        if self.ledger.has_ended(&upload.slot).await? {
+            self.ledger.delete_parts_soon(&upload.slot);
+            return Err(no_such_upload());
+        }
+        Ok(record)
+    }
+
+    /// Makes the object, once however often it is called. Each step has its own timeout. Errors with `Invalid` if a part
+    /// was replaced meanwhile.
+    pub async fn complete(
+        &self,
+        context: &RequestContext,
+        upload: &MultipartUpload,
+        completion: &Completion,
+    ) -> Result<(), Error> {
+        let size = completion.parts.values().map(|part| part.size).sum();
+        if size > holdfast_core::upload::OBJECT_BYTES_MAX {
+            return Err(object_too_large());
+        }
+        // An earlier attempt has passed the quota, and its object may count already.
+        let quota = if upload.is_open() { Quota::Reserve } else { Quota::Ignore };
+        let permit =
+            self.check_write(context, &upload.name, upload.head(), (completion.condition, size), quota).await;
+        if permit.is_err() {
+            self.before_refusal(upload).await?;
+        }
+        let permit = permit?;
+        let completer = Completer {
+            ledger: &self.ledger,
+            streams: &self.streams,
+            slot: &upload.slot,
+            completion,
+            size,
+            condition: permit.condition,
+        };
+        completer.run().await?;
+        permit.commit();
+        Ok(())
+    }
+
+    /// Errors if an earlier attempt may have completed the upload, and settles that for the client's retry.
+    pub async fn before_refusal(&self, upload: &MultipartUpload) -> Result<(), Error> {
+        if upload.is_open() {
+            return Ok(());
+        }
+        self.ledger.settle(upload.clone()).await?;
+        Err(Error::new(Code::OutcomeUnknown, "an earlier attempt may have completed the upload; retry"))
+    }
+
+    /// Ends an upload and frees its parts. If this succeeds, the upload has not become an object and never will.
+    pub async fn abort(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        id: UploadId,
+    ) -> Result<(), Error> {
+        self.ledger.abort(self.open(context, name, id).await?).await
+    }
+
+    /// Calls `visit` for each unfinished upload under a prefix, in no useful order.
+    pub async fn list(
+        &self,
+        context: &RequestContext,
+        bucket: &BucketName,
+        prefix: &str,
+        visit: &mut (dyn FnMut(OpenUpload) + Send),
+    ) -> Result<(), Error> {
+        self.check_has_key(context)?;
+        self.authorizer.check(context, bucket, prefix, &[Verb::List]).await?;
+        let uploads = self
+            .ledger
+            .open_uploads(bucket)
+            .try_filter(|upload| future::ready(upload.key.starts_with(prefix)));
+        uploads.map_ok(visit).try_collect().await
+    }
+
+    /// Aborts the uploads of a bucket that was deleted, so that a new one of its name starts empty.
+    pub async fn abort_all(&self, context: &RequestContext, bucket: &BucketName) -> Result<(), Error> {
+        self.authorizer.check(context, bucket, "", &[Verb::Delete]).await?;
+        let abort = async |upload: OpenUpload| {
+            self.ledger.abort(self.ledger.load(&Slot::new(bucket, upload.id)).await?).await
+        };
+        self.ledger.open_uploads(bucket).try_for_each(abort).await
+    }
+
+    /// The worker that removes uploads without a new part for `expiry`, and whatever a crash has left.
+    pub fn sweeper(&self, expiry: Duration) -> impl Future<Output = ()> + use<> {
+        sweeper::run(self.ledger.clone(), expiry)
+    }
+
+    async fn check(&self, context: &RequestContext, name: &ObjectName) -> Result<(), Error> {
+        self.check_has_key(context)?;
+        self.authorizer.check(context, &name.bucket, name.key.as_str(), &[Verb::Create, Verb::Replace]).await
+    }
+
+    /// Parts count towards no quota or user limit, so they are not for the public.
+    fn check_has_key(&self, context: &RequestContext) -> Result<(), Error> {
+        match self.authorizer.account(&context.principal) {
+            None => Ok(()),
+            Some(_) => Err(self.authorizer.logged(
+                &context.principal,
+                Error::new(Code::Forbidden, "multipart uploads need an access key"),
+            )),
+        }
+    }
+
+    async fn check_write(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        head: &Head,
+        (condition, size): (Condition, u64),
+        quota: Quota,
+    ) -> Result<WritePermit, Error> {
+        let intent = Intent { name, condition, size, content_type: Some(&head.content_type) };
+        self.authorizer.check_write(context, intent, quota).await
+    }
+}

@@ -1,0 +1,65 @@
+//! Removes abandoned multipart uploads, old records of completed ones, and parts that a crash has orphaned.
+//!
+//! Every node sweeps. Each step is a compare-and-swap or a delete, so they need not agree on who does.
+
+use std::time::Duration;
+
+use futures_util::TryStreamExt as _;
+use holdfast_core::error::Error;
+
+use super::ledger::{Ledger, PARTS, Slot, UPLOADS};
+
+const SWEEP_EVERY_MAX: Duration = Duration::from_secs(3600);
+
+pub(super) async fn run(ledger: Ledger, expiry: Duration) {
+    loop {
+        tokio::time::sleep(expiry.min(SWEEP_EVERY_MAX)).await;
+        let before = ledger.writer.ambient.unix_ms().saturating_sub(expiry.as_millis() as u64);
+        log(expire_uploads(&ledger, before).await);
+        log(delete_orphans(&ledger).await);
+    }
+}
+
+async fn expire_uploads(ledger: &Ledger, before_unix_ms: u64) -> Result<(), Error> {
+    let mut records = ledger.objects(UPLOADS.to_owned(), |key, record| {
+        Some((Slot::parse(key.as_str().strip_prefix(UPLOADS)?)?, record.modified_unix_ms))
+    });
+    while let Some((slot, modified_unix_ms)) = records.try_next().await? {
+        if modified_unix_ms < before_unix_ms {
+            log(expire(ledger, &slot, before_unix_ms).await);
+        }
+    }
+    Ok(())
+}
+
+async fn expire(ledger: &Ledger, slot: &Slot, before_unix_ms: u64) -> Result<(), Error> {
+    let upload = ledger.load(slot).await?;
+    if upload.result().is_some() {
+        ledger.remove(&upload).await?;
+    } else if ledger.parts(slot).await?.values().all(|part| part.modified_unix_ms < before_unix_ms) {
+        ledger.abort(upload).await?;
+        tracing::info!(upload = slot.0, "aborted an abandoned multipart upload");
+    }
+    Ok(())
+}
+
+/// A record is written before its first part, so parts without one are never needed.
+async fn delete_orphans(ledger: &Ledger) -> Result<(), Error> {
+    let mut pages = ledger.pages(PARTS.to_owned());
+    while let Some(page) = pages.try_next().await? {
+        for prefix in page.prefixes {
+            if let Some(slot) = prefix.strip_prefix(PARTS).and_then(Slot::parse)
+                && ledger.has_ended(&slot).await == Ok(true)
+            {
+                log(ledger.delete_parts(&slot).await);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn log(result: Result<(), Error>) {
+    if let Err(error) = result {
+        tracing::debug!(%error, "a step of the multipart sweep failed; the next sweep repeats it");
+    }
+}

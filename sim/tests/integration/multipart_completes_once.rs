@@ -1,0 +1,207 @@
+//! Completions and an abort race through different nodes while one fails. The upload becomes the whole object once, or
+//! never, as its callers were told; and every other byte of it is freed.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast::{Code, DeleteOptions, GetOptions, PutOptions};
+use http::{Request, Response};
+use sim::disk::Latency;
+use sim::trace::Trace;
+use sim::{Random, SimClient, World, WorldOptions, isolate, scenario};
+use tokio::time::sleep;
+
+const BUCKET: &str = "films";
+const SECOND: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+struct Upload {
+    path: String,
+    /// The XML of its completion.
+    list: Bytes,
+    content: Bytes,
+}
+
+#[test]
+fn under_races_and_faults() {
+    isolate::sweep(concat!(module_path!(), "::under_races_and_faults"), 0..24, 1, race);
+}
+
+fn race(seed: u64, trace: Trace) {
+    let mut random = Random::new(seed, "multipart");
+    let options = WorldOptions {
+        nodes: 3 + random.index(2),
+        disk_latency: Some(Latency::ORDINARY),
+        ..WorldOptions::default()
+    };
+    let mut world = World::new(seed, &options, trace);
+    let sizes = if random.one_in(2) {
+        vec![random.index(3 << 19)]
+    } else {
+        vec![(5 << 20) + random.index(999), random.index(2 << 20)]
+    };
+    let upload = begin(&mut world, sizes);
+    let [first, second, abort] =
+        ["POST", "POST", if random.one_in(2) { "DELETE" } else { "GET" }].map(|method| {
+            let (upload, node, delay) = (upload.clone(), random.index(3), random.log_ms(1, 100));
+            world.spawn("c0", async move |client| {
+                sleep(delay).await;
+                let body = if method == "POST" { upload.list } else { Bytes::new() };
+                outcome(&send(&client, node, method, &upload.path, body).await)
+            })
+        });
+    world.run_for(random.log_ms(1, 150));
+    let victim = random.pick(&world.nodes());
+    match random.index(4) {
+        0 => world.kill(&victim),
+        1 => world.isolate(&victim, &["c0"]),
+        2 => world.freeze(&victim),
+        _ => world.nodes().iter().for_each(|node| world.power_loss(node)),
+    }
+    world.run_for(random.log_ms(10, 15_000));
+    world.heal_all();
+    let [first, second, abort] = [first, second, abort].map(|job| world.wait(job));
+    let is_completed = first == "200";
+    assert!(
+        first == second && (is_completed || first == "NoSuchUpload"),
+        "the completions got {first} and {second}"
+    );
+    assert_ne!(abort, if is_completed { "204" } else { "200" }, "the completions got {first}");
+    world.wait_whole();
+    world.call("c0", async move |client| {
+        let read = async || {
+            client
+                .raw()
+                .get(BUCKET, "key", GetOptions::default())
+                .await
+                .map(|object| object.body)
+                .map_err(|error| error.code().clone())
+        };
+        assert!(read().await == if is_completed { Ok(upload.content) } else { Err(Code::NotFound) });
+        client.raw().delete(BUCKET, "key", DeleteOptions::default()).await.unwrap();
+        send(&client, 0, "POST", &upload.path, upload.list).await;
+        assert!(read().await == Err(Code::NotFound), "a repeated completion has written again");
+    });
+    wait_until_freed(&mut world);
+    world.finish();
+}
+
+scenario!(an_abandoned_upload_expires_and_a_slow_one_does_not, WorldOptions::default(), |world| {
+    let Upload { path, .. } = begin(world, vec![2 << 20]);
+    let add_part = |world: &mut World| {
+        let path = format!("{path}&partNumber=2");
+        world.call("c0", async move |client| outcome(&send(&client, 1, "PUT", &path, "x".into()).await))
+    };
+    for _ in 0..5 {
+        world.run_for(40 * SECOND);
+        assert_eq!((add_part(world), files(world)), ("200".to_owned(), 3));
+    }
+    wait_until_freed(world);
+    assert_eq!(add_part(world), "NoSuchUpload");
+});
+
+scenario!(a_failed_condition_leaves_the_upload_open, WorldOptions::default(), |world| {
+    let upload = begin(world, vec![5 << 20, 1 << 20]);
+    world.call("c0", async move |client| {
+        let complete = async || outcome(&send(&client, 0, "POST", &upload.path, upload.list.clone()).await);
+        // The put arrives during the copy.
+        let (refused, put) =
+            tokio::join!(complete(), client.raw().put(BUCKET, "key", "other", PutOptions::default()));
+        assert_eq!((&*refused, put.is_ok()), ("PreconditionFailed", true));
+        client.raw().delete(BUCKET, "key", DeleteOptions::default()).await.unwrap();
+        assert_eq!(complete().await, "200");
+        // A new head names the same bytes, which must outlive the old one.
+        assert_eq!(outcome(&send(&client, 1, "DELETE", "/films/key?tagging", Bytes::new()).await), "204");
+    });
+    world.run_for(300 * SECOND);
+    assert_eq!(files(world), 3);
+    assert!(
+        world.call("c0", async |client| client
+            .raw()
+            .get(BUCKET, "key", GetOptions::default())
+            .await
+            .unwrap()
+            .body)
+            == upload.content
+    );
+});
+
+/// Uploads parts of these sizes, the last one first.
+fn begin(world: &mut World, sizes: Vec<usize>) -> Upload {
+    world.wait_whole();
+    world.call("c0", async move |client| {
+        send(&client, 0, "PUT", "/films", Bytes::new()).await;
+        let created = send(&client, 1, "POST", "/films/key?uploads", Bytes::new()).await;
+        let path = format!("/films/key?uploadId={}", element(&created, "<UploadId>").unwrap());
+        let mut content = vec![0; sizes.iter().sum()];
+        client.random("content").fill(&mut content);
+        let content = Bytes::from(content);
+        let (mut rest, mut list) = (content.clone(), String::new());
+        for (number, size) in (1..sizes.len() + 1).zip(sizes).rev() {
+            let stored = send(
+                &client,
+                number,
+                "PUT",
+                &format!("{path}&partNumber={number}"),
+                rest.split_off(rest.len() - size),
+            )
+            .await;
+            list = format!(
+                "<Part><PartNumber>{number}</PartNumber><ETag>{}</ETag></Part>{list}",
+                stored.headers()["etag"].to_str().unwrap()
+            );
+        }
+        Upload {
+            path,
+            list: format!("<CompleteMultipartUpload>{list}</CompleteMultipartUpload>").into(),
+            content,
+        }
+    })
+}
+
+/// Retries on the next node, as an SDK behind a load balancer does. A second write of the object would fail its condition.
+async fn send(
+    client: &SimClient,
+    first_node: usize,
+    method: &str,
+    path: &str,
+    body: Bytes,
+) -> Response<Bytes> {
+    for node in (first_node..).take(60) {
+        let head = Request::builder().method(method).uri(path).header("if-none-match", "*");
+        let response = client.request(&format!("n{}", node % 3), head, body.clone(), 8 * SECOND).await;
+        if let Some(response) = response.filter(|response| {
+            !["InternalError", "ServiceUnavailable", "SlowDown"].contains(&&*outcome(response))
+        }) {
+            return response;
+        }
+        sleep(SECOND / 2).await;
+    }
+    panic!("{method} {path} never got a final answer");
+}
+
+/// The error code, which may come inside a 200, or else the status.
+fn outcome(response: &Response<Bytes>) -> String {
+    element(response, "<Code>").unwrap_or(response.status().as_str()).to_owned()
+}
+
+fn element<'a>(response: &'a Response<Bytes>, tag: &str) -> Option<&'a str> {
+    str::from_utf8(response.body()).unwrap().split_once(tag)?.1.split('<').next()
+}
+
+fn files(world: &World) -> usize {
+    world
+        .nodes()
+        .iter()
+        .flat_map(|node| world.disk(node).files())
+        .filter(|file| file.starts_with("uploads/"))
+        .count()
+}
+
+fn wait_until_freed(world: &mut World) {
+    let limit = world.now() + 400 * SECOND;
+    while files(world) > 0 {
+        assert!(world.now() < limit, "{} files stay", files(world));
+        world.run_for(10 * SECOND);
+    }
+}
