@@ -1,0 +1,111 @@
+// Signs and sends requests without an SDK: for those that no SDK would send, and where retries would hide an answer.
+
+import { createHash, createHmac } from "node:crypto";
+import { request } from "node:http";
+import { text } from "node:stream/consumers";
+
+export const REGION = "us-east-1";
+const ALGORITHM = "AWS4-HMAC-SHA256";
+
+export const digest = (algorithm, bytes, encoding = "hex") => createHash(algorithm).update(bytes).digest(encoding);
+const sha256 = (bytes) => digest("sha256", bytes);
+const hmac = (key, message) => createHmac("sha256", key).update(message).digest();
+
+export class Wire {
+  constructor(endpoint, credentials) {
+    this.endpoint = endpoint;
+    this.credentials = credentials;
+  }
+
+  /** `path` is percent-encoded. `unsigned` headers are added after signing. */
+  send(method, path, { body = "", headers, unsigned, date } = {}) {
+    const signed = this.#sign(method, path, { "x-amz-content-sha256": sha256(body), ...headers }, date);
+    return send(method, this.endpoint + path, { headers: { ...signed.headers, ...unsigned }, body });
+  }
+
+  /** Puts signed aws-chunks. `edit` may change their frames, of which the last is the empty chunk. */
+  putSignedChunks(path, chunks, edit = (frames) => frames) {
+    const signed = this.#sign("PUT", path, chunkedHeaders(`STREAMING-${ALGORITHM}-PAYLOAD`, chunks.join("").length));
+    let { signature } = signed;
+    const frames = [...chunks, ""].map((chunk) => {
+      signature = signed.signer.sign(`${ALGORITHM}-PAYLOAD`, signature, sha256(""), sha256(chunk));
+      return `${chunk.length.toString(16)};chunk-signature=${signature}\r\n${chunk}\r\n`;
+    });
+    return send("PUT", this.endpoint + path, { headers: signed.headers, body: edit(frames).join("") });
+  }
+
+  /** Puts an aws-chunked `body`, announcing `length` decoded bytes and a SHA-256 trailer. */
+  putWithTrailer(path, length, body) {
+    const headers = chunkedHeaders("STREAMING-UNSIGNED-PAYLOAD-TRAILER", length);
+    return this.send("PUT", path, { body, headers: { ...headers, "x-amz-trailer": "x-amz-checksum-sha256" } });
+  }
+
+  presign(method, path, expiresS = 3600, date = new Date()) {
+    const signer = new Signer(this.credentials, date);
+    const url = new URL(this.endpoint + path);
+    const parameters = { Algorithm: ALGORITHM, Credential: signer.credential, Date: signer.time, Expires: expiresS, SignedHeaders: "host" };
+    for (const [name, value] of Object.entries(parameters)) url.searchParams.set(`X-Amz-${name}`, value);
+    return `${url}&X-Amz-Signature=${signer.signRequest(method, url, { host: url.host }, "UNSIGNED-PAYLOAD")}`;
+  }
+
+  #sign(method, path, given, date = new Date()) {
+    const signer = new Signer(this.credentials, date);
+    const url = new URL(this.endpoint + path);
+    const headers = { host: url.host, "x-amz-date": signer.time, ...given };
+    const signature = signer.signRequest(method, url, headers, headers["x-amz-content-sha256"]);
+    const names = Object.keys(headers).sort().join(";");
+    headers.authorization = `${ALGORITHM} Credential=${signer.credential}, SignedHeaders=${names}, Signature=${signature}`;
+    return { headers, signature, signer };
+  }
+}
+
+/** Resolves to `headers`, `body` and `outcome`: the status and any error code, such as "200" or "404 NoSuchKey". */
+export function send(method, url, { headers, body = "" } = {}) {
+  const { outgoing, answer } = begin(method, url, { "content-length": Buffer.byteLength(body), ...headers });
+  outgoing.end(body);
+  return answer;
+}
+
+/** As `send`, but the caller writes the body. */
+export function begin(method, url, headers) {
+  const outgoing = request(url, { method, headers });
+  const answer = new Promise((resolve, reject) => outgoing.on("response", resolve).on("error", reject)).then(async (response) => {
+    const body = await text(response);
+    const outcome = [response.statusCode, ...(body.match(/(?<=<Code>)\w+/) ?? [])].join(" ");
+    return { outcome, headers: response.headers, body };
+  });
+  return { outgoing, answer };
+}
+
+export async function postForm({ url, fields }, bytes) {
+  const form = new FormData();
+  for (const [name, value] of Object.entries(fields)) form.set(name, value);
+  form.set("file", new Blob([bytes]), "cat.txt");
+  const encoded = new Response(form);
+  return send("POST", url, { headers: Object.fromEntries(encoded.headers), body: Buffer.from(await encoded.arrayBuffer()) });
+}
+
+function chunkedHeaders(mode, length) {
+  return { "content-encoding": "aws-chunked", "x-amz-content-sha256": mode, "x-amz-decoded-content-length": length };
+}
+
+/** Signature Version 4 at one time. */
+class Signer {
+  constructor({ accessKeyId, secretAccessKey }, date) {
+    this.time = date.toISOString().replace(/[-:]|\.\d+/g, "");
+    this.scope = `${this.time.slice(0, 8)}/${REGION}/s3/aws4_request`;
+    this.credential = `${accessKeyId}/${this.scope}`;
+    this.key = this.scope.split("/").reduce(hmac, `AWS4${secretAccessKey}`);
+  }
+
+  signRequest(method, url, headers, payload) {
+    const names = Object.keys(headers).sort();
+    const query = [...url.searchParams].map((pair) => pair.map(encodeURIComponent).join("=")).sort().join("&");
+    const lines = names.map((name) => `${name}:${headers[name]}`);
+    return this.sign(ALGORITHM, sha256([method, url.pathname, query, ...lines, "", names.join(";"), payload].join("\n")));
+  }
+
+  sign(algorithm, ...lines) {
+    return hmac(this.key, [algorithm, this.time, this.scope, ...lines].join("\n")).toString("hex");
+  }
+}

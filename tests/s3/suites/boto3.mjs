@@ -1,0 +1,23 @@
+// Runs boto3_client.py. Over https, boto3 sends aws-chunked bodies with trailers.
+
+import { join } from "node:path";
+
+import { FOLDER, PYTHON_PACKAGES } from "../harness/clients.mjs";
+import { Cluster } from "../harness/cluster.mjs";
+
+const SCRIPT = join(FOLDER, "boto3_client.py");
+
+export async function suite(t, cluster) {
+  await t.test("over http", () => runScript(cluster));
+  await t.test("over https", async (t) => runScript(await Cluster.start(t, cluster.binary, { tls: true })));
+  await t.test("the script passes ruff", async () => {
+    const ruff = join(PYTHON_PACKAGES, "bin/ruff");
+    await cluster.run(ruff, "check", "--no-cache", SCRIPT);
+    await cluster.run(ruff, "format", "--no-cache", "--diff", SCRIPT);
+  });
+}
+
+function runScript(cluster) {
+  const { accessKeyId, secretAccessKey } = cluster.admin;
+  return cluster.run("python3", SCRIPT, accessKeyId, secretAccessKey, "init/ca.pem", ...cluster.urls);
+}
