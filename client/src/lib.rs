@@ -79,6 +79,7 @@ pub mod tasks;
 mod tcp;
 mod topology;
 mod trust;
+mod watch;
 mod wire;
 
 pub use access::{AccessKey, Bucket, ExplainRequest, Explanation, Issuer, NewKey, SignOptions, SignedUrl};
@@ -110,4 +111,5 @@ pub use status::{ClusterStatus, NodeReport, NodeStatus, PartitionCounts};
 #[cfg(feature = "tcp")]
 pub use tcp::Tcp;
 pub use trust::Trust;
+pub use watch::{Change, WatchOptions, Watcher};
 pub use wire::detail as node_error;

@@ -29,3 +29,4 @@ pub mod register;
 pub mod sometimes;
 pub mod term;
 pub mod upload;
+pub mod watch;

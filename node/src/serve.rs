@@ -336,6 +336,11 @@ impl Running {
         let api = Arc::new(ObjectApi::new(engine.clone(), env.ambient.clone(), Some(&secured.access)));
         let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)));
         workers.spawn(api.multipart().sweeper(settings.upload_expiry));
+        let (stopping, watches) = (stop_clients.clone(), api.watches().clone());
+        workers.spawn(async move {
+            stopping.cancelled().await;
+            watches.stop();
+        });
         let options = (settings.security.trusted_proxies.clone(), settings.security.s3.clone());
         let port =
             ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra, options);

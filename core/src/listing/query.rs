@@ -75,13 +75,19 @@ impl Query {
         self.limit
     }
 
+    /// The page after one that ended there.
+    #[must_use]
+    pub fn continued(&self, after: String) -> Self {
+        Self { after: Some(after), ..self.clone() }
+    }
+
     /// Whether keys are rolled up.
     pub(super) fn rolls_up(&self) -> bool {
         self.delimiter.is_some()
     }
 
     /// The common prefix that stands for `key`: up to and including the first delimiter after the prefix.
-    pub(super) fn common_prefix<'k>(&self, key: &'k str) -> Option<&'k str> {
+    pub(crate) fn common_prefix<'k>(&self, key: &'k str) -> Option<&'k str> {
         let delimiter = self.delimiter.as_deref()?;
         let rest = key.strip_prefix(self.prefix.as_str())?;
         let end = self.prefix.len() + rest.find(delimiter)? + delimiter.len();

@@ -12,8 +12,10 @@ use tonic_health::server::HealthReporter;
 use node_env::tasks;
 
 /// The empty name stands for the whole server.
-const SERVICES: [&str; 6] = [
+const SERVICES: [&str; 8] = [
     "",
+    "holdfast.v1.Metadata",
+    "holdfast.v1.Watch",
     "holdfast.v1.Access",
     "holdfast.v1.Objects",
     "holdfast.v1.Chunks",

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use holdfast_core::error::Error;
@@ -10,6 +11,7 @@ use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
+use node_replication::ChangeFeed;
 use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
@@ -57,4 +59,5 @@ backend! {
     fn check_headers(headers: &BTreeMap<String, String>) -> Result<(), Error>;
     fn ready() -> Result<(), Error>;
     fn life() -> u64;
+    fn changes() -> Option<Arc<ChangeFeed>>;
 }

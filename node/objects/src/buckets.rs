@@ -69,16 +69,27 @@ impl<'a> Buckets<'a> {
             return Ok(true);
         }
         let exists = self.editor.has_objects(bucket).await?;
-        if exists && let Err(error) = self.add_record(bucket).await {
+        if exists && let Err(error) = self.add_record(bucket, "").await {
             tracing::debug!(%bucket, %error, "the bucket stays without a record");
         }
         Ok(exists)
     }
 
     /// Creates a bucket unless it exists. A caller who may create objects in it may do so, as with a native put.
-    pub async fn create(&self, bucket: &BucketName) -> Result<(), Error> {
+    pub async fn create(&self, bucket: &BucketName, region: &str) -> Result<(), Error> {
         self.authorizer.check(self.context, bucket, self.own_prefix(), &[Verb::Create]).await?;
-        self.add_record(bucket).await
+        self.add_record(bucket, region).await
+    }
+
+    /// The region that it was created in, if one was named. Tell only those whom [`Self::exists`] may be told.
+    pub async fn region(&self, bucket: &BucketName) -> Result<Option<String>, Error> {
+        let settings = self.authorizer.settings.read(self.context.deadline).await?;
+        Ok(settings
+            .document
+            .buckets
+            .get(bucket.as_str())
+            .map(|stored| stored.region.clone())
+            .filter(|region| !region.is_empty()))
     }
 
     /// Deletes a bucket. Errors with `ConditionFailed` unless it is empty. Only an administrator may drop settings.
@@ -133,9 +144,10 @@ impl<'a> Buckets<'a> {
             || has(&self.authorizer.settings.read(self.context.deadline).await?.document))
     }
 
-    async fn add_record(&self, bucket: &BucketName) -> Result<(), Error> {
+    async fn add_record(&self, bucket: &BucketName, region: &str) -> Result<(), Error> {
         let add = |document: &mut Document| {
             let created = StoredBucket {
+                region: region.to_owned(),
                 created_unix_ms: self.editor.writer.ambient.unix_ms(),
                 ..StoredBucket::default()
             };

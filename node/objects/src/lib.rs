@@ -16,6 +16,7 @@ mod page_token;
 mod principal;
 mod request;
 mod stream_writer;
+mod watch;
 mod writer;
 
 pub use access::authenticator::TOKEN_BYTES_MAX;
@@ -43,3 +44,4 @@ pub use request::{
     object_infos, object_of, object_too_large, op_id, range_from_wire,
 };
 pub use stream_writer::{NewBody, StreamedPut, Trailer};
+pub use watch::Watches;

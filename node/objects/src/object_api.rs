@@ -30,6 +30,7 @@ use crate::operations::Operations;
 use crate::principal::Principal;
 use crate::request::Put;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
+use crate::watch::Watches;
 use crate::writer::Writer;
 
 const WRITES: &[Verb] = &[Verb::Create, Verb::Replace];
@@ -42,6 +43,7 @@ pub struct ObjectApi {
     copier: Copier,
     streams: Arc<StreamWriter>,
     multipart: Multipart,
+    watches: Arc<Watches>,
     limiter: Limiter,
     open_uploads: Arc<OpenUploads>,
 }
@@ -64,6 +66,7 @@ impl ObjectApi {
             multipart: Multipart::new(writer.clone(), authorizer.clone(), streams.clone()),
             streams,
             limiter: Limiter::new(limits),
+            watches: Arc::new(Watches::new(writer.clone(), authorizer.clone())),
             open_uploads,
             backend,
             authorizer,
@@ -109,6 +112,11 @@ impl ObjectApi {
     /// Logs a request whose signature the front end has refused.
     pub fn log_refusal(&self, principal: &Principal, reason: String) {
         self.authorizer.logged(principal, Error::owned(Code::Unauthenticated, reason));
+    }
+
+    /// Live listings.
+    pub fn watches(&self) -> &Arc<Watches> {
+        &self.watches
     }
 
     /// The calls on multipart uploads.

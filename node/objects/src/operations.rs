@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::ops::Range;
+use std::sync::Arc;
 
 use futures_util::future::ready;
 use holdfast_core::error::Error;
@@ -11,6 +12,7 @@ use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
+use node_replication::ChangeFeed;
 use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
@@ -117,6 +119,11 @@ pub trait Operations: Clone + Send + Sync + 'static {
         _deadline: Instant,
     ) -> impl Future<Output = Result<BTreeSet<BucketName>, Error>> + Send {
         ready(Ok(BTreeSet::new()))
+    }
+
+    /// The source of hints for watches. `None`: this backend cannot be watched.
+    fn changes(&self) -> Option<Arc<ChangeFeed>> {
+        None
     }
 
     /// This process's number, as the topology tells it.

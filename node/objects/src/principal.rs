@@ -26,11 +26,13 @@ pub(crate) struct Identity {
     pub(crate) id: u128,
     /// What vouches for it: `root:ID`, `key:ID` or `issuer:ID`.
     pub(crate) authority: String,
+    /// When its token expires.
+    pub(crate) expires_unix_ms: u64,
 }
 
 impl Identity {
     pub(crate) fn new(caller: Caller, label: String, authority: String) -> Self {
-        Self { caller, id: hash128(&[label.as_bytes()]), label, authority }
+        Self { caller, id: hash128(&[label.as_bytes()]), label, authority, expires_unix_ms: u64::MAX }
     }
 }
 

@@ -19,6 +19,7 @@ use node_storage::store::{ReplicaAnswer, ReplicaOp, Store, StoreError};
 use crate::audit::Audit;
 use crate::blobs::local::LocalBlobs;
 use crate::blobs::sealer::Sealer;
+use crate::changes::hints::Hints;
 use crate::pacer::CopyPacer;
 
 pub(crate) type Respond = Box<dyn FnOnce(Reply) + Send>;
@@ -34,6 +35,7 @@ pub struct Acceptor {
     pub(crate) sealer: Arc<Sealer>,
     pub(crate) pacer: Arc<CopyPacer>,
     pub(crate) audit: Audit,
+    pub(crate) hints: Arc<Hints>,
 }
 
 impl Acceptor {
@@ -95,6 +97,18 @@ impl Acceptor {
             // A replica that is cut off from the registry learns the level this way.
             self.cluster.peers.identity.gate.raise(FeatureLevel::HEADERS);
         }
+        let hint = match &op {
+            ReplicaOp::Accept { name, .. } | ReplicaOp::Install { name, .. } => {
+                Some((self.hints.clone(), name.clone()))
+            }
+            _ => None,
+        };
+        let on_done = move |answer| {
+            if let (Ok(ReplicaAnswer::Stored), Some((hints, name))) = (&answer, hint) {
+                hints.on_stored(name);
+            }
+            on_done(answer);
+        };
         let Some(body) = op.large_body() else { return self.submit(op, on_done) };
         let this = self.clone();
         tasks::spawn(async move {

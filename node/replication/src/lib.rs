@@ -6,6 +6,7 @@
 mod acceptor;
 mod audit;
 mod blobs;
+mod changes;
 mod copies;
 mod forward;
 mod inventory;
@@ -43,6 +44,7 @@ pub use acceptor::{Acceptor, Tombstones};
 pub use blobs::local::LocalBlobs;
 pub use blobs::repair::{BlobRepair, Damage};
 pub use blobs::replicator::{BlobReplicator, NewChunk};
+pub use changes::{ChangeFeed, Subscription};
 pub use copies::{Held, copy_of};
 pub use inventory::digest_of;
 pub use lister::Lister;
@@ -67,6 +69,7 @@ pub struct Replication {
     pub reader: Arc<QuorumReader>,
     pub lister: Arc<Lister>,
     pub replicator: BlobReplicator,
+    pub changes: Arc<ChangeFeed>,
     pub blobs: Arc<LocalBlobs>,
     pub blob_repair: Arc<BlobRepair>,
     pub pacer: Arc<CopyPacer>,
@@ -123,7 +126,9 @@ impl Replication {
             sealer,
             pacer: pacer.clone(),
             audit: audit(),
+            hints: Arc::default(),
         });
+        let changes = Arc::<ChangeFeed>::default();
         let proposer = Arc::new(Proposer::new(cluster(), store(), acceptor.clone(), audit()));
         let copies = Arc::new(CopyReader { cluster: cluster(), store: store() });
         let router = Arc::new(Router {
@@ -166,6 +171,7 @@ impl Replication {
         cluster().observe(&pacer, CopyPacer::on_layout);
         let mut workers = Workers::default();
         workers.spawn(proposer.clone().run());
+        workers.spawn(changes::poller::run(changes.clone(), cluster(), acceptor.hints.clone()));
         workers.spawn(blobs.clone().sweep());
         workers.spawn(blobs.clone().follow_unnamed());
         workers.spawn(blob_repair.clone().run());
@@ -176,6 +182,7 @@ impl Replication {
             reader,
             lister,
             replicator,
+            changes,
             blobs,
             blob_repair,
             pacer,

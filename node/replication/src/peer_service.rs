@@ -52,6 +52,7 @@ impl PeerService {
                     reply,
                 );
             }
+            Ask::PollHints(poll) => reply(Reply::Hints(self.acceptor.hints.answer(&self.cluster, poll))),
             Ask::Read(read) => self.acceptor.on_read(read, reply),
             Ask::Accept(accept) => self.acceptor.on_accept(accept, reply),
             Ask::Install(install) => self.acceptor.on_install(install, reply),

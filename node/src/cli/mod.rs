@@ -33,6 +33,7 @@ mod sign;
 mod stat;
 mod target;
 mod unchanged;
+mod watch;
 
 pub(crate) use output::quoted;
 
@@ -66,6 +67,11 @@ pub enum ClientCommand {
     /// Prints each object's size, time and key. Keys are grouped at slashes, like folders.
     #[command(after_help = EXIT_CODES)]
     Ls(ls::Ls),
+    /// List all keys under a prefix, then print their changes until interrupted
+    ///
+    /// It reconnects by itself, and reads --token-file again when the token expires. Quick changes may be coalesced.
+    #[command(after_help = EXIT_CODES)]
+    Watch(watch::Watch),
     /// Delete an object, or with --recursive all below a prefix
     ///
     /// A missing object is not an error unless --must-exist is given.
@@ -255,6 +261,7 @@ pub async fn run(command: ClientCommand) -> ExitCode {
         ClientCommand::Put(put) => put.run().await,
         ClientCommand::Get(get) => get.run().await,
         ClientCommand::Ls(ls) => ls.run().await,
+        ClientCommand::Watch(watch) => watch.run().await,
         ClientCommand::Rm(rm) => rm.run().await,
         ClientCommand::Cp(copy) => copy.run(false).await,
         ClientCommand::Mv(copy) => copy.run(true).await,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use holdfast_core::error::Error;
 use holdfast_core::hash_tree::Hash;
@@ -10,6 +11,7 @@ use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
 use node_objects::{Deleted, LargeBody, Mutation, NewChunk, NewObject, Operations, OutcomeAnswer, Proved};
+use node_replication::ChangeFeed;
 use tokio::time::Instant;
 
 use crate::engine::Engine;
@@ -110,6 +112,10 @@ impl Operations for Engine {
 
     async fn buckets(&self, deadline: Instant) -> Result<BTreeSet<BucketName>, Error> {
         self.replication.lister.buckets(deadline).await
+    }
+
+    fn changes(&self) -> Option<Arc<ChangeFeed>> {
+        Some(self.replication.changes.clone())
     }
 
     fn life(&self) -> u64 {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast::{Error, ListOptions, Version};
+use holdfast::{Change, Entry, Error, ListOptions, Version, Watcher};
 
 use super::{BUCKET, SimClient, copy, of_wire, text_of};
 use crate::history::Seen;
@@ -26,6 +26,38 @@ impl SimClient {
         let stranger = found.keys().find(|key| !keys.contains(key) && !copy::is_source(key));
         assert!(stranger.is_none(), "a listing shows {stranger:?}, which nobody wrote");
         Ok(found.into_iter().map(|(key, (version, _))| (key, version)).collect())
+    }
+
+    /// The next changes of a watch that was opened at `began`. Each state counts as a read between then and now, and must
+    /// be newer than all in `newest`, which it joins.
+    pub async fn watched(
+        &self,
+        watcher: &mut Watcher,
+        began: std::time::Duration,
+        newest: &mut BTreeMap<String, Version>,
+    ) -> Result<(), Error> {
+        for change in watcher.next().await? {
+            match change {
+                Change::Put(Entry::Object(info)) => {
+                    assert!(
+                        newest.insert(info.key.clone(), info.version) < Some(info.version),
+                        "{} goes backwards in a watch",
+                        info.key
+                    );
+                    self.history.add_read(
+                        &self.name,
+                        &info.key,
+                        began,
+                        Seen::Found(info.version, Some(text_of(&info.metadata))),
+                    );
+                }
+                Change::Delete(Entry::Object(info)) => {
+                    self.history.add_read(&self.name, &info.key, began, Seen::Unlisted);
+                }
+                Change::Put(Entry::Prefix(_)) | Change::Delete(Entry::Prefix(_)) => {}
+            }
+        }
+        Ok(())
     }
 
     /// All pages: version and text of each object.

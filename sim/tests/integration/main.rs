@@ -35,4 +35,5 @@ mod slow_lines;
 mod the_network_is_as_real_ones;
 mod the_real_world_is_out_of_bounds;
 mod time_and_randomness_are_simulated;
+mod watches_converge;
 mod what_damage_takes_comes_back;

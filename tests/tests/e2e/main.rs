@@ -42,5 +42,6 @@ mod scale;
 mod scene;
 mod secured;
 mod settings_and_signals;
+mod watch;
 mod what_operators_watch;
 mod wrong_bytes_on_the_line;

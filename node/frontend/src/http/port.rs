@@ -11,8 +11,10 @@ use holdfast_core::error::{Code, Error};
 use holdfast_proto::v1::access_server::AccessServer;
 use holdfast_proto::v1::chunks_server::ChunksServer;
 use holdfast_proto::v1::cluster_server::ClusterServer;
+use holdfast_proto::v1::metadata_server::MetadataServer;
 use holdfast_proto::v1::objects_server::ObjectsServer;
 use holdfast_proto::v1::streams_server::StreamsServer;
+use holdfast_proto::v1::watch_server::WatchServer;
 use http::header::{ACCEPT_RANGES, ALLOW, CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderName, ORIGIN};
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use http_body::Body as _;
@@ -41,7 +43,9 @@ use crate::http::caller::{TrustedProxies, token_of};
 use crate::http::framing::discard;
 use crate::metrics::{MethodMetrics, Metrics};
 use crate::page;
-use crate::service::{AccessService, ClusterService, ObjectsService, context_of, with_chunk_body};
+use crate::service::{
+    AccessService, ClusterService, ObjectsService, WatchService, context_of, with_chunk_body,
+};
 
 /// Browsers ask again after this time whether they may call (Chromium's own bound).
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(7200);
@@ -53,6 +57,8 @@ const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-or
 
 /// A batch counts as this many requests in flight, for the 16 MiB that it may hold.
 const BATCH_SLOTS: u32 = 16;
+/// A request with 64 of the longest prefixes.
+const WATCH_BYTES_MAX: usize = 72 << 10;
 
 /// Tells whether the store works, for `/healthz`.
 pub type StoreCheck = Arc<dyn Fn() -> Result<(), Error> + Send + Sync>;
@@ -123,6 +129,12 @@ impl ClientPort {
                 .max_encoding_message_size(usize::MAX)
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
             others: extra
+                .add_service(
+                    WatchServer::new(WatchService(api.clone())).max_decoding_message_size(WATCH_BYTES_MAX),
+                )
+                .add_service(
+                    MetadataServer::new(objects.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX),
+                )
                 .add_service(ClusterServer::new(ClusterService::over(admin.clone())))
                 .add_service(
                     AccessServer::new(AccessService { api: api.clone(), admin: admin.clone() })
@@ -140,6 +152,7 @@ impl ClientPort {
             answers: Budget::default(),
             large_answers,
             requests: Budget::default(),
+            watches: Budget::default(),
             puts,
             store_check,
         };
@@ -234,6 +247,8 @@ struct Parts {
     answers: Budget,
     large_answers: Budget,
     requests: Budget,
+    /// Apart, so that watchers who do not read keep nobody else out.
+    watches: Budget,
     /// For the bodies of plain PUTs.
     puts: Room,
     rpcs: [MethodMetrics; Rpc::ALL.len()],
@@ -270,6 +285,7 @@ impl Parts {
         let route = route(request.uri().path());
         let budget = match &route {
             Route::Objects(Rpc::ReadChunk | Rpc::GetStream) => &self.large_answers,
+            Route::Objects(Rpc::Watch) => &self.watches,
             Route::Objects(rpc) if rpc.is_read() => &self.answers,
             Route::Plain if request.method() == Method::GET => &self.answers,
             _ => &self.requests,
@@ -300,6 +316,10 @@ impl Parts {
                 let response = grpc::call(self.many.clone(), request, MANY_MESSAGE_BYTES_MAX, &charge).await;
                 (response, &self.rpcs[rpc as usize])
             }
+            Route::Objects(rpc @ Rpc::Watch) => (
+                grpc::call(self.others.clone(), request, WATCH_BYTES_MAX, &charge).await,
+                &self.rpcs[rpc as usize],
+            ),
             Route::Objects(rpc) if rpc.is_of_chunks() => {
                 let chunks = ServiceExt::<Request<Body>>::map_response(self.chunks.clone(), with_chunk_body);
                 let response = grpc::call(chunks, request, MESSAGE_BYTES_MAX, &charge).await;

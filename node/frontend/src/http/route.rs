@@ -40,12 +40,13 @@ pub(super) enum Rpc {
     ReadChunk,
     PutStream,
     GetStream,
+    Watch,
     Unknown,
 }
 
 impl Rpc {
     /// All of them, in the order of their discriminants; those of `Chunks` and `Streams` with their service's name.
-    pub(super) const ALL: [(Self, &'static str); 19] = [
+    pub(super) const ALL: [(Self, &'static str); 20] = [
         (Self::Put, "Put"),
         (Self::Get, "Get"),
         (Self::Head, "Head"),
@@ -64,6 +65,7 @@ impl Rpc {
         (Self::ReadChunk, "Chunks/Read"),
         (Self::PutStream, "Streams/Put"),
         (Self::GetStream, "Streams/Get"),
+        (Self::Watch, "Watch/Watch"),
         (Self::Unknown, "unknown"),
     ];
 
@@ -85,7 +87,8 @@ impl Rpc {
 
 /// Sorts a raw path.
 pub(super) fn route(path: &str) -> Route {
-    let is_other = |name: &&str| name.starts_with("Chunks/") || name.starts_with("Streams/");
+    let is_other =
+        |name: &&str| name.starts_with("Chunks/") || name.starts_with("Streams/") || *name == "Watch/Watch";
     let of_others = || path.strip_prefix("/holdfast.v1.").filter(is_other);
     if let Some(name) = path.strip_prefix("/holdfast.v1.Objects/").or_else(of_others) {
         let known = Rpc::ALL.iter().find(|(rpc, text)| *text == name && *rpc != Rpc::Unknown);

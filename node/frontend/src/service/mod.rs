@@ -10,8 +10,10 @@ mod chunks;
 mod cluster;
 mod deadline;
 mod many;
+mod metadata;
 mod objects;
 mod status;
+mod watch;
 
 pub use cluster::ClusterService;
 pub use deadline::deadline_of;
@@ -27,3 +29,4 @@ pub(crate) use access::AccessService;
 pub(crate) use answer_room::AnswerRoom;
 pub(crate) use chunk_body::with_chunk_body;
 pub(crate) use objects::{context_of, slice_body};
+pub(crate) use watch::WatchService;

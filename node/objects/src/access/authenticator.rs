@@ -97,7 +97,7 @@ impl Authenticator {
             Box::pin(self.user(token, &settings, now)).await?
         };
         self.check_authority(&identity, &settings)?;
-        let identity = Arc::new(identity);
+        let identity = Arc::new(Identity { expires_unix_ms: expires, ..identity });
         settings.verified.insert(hash.into(), (identity.clone(), expires.min(now + VERIFIED_FOR_MS)));
         Ok(identity)
     }

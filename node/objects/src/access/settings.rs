@@ -32,6 +32,9 @@ pub(crate) struct Document {
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StoredBucket {
+    /// The region that S3 created it in: only a label.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) region: String,
     /// S3's documents on it, such as its CORS rules, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) attributes: BTreeMap<String, String>,

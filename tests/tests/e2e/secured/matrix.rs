@@ -74,6 +74,20 @@ fn entry(rpc: &str, op: holdfast::OpId) -> (&'static [Who], Vec<Vec<u8>>) {
             v1::ListRequest { bucket: "b".into(), prefix: "users/alice/".into(), ..Default::default() }
                 .encode_to_vec()
         }
+        "Watch/Watch" => {
+            let scopes = vec![v1::ListRequest {
+                bucket: "b".into(),
+                prefix: "users/alice/".into(),
+                ..Default::default()
+            }];
+            v1::WatchRequest { scopes }.encode_to_vec()
+        }
+        "Metadata/Replace" => {
+            let condition =
+                holdfast::Condition::IfVersion(holdfast::Version(holdfast_core::term::Ballot::ZERO));
+            about!(PutRequest, condition: holdfast_proto::convert::condition_to_wire(condition))
+                .encode_to_vec()
+        }
         "Objects/Outcome" => about!(OutcomeRequest, op_id: id).encode_to_vec(),
         "Objects/PutMany" => v1::PutManyRequest { puts: vec![about!(PutRequest)] }.encode_to_vec(),
         "Objects/GetMany" => {
@@ -123,6 +137,13 @@ fn every_rpc_and_route_admits_only_its_callers() {
             let before = bed.admin.put("b", KEY, "private", PutOptions::default()).await.unwrap().version;
             for rpc in &rpcs {
                 let (allowed, request) = entry(rpc, bed.admin.fresh_op_id());
+                if rpc == "Watch/Watch" && allowed.contains(&who) {
+                    // Its response has no end.
+                    let options =
+                        holdfast::WatchOptions { prefix: "users/alice/".into(), ..Default::default() };
+                    client(bed.cluster.urls(), token).watch("b", options).unwrap().next().await.unwrap();
+                    continue;
+                }
                 let refused = match bed
                     .rpc(token, rpc, &request)
                     .map(|answer| String::from_utf8_lossy(&answer).into_owned())

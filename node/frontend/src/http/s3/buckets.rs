@@ -44,7 +44,16 @@ pub(super) async fn create_bucket(call: &Call, input: CreateBucketInput) -> S3Re
             "a new bucket's name has 3 to 63 of a-z, 0-9, '-' and '.', and is not an IP address"
         ));
     }
-    match call.buckets().create(&BucketName::new(&input.bucket).or_s3()?).await {
+    let region =
+        input.create_bucket_configuration.and_then(|configuration| configuration.location_constraint);
+    let region = region.as_ref().map_or("", BucketLocationConstraint::as_str);
+    if !region.is_empty() && BucketName::new(&region.to_ascii_lowercase()).is_err() {
+        return Err(s3_error!(
+            InvalidLocationConstraint,
+            "a region has at most 63 letters, digits, '-' and '.'"
+        ));
+    }
+    match call.buckets().create(&BucketName::new(&input.bucket).or_s3()?, region).await {
         Err(error) if error.code == Code::QuotaExceeded => {
             Err(s3_error!(TooManyBuckets, "{}", error.message))
         }
@@ -69,16 +78,16 @@ pub(super) async fn delete_bucket(call: &Call, input: DeleteBucketInput) -> S3Re
 }
 
 pub(super) async fn head_bucket(call: &Call, input: HeadBucketInput) -> S3Result<HeadBucketOutput> {
-    call.bucket(&input.bucket)
-        .await
-        .map(|_| HeadBucketOutput { bucket_region: Some(REGION.to_owned()), ..Default::default() })
+    let region = call.buckets().region(&call.bucket(&input.bucket).await?).await.or_s3()?;
+    Ok(HeadBucketOutput { bucket_region: region.or_else(|| Some(REGION.to_owned())), ..Default::default() })
 }
 
 pub(super) async fn get_bucket_location(
     call: &Call,
     input: GetBucketLocationInput,
 ) -> S3Result<GetBucketLocationOutput> {
-    call.bucket(&input.bucket).await.map(|_| GetBucketLocationOutput::default())
+    let region = call.buckets().region(&call.bucket(&input.bucket).await?).await.or_s3()?;
+    Ok(GetBucketLocationOutput { location_constraint: region.map(Into::into) })
 }
 
 pub(super) async fn get_bucket_versioning(

@@ -58,10 +58,11 @@ pub(super) async fn head_object(call: &mut Call, input: HeadObjectInput) -> S3Re
 }
 
 pub(super) async fn get_object_attributes(
-    call: &Call,
+    call: &mut Call,
     input: GetObjectAttributesInput,
 ) -> S3Result<GetObjectAttributesOutput> {
     let (_, object) = call.read(&ObjectName::new(&input.bucket, &input.key).or_s3()?, false).await?;
+    call.response_extensions.insert(BareEtag);
     let wants = |name| {
         input
             .object_attributes
@@ -103,6 +104,23 @@ pub(super) async fn get_object_attributes(
         object_size: wants("ObjectSize").then_some(object.size as i64),
         storage_class: wants("StorageClass").then(|| StorageClass::from_static(StorageClass::STANDARD)),
         ..Default::default()
+    })
+}
+
+/// Marks the one response whose ETag has no quotes. s3s always writes them.
+#[derive(Clone)]
+struct BareEtag;
+
+pub(super) fn unquote_etag(response: s3s::HttpResponse) -> s3s::HttpResponse {
+    if response.extensions().get::<BareEtag>().is_none() {
+        return response;
+    }
+    response.map(|body| {
+        String::from_utf8_lossy(&body.bytes().unwrap_or_default())
+            .replace("&quot;", "")
+            .replace("<ETag>\"", "<ETag>")
+            .replace("\"</ETag>", "</ETag>")
+            .into()
     })
 }
 

@@ -199,7 +199,7 @@ impl S3Port {
             if signature::REFUSALS.contains(&&*code) {
                 api.log_refusal(&sender, format!("S3: {code}"));
             }
-            response
+            get::unquote_etag(response)
         })
     }
 

@@ -90,7 +90,7 @@ pub(super) fn guard(parts: &mut request::Parts, allows_sigv2: bool, now_unix_s: 
         check_lifetime(
             parameter("Expires")
                 .and_then(|text| text.parse().ok())
-                .map(|at: u64| at.saturating_sub(now_unix_s)),
+                .map(|at: i64| at.saturating_sub_unsigned(now_unix_s)),
         )?;
     } else if authorization.is_some() {
         let date =
@@ -104,6 +104,9 @@ pub(super) fn guard(parts: &mut request::Parts, allows_sigv2: bool, now_unix_s: 
             ));
         }
     }
+    let signed =
+        [authorization.unwrap_or_default(), &parameter("X-Amz-SignedHeaders").unwrap_or_default()].concat();
+    super::conditions::drop_unparsable(&mut parts.headers, &signed);
     if v4_url || v2_url { lift_parameters(parts) } else { Ok(()) }
 }
 
@@ -114,8 +117,9 @@ pub(super) fn sigv2_refused() -> S3Error {
     )
 }
 
-fn check_lifetime(seconds: Option<u64>) -> S3Result {
+fn check_lifetime(seconds: Option<i64>) -> S3Result {
     match seconds {
+        Some(..=0) => Err(s3_error!(AccessDenied, "Request has expired")),
         Some(seconds) if seconds <= PRESIGNED_S_MAX.into() => Ok(()),
         _ => {
             Err(s3_error!(AuthorizationQueryParametersError, "a presigned URL lasts at most 604800 seconds"))

@@ -1,0 +1,102 @@
+//! The reads of all watches of a node. They share a few turns, so watchers cannot crowd other clients out.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures_util::{StreamExt as _, stream};
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::listing::{Listing, Query};
+use holdfast_core::watch::Entry;
+use holdfast_proto::v1::{ListResponse, ObjectInfo, WatchResponse};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use crate::backend::Backend;
+use crate::context::DEADLINE_DEFAULT;
+use crate::request::{object_info, object_infos, object_of};
+
+/// Heads and pages that a node reads at a time for all watches, and entries for one.
+const HEADS_MAX: usize = 64;
+const PAGES_MAX: usize = 8;
+const ENTRIES_OF_ONE_MAX: usize = 16;
+
+pub(super) struct Reader {
+    backend: Arc<dyn Backend>,
+    heads: Semaphore,
+    pages: Semaphore,
+}
+
+enum Found {
+    Object(ObjectInfo),
+    Prefix(String),
+    Nothing(String),
+}
+
+impl Reader {
+    pub(super) fn new(backend: Arc<dyn Backend>) -> Self {
+        Self { backend, heads: Semaphore::new(HEADS_MAX), pages: Semaphore::new(PAGES_MAX) }
+    }
+
+    /// One page of a listing. Sets `next` to the one after it.
+    pub(super) async fn page(&self, query: &Query, next: &mut Option<Query>) -> Result<WatchResponse, Error> {
+        let Listing { objects, prefixes, next_after } = self.list(query).await?;
+        *next = next_after.map(|after| query.continued(after));
+        let present = ListResponse { objects: object_infos(objects), prefixes, ..ListResponse::default() };
+        Ok(WatchResponse { listed: next.is_none(), present: Some(present), ..WatchResponse::default() })
+    }
+
+    /// The current state of these entries.
+    pub(super) async fn entries(
+        &self,
+        bucket: &BucketName,
+        entries: BTreeSet<Entry>,
+    ) -> Result<WatchResponse, Error> {
+        let mut reads =
+            stream::iter(entries).map(|entry| self.read(bucket, entry)).buffered(ENTRIES_OF_ONE_MAX);
+        let (mut present, mut absent) = (ListResponse::default(), Vec::new());
+        while let Some(found) = reads.next().await {
+            match found? {
+                Found::Object(info) => present.objects.push(info),
+                Found::Prefix(prefix) => present.prefixes.push(prefix),
+                Found::Nothing(name) => absent.push(name),
+            }
+        }
+        Ok(WatchResponse { present: Some(present), absent, ..WatchResponse::default() })
+    }
+
+    async fn read(&self, bucket: &BucketName, entry: Entry) -> Result<Found, Error> {
+        match entry {
+            Entry::Key(key) => {
+                let _turn = self.heads.acquire().await;
+                match self
+                    .backend
+                    .head(
+                        ObjectName { bucket: bucket.clone(), key: key.clone() },
+                        Instant::now() + DEADLINE_DEFAULT,
+                    )
+                    .await
+                {
+                    Ok(record) => Ok(Found::Object(object_info(&key, record.version, object_of(&record)?))),
+                    Err(error) if error.code == Code::NotFound => Ok(Found::Nothing(key.to_string())),
+                    Err(error) => Err(error),
+                }
+            }
+            Entry::Prefix(prefix) => {
+                let mut query = Query::new(bucket.clone(), &prefix, None, None, 1)?;
+                loop {
+                    match self.list(&query).await? {
+                        page if !page.objects.is_empty() => return Ok(Found::Prefix(prefix)),
+                        Listing { next_after: Some(after), .. } => query = query.continued(after),
+                        _ => return Ok(Found::Nothing(prefix)),
+                    }
+                }
+            }
+        }
+    }
+
+    async fn list(&self, query: &Query) -> Result<Listing, Error> {
+        let _turn = self.pages.acquire().await;
+        self.backend.list(query.clone(), Instant::now() + DEADLINE_DEFAULT).await
+    }
+}

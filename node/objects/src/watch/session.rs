@@ -1,0 +1,169 @@
+//! One stream. Its linearizable reads of a scope follow one another, so no key goes backwards.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::access::Verb;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::listing::Query;
+use holdfast_core::watch::{Due, Entry};
+use holdfast_proto::v1::{self, WatchResponse};
+use node_replication::Subscription;
+use tokio::sync::mpsc::Sender;
+use tokio::time::{sleep, timeout};
+
+use super::{HEARTBEAT_EVERY, Watches};
+use crate::context::RequestContext;
+use crate::request::list_query;
+
+/// A client that stops reading leaves a few messages in memory, so they are smaller than a listing's pages.
+const PAGE_ENTRIES: u32 = 256;
+/// The replicas' hints of one write arrive within this time, and then cost one read.
+const COALESCE_FOR: Duration = Duration::from_millis(3);
+/// Without a quorum for this long, the client is sent to another node.
+const UNCOVERED_MAX: Duration = Duration::from_secs(2);
+/// All watchers list again at the same events, so each waits a random part of this.
+const RELIST_SPREAD_MS: u64 = 1000;
+
+pub(super) struct Session {
+    watches: Arc<Watches>,
+    context: RequestContext,
+    subscription: Subscription,
+    /// In the order of the subscription's.
+    scopes: Vec<Scope>,
+}
+
+#[derive(Default)]
+struct Scope {
+    /// Its index in the request.
+    number: u32,
+    is_refused: bool,
+    was_listed: bool,
+    /// Of a listing in progress.
+    next_page: Option<Query>,
+    last_read: Option<Entry>,
+}
+
+impl Session {
+    /// Also returns the messages for the scopes that are refused.
+    pub(super) async fn begin(
+        watches: Arc<Watches>,
+        context: RequestContext,
+        request: v1::WatchRequest,
+    ) -> Result<(Self, Vec<WatchResponse>), Error> {
+        let (mut queries, mut scopes, mut refusals) = (Vec::new(), Vec::new(), Vec::new());
+        for (number, scope) in (0..).zip(request.scopes) {
+            let allowed = async {
+                let query = list_query(&scope.bucket, &scope.prefix, &scope.delimiter, "", PAGE_ENTRIES)?;
+                check(&watches, &context, &query).await.map(|()| query)
+            };
+            match allowed.await {
+                Ok(query) => {
+                    queries.push(query);
+                    scopes.push(Scope { number, ..Scope::default() });
+                }
+                Err(error) => refusals.push(refusal(&context, number, error)?),
+            }
+        }
+        let feed = watches
+            .writer
+            .backend
+            .changes()
+            .ok_or(Error::new(Code::Invalid, "this node cannot be watched"))?;
+        let session = Self { subscription: feed.subscribe(queries), watches, context, scopes };
+        if !session.scopes.is_empty() {
+            session.check_covered().await?;
+        }
+        Ok((session, refusals))
+    }
+
+    /// The scopes take turns, one message each.
+    pub(super) async fn run(
+        mut self,
+        sender: &Sender<Box<Result<WatchResponse, Error>>>,
+    ) -> Result<Infallible, Error> {
+        while self.scopes.iter().any(|scope| !scope.is_refused) {
+            self.check_covered().await?;
+            let (mut is_idle, mut has_paused) = (true, false);
+            for index in 0..self.scopes.len() {
+                // First, so that nothing is read for a client that is not reading.
+                let slot = sender
+                    .reserve()
+                    .await
+                    .map_err(|_| Error::new(Code::Unavailable, "the client has gone"))?;
+                if let Some(message) = Box::pin(self.next_message(index, &mut has_paused)).await? {
+                    slot.send(Box::new(Ok(message)));
+                    is_idle = false;
+                }
+            }
+            if is_idle {
+                tokio::select! {
+                    biased;
+                    () = self.subscription.changed() => sleep(COALESCE_FOR).await,
+                    () = self.subscription.until_covered(false) => {}
+                    () = sleep(HEARTBEAT_EVERY) => {}
+                }
+            }
+        }
+        Err(Error::new(Code::Forbidden, "every scope of this watch was refused"))
+    }
+
+    async fn next_message(
+        &mut self,
+        index: usize,
+        has_paused: &mut bool,
+    ) -> Result<Option<WatchResponse>, Error> {
+        let (scope, query, reader) =
+            (&mut self.scopes[index], &self.subscription.scopes()[index], &self.watches.reader);
+        if scope.is_refused {
+            return Ok(None);
+        }
+        let mut message = None;
+        if let Some(page) = scope.next_page.take() {
+            message = Some(reader.page(&page, &mut scope.next_page).await?);
+        } else if let Some(due) = self.subscription.take(index, scope.last_read.as_ref()) {
+            message = Some(match due {
+                Due::Entries(entries) => {
+                    scope.last_read = entries.last().cloned();
+                    reader.entries(query.bucket(), entries).await?
+                }
+                Due::Listing => {
+                    if std::mem::replace(&mut scope.was_listed, true) && !std::mem::replace(has_paused, true)
+                    {
+                        let mut random = [0; 8];
+                        self.watches.writer.ambient.random(&mut random);
+                        sleep(Duration::from_millis(u64::from_le_bytes(random) % RELIST_SPREAD_MS)).await;
+                    }
+                    WatchResponse { listing: true, ..reader.page(query, &mut scope.next_page).await? }
+                }
+            });
+        }
+        // After the read, so that nothing written after a revocation is shown.
+        if let Err(error) = check(&self.watches, &self.context, query).await {
+            scope.is_refused = true;
+            return refusal(&self.context, scope.number, error).map(Some);
+        }
+        Ok(message.map(|message| WatchResponse { scope: scope.number, ..message }))
+    }
+
+    async fn check_covered(&self) -> Result<(), Error> {
+        let message =
+            "too few nodes report their changes to this one: they are unreachable, or run an older version";
+        timeout(UNCOVERED_MAX, self.subscription.until_covered(true))
+            .await
+            .map_err(|_| Error::new(Code::Unavailable, message))
+    }
+}
+
+async fn check(watches: &Watches, context: &RequestContext, query: &Query) -> Result<(), Error> {
+    watches.authorizer.check(context, query.bucket(), query.prefix(), &[Verb::List]).await
+}
+
+/// The message that ends one scope. Errors if the whole stream must end.
+fn refusal(context: &RequestContext, scope: u32, error: Error) -> Result<WatchResponse, Error> {
+    if error.code.retryable() || error.code == Code::Unauthenticated && context.principal.is_authenticated() {
+        return Err(error);
+    }
+    Ok(WatchResponse { scope, error: Some((&error).into()), ..WatchResponse::default() })
+}
