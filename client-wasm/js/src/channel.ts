@@ -21,7 +21,8 @@ export interface Request extends Omit<TransportRequest, "headers" | "body"> {
   /** Such as `holdfast.v1.Objects/Put`; appended to `url`. */
   readonly path: string;
   readonly parts: readonly Uint8Array[];
-  readonly timeoutMs: number;
+  /** A stream has none. */
+  readonly timeoutMs?: number;
 }
 
 /** A node's answer. */
@@ -54,7 +55,7 @@ export class Channel {
       "content-type": CONTENT_TYPE,
       "x-grpc-web": "1",
       // At most 8 digits.
-      "grpc-timeout": `${Math.max(1, Math.min(Math.ceil(timeoutMs), 99_999_999))}m`,
+      ...(timeoutMs !== undefined && { "grpc-timeout": `${Math.max(1, Math.min(Math.ceil(timeoutMs), 99_999_999))}m` }),
       ...(prefix !== "" && { "x-holdfast-body-prefix": prefix }),
     };
     const response = await this.#transport.send({ ...request, url: `${url}/${path}`, headers, body });

@@ -45,13 +45,13 @@ export function loadedModule(): WebAssembly.Module {
 /** One client's core. */
 export class CoreHandle {
   readonly endpoints: readonly string[];
-  readonly #endpointsOnly: boolean;
+  readonly endpointsOnly: boolean;
   #core: Core | undefined;
   #generation = -1;
 
   constructor(endpoints: readonly string[], endpointsOnly = false) {
     this.endpoints = endpoints;
-    this.#endpointsOnly = endpointsOnly;
+    this.endpointsOnly = endpointsOnly;
   }
 
   /** The generation of what `use` works with. */
@@ -65,7 +65,7 @@ export class CoreHandle {
       if (this.#core === undefined || this.#generation !== generation) {
         this.#generation = generation;
         this.#core = new Core([...this.endpoints]);
-        if (this.#endpointsOnly) {
+        if (this.endpointsOnly) {
           this.#core.useEndpointsOnly();
         }
       }

@@ -1,10 +1,11 @@
 /** Fetches the topology whenever the core asks for it, and lets calls wait for the first one. */
 
-import type { Channel } from "./channel.js";
+import type { Channel, Reply } from "./channel.js";
 import { type CoreHandle, parse } from "./core-host.js";
 import { errorOf, type Fault, type StoreError } from "./errors.js";
 import { asOutage, UNREACHABLE_HINT } from "./failure.js";
 import { type Limits, now, waitDeadline, within } from "./limits.js";
+import { Message } from "./protobuf.js";
 import { Refusal } from "./refusal.js";
 
 /** A topology request that takes longer has failed. Equal to the core's `refresh_timeout_ms`. */
@@ -24,6 +25,8 @@ export class Discovery {
   #fault: Fault | undefined;
   /** Why the last request failed. */
   #problem: unknown;
+  /** The latest TopologyResponse. */
+  #topology: Uint8Array = new Uint8Array();
 
   constructor(handle: CoreHandle, channel: Channel) {
     this.#handle = handle;
@@ -33,6 +36,16 @@ export class Discovery {
   /** Whether a topology has arrived. */
   get isReady(): boolean {
     return this.#handle.use((core) => core.knowsTopology());
+  }
+
+  /** The nodes' addresses in the latest topology. */
+  get advertised(): string[] {
+    return new Message(this.#topology).repeated(5).map((node) => new Message(node).text(2).replace(/\/+$/, "")).filter(Boolean);
+  }
+
+  /** Asks one address for the topology, without telling the core. */
+  probe(url: string, signal: AbortSignal): Promise<Reply> {
+    return this.#channel.send({ url, path: "holdfast.v1.Cluster/Topology", parts: [], timeoutMs: REFRESH_TIMEOUT_MS, signal });
   }
 
   /** Starts a topology request or a probe in the background if one is due, and returns whether it did. */
@@ -93,7 +106,7 @@ export class Discovery {
     let message = new Uint8Array();
     const signal = AbortSignal.timeout(REFRESH_TIMEOUT_MS);
     try {
-      const reply = await this.#channel.send({ url, path: "holdfast.v1.Cluster/Topology", parts: [], timeoutMs: REFRESH_TIMEOUT_MS, signal });
+      const reply = await this.probe(url, signal);
       this.#fault = "fault" in reply ? reply.fault : undefined;
       this.#failed.delete(url);
       message = "message" in reply ? reply.message : message;
@@ -103,6 +116,7 @@ export class Discovery {
     }
     try {
       this.#handle.use((core) => core.onRefresh(node, this.#handle.fill(core, message), now(), Date.now()));
+      this.#topology = message.byteLength > 0 ? message : this.#topology;
       this.#wake();
     } catch {
       // The core has noted that this answer is of no use.

@@ -3,3 +3,4 @@
 export type * from "./access-types.js";
 export * from "./errors.js";
 export type * from "./types.js";
+export type * from "./watch-types.js";

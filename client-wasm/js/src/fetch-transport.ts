@@ -1,7 +1,7 @@
 /** Requests by fetch: everywhere, but with no word on how much was sent. */
 
 import { concatenated, readInto } from "./buffers.js";
-import { isGrpcWeb } from "./grpc-web.js";
+import { isGrpcWeb, readMessages } from "./grpc-web.js";
 import { isOffline, NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
 
 /** Carries requests by fetch. */
@@ -13,7 +13,7 @@ export class FetchTransport implements Transport {
   }
 
   async send(request: TransportRequest): Promise<TransportReply> {
-    const { url, headers, body, signal, room } = request;
+    const { url, headers, body, signal, room, onMessage } = request;
     const wasOffline = isOffline(url);
     // A browser's own refuses to be called as a method of anything else.
     const send = this.#fetch;
@@ -24,10 +24,14 @@ export class FetchTransport implements Transport {
         method: "POST", headers, body, signal, credentials: "omit", redirect: "manual",
       });
       const onReply = isGrpcWeb(response.headers.get("content-type")) ? request.onReply : undefined;
+      const head = { status: response.status, header: (name: string) => response.headers.get(name) };
+      if (onMessage !== undefined && onReply !== undefined && response.body !== null) {
+        return { ...head, body: await readMessages(response.body, onReply, onMessage) };
+      }
       const bytes = room !== undefined && response.body !== null
         ? await readInto(response.body, room(), onReply)
         : await (onReply === undefined ? bytesOf(response) : bytesInPieces(response, onReply));
-      return { status: response.status, header: (name) => response.headers.get(name), body: bytes };
+      return { ...head, body: bytes };
     } catch (error) {
       signal.throwIfAborted();
       throw new NoReplyError("no response", !(neverConnected(error) || (wasOffline && isOffline(url))), error);

@@ -70,6 +70,39 @@ export function parseReply(reply: TransportReply): GrpcReply {
   return parseFrames(reply.body);
 }
 
+/** Delivers a stream's messages as they arrive. Returns the rest, for {@link parseReply}: trailers, or a truncated frame. */
+export async function readMessages(
+  body: ReadableStream<Uint8Array>, onPiece: () => void, onMessage: (message: Uint8Array) => void,
+): Promise<Uint8Array<ArrayBuffer>> {
+  const reader = body.getReader();
+  let pieces: Uint8Array[] = [];
+  let missingBytes = 0;
+  for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
+    onPiece();
+    pieces.push(piece.value);
+    missingBytes -= piece.value.byteLength;
+    if (missingBytes > 0) {
+      continue;
+    }
+    let rest = concatenated(pieces);
+    for (let end = frameBytes(rest); end <= rest.byteLength; end = frameBytes(rest)) {
+      if (rest[0] !== 0) {
+        return rest;
+      }
+      onMessage(rest.subarray(FRAME_HEADER_BYTES, end));
+      rest = rest.subarray(end);
+    }
+    pieces = [rest];
+    missingBytes = frameBytes(rest) - rest.byteLength;
+  }
+  return concatenated(pieces);
+}
+
+/** The size of the first frame, or of its header while that is incomplete. */
+function frameBytes({ buffer, byteOffset, byteLength }: Uint8Array): number {
+  return FRAME_HEADER_BYTES + (byteLength < FRAME_HEADER_BYTES ? 0 : new DataView(buffer, byteOffset).getUint32(1));
+}
+
 function parseFrames(bytes: Uint8Array<ArrayBuffer>): GrpcReply {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let body: Uint8Array<ArrayBuffer> | undefined;

@@ -1,6 +1,7 @@
 /** How long a call may take. A caller's timeout is a deadline; without one, only a stall ends the call. */
 
-import { onAbort } from "./abort.js";
+import { onAbort, unless } from "./abort.js";
+import type { CallOptions } from "./types.js";
 
 /** A call without a timeout fails when nothing of it has moved for this long. */
 export const STALL_MS = 30_000;
@@ -66,4 +67,22 @@ export function within<T>(deadline: number, signal: AbortSignal | undefined, wor
       unlisten();
     });
   });
+}
+
+/** The options for one step of a call with these limits. */
+export function remaining({ deadline, signal }: Limits): CallOptions {
+  return { ...(signal && { signal }), ...(deadline < Infinity && { timeout: Math.max(0, deadline - now()) }) };
+}
+
+/** Exponential backoff with jitter: between half and all of the nominal pause. */
+export function backoffMs(earlierFailures: number, firstMs: number, maxMs: number): number {
+  return (Math.min(firstMs * 2 ** earlierFailures, maxMs) * (1 + Math.random())) / 2;
+}
+
+/** Rejects with the signal's reason on abort, and then leaves no timer behind. */
+export function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
+  let timer: ReturnType<typeof setTimeout>;
+  return unless(signal, new Promise<void>((resolve) => {
+    timer = setTimeout(resolve, ms);
+  })).finally(() => clearTimeout(timer));
 }

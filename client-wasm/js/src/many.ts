@@ -1,4 +1,4 @@
-/** `putMany` and `getMany`: concurrent calls under one time limit, each with its own result. An abort rejects the whole. */
+/** `putMany`, `getMany` and `deleteMany`: concurrent calls under one time limit, each with its own result. An abort rejects the whole. */
 
 import type { Client } from "./client.js";
 import { errorOf, StoreError } from "./errors.js";
@@ -60,6 +60,15 @@ export async function putMany(client: Client, writer: Writer, items: readonly Pu
 export async function getMany(client: Client, reader: Reader, keys: readonly string[], limits: Limits): Promise<ManyResult<ObjectResponse>[]> {
   await client.load(limits);
   return Promise.all(keys.map((key) => settled(reader.get(key, {}, limits), limits)));
+}
+
+/** Results in the order of the keys. */
+export function deleteMany(keys: readonly string[], remove: (key: string) => Promise<boolean>, limits: Limits): Promise<ManyResult<boolean>[]> {
+  limits.signal?.throwIfAborted();
+  if (!Array.isArray(keys)) {
+    throw errorOf({ code: "invalid", message: "the keys must be an array" });
+  }
+  return Promise.all(keys.map((key) => settled(remove(key), limits)));
 }
 
 async function settled<T>(call: Promise<T>, { signal }: Limits): Promise<ManyResult<T>> {

@@ -4,7 +4,8 @@ import { STORED_HEADERS } from "./stored-headers.js";
 
 const CALL = ["signal", "timeout"];
 const CONDITION = ["ifMatch", "ifNoneMatch"];
-const OBJECT = ["contentType", "metadata", ...STORED_HEADERS.map(([option]) => option), ...CONDITION];
+const ATTRIBUTES = ["contentType", "metadata", ...STORED_HEADERS.map(([option]) => option)];
+const OBJECT = [...ATTRIBUTES, ...CONDITION];
 const COPY = ["fromVersion", ...CONDITION, ...CALL];
 const GET = ["range", ...CONDITION, ...CALL];
 
@@ -18,6 +19,12 @@ const KNOWN = {
   copy: COPY,
   rename: COPY,
   list: ["delimiter", "pageSize", ...CALL],
+  listPage: ["delimiter", "pageSize", "cursor", ...CALL],
+  watch: ["delimiter", "signal"],
+  update: [...ATTRIBUTES, ...CALL],
+  setMetadata: [...ATTRIBUTES, "ifMatch", ...CALL],
+  deletePrefix: ["all", "onProgress", ...CALL],
+  deleteMany: CALL,
   cluster: ["places", ...CALL],
   url: ["version"],
   signedUrl: ["expiresIn", "verbs", "maxSize", "download", "version", ...CALL],
@@ -43,6 +50,7 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   onProgress: ["progress", "onuploadprogress"],
   signal: ["abortsignal", "abortcontroller"],
   timeout: ["timeoutms"],
+  cursor: ["pagetoken", "continuationtoken"],
   pageSize: ["limit", "maxkeys"],
 };
 

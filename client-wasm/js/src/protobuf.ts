@@ -1,4 +1,4 @@
-/** The part of protobuf that the Access service needs. The wasm core encodes all other messages. */
+/** The part of protobuf that the Access and Watch services need. The wasm core encodes all other messages. */
 
 import { concatenated } from "./buffers.js";
 import { NotAReplyError } from "./grpc-web.js";
@@ -67,7 +67,13 @@ export class Message {
   }
 
   text(field: number): string {
-    return new TextDecoder().decode(this.repeated(field).at(-1));
+    return this.texts(field).at(-1) ?? "";
+  }
+
+  texts(field: number): string[] {
+    // A key may begin with U+FEFF.
+    const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+    return this.repeated(field).map((bytes) => decoder.decode(bytes));
   }
 
   repeated(field: number): Uint8Array[] {

@@ -33,6 +33,7 @@ const ADVICE: Readonly<Record<number, string>> = {
 const HTTP_CODES: Readonly<Record<number, ErrorCode>> = { 413: "too-large", 429: "overloaded" };
 /** A timeout and a closed connection: the proxy may have forwarded the request. */
 const AMBIGUOUS = [408, 499];
+const UNIMPLEMENTED = 12;
 /** PERMISSION_DENIED, OUT_OF_RANGE, UNIMPLEMENTED and UNAUTHENTICATED. */
 const GRPC_CODES: Readonly<Record<number, ErrorCode>> = { 7: "invalid", 11: "too-large", 12: "invalid", 16: "invalid" };
 
@@ -48,5 +49,6 @@ export function httpRefusal(url: string, status: number): Refusal | undefined {
 /** The refusal that a gRPC status without Holdfast's error details stands for, if any. */
 export function grpcRefusal(url: string, status: number, message: string): Refusal | undefined {
   const code = GRPC_CODES[status];
-  return code && new Refusal(code, `${url} refused the request with gRPC status ${status}: ${message}`);
+  const reason = message || (status === UNIMPLEMENTED ? "the node is too old for this call, so upgrade it" : "");
+  return code && new Refusal(code, `${url} refused the request with gRPC status ${status}: ${reason}`);
 }

@@ -6,6 +6,7 @@ import { Buffers } from "./buffers.js";
 import { Client } from "./client.js";
 import { conditionOf, versionOf } from "./conditions.js";
 import { CoreHandle, type CoreSource, Method } from "./core-host.js";
+import { deletePrefix } from "./delete-prefix.js";
 import { REFRESH_TIMEOUT_MS } from "./discovery.js";
 import { endpointsOf, objectUrl } from "./endpoints.js";
 import { errorOf, NotFoundError } from "./errors.js";
@@ -13,9 +14,10 @@ import { BULK_GETS, COALESCED_GETS, Reader } from "./get.js";
 import { Hasher } from "./hasher.js";
 import { bytesOf } from "./hex.js";
 import { abortUpload } from "./large-put.js";
-import { atLeast, type Gate, type Limits, limitsOf } from "./limits.js";
-import { getMany, putMany } from "./many.js";
-import { infoOf, readList, readWhole, type WireInfo, type WireList } from "./messages.js";
+import { atLeast, type Gate, type Limits, limitsOf, remaining } from "./limits.js";
+import { listingOf, pageRequest, scopeOf } from "./list.js";
+import { deleteMany, getMany, putMany } from "./many.js";
+import { infoOf, readWhole, type WireInfo } from "./messages.js";
 import { Mutation } from "./mutation.js";
 import type { Operation } from "./operation.js";
 import { warnOfUnknown } from "./option-names.js";
@@ -26,12 +28,15 @@ import { BULK_PUTS, COALESCED_PUTS, Writer } from "./put.js";
 import { run } from "./run.js";
 import { signing } from "./signed-url.js";
 import type {
-  CallOptions, ClusterOptions, ClusterStatus, CopyOptions, DeleteOptions, GetOptions, Listing, ListOptions, ListPage,
-  ManyResult, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody, PutItem, PutOptions, StoreOptions,
-  UnfinishedUpload, Upload, UrlOptions,
+  CallOptions, ClusterOptions, ClusterStatus, CopyOptions, CursorPage, DeleteOptions, DeletePrefixOptions, GetOptions, Listing,
+  ListOptions, ListPageOptions, ManyResult, MetadataOptions, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody,
+  PutItem, PutOptions, StoreOptions, UnfinishedUpload, UpdateOptions, Updater, Upload, UrlOptions,
 } from "./types.js";
+import { setMetadata, update } from "./update.js";
 import { UploadControl } from "./upload-control.js";
 import { UploadNotes } from "./upload-notes.js";
+import { Watches } from "./watch.js";
+import type { Watch, WatchOptions } from "./watch-types.js";
 import { text } from "./words.js";
 
 /** Nodes copy at least so fast. */
@@ -47,6 +52,7 @@ export class BaseStore {
   readonly #client: Client;
   readonly #writer: Writer;
   readonly #reader: Reader;
+  readonly #watches: Watches;
   readonly #timeoutMs: number | undefined;
   /** In a public method `this` may be a Proxy, as under Vue's `ref()`, and a Proxy has no private fields. */
   private readonly [UNPROXIED] = (): BaseStore => this;
@@ -61,6 +67,7 @@ export class BaseStore {
     this.buckets = bucketsOf(this.#client, (given) => this.#limits(given));
     this.#writer = new Writer(this.#client, this.bucket, COALESCED_PUTS);
     this.#reader = new Reader(this.#client, this.bucket, COALESCED_GETS);
+    this.#watches = new Watches(this.#client, options);
   }
 
   /**
@@ -168,6 +175,36 @@ export class BaseStore {
     }, options);
   }
 
+  /** Deletes many objects, each on its own. The results come in the order of the keys. */
+  async deleteMany(keys: readonly string[], options: CallOptions = {}): Promise<ManyResult<boolean>[]> {
+    warnOfUnknown("deleteMany", options);
+    const limits = this[UNPROXIED]().#limits(options);
+    return deleteMany(keys, (key) => this.delete(key, remaining(limits)), limits);
+  }
+
+  /** Deletes the objects whose keys begin with `prefix`, and counts them. Not atomic: after an error, call it again. */
+  async deletePrefix(prefix: string, options: DeletePrefixOptions = {}): Promise<number> {
+    warnOfUnknown("deletePrefix", options);
+    return deletePrefix(this, prefix, options);
+  }
+
+  /** Changes an object's content type, metadata or headers without uploading it again. It gets a new version. */
+  async setMetadata(key: string, options: MetadataOptions): Promise<ObjectInfo> {
+    warnOfUnknown("setMetadata", options);
+    const store = this[UNPROXIED]();
+    const limits = store.#limits(options);
+    return setMetadata(store.#client, this.bucket, key, () => store.#head(key, remaining(limits)), options, limits);
+  }
+
+  /**
+   * Replaces an object's body with the result of `updater`, which runs again if another writer came first. Keeps the content
+   * type, metadata and headers. Null if there is no object and `updater` wrote none.
+   */
+  async update(key: string, updater: Updater, options: UpdateOptions = {}): Promise<ObjectInfo | null> {
+    warnOfUnknown("update", options);
+    return update(this, key, updater, options, this[UNPROXIED]().#limits(options));
+  }
+
   /** Writes what the key `from` holds to the key `to`, with its metadata and headers. The bytes stay on the nodes. */
   async copy(from: string, to: string, options: CopyOptions = {}): Promise<ObjectInfo> {
     warnOfUnknown("copy", options);
@@ -207,15 +244,19 @@ export class BaseStore {
   /** Lists the objects whose keys begin with `prefix`. */
   list(prefix = "", options: ListOptions = {}): Listing {
     warnOfUnknown("list", options);
-    const pages = (): AsyncGenerator<ListPage, void, undefined> => this[UNPROXIED]().#pages(prefix, options);
-    return {
-      pages,
-      async *[Symbol.asyncIterator]() {
-        for await (const page of pages()) {
-          yield* page.objects;
-        }
-      },
-    };
+    return listingOf((cursor) => this[UNPROXIED]().#page(prefix, cursor, options));
+  }
+
+  /** One page of a listing. Pass its `cursor` to get the next. */
+  async listPage(prefix = "", options: ListPageOptions = {}): Promise<CursorPage> {
+    warnOfUnknown("listPage", options);
+    return this[UNPROXIED]().#page(prefix, options.cursor ?? "", options);
+  }
+
+  /** A live listing of the keys that begin with `prefix`. Nothing is sent until it is iterated or subscribed to. */
+  watch(prefix = "", options: WatchOptions = {}): Watch {
+    warnOfUnknown("watch", options);
+    return this[UNPROXIED]().#watches.watch(scopeOf(this.bucket, prefix, options), options.signal ?? undefined);
   }
 
   /** Settles a mutation that ended as `outcome-unknown`: `operation` is the error's. */
@@ -302,20 +343,8 @@ export class BaseStore {
     return store.#run(signing(store.#client.handle.endpoints, this.bucket, key, options), options);
   }
 
-  async *#pages(prefix: string, options: ListOptions): AsyncGenerator<ListPage, void, undefined> {
-    const { handle } = this.#client;
-    const [start, delimiter] = [text(prefix, "the prefix"), text(options.delimiter ?? "", "the delimiter")];
-    let token = "";
-    do {
-      const page: WireList = await this.#run({
-        path: "holdfast.v1.Objects/List",
-        key: "",
-        encode: (core) => core.listRequest(this.bucket, start, delimiter, token, options.pageSize ?? 0),
-        read: (message) => readList(handle, message),
-      }, options);
-      token = page.token;
-      yield { objects: page.objects.map(infoOf), prefixes: page.prefixes };
-    } while (token !== "");
+  #page(prefix: string, cursor: string, options: ListOptions): Promise<CursorPage> {
+    return this.#run(pageRequest(this.#client.handle, scopeOf(this.bucket, prefix, options), cursor, options.pageSize), options);
   }
 
   #run<T>(operation: Omit<Operation<T>, "bucket">, options: CallOptions): Promise<T> {

@@ -138,6 +138,30 @@ export interface PutOptions extends CallOptions, ConditionOptions, StoredHeaderO
 /** Options of a delete. */
 export interface DeleteOptions extends CallOptions, ConditionOptions {}
 
+/** Options of `deletePrefix`. The timeout applies to each page of keys. */
+export interface DeletePrefixOptions extends CallOptions {
+  /** Allows the empty prefix, which deletes every object in the bucket. */
+  readonly all?: boolean;
+  /** Called after each page of keys, with the count so far. */
+  readonly onProgress?: (progress: { readonly deleted: number }) => void;
+}
+
+/** Changes to an object's attributes. Omitted ones stay, and the empty string removes a header. */
+export interface ObjectAttributes extends StoredHeaderOptions {
+  readonly contentType?: string;
+  /** Replaces all names and values. */
+  readonly metadata?: Readonly<Record<string, string>>;
+}
+
+/** Options of `setMetadata`. */
+export interface MetadataOptions extends CallOptions, ObjectAttributes, Pick<ConditionOptions, "ifMatch"> {}
+
+/** Options of `update`. */
+export interface UpdateOptions extends CallOptions, ObjectAttributes {}
+
+/** Computes a new body from the current object, which is null if there is none. Undefined writes nothing. */
+export type Updater = (current: ObjectResponse | null) => PutBody | undefined | Promise<PutBody | undefined>;
+
 /** Options of a copy; the condition is about the new key. */
 export interface CopyOptions extends CallOptions, ConditionOptions {
   /** The version or ETag that the old key must have. Null means absent, so it never holds. */
@@ -180,6 +204,18 @@ export interface ListPage {
   readonly objects: readonly ObjectInfo[];
   /** With a delimiter: what the rolled-up keys begin with. */
   readonly prefixes: readonly string[];
+}
+
+/** Options of `listPage`. */
+export interface ListPageOptions extends ListOptions {
+  /** From the previous page of the same prefix and delimiter. Without one, the first page. */
+  readonly cursor?: string | null | undefined;
+}
+
+/** A page, and where the next begins. */
+export interface CursorPage extends ListPage {
+  /** Null on the last page. */
+  readonly cursor: string | null;
 }
 
 /** A listing: its objects one by one, or page by page. Keys come in the order of their UTF-8 bytes. */

@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { errorOf, type Fault } from "./errors.js";
+import { limitsOf } from "./limits.js";
+import { speedUp, TestBed } from "./test-bed.js";
+import { update } from "./update.js";
+
+const CASES: readonly [string, Fault, number][] = [
+  ["an unknown outcome is never applied again", { code: "outcome-unknown", message: "" }, 1],
+  ["a failed condition without another writer is final", { code: "condition-failed", message: "", currentVersion: null }, 1],
+  ["endless contention ends", { code: "condition-failed", message: "", currentVersion: "other" }, 64],
+];
+for (const [name, fault, expected] of CASES) {
+  test(name, async (context) => {
+    speedUp(context, 1_000);
+    const updater = context.mock.fn(() => "new");
+    const store = {
+      get: () => Promise.reject(errorOf({ code: "not-found", message: "" })),
+      head: async () => null,
+      put(key: string): never {
+        throw errorOf(fault, { key });
+      },
+    };
+    await assert.rejects(update(store, "k", updater, {}, limitsOf(undefined)), { code: fault.code });
+    assert.equal(updater.mock.callCount(), expected);
+  });
+}
+
+test("an updater that declines, throws or is aborted writes nothing", async (context) => {
+  const bed = await TestBed.start(context, 1);
+  const [store, controller, reason] = [await bed.warmStore(), new AbortController(), new Error("mine")];
+  assert.equal((await store.update("k", () => undefined))?.size, 3);
+  assert.equal(await store.update("none", () => undefined), null);
+  await assert.rejects(store.update("k", () => Promise.reject(reason)), reason);
+  await assert.rejects(store.update("k", () => new Promise(() => controller.abort(reason)), { signal: controller.signal }), reason);
+  assert.deepEqual([...new Set(bed.requests.map(({ method }) => method))], ["Get"]);
+});

@@ -1,0 +1,146 @@
+/** Keeps one request open for a changing set of views: reconnects, refreshes the token, and decides which errors are final. */
+
+import { unless } from "./abort.js";
+import type { Client } from "./client.js";
+import { errorOf, StoreError } from "./errors.js";
+import { UNREACHABLE_HINT } from "./failure.js";
+import { backoffMs, limitsOf, now, sleep } from "./limits.js";
+import { Refusal } from "./refusal.js";
+import type { Credential } from "./tokens.js";
+import { isOffline } from "./transport.js";
+import { REOPEN, WatchCall } from "./watch-call.js";
+import { WatchNodes } from "./watch-nodes.js";
+import type { WatchView } from "./watch-view.js";
+
+/** The first and the longest pause. A stream that has outlasted the longest resets the backoff. */
+const [BACKOFF_MS_MIN, BACKOFF_MS_MAX] = [250, 10_000];
+/** An error that is not retryable is final after this many: the next try may have a fresh token, or an upgraded node. */
+const REFUSALS_MAX = 3;
+
+/** Holds no timer, listener or request once all its views have failed or lost their listeners. */
+export class WatchStream {
+  /** By scope. Call {@link onListenersChanged} after adding one. */
+  readonly views = new Map<string, WatchView>();
+  readonly #client: Client;
+  readonly #nodes: WatchNodes;
+  readonly #onEmpty: () => void;
+  /** Ends the current attempt or pause. Undefined while the stream is not running. */
+  #controller: AbortController | undefined;
+  #call: WatchCall | undefined;
+  #failures = 0;
+  #refusals = 0;
+  /** The next attempt must refresh this credential. */
+  #refused: Credential | undefined;
+
+  constructor(client: Client, onEmpty: () => void) {
+    this.#client = client;
+    this.#nodes = new WatchNodes(client);
+    this.#onEmpty = onEmpty;
+  }
+
+  /** Deferred, so that one React commit causes at most one request, and resubscribing under StrictMode causes none. */
+  onListenersChanged(): void {
+    queueMicrotask(() => {
+      for (const [name, view] of this.views) {
+        if (view.listeners.size === 0) {
+          this.views.delete(name);
+          this.#call?.drop(view);
+        }
+      }
+      if (this.views.size === 0) {
+        this.#onEmpty();
+      }
+      const active = this.#active();
+      if (active.length === 0 || active.some((view) => this.#call?.views.includes(view) === false)) {
+        this.#controller?.abort(REOPEN);
+      } else if (this.#controller === undefined) {
+        void this.#run();
+      }
+    });
+  }
+
+  #active(): WatchView[] {
+    return [...this.views.values()].filter((view) => view.failure === undefined);
+  }
+
+  async #run(): Promise<void> {
+    const onOnline = (): void => {
+      this.#failures = 0;
+      this.#controller?.abort(REOPEN);
+    };
+    globalThis.addEventListener?.("online", onOnline);
+    while (this.#active().length > 0) {
+      this.#controller = new AbortController();
+      const pauseMs = await this.#attempt(this.#controller);
+      if (pauseMs > 0 && this.#active().length > 0) {
+        this.#controller = new AbortController();
+        await sleep(pauseMs, this.#controller.signal).catch(() => undefined);
+      }
+    }
+    this.#controller = undefined;
+    globalThis.removeEventListener?.("online", onOnline);
+  }
+
+  /** Runs one request to its end, and returns the pause before the next. */
+  async #attempt(controller: AbortController): Promise<number> {
+    const [{ signal }, { tokens }, began] = [controller, this.#client, now()];
+    const call = new WatchCall(this.#client, controller);
+    let url = "";
+    let credential: Credential | undefined;
+    try {
+      await this.#client.load(limitsOf(undefined, signal));
+      // Reports invalid endpoints.
+      this.#client.handle.use(() => undefined);
+      url = await this.#nodes.choose(signal);
+      const refused = this.#refused;
+      this.#refused = undefined;
+      credential = tokens && await unless(signal, refused === undefined ? tokens.current() : tokens.refresh(refused));
+      this.#call = call;
+      return await call.run(url, credential?.token, this.#active());
+    } catch (cause) {
+      if (call.isOpen) {
+        this.#refusals = 0;
+        this.#failures = now() - began > BACKOFF_MS_MAX ? 0 : this.#failures;
+      }
+      return cause === REOPEN ? 0 : this.#onError(storeErrorOf(cause, url), call.isOpen, credential);
+    } finally {
+      this.#call = undefined;
+      controller.abort();
+    }
+  }
+
+  #onError(error: StoreError, wasOpen: boolean, credential: Credential | undefined): number {
+    // Offline, a token function cannot reach its provider either.
+    const isRefusal = !error.retryable && !wasOpen && !this.#client.handle.endpoints.some(isOffline);
+    this.#refusals += isRefusal ? 1 : 0;
+    if (error.code !== "unauthenticated") {
+      this.#nodes.onFailed();
+    } else if (credential !== undefined && this.#refusals < 2) {
+      // An expiry is routine. The application may have renewed the token by now, so only a refusal forces a refresh.
+      this.#refused = wasOpen ? undefined : credential;
+      return backoffMs(0, BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+    }
+    const isFinal = this.#refusals >= REFUSALS_MAX;
+    for (const view of this.#active()) {
+      if (isFinal) {
+        view.onFailed(error);
+      } else {
+        view.onInterrupted(error);
+      }
+    }
+    if (isFinal) {
+      this.#refusals = 0;
+      this.#failures = 0;
+    }
+    return backoffMs(this.#failures++, BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+  }
+}
+
+function storeErrorOf(cause: unknown, url: string): StoreError {
+  if (cause instanceof Refusal) {
+    return cause.toError(url, 1);
+  }
+  return cause instanceof StoreError
+    ? cause
+    : errorOf({ code: "network", message: "the watch has no connection to a node" }, { cause, hint: UNREACHABLE_HINT });
+}
