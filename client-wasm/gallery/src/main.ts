@@ -3,11 +3,12 @@
 import { ConditionFailedError, type ObjectInfo, UnauthenticatedError } from "holdfast";
 
 import { currentUser, signIn, signOut } from "./auth.js";
-import { deletePhoto, listPhotos, photoUrl, uploadPhoto } from "./storage.js";
+import { deletePhoto, photoUrl, uploadPhoto, watchPhotos } from "./storage.js";
 
 const pick = find<HTMLInputElement>("#pick");
 const link = find<HTMLInputElement>("#link");
 let user: string | undefined;
+let isEmpty = false;
 
 find("#sign-in").onclick = () => attempt(signIn);
 find("#sign-out").onclick = () => attempt(() => signOut().then(() => location.reload()));
@@ -27,19 +28,40 @@ attempt(async () => {
   user = await currentUser();
   if (user !== undefined) {
     find("#user").textContent = user;
-    find("#photos").append(...(await listPhotos(user)).map(cardOf));
+    void showPhotos(user).catch(showError).then(showSections);
   }
 });
+
+/** Keeps the cards up to date, newest first. It ends only with an error. */
+async function showPhotos(owner: string): Promise<void> {
+  const cards = new Map<string, HTMLElement>();
+  for await (const { objects, changes } of watchPhotos(owner)) {
+    for (const { key } of changes) {
+      cards.get(key)?.remove();
+      cards.delete(key);
+    }
+    const written = changes.flatMap((change) => (change.type === "put" ? [change.info] : []));
+    for (const photo of written.sort((a, b) => a.modified.getTime() - b.modified.getTime())) {
+      const card = cardOf(photo);
+      cards.set(photo.key, card);
+      find("#photos").prepend(card);
+    }
+    isEmpty = objects.length === 0;
+    showSections();
+  }
+}
 
 /** Runs a user's action, then shows its error and the sections that apply now. */
 function attempt(action: () => Promise<void>): void {
   find("#problem").textContent = "";
-  void action().catch(showError).then(() => {
-    find("#welcome").hidden = user !== undefined;
-    find("#account").hidden = user === undefined;
-    find("#photos").hidden = user === undefined;
-    find("#empty").hidden = user === undefined || find("#photos").hasChildNodes();
-  });
+  void action().catch(showError).then(showSections);
+}
+
+function showSections(): void {
+  find("#welcome").hidden = user !== undefined;
+  find("#account").hidden = user === undefined;
+  find("#photos").hidden = user === undefined;
+  find("#empty").hidden = user === undefined || !isEmpty;
 }
 
 function showError(error: unknown): void {
@@ -66,10 +88,9 @@ async function upload(file: File): Promise<void> {
   const [row, bar] = [document.createElement("label"), document.createElement("progress")];
   row.append(file.name, bar);
   find("#uploads").append(row);
-  const photo = await uploadPhoto(user, file, (fraction) => {
+  await uploadPhoto(user, file, (fraction) => {
     bar.value = fraction;
   }).finally(() => row.remove());
-  find("#photos").prepend(cardOf(photo));
 }
 
 function cardOf({ key }: ObjectInfo): HTMLElement {
@@ -84,7 +105,6 @@ function cardOf({ key }: ObjectInfo): HTMLElement {
   find(".delete", card).onclick = () => attempt(async () => {
     if (confirm(`Delete ${nameOf(key)}?`)) {
       await deletePhoto(key);
-      card.remove();
     }
   });
   return card;

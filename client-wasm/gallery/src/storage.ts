@@ -1,6 +1,6 @@
 /** All of the gallery's storage code. The nodes enforce `rules.toml`. */
 
-import { type ObjectInfo, Store } from "holdfast";
+import { type ObjectInfo, Store, type Watch } from "holdfast";
 
 import { accessToken } from "./auth.js";
 
@@ -10,13 +10,9 @@ const store = new Store({ bucket: "gallery", endpoints: import.meta.env.VITE_HOL
 /** Rules escape `%` and `/` when they expand `{sub}`. */
 const folderOf = (user: string): string => `users/${user.replace(/[%/]/g, encodeURIComponent)}/`;
 
-/** Newest first. */
-export async function listPhotos(user: string): Promise<ObjectInfo[]> {
-  const photos = [];
-  for await (const photo of store.list(folderOf(user))) {
-    photos.push(photo);
-  }
-  return photos.sort((a, b) => b.modified.getTime() - a.modified.getTime());
+/** The user's photos, and then every change from any device. */
+export function watchPhotos(user: string): Watch {
+  return store.watch(folderOf(user));
 }
 
 /** Never replaces a photo of the same name. */

@@ -22,6 +22,7 @@ export async function signIn(page: Page, account: string): Promise<void> {
   await page.getByRole("button", { name: "Sign in" }).click();
   await page.getByRole("button", { name: `Continue as ${account}` }).click();
   await page.locator("#user", { hasText: account }).waitFor();
+  await page.locator("#photos li, #empty:visible").first().waitFor();
   await page.evaluate('import("/test/in-page.ts").then(() => undefined)');
 }
 

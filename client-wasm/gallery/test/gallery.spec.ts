@@ -55,6 +55,19 @@ describe("gallery", { timeout: 240_000 }, () => {
     await screenshot(alice, "gallery");
   });
 
+  test("a photo appears and disappears on another device without a reload", async () => {
+    const phone = await open();
+    await signIn(phone, "alice");
+    await addPhoto(phone, "live.png", 60);
+    const card = alice.locator("#photos li").first().filter({ hasText: "live.png" });
+    await card.locator("img[src]").evaluate((image: HTMLImageElement) => image.decode());
+    assert.deepEqual(await photoNames(bob), ["hills.png"]);
+    alice.once("dialog", (dialog) => void dialog.accept());
+    await card.getByRole("button", { name: "Delete" }).click();
+    await phone.locator("li", { hasText: "live.png" }).waitFor({ state: "detached" });
+    await phone.close();
+  });
+
   test("a shared link opens without sign-in, and an altered one does not", async () => {
     await alice.locator("li", { hasText: "large.png" }).getByRole("button", { name: "Share" }).click();
     const link = await alice.locator("dialog[open] input").inputValue();
@@ -197,10 +210,9 @@ describe("gallery", { timeout: 240_000 }, () => {
     assert.deepEqual(await photoNames(bob), ["dunes #1 ü.png", "hills.png"]);
   });
 
-  test("the node's own page explains that the cluster is secured", async () => {
+  test("the node's console asks for a token", async () => {
     await visitor.goto(stack.node.url);
-    await visitor.getByRole("heading", { name: "This cluster is secured" }).waitFor();
-    await Promise.all(["#status", "#listing"].map((id) => visitor.locator(id).waitFor({ state: "hidden" })));
+    await visitor.getByRole("heading", { name: "Sign in to Holdfast" }).waitFor();
     await screenshot(visitor, "secured");
   });
 
