@@ -24,7 +24,7 @@ if (process.argv.includes("--tests")) {
   // Importing holdfast/core.wasm gives a URL or a module, depending on the bundler; preload() takes both.
   writeFileSync(here("dist/core_bg.wasm.d.ts"), 'declare const source: import("./core-source.js").PreloadSource;\nexport default source;\n');
   const minify = { minify: true, legalComments: "none" };
-  await build({ ...common, ...minify, entryPoints: ["src/index.ts", "src/hash-worker.ts"], outdir: "dist" });
+  await build({ ...common, ...minify, entryPoints: ["src/index.ts", "src/admin.ts", "src/hash-worker.ts"], outdir: "dist" });
   await build({ ...common, ...minify, entryPoints: ["src/inline.ts"], outdir: "dist", splitting: true });
   await build({ ...common, ...minify, entryPoints: ["src/workerd.ts"], outdir: "dist", external: ["./core_bg.wasm"] });
   execFileSync(process.execPath, [here("node_modules/typescript/bin/tsc"), "-p", here("tsconfig.types.json")], { stdio: "inherit" });

@@ -1,27 +1,44 @@
-// Builds dist/: static files that a node serves at /. The package must have been built: `cargo xtask page` does both.
-import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, rmSync } from "node:fs";
+// Builds dist/, which a node embeds and serves at /. The package must have been built: `cargo xtask page` does both.
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 
-import { build } from "../js/node_modules/esbuild/lib/main.js";
+import { build } from "esbuild";
 
-const here = (path) => new URL(path, import.meta.url).pathname;
-execFileSync(process.execPath, [here("../js/node_modules/typescript/bin/tsc"), "-p", here("tsconfig.json")], { stdio: "inherit" });
+/** @param {string} path */
+const here = (path) => fileURLToPath(new URL(path, import.meta.url));
+/** Not a valid bucket name, so it cannot collide with S3's paths. */
+const ASSETS = "dist/_console";
+
 rmSync(here("dist"), { recursive: true, force: true });
-mkdirSync(here("dist"));
-await build({
+const { metafile } = await build({
   absWorkingDir: here("."),
-  entryPoints: ["src/page.ts"],
-  outdir: "dist",
+  entryPoints: [
+    { in: "src/main.tsx", out: "console" },
+    { in: "src/console.css", out: "console" },
+  ],
+  outdir: ASSETS,
   bundle: true,
   minify: true,
+  metafile: true,
   format: "esm",
   target: "es2022",
-  alias: { holdfast: here("../js/dist/index.js") },
+  alias: { holdfast: here("../js/dist/index.js"), "holdfast/admin": here("../js/dist/admin.js") },
+  legalComments: "none",
+  banner: { js: "/*! Third-party licenses: licenses.txt */" },
   logLevel: "warning",
 });
-for (const name of ["index.html", "page.css", "icon.svg"]) {
-  cpSync(here(name), here(`dist/${name}`));
-}
+cpSync(here("index.html"), here("dist/index.html"));
+cpSync(here("icon.svg"), here(`${ASSETS}/icon.svg`));
 // Beside the script, where the package looks for them.
-cpSync(here("../js/dist/hash-worker.js"), here("dist/hash-worker.js"));
-cpSync(here("../js/dist/core_bg.wasm"), here("dist/core_bg.wasm"));
+for (const name of ["hash-worker.js", "core_bg.wasm"]) cpSync(here(`../js/dist/${name}`), here(`${ASSETS}/${name}`));
+
+const bundled = Object.keys(metafile.inputs).flatMap(
+  (path) => /^node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? [],
+);
+const licenses = [...new Set(bundled)]
+  .sort()
+  .map((name) => `${name}\n\n${readFileSync(here(`node_modules/${name}/LICENSE`), "utf8")}`);
+writeFileSync(
+  here(`${ASSETS}/licenses.txt`),
+  [readFileSync(here("../js/NOTICE"), "utf8"), ...licenses].join("\n---\n\n"),
+);

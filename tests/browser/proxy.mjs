@@ -21,7 +21,7 @@ const USAGE = `usage: node proxy.mjs --node <binary> [options] [scenario...]
   --full                  also run the long scenarios, and all at full size
   --package <folder>      the npm package's dist folder (default: the working tree's)
   --chromium <binary>     default: chromium on the PATH
-  --artifacts <folder>    save nginx's access logs and a screenshot of the demo page
+  --artifacts <folder>    save nginx's access logs and a screenshot of the console
   --timeout <seconds>     give up on a scenario after this long (default: 420)`;
 
 /** Scenarios on a shaped link mostly wait, so several run at once, beside one of the others. */

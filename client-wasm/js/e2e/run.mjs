@@ -1,10 +1,10 @@
-// The package in a real Chromium and a real Firefox, and the demo page in Chromium, against real nodes. Prints one JSON object; exit
+// The package in a real Chromium and a real Firefox, against real nodes. Prints one JSON object; exit
 // code 1 if a check failed.
 //
-//   node e2e/run.mjs --base http://127.0.0.1:7070[,http://…] [--page http://127.0.0.1:7070/] [--shots folder]
+//   node e2e/run.mjs --base http://127.0.0.1:7070[,http://…]
 //
 // The package is loaded from dist/ by a plain <script type=module>, from an origin of its own, so that CORS is in play.
-import { mkdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { parseArgs } from "node:util";
 
@@ -13,20 +13,16 @@ import puppeteer from "puppeteer-core";
 
 import { checks } from "./checks.mjs";
 import { checkClosedTab } from "./closed-tab.mjs";
-import { checkPage } from "./demo-page.mjs";
-import { checkPageUnderPath } from "./page-under-path.mjs";
 
 const { values } = parseArgs({
   options: {
     base: { type: "string" },
-    page: { type: "string" },
-    shots: { type: "string" },
     chromium: { type: "string", default: "/usr/bin/chromium" },
     firefox: { type: "string", default: "/usr/bin/firefox-esr" },
   },
 });
 if (values.base === undefined) {
-  console.error("usage: node e2e/run.mjs --base URL[,URL] [--page URL] [--shots folder] [--chromium path] [--firefox path]");
+  console.error("usage: node e2e/run.mjs --base URL[,URL] [--chromium path] [--firefox path]");
   process.exit(2);
 }
 
@@ -72,13 +68,6 @@ const browser = await chromium.launch({
 try {
   // Its tabs share their storage.
   await checkPackage("Chromium", await browser.newContext());
-  if (values.page !== undefined) {
-    if (values.shots !== undefined) {
-      mkdirSync(values.shots, { recursive: true });
-    }
-    report.checks.push(await attempt("demo page", () => checkPage(browser, values.page, values.shots)));
-    report.checks.push(await attempt("demo page under /storage/", () => checkPageUnderPath(browser, values.page)));
-  }
 } finally {
   await browser.close();
 }

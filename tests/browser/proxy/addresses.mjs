@@ -41,7 +41,7 @@ export const scenarios = {
   async prefix(test) {
     const deployment = await deploy(test, { proxy: proxyPass("", "/storage"), prefix: "/storage" });
     await usePublicAddress(deployment, [...FILES, LARGE]);
-    await useDemoPage(test, deployment);
+    await useConsole(test, deployment);
     assert.equal(await deployment.nginx.count(/^\d+ \w+ (?!\/storage\/|\/app\/)/), 0, "a request left the prefix");
   },
 };
@@ -68,10 +68,12 @@ async function usePublicAddress({ url, openApp, assertStored }, files, options) 
   assertSameBytes(await call(page, "get", files), puts);
 }
 
-async function useDemoPage({ artifacts }, { url, visit }) {
-  const page = await visit(`${url}/`);
-  await page.waitForFunction(() => document.querySelectorAll("#nodes > li").length === 3);
-  await page.setInputFiles("#pick", { name: "picture.png", mimeType: "image/png", buffer: await page.screenshot() });
-  await page.waitForFunction(() => document.querySelector("#files img")?.naturalWidth > 0);
+async function useConsole({ artifacts }, { url, visit }) {
+  const page = await visit(`${url}/#/cluster`);
+  await page.getByText("3 of 3", { exact: true }).waitFor();
+  await page.goto(`${url}/#/files/pictures`);
+  await page.getByLabel("Files to upload").setInputFiles({ name: "picture.png", mimeType: "image/png", buffer: await page.screenshot() });
+  await page.getByRole("gridcell", { name: "picture.png", exact: true }).click();
+  await page.getByAltText("picture.png").evaluate((image) => image.decode());
   if (artifacts) await page.screenshot({ path: join(artifacts, "prefix.png"), fullPage: true });
 }

@@ -1,0 +1,118 @@
+/** Failover and decoding, with a fake `fetch`. The console's tests run every call against real nodes. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { Admin, type AdminOptions, histogramQuantile, parseMetrics, usage } from "./admin.js";
+import { CONTENT_TYPE, frame } from "./grpc-web.js";
+import { encode, type Field } from "./protobuf.js";
+
+const [A, B] = ["https://a.test", "https://b.test"];
+
+function reply(...fields: Field[]): Response {
+  const trailer = "grpc-status:0";
+  const body = new Blob([frame([encode(fields)], () => 0).body, Uint8Array.of(0x80, 0, 0, 0, trailer.length), trailer]);
+  return new Response(body, { headers: { "content-type": CONTENT_TYPE } });
+}
+
+function refusal(code: string): Response {
+  const details = Buffer.from(encode([[3, encode([[2, encode([[1, code]])]])]])).toString("base64");
+  return new Response(null, {
+    headers: { "content-type": CONTENT_TYPE, "grpc-status": "2", "grpc-status-details-bin": details },
+  });
+}
+
+/** `undefined` is a lost answer. */
+function scripted(answers: (Response | undefined)[], options: AdminOptions = {}) {
+  const requests: Request[] = [];
+  const fetch: AdminOptions["fetch"] = async (url, init) => {
+    requests.push(new Request(url, init));
+    return answers.shift() ?? Promise.reject(new TypeError("fetch failed"));
+  };
+  return { requests, admin: new Admin({ endpoints: [A, B], fetch, ...options }) };
+}
+
+test("a change fails over with the same request id", async () => {
+  const { admin, requests } = scripted([undefined, reply([1, "id"], [2, "token"])]);
+  assert.deepEqual(await admin.createKey({ name: "backup" }), { id: "id", token: "token" });
+  assert.deepEqual(
+    requests.map(({ url }) => new URL(url).origin),
+    [A, B],
+  );
+  assert.deepEqual(await requests[0]?.arrayBuffer(), await requests[1]?.arrayBuffer());
+});
+
+test("a refusal is final, but leaves a change with a lost answer in doubt", async () => {
+  await assert.rejects(scripted([refusal("forbidden"), reply()]).admin.revokeKey("id"), { code: "forbidden" });
+  await assert.rejects(scripted([undefined, refusal("forbidden")]).admin.revokeKey("id"), { code: "outcome-unknown" });
+  await assert.rejects(scripted([]).admin.listKeys(), { code: "network" });
+});
+
+test("a refused token is refreshed once", async () => {
+  const { admin, requests } = scripted([refusal("unauthenticated"), refusal("unauthenticated")], {
+    token: ({ refresh }) => (refresh ? "new" : "old"),
+  });
+  await assert.rejects(admin.listKeys(), { code: "unauthenticated" });
+  assert.deepEqual(
+    requests.map(({ headers }) => headers.get("authorization")),
+    ["Bearer old", "Bearer new"],
+  );
+});
+
+test("advertised addresses are used, unless they lack TLS or endpointsOnly is set", async () => {
+  const nodes = [B, "http://c.test"].map(
+    (url): Field => [
+      7,
+      encode([
+        [2, url],
+        [4, 1],
+      ]),
+    ],
+  );
+  for (const endpointsOnly of [false, true]) {
+    const { admin, requests } = scripted([reply(...nodes)], { endpoints: A, endpointsOnly });
+    await admin.status();
+    await assert.rejects(admin.listKeys());
+    await assert.rejects(admin.metrics("http://c.test"), { code: "invalid" });
+    assert.deepEqual(
+      requests.map(({ url }) => new URL(url).origin),
+      endpointsOnly ? [A, A] : [A, A, B],
+    );
+  }
+});
+
+test("a misspelt scope creates no key", async () => {
+  const key = { name: "backup", buckets: "photos" };
+  await assert.rejects(scripted([reply()]).admin.createKey(key), { code: "invalid" });
+});
+
+test("a scrub at 0 percent differs from none", async () => {
+  const reports: Field[][] = [[], [[6, 0]], [[6, 1]]];
+  const { admin } = scripted([reply(...reports.map((report): Field => [7, encode([[14, encode(report)]])]))]);
+  assert.deepEqual(
+    (await admin.status()).nodes.map((node) => node.report?.scrubPercent),
+    [undefined, 0, 1],
+  );
+});
+
+test("metrics are parsed, and quantiles interpolated", () => {
+  assert.deepEqual(parseMetrics('# HELP a b\na{x="\\"} \\n"} 1e3\n'), [
+    { name: "a", labels: { x: '"} \n' }, value: 1_000 },
+  ]);
+  const buckets = parseMetrics('h{le="1"} 2\nh{le="3"} 8\nh{le="+Inf"} 10');
+  assert.deepEqual(
+    [0.1, 0.5, 0.99].map((quantile) => histogramQuantile(quantile, buckets)),
+    [0.5, 2, 3],
+  );
+  assert.equal(histogramQuantile(0.5, parseMetrics('h{le="+Inf"} 0')), undefined);
+});
+
+test("usage charges at least 1 KiB, and once per group", async () => {
+  async function* list() {
+    yield { key: "a", size: 1 };
+    yield { key: "b", size: 2_000 };
+  }
+  const { groups, ...total } = await usage({ list }, "", { groupsOf: (key) => [key, key] });
+  assert.deepEqual(total, { objects: 2, bytes: 2_001, chargedBytes: 3_024 });
+  assert.deepEqual(groups.get("a"), { objects: 1, bytes: 1, chargedBytes: 1_024 });
+});

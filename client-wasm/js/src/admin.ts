@@ -1,0 +1,7 @@
+/** The entry `holdfast/admin`: access keys and cluster operations. It loads neither the main entry nor the wasm core. */
+
+export { Admin } from "./admin/admin.js";
+export { AdminError } from "./admin/error.js";
+export { histogramQuantile, parseMetrics, type Sample } from "./admin/metrics.js";
+export type * from "./admin/types.js";
+export { type Usage, type UsageOptions, type UsageReport, usage } from "./admin/usage.js";

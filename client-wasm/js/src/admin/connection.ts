@@ -1,0 +1,141 @@
+/** Sends a call to one node after another until one answers. Admin calls are rare, so there is no hedging or queue. */
+
+import { endpointsOf, isDowngrade } from "../endpoints.js";
+import type { ErrorCode } from "../errors.js";
+import { CONTENT_TYPE, frame, parseReply } from "../grpc-web.js";
+import { Message } from "../protobuf.js";
+import { grpcRefusal, httpRefusal } from "../refusal.js";
+import { AdminError } from "./error.js";
+import { nested } from "./replies.js";
+import type { AdminCallOptions, AdminOptions } from "./types.js";
+
+/** A change takes a second, and a plan waits for nodes that are down. */
+const TIMEOUT_MS = 15_000;
+const PERMISSION_DENIED = 7;
+const IN_DOUBT: readonly ErrorCode[] = ["network", "timeout", "outcome-unknown"];
+const TRY_NEXT: readonly ErrorCode[] = [...IN_DOUBT, "unavailable", "overloaded"];
+
+export class Connection {
+  readonly #options: AdminOptions;
+  readonly #endpoints: readonly [string, ...string[]];
+  #advertised: readonly string[] = [];
+  #preferred: string;
+
+  constructor(options: AdminOptions) {
+    const [first, ...others] = endpointsOf(options.endpoints);
+    if (first === undefined) throw new AdminError("invalid", "endpoints must name at least one node");
+    this.#options = options;
+    this.#endpoints = [first, ...others];
+    this.#preferred = first;
+  }
+
+  /** Replaces the addresses to fail over to. */
+  onAdvertised(urls: readonly string[]): void {
+    if (!this.#options.endpointsOnly)
+      this.#advertised = urls.filter((url) => url !== "" && !isDowngrade(this.#endpoints, url));
+  }
+
+  /** A change must be safe to repeat: by its request id, by its layout version, or by nature. */
+  async call(
+    kind: "read" | "change",
+    method: string,
+    request: Uint8Array,
+    options: AdminCallOptions = {},
+  ): Promise<Message> {
+    const failures: AdminError[] = [];
+    for (const url of new Set([this.#preferred, ...this.#endpoints, ...this.#advertised])) {
+      try {
+        const reply = await this.#authorized(options, (init) =>
+          this.#rpc(`${url}/holdfast.v1.${method}`, request, init),
+        );
+        this.#preferred = url;
+        return reply;
+      } catch (error) {
+        if (!(error instanceof AdminError)) throw error;
+        failures.unshift(error);
+        if (!TRY_NEXT.includes(error.code)) break;
+      }
+    }
+    const failure = failures.find(({ code }) => !IN_DOUBT.includes(code)) ?? failures.at(-1);
+    if (kind === "change" && failures.some(({ code }) => IN_DOUBT.includes(code))) {
+      throw new AdminError(
+        "outcome-unknown",
+        `the change may or may not have taken effect (${failure?.message})`,
+        failure,
+      );
+    }
+    throw failure;
+  }
+
+  /** The text of one node's `/metrics`. */
+  async metrics(url = this.#endpoints[0], options: AdminCallOptions = {}): Promise<string> {
+    if (![...this.#endpoints, ...this.#advertised].includes(url)) {
+      throw new AdminError("invalid", `${url} is neither an endpoint nor a usable address from status()`);
+    }
+    return this.#authorized(options, async (init) => {
+      const response = await (this.#options.fetch ?? fetch)(`${url}/metrics`, init);
+      const text = await response.text();
+      if (response.ok) return text;
+      const code = response.status === 401 ? "unauthenticated" : response.status === 403 ? "forbidden" : "unavailable";
+      throw new AdminError(code, `${url}/metrics answered with HTTP status ${response.status}`);
+    });
+  }
+
+  async #rpc(url: string, request: Uint8Array, init: RequestInit): Promise<Message> {
+    const headers = new Headers(init.headers);
+    headers.set("content-type", CONTENT_TYPE);
+    headers.set("x-grpc-web", "1");
+    const response = await (this.#options.fetch ?? fetch)(url, {
+      ...init,
+      method: "POST",
+      headers,
+      body: frame([request], () => 0).body,
+    });
+    const body = new Uint8Array(await response.arrayBuffer());
+    const refusal = httpRefusal(url, response.status);
+    if (refusal !== undefined) throw new AdminError(refusal.code, refusal.message);
+    const reply = parseReply({ status: response.status, header: (name) => response.headers.get(name), body });
+    if (reply.status === 0 && reply.body !== undefined) return new Message(reply.body);
+    // google.rpc.Status.details, then google.protobuf.Any.value, which is an ErrorDetail.
+    const detail = nested(nested(new Message(reply.details), 3), 2);
+    if (detail.text(1) !== "") throw new AdminError(detail.text(1) as ErrorCode, detail.text(2));
+    if (reply.status === PERMISSION_DENIED) throw new AdminError("forbidden", reply.message);
+    const code = grpcRefusal(url, reply.status, reply.message)?.code ?? "network";
+    throw new AdminError(code, `gRPC status ${reply.status}: ${reply.message}`);
+  }
+
+  /** One request with the credentials and the timeout; a second one if a refused token can be refreshed. */
+  async #authorized<T>(
+    options: AdminCallOptions,
+    send: (init: RequestInit) => Promise<T>,
+    refresh = false,
+  ): Promise<T> {
+    const headers = await this.#headers(refresh);
+    const timeout = AbortSignal.timeout(options.timeout ?? this.#options.timeout ?? TIMEOUT_MS);
+    try {
+      return await send({ headers, signal: options.signal ? AbortSignal.any([options.signal, timeout]) : timeout });
+    } catch (error) {
+      options.signal?.throwIfAborted();
+      if (!(error instanceof AdminError)) {
+        throw timeout.aborted
+          ? new AdminError("timeout", "no node answered in time")
+          : new AdminError("network", "no node could be reached", error);
+      }
+      if (error.code !== "unauthenticated" || refresh || typeof this.#options.token !== "function") throw error;
+      return this.#authorized(options, send, true);
+    }
+  }
+
+  async #headers(refresh: boolean): Promise<Headers> {
+    const { headers, token } = this.#options;
+    try {
+      const result = new Headers(typeof headers === "function" ? await headers() : headers);
+      const bearer = typeof token === "function" ? await token({ refresh }) : token;
+      if (bearer) result.set("authorization", `Bearer ${bearer}`);
+      return result;
+    } catch (cause) {
+      // The cause may quote a credential, so it stays out of the message.
+      throw new AdminError("unauthenticated", "the token or a header is malformed, or its function threw", cause);
+    }
+  }
+}

@@ -1,0 +1,154 @@
+/** Public types of `holdfast/admin`. */
+
+import type { Verb } from "../access-types.js";
+import type { ClusterStatus, NodeStatus, StoreOptions } from "../types.js";
+
+/** As for a `Store`, except for the timeout. */
+export interface AdminOptions
+  extends Pick<StoreOptions, "endpoints" | "endpointsOnly" | "headers" | "token" | "fetch"> {
+  /** The default of {@link AdminCallOptions.timeout}: 15 s unless given. */
+  readonly timeout?: number;
+}
+
+export interface AdminCallOptions {
+  readonly signal?: AbortSignal;
+  /** How long to wait for one node before trying the next, in ms. */
+  readonly timeout?: number;
+}
+
+/** `admin`: everything. `monitor`: status and metrics. `data`: objects only. */
+export type Role = "admin" | "monitor" | "data";
+
+/** Only a data key has a bucket, a prefix and verbs. Each defaults to all. */
+export interface KeyRequest {
+  readonly name: string;
+  /** Default: `data`. */
+  readonly role?: Role;
+  readonly bucket?: string;
+  readonly prefix?: string;
+  readonly verbs?: readonly Verb[];
+}
+
+export interface AccessKey extends Required<KeyRequest> {
+  readonly id: string;
+  readonly created: Date;
+}
+
+/** The token cannot be retrieved again. For S3, these are the access key ID and the secret access key. */
+export interface CreatedKey {
+  readonly id: string;
+  readonly token: string;
+}
+
+/** A request to evaluate. Without `token` and `claims` its caller is anonymous. */
+export interface ExplainRequest {
+  readonly bucket: string;
+  /** For `list`, the prefix. */
+  readonly key: string;
+  readonly verb: Verb;
+  readonly token?: string;
+  readonly claims?: Readonly<Record<string, unknown>>;
+  /** The issuer of `claims`. Default: `default`. */
+  readonly issuer?: string;
+  /** Bytes. */
+  readonly size?: number;
+  readonly contentType?: string;
+  /** Settings in TOML or JSON to try in place of the bucket's own. */
+  readonly config?: string;
+}
+
+export interface Explanation {
+  readonly allowed: boolean;
+  /** The verdict, then one line for each rule. */
+  readonly lines: readonly string[];
+}
+
+/** A node's own figures. */
+export interface NodeReport {
+  /** Including tombstones. */
+  readonly records: number;
+  readonly bytes: number;
+  readonly freeBytes: number;
+  /** Since its last anti-entropy pass, if any. */
+  readonly censusMsAgo: number | undefined;
+  /** Since its last complete scrub, if any. */
+  readonly scrubbedMsAgo: number | undefined;
+  /** Undefined unless a scrub is running. */
+  readonly scrubPercent: number | undefined;
+  readonly scrubLate: boolean;
+  /** From other replicas, since it started. */
+  readonly copiedBytes: number;
+  /** Its `copy-rate` in bytes per second, if set. */
+  readonly copyRateMax: number | undefined;
+  /** Client operations since its baseline p99 latency is known, and those over 1.25 times that latency. */
+  readonly operations: number;
+  readonly slowOperations: number;
+}
+
+export interface FullNodeStatus extends Omit<NodeStatus, "report"> {
+  readonly started: Date;
+  /** Bytes. */
+  readonly capacity: number;
+  /** Undefined if the node has not answered recently. */
+  readonly report: NodeReport | undefined;
+}
+
+/** The fields of `store.cluster()`, and those for operators. */
+export interface FullStatus extends Omit<ClusterStatus, "nodes"> {
+  readonly nodes: readonly FullNodeStatus[];
+  readonly replication: number;
+  readonly featureLevel: number;
+  /** Client requests and repairs in flight on the answering node. */
+  readonly operations: number;
+  readonly repairs: number;
+  /** Partitions that have arrived since the current rebalance began. */
+  readonly moved: number;
+  /** Why the registry refuses writes, or empty. */
+  readonly registryAlarm: string;
+}
+
+export interface LayoutChange {
+  /** Full node ids. */
+  readonly drain?: readonly string[];
+  readonly undrain?: readonly string[];
+  readonly replication?: number;
+  /** Accepts more replicas in one zone than before. */
+  readonly shareZones?: boolean;
+}
+
+export interface LayoutPlan {
+  readonly change: LayoutChange;
+  /** The layout that it was planned for. */
+  readonly layoutVersion: number;
+  /** Partitions to move, and the replicas to create for them. */
+  readonly moving: number;
+  readonly copies: number;
+  /** Partitions per node, before and after. */
+  readonly nodes: readonly { readonly id: string; readonly holds: number; readonly willHold: number }[];
+  readonly records: number;
+  readonly bytes: number;
+  /** Copies missing from `records` and `bytes`, because no replica answered. */
+  readonly copiesUnmeasured: number;
+  /** Estimated duration without and with client load. */
+  readonly idleMs: number;
+  readonly busyMs: number;
+}
+
+export type ScrubStage = "unknown" | "comparing" | "checkpointing" | "reading" | "repairing" | "sound";
+
+export interface ScrubStatus {
+  /** Pass it to `scrub` to follow this scrub. */
+  readonly id: string;
+  /** Every node has finished, and every partition is healthy. */
+  readonly sound: boolean;
+  readonly unhealthyPartitions: number;
+  readonly nodes: readonly {
+    readonly id: string;
+    readonly url: string;
+    /** `unknown` if the node does not answer. */
+    readonly stage: ScrubStage;
+    readonly percent: number;
+    /** Corruptions found since the node started. */
+    readonly damageFound: number;
+  }[];
+}

@@ -1,0 +1,72 @@
+/** The form for a new access key, and the only display of its token. */
+
+import type { CreatedKey, Role } from "holdfast/admin";
+import { useState } from "react";
+import { ENDPOINT, useSession } from "../session/session.js";
+import { Button, CopyField, Field, Select } from "../ui/controls.js";
+import { ActionDialog, Dialog } from "../ui/dialog.js";
+import { Notice } from "../ui/states.js";
+import { VERBS } from "./verbs.js";
+
+const ROLES = {
+  data: "Data: objects within a scope",
+  monitor: "Monitor: status and metrics",
+  admin: "Admin: everything",
+};
+
+export function CreateKey({ onCreated, onClose }: { onCreated(key: CreatedKey): void; onClose(): void }) {
+  const { admin } = useSession();
+  const [name, setName] = useState("");
+  const [role, setRole] = useState<Role>("data");
+  const [bucket, setBucket] = useState("");
+  const [prefix, setPrefix] = useState("");
+  const [verbs, setVerbs] = useState(VERBS);
+  const create = () =>
+    admin.createKey({ name, role, ...(role === "data" && { bucket, prefix, verbs }) }).then(onCreated);
+  return (
+    <ActionDialog title="New access key" confirm="Create key" action={create} onClose={onClose}>
+      <Field label="Name" required value={name} onValue={setName} />
+      <Select<Role> label="Role" value={role} options={["data", "monitor", "admin"]} labels={ROLES} onValue={setRole} />
+      {role === "data" && (
+        <>
+          <div className="pair">
+            <Field label="Bucket" placeholder="All buckets" value={bucket} onValue={setBucket} />
+            <Field label="Prefix" placeholder="All objects" value={prefix} onValue={setPrefix} />
+          </div>
+          <fieldset>
+            <legend>Permissions</legend>
+            {VERBS.map((verb) => (
+              <label key={verb} className="row">
+                <input
+                  type="checkbox"
+                  checked={verbs.includes(verb)}
+                  onChange={({ target }) =>
+                    setVerbs(target.checked ? [...verbs, verb] : verbs.filter((each) => each !== verb))
+                  }
+                />
+                {verb}
+              </label>
+            ))}
+          </fieldset>
+        </>
+      )}
+    </ActionDialog>
+  );
+}
+
+export function Credentials({ created, onClose }: { created: CreatedKey; onClose(): void }) {
+  return (
+    <Dialog title="Key created" onClose={onClose}>
+      <Notice tone="warn">Copy the token now. It is not shown again.</Notice>
+      <CopyField label="Key ID (S3 access key ID)" value={created.id} />
+      <CopyField label="Token (S3 secret access key)" value={created.token} />
+      <CopyField label="Endpoint" value={ENDPOINT} />
+      <p className="muted">Holdfast's own clients and this console need only the token.</p>
+      <div className="row end">
+        <Button tone="primary" onClick={onClose}>
+          Done
+        </Button>
+      </div>
+    </Dialog>
+  );
+}

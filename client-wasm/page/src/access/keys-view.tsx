@@ -1,0 +1,95 @@
+import { useQuery } from "@tanstack/react-query";
+import type { AccessKey, CreatedKey } from "holdfast/admin";
+import { KeyRound, Plus } from "lucide-react";
+import { useState } from "react";
+import { useSession } from "../session/session.js";
+import { Button } from "../ui/controls.js";
+import { ActionDialog } from "../ui/dialog.js";
+import { formatDate, sentence } from "../ui/format.js";
+import { PageHeader, Table } from "../ui/layout.js";
+import { Badge, Empty, Loaded } from "../ui/states.js";
+import { CreateKey, Credentials } from "./create-key.js";
+
+export function KeysView() {
+  const { admin, hasToken } = useSession();
+  const query = useQuery({ queryKey: ["keys"], queryFn: ({ signal }) => admin.listKeys({ signal }) });
+  const [isCreating, setCreating] = useState(false);
+  const [created, setCreated] = useState<CreatedKey>();
+  const [revoking, setRevoking] = useState<AccessKey>();
+  const onCreated = (key: CreatedKey) => {
+    setCreated(key);
+    void query.refetch();
+  };
+  const empty = hasToken ? (
+    <Empty icon={KeyRound} title="No access keys yet">
+      Root admin keys from the secrets file are not listed here.
+    </Empty>
+  ) : (
+    <Empty icon={KeyRound} title="This cluster has no authentication">
+      <p>
+        Access keys need a secured cluster. Set one up with <code>holdfast init</code>.
+      </p>
+    </Empty>
+  );
+  return (
+    <>
+      <PageHeader title="Access keys" subtitle="Credentials for servers, operators and S3 clients.">
+        <Button tone="primary" icon={Plus} disabled={!hasToken} onClick={() => setCreating(true)}>
+          New key
+        </Button>
+      </PageHeader>
+      <Loaded query={query}>
+        {(keys) =>
+          keys.length === 0 ? (
+            empty
+          ) : (
+            <Table
+              label="Access keys"
+              rows={[...keys].sort((a, b) => a.name.localeCompare(b.name))}
+              keyOf={({ id }) => id}
+              columns={{
+                name: ({ name, id }) => (
+                  <>
+                    <strong>{name}</strong>
+                    <small className="mono">{id}</small>
+                  </>
+                ),
+                role: ({ role }) => <Badge tone={role === "admin" ? "warn" : "neutral"}>{sentence(role)}</Badge>,
+                scope: (key) => (
+                  <>
+                    {scopeOf(key)}
+                    <small>{key.verbs.join(", ")}</small>
+                  </>
+                ),
+                created: (key) => formatDate(key.created),
+                actions: (key) => (
+                  <Button aria-label={`Revoke ${key.name}`} onClick={() => setRevoking(key)}>
+                    Revoke
+                  </Button>
+                ),
+              }}
+            />
+          )
+        }
+      </Loaded>
+      {isCreating && <CreateKey onCreated={onCreated} onClose={() => setCreating(false)} />}
+      {created && !isCreating && <Credentials created={created} onClose={() => setCreated(undefined)} />}
+      {revoking && (
+        <ActionDialog
+          title={`Revoke ${revoking.name}?`}
+          confirm="Revoke key"
+          tone="danger"
+          action={() => admin.revokeKey(revoking.id).then(() => query.refetch())}
+          onClose={() => setRevoking(undefined)}
+        >
+          <p>Clients that use this key lose access, and links signed with it stop working. This cannot be undone.</p>
+        </ActionDialog>
+      )}
+    </>
+  );
+}
+
+function scopeOf({ role, bucket, prefix }: AccessKey): string {
+  if (role !== "data") return role === "admin" ? "Everything" : "Status and metrics";
+  return bucket ? `${bucket}/${prefix}` : `All buckets${prefix && `, under ${prefix}`}`;
+}

@@ -1,0 +1,32 @@
+/** Reads a bucket's stored settings for display. The node has validated them. */
+
+import { parse } from "smol-toml";
+
+export interface Settings {
+  readonly public_read?: boolean;
+  readonly quota?: number | string | null;
+  readonly allow?: readonly {
+    readonly prefix: string;
+    readonly anonymous?: boolean;
+    readonly quota?: number | string | null;
+  }[];
+}
+
+export function isJson(config: string): boolean {
+  return config.trimStart().startsWith("{");
+}
+
+/** Undefined if this parser refuses what the node's accepted. */
+export function settingsOf(config: string): Settings | undefined {
+  try {
+    return (isJson(config) ? JSON.parse(config) : parse(config)) as Settings;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The bytes of a size such as `50Mi` or `1.5G`; NaN if it is malformed. */
+export function parseSize(size: number | string): number {
+  const [, digits, unit = " ", binary] = /^([\d.]+)\s*(?:([kKMGT])(i)?)?B?$/.exec(String(size).trim()) ?? [];
+  return Math.floor(Number(digits) * (binary ? 1_024 : 1_000) ** " KMGT".indexOf(unit.toUpperCase()));
+}

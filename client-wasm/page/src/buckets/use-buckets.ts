@@ -1,0 +1,7 @@
+import { useQuery } from "@tanstack/react-query";
+import { useSession } from "../session/session.js";
+
+export function useBuckets() {
+  const { buckets } = useSession();
+  return useQuery({ queryKey: ["buckets"], queryFn: ({ signal }) => buckets.list({ signal }) });
+}

@@ -1,0 +1,88 @@
+/** Cluster health. It polls only while it is visible. */
+
+import { useQuery } from "@tanstack/react-query";
+import type { FullStatus } from "holdfast/admin";
+import { useSession } from "../session/session.js";
+import { formatBytes, formatNumber, plural } from "../ui/format.js";
+import { PageHeader, Stat } from "../ui/layout.js";
+import { Loaded, Notice } from "../ui/states.js";
+import { Rebalance, Scrub } from "./maintenance.js";
+import { NodeTable } from "./node-table.js";
+import { shownNodes } from "./nodes.js";
+import { Ring } from "./ring.js";
+import { TrafficCharts } from "./traffic-charts.js";
+
+export function ClusterView() {
+  const { admin } = useSession();
+  const query = useQuery({
+    queryKey: ["status"],
+    queryFn: ({ signal }) => admin.status({ signal, places: true, timeout: 5_000 }),
+    refetchInterval: 2_000,
+    gcTime: 0,
+  });
+  const { data } = query;
+  return (
+    <>
+      <PageHeader
+        title="Cluster"
+        subtitle={
+          data
+            ? `${data.cluster} · version ${data.softwareVersion} · layout ${data.layoutVersion}`
+            : "Health and traffic"
+        }
+      />
+      <Loaded query={query}>{(status) => <Overview status={status} />}</Loaded>
+    </>
+  );
+}
+
+function Overview({ status }: { status: FullStatus }) {
+  const nodes = shownNodes(status);
+  const down = nodes.filter((node) => !node.isUp).length;
+  const { total, whole, degraded, unavailable } = status.partitions;
+  const sum = (field: "bytes" | "freeBytes") =>
+    formatBytes(nodes.reduce((bytes, node) => bytes + (node.report?.[field] ?? 0), 0));
+  return (
+    <>
+      {unavailable > 0 && (
+        <Notice tone="bad">
+          No quorum for {plural(unavailable, "partition")}. Some objects cannot be read or written until a node returns.
+        </Notice>
+      )}
+      {unavailable === 0 && down > 0 && (
+        <Notice tone="warn">{plural(down, "node")} down. All objects can still be read and written.</Notice>
+      )}
+      {!status.registryConnected && (
+        <Notice tone="warn">The registry is unreachable. Nodes continue with the last known layout.</Notice>
+      )}
+      {status.registryAlarm && <Notice tone="bad">The registry refuses writes: {status.registryAlarm}</Notice>}
+      <div className="stats">
+        <Stat
+          label="Nodes up"
+          value={`${nodes.length - down} of ${nodes.length}`}
+          note={`${plural(status.replication, "replica")} per object`}
+        />
+        <Stat
+          label="Healthy partitions"
+          value={formatNumber(whole)}
+          note={
+            whole === total
+              ? `of ${formatNumber(total)}`
+              : `${formatNumber(degraded)} degraded, ${formatNumber(unavailable)} unavailable`
+          }
+        />
+        <Stat label="Stored" value={sum("bytes")} note="Including replicas" />
+        <Stat label="Free disk space" value={sum("freeBytes")} note="On reachable nodes" />
+      </div>
+      <TrafficCharts status={status} />
+      <NodeTable nodes={nodes} />
+      <div className="columns">
+        <Ring nodes={nodes} places={status.places} />
+        <div className="stack">
+          <Rebalance status={status} />
+          <Scrub nodes={nodes} />
+        </div>
+      </div>
+    </>
+  );
+}

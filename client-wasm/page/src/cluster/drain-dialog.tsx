@@ -1,0 +1,63 @@
+/** Shows what a drain would move, and applies it only to the layout that it was planned for. */
+
+import { useQuery } from "@tanstack/react-query";
+import { useSession } from "../session/session.js";
+import { ActionDialog } from "../ui/dialog.js";
+import { formatBytes, formatDuration, formatNumber } from "../ui/format.js";
+import { Facts, Table } from "../ui/layout.js";
+import { ErrorNotice, Loading } from "../ui/states.js";
+import type { ShownNode } from "./nodes.js";
+
+export function DrainDialog({ node, nodes, onClose }: { node: ShownNode; nodes: ShownNode[]; onClose(): void }) {
+  const { admin, queries } = useSession();
+  const verb = node.leaving === "drained" ? "Undrain" : "Drain";
+  const change = verb === "Drain" ? { drain: [node.id] } : { undrain: [node.id] };
+  const query = useQuery({
+    queryKey: ["plan", change],
+    queryFn: ({ signal }) => admin.planLayout(change, { signal }),
+    gcTime: 0,
+  });
+  const plan = query.isSuccess ? query.data : undefined;
+  const apply = async () => {
+    try {
+      if (plan) await admin.applyLayout(plan);
+    } catch (error) {
+      await query.refetch();
+      throw error;
+    }
+    await queries.invalidateQueries({ queryKey: ["status"] });
+  };
+  return (
+    <ActionDialog
+      title={`${verb} ${node.address}?`}
+      confirm={`${verb} node`}
+      disabled={!plan}
+      action={apply}
+      onClose={onClose}
+    >
+      {query.isPending && <Loading label="Planning…" />}
+      <ErrorNotice error={query.error} />
+      {plan && (
+        <>
+          <p className="muted">Nothing moves until you confirm this plan.</p>
+          <Facts
+            facts={{
+              "Partitions to move": formatNumber(plan.moving),
+              "Data to copy": `${plan.copiesUnmeasured > 0 ? "At least " : ""}${formatBytes(plan.bytes)}`,
+              "Estimated time": `${formatDuration(plan.idleMs)} when idle, ${formatDuration(plan.busyMs)} under load`,
+            }}
+          />
+          <Table
+            label="Plan"
+            rows={plan.nodes}
+            keyOf={({ id }) => id}
+            columns={{
+              node: ({ id }) => nodes.find((each) => each.id === id)?.address ?? id.slice(0, 8),
+              partitions: ({ holds, willHold }) => `${formatNumber(holds)} → ${formatNumber(willHold)}`,
+            }}
+          />
+        </>
+      )}
+    </ActionDialog>
+  );
+}

@@ -1,0 +1,86 @@
+/** The side panel of one file. */
+
+import { useMutation } from "@tanstack/react-query";
+import type { ObjectInfo, Store } from "holdfast";
+import { Download, Link, Pencil, Trash2, X } from "lucide-react";
+import { useEffect, useRef } from "react";
+import { Button, IconButton } from "../ui/controls.js";
+import { formatBytes, formatDate, plural } from "../ui/format.js";
+import { Facts } from "../ui/layout.js";
+import { ErrorNotice } from "../ui/states.js";
+import { nameOf } from "./entry.js";
+import { Preview } from "./preview.js";
+
+interface Props {
+  store: Store;
+  info: ObjectInfo;
+  onShare(info: ObjectInfo): void;
+  onEdit(info: ObjectInfo): void;
+  onRename(info: ObjectInfo): void;
+  onDelete(infos: ObjectInfo[]): void;
+  onClose(): void;
+}
+
+export function Details({ store, info, onShare, onEdit, onRename, onDelete, onClose }: Props) {
+  const panel = useRef<HTMLElement>(null);
+  useEffect(() => panel.current?.focus(), []);
+  const download = useMutation({
+    mutationFn: async () => {
+      const href = await store.signedUrl(info.key, { download: true });
+      // In another tab, so that neither an error page nor the unload warning interrupts uploads.
+      Object.assign(document.createElement("a"), { href, download: "", target: "_blank", rel: "noopener" }).click();
+    },
+  });
+  return (
+    <section
+      ref={panel}
+      className="card stack details"
+      aria-label="File details"
+      tabIndex={-1}
+      onKeyDown={(event) => event.key === "Escape" && onClose()}
+    >
+      <div className="row">
+        <h2 className="grow">{nameOf(info)}</h2>
+        <IconButton icon={X} label="Close details" onClick={onClose} />
+      </div>
+      <div className="preview">
+        <Preview key={info.version} store={store} info={info} />
+      </div>
+      <div className="row">
+        <Button icon={Download} busy={download.isPending} onClick={() => download.mutate()}>
+          Download
+        </Button>
+        <Button icon={Link} onClick={() => onShare(info)}>
+          Share
+        </Button>
+        <span className="grow" />
+        <IconButton icon={Pencil} label="Rename file" onClick={() => onRename(info)} />
+        <IconButton icon={Trash2} label="Delete file" onClick={() => onDelete([info])} />
+      </div>
+      <ErrorNotice error={download.error} />
+      <Facts
+        facts={{
+          Key: info.key,
+          Size:
+            info.size < 1_024 ? plural(info.size, "byte") : `${formatBytes(info.size)} (${plural(info.size, "byte")})`,
+          Type: info.contentType,
+          Modified: formatDate(info.modified),
+          Version: info.version,
+          BLAKE3: info.hash,
+          Caching: info.cacheControl,
+          Disposition: info.contentDisposition,
+          Encoding: info.contentEncoding,
+          Language: info.contentLanguage,
+          Expires: info.expires,
+        }}
+      />
+      <div className="row">
+        <h2 className="grow">Metadata</h2>
+        <Button aria-label="Edit metadata" onClick={() => onEdit(info)}>
+          Edit
+        </Button>
+      </div>
+      {Object.keys(info.metadata).length > 0 ? <Facts facts={info.metadata} /> : <small>No custom metadata.</small>}
+    </section>
+  );
+}

@@ -1,0 +1,28 @@
+/** A row of the file list, and its presentation. */
+
+import type { ObjectInfo } from "holdfast";
+
+/** A folder is its prefix. */
+export type Entry = string | ObjectInfo;
+
+export function keyOf(entry: Entry): string {
+  return typeof entry === "string" ? entry : entry.key;
+}
+
+/** The prefix up to and including its last slash. */
+export function folderOf(prefix: string): string {
+  return prefix.slice(0, prefix.lastIndexOf("/") + 1);
+}
+
+export function nameOf(entry: Entry): string {
+  if (typeof entry === "string") return entry.split("/").at(-2) || "/";
+  // S3 clients create empty objects whose keys end in a slash.
+  return entry.key.split("/").at(-1) || "(folder marker)";
+}
+
+export function kindOf(entry: Entry): "folder" | "image" | "video" | "audio" | "text" | "other" {
+  if (typeof entry === "string") return "folder";
+  const type = entry.contentType.toLowerCase();
+  const major = (["image", "video", "audio", "text"] as const).find((each) => type.startsWith(`${each}/`));
+  return major ?? (/[/+-](json|ndjson|xml|javascript|yaml|toml|sh|sql)\s*(;|$)/.test(type) ? "text" : "other");
+}

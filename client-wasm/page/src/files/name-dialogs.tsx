@@ -1,0 +1,76 @@
+/** Renaming, and naming a new folder. */
+
+import type { Store } from "holdfast";
+import { useState } from "react";
+import { navigate } from "../shell/route.js";
+import { Field } from "../ui/controls.js";
+import { ActionDialog } from "../ui/dialog.js";
+import { onConflict } from "../ui/errors.js";
+import { plural } from "../ui/format.js";
+import { Notice } from "../ui/states.js";
+import { type Entry, keyOf } from "./entry.js";
+
+interface Props {
+  store: Store;
+  onClose(): void;
+}
+
+export function RenameDialog({ store, entry, onDone, onClose }: Props & { entry: Entry; onDone(): void }) {
+  const from = keyOf(entry);
+  const isFolder = typeof entry === "string";
+  const [path, setPath] = useState(from);
+  const [moved, setMoved] = useState(0);
+  const to = isFolder ? withSlash(path) : path;
+  const rename = async (signal: AbortSignal) => {
+    // Otherwise the listing could meet files that were already moved.
+    if (isFolder && (to.startsWith(from) || from.startsWith(to)))
+      throw new Error("The new folder cannot contain the old one or be inside it.");
+    if (!isFolder && to.endsWith("/")) throw new Error("The path must end with a file name.");
+    for await (const { key } of isFolder ? store.list(from, { signal }) : [entry]) {
+      const target = to + key.slice(from.length);
+      await store
+        .rename(key, target, { signal, ifNoneMatch: "*" })
+        .catch(onConflict(`"${target}" already exists, or the source has changed.`));
+      setMoved((count) => count + 1);
+    }
+    onDone();
+  };
+  return (
+    <ActionDialog
+      title={isFolder ? "Rename folder" : "Rename file"}
+      confirm="Rename"
+      disabled={to === from}
+      action={rename}
+      onClose={onClose}
+    >
+      <Field
+        label="New path"
+        required
+        value={path}
+        onValue={setPath}
+        hint="Change the folders in the path to move it. Existing files are not overwritten."
+      />
+      {isFolder && moved > 0 && (
+        <Notice tone="neutral">{plural(moved, "file")} moved so far. Close this dialog to stop.</Notice>
+      )}
+    </ActionDialog>
+  );
+}
+
+export function NewFolderDialog({ store, folder, onClose }: Props & { folder: string }) {
+  const [name, setName] = useState("");
+  return (
+    <ActionDialog
+      title="New folder"
+      confirm="Open folder"
+      action={async () => navigate("files", store.bucket, folder + withSlash(name))}
+      onClose={onClose}
+    >
+      <Field label="Name" required value={name} onValue={setName} hint="A folder is listed once it contains a file." />
+    </ActionDialog>
+  );
+}
+
+function withSlash(path: string): string {
+  return path.endsWith("/") ? path : `${path}/`;
+}

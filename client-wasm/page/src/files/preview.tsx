@@ -1,0 +1,71 @@
+/**
+ * Previews of untrusted content. Text is only ever a form value. Media load from a node's URL, whose response is
+ * sandboxed even in a tab of its own. Never use a blob URL or a frame here: those would have the console's origin.
+ */
+
+import { useQuery } from "@tanstack/react-query";
+import type { ObjectInfo, Store } from "holdfast";
+import { useState } from "react";
+import { formatBytes } from "../ui/format.js";
+import { Loaded } from "../ui/states.js";
+import { kindOf, nameOf } from "./entry.js";
+
+const TEXT_BYTES_MAX = 64 << 10;
+/** Seeking in a long video makes new requests. */
+const MEDIA_URL_MS = 4 * 3_600_000;
+
+interface Props {
+  store: Store;
+  info: ObjectInfo;
+}
+
+export function Preview({ store, info }: Props) {
+  const kind = kindOf(info);
+  if (info.size === 0) return <small>This file is empty.</small>;
+  if (kind === "other" || (kind === "text" && info.contentEncoding))
+    return <small>No preview for this file type.</small>;
+  return kind === "text" ? <TextPreview store={store} info={info} /> : <MediaPreview store={store} info={info} />;
+}
+
+function TextPreview({ store, info: { key, version, size } }: Props) {
+  const range = { start: 0, end: Math.min(size, TEXT_BYTES_MAX) };
+  const query = useQuery({
+    queryKey: ["text", store.bucket, key, version],
+    queryFn: async ({ signal }) => (await store.get(key, { signal, range })).text(),
+    gcTime: 0,
+  });
+  return (
+    <Loaded query={query}>
+      {(text) => (
+        <>
+          <textarea className="mono" aria-label="Preview" readOnly rows={12} value={text} />
+          {size > range.end && <small>Showing the first {formatBytes(range.end)}.</small>}
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function MediaPreview({ store, info }: Props) {
+  const { key, version } = info;
+  const [hasFailed, setFailed] = useState(false);
+  const query = useQuery({
+    queryKey: ["media", store.bucket, key, version],
+    queryFn: ({ signal }) => store.signedUrl(key, { signal, version, expiresIn: MEDIA_URL_MS }),
+    gcTime: 0,
+  });
+  if (hasFailed) return <small>The browser could not display this file.</small>;
+  const onError = () => setFailed(true);
+  const Player = kindOf(info) === "audio" ? "audio" : "video";
+  return (
+    <Loaded query={query}>
+      {(src) =>
+        kindOf(info) === "image" ? (
+          <img src={src} alt={nameOf(info)} onError={onError} />
+        ) : (
+          <Player src={src} controls preload="metadata" onError={onError} />
+        )
+      }
+    </Loaded>
+  );
+}

@@ -1,0 +1,28 @@
+/** Web storage that tolerates browsers which block it. */
+
+function entry(area: "sessionStorage" | "localStorage", name: string) {
+  // Clusters under different paths of one origin must not receive each other's tokens.
+  const key = `holdfast:${location.pathname}:${name}`;
+  return {
+    read(): string | undefined {
+      try {
+        return window[area].getItem(key) ?? undefined;
+      } catch {
+        return undefined;
+      }
+    },
+    write(value: string | undefined): void {
+      try {
+        if (value === undefined) window[area].removeItem(key);
+        else window[area].setItem(key, value);
+      } catch {
+        // The value then lasts until the page is reloaded.
+      }
+    },
+  };
+}
+
+export const savedToken = entry("sessionStorage", "token");
+export const savedLocation = entry("sessionStorage", "location");
+export const savedScrub = entry("sessionStorage", "scrub");
+export const savedTheme = entry("localStorage", "theme");

@@ -1,0 +1,25 @@
+/** Routes live in the fragment, because every path of a node may be an S3 bucket: `#/view/bucket?prefix=…`. */
+
+import { useSyncExternalStore } from "react";
+
+export type View = "files" | "keys" | "rules" | "quotas" | "cluster";
+
+export function hrefOf(view: View, bucket = "", prefix = ""): string {
+  const query = prefix && `?prefix=${encodeURIComponent(prefix).replaceAll("%2F", "/")}`;
+  return `#/${view}${bucket && `/${encodeURIComponent(bucket)}`}${query}`;
+}
+
+export function navigate(view: View, bucket = "", prefix = ""): void {
+  location.hash = hrefOf(view, bucket, prefix);
+}
+
+export function useRoute(): { view: string; bucket: string; prefix: string } {
+  const hash = useSyncExternalStore(subscribe, () => location.hash);
+  const [, view = "", bucket = "", query] = /^#\/([^/?]*)\/?([^/?]*)\/?(\?.*)?/.exec(hash) ?? [];
+  return { view, bucket, prefix: new URLSearchParams(query).get("prefix") ?? "" };
+}
+
+function subscribe(listener: () => void): () => void {
+  addEventListener("hashchange", listener);
+  return () => removeEventListener("hashchange", listener);
+}

@@ -1,0 +1,88 @@
+/** The navigation, and the view that the route and the role select. */
+
+import { Folder, Gauge, KeyRound, LogIn, LogOut, Server, ShieldCheck, SunMoon } from "lucide-react";
+import { useEffect, useRef } from "react";
+import { KeysView } from "../access/keys-view.js";
+import { QuotasView } from "../access/quotas-view.js";
+import { RulesView } from "../access/rules-view.js";
+import { BucketsView } from "../buckets/buckets-view.js";
+import { OpenLocation } from "../buckets/open-location.js";
+import { ClusterView } from "../cluster/cluster-view.js";
+import { FolderView } from "../files/folder-view.js";
+import { useSession } from "../session/session.js";
+import { IconButton } from "../ui/controls.js";
+import { sentence } from "../ui/format.js";
+import { Notice } from "../ui/states.js";
+import { UploadPanel } from "../uploads/upload-panel.js";
+import { hrefOf, useRoute, type View } from "./route.js";
+import { toggleTheme } from "./theme.js";
+
+const ICONS = { files: Folder, keys: KeyRound, rules: ShieldCheck, quotas: Gauge, cluster: Server };
+const VIEWS = {
+  admin: ["files", "keys", "rules", "quotas", "cluster"],
+  monitor: ["cluster"],
+  data: ["files"],
+} as const;
+const ROLES = { admin: "Administrator", monitor: "Monitor", data: "Data access" };
+
+export function Shell() {
+  const { role, hasToken, accessWarning, signOut } = useSession();
+  const { view: wanted, bucket, prefix } = useRoute();
+  const view = VIEWS[role].find((each) => each === wanted) ?? VIEWS[role][0];
+  const main = useRef<HTMLElement>(null);
+  useEffect(() => {
+    document.title = [prefix, bucket, sentence(view), "Holdfast"].filter(Boolean).join(" · ");
+    // Navigating may have removed the focused element.
+    if (document.activeElement === document.body) main.current?.focus();
+  }, [view, bucket, prefix]);
+
+  return (
+    <div className="shell">
+      <header className="sidebar">
+        <a className="brand" href="#/">
+          <img src="_console/icon.svg" alt="" width={26} height={26} />
+          Holdfast
+        </a>
+        <nav aria-label="Main">
+          {VIEWS[role].map((each) => (
+            <NavLink key={each} view={each} bucket={bucket} isCurrent={each === view} />
+          ))}
+        </nav>
+        <div className="account row">
+          <div className="grow">
+            <div>{hasToken ? ROLES[role] : "No authentication"}</div>
+            <a className="muted" href="_console/licenses.txt" target="_blank" rel="noopener">
+              Licenses
+            </a>
+          </div>
+          <IconButton icon={SunMoon} label="Switch theme" onClick={toggleTheme} />
+          {hasToken && <IconButton icon={LogOut} label="Sign out" onClick={signOut} />}
+          {!hasToken && role !== "admin" && <IconButton icon={LogIn} label="Sign in" onClick={signOut} />}
+        </div>
+      </header>
+      <main key={view} ref={main} tabIndex={-1}>
+        {accessWarning && <Notice tone="warn">{sentence(accessWarning)}</Notice>}
+        {view === "files" && bucket !== "" && (
+          <FolderView key={`${bucket}/${prefix}`} bucket={bucket} prefix={prefix} />
+        )}
+        {view === "files" && bucket === "" && (role === "admin" ? <BucketsView /> : <OpenLocation />)}
+        {view === "keys" && <KeysView />}
+        {view === "rules" && <RulesView />}
+        {view === "quotas" && <QuotasView />}
+        {view === "cluster" && <ClusterView />}
+      </main>
+      <UploadPanel />
+    </div>
+  );
+}
+
+function NavLink({ view, bucket, isCurrent }: { view: View; bucket: string; isCurrent: boolean }) {
+  const Icon = ICONS[view];
+  const href = hrefOf(view, view === "rules" || view === "quotas" ? bucket : "");
+  return (
+    <a href={href} aria-current={isCurrent ? "page" : undefined}>
+      <Icon />
+      {sentence(view)}
+    </a>
+  );
+}

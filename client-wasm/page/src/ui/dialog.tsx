@@ -1,0 +1,72 @@
+/** Modal dialogs. The native element traps the focus, closes on Escape and restores the focus. */
+
+import { useMutation } from "@tanstack/react-query";
+import { type ReactNode, useId, useLayoutEffect, useRef } from "react";
+import { Button, Form } from "./controls.js";
+import { ErrorNotice } from "./states.js";
+
+interface DialogProps {
+  title: string;
+  onClose(): void;
+  children: ReactNode;
+}
+
+export function Dialog({ title, onClose, children }: DialogProps) {
+  const id = useId();
+  const ref = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => {
+    const dialog = ref.current;
+    dialog?.showModal();
+    return () => dialog?.close();
+  }, []);
+  return (
+    <dialog ref={ref} aria-labelledby={id} onCancel={onClose}>
+      <div className="stack">
+        <h2 id={id}>{title}</h2>
+        {children}
+      </div>
+    </dialog>
+  );
+}
+
+interface ActionDialogProps extends DialogProps {
+  confirm: string;
+  tone?: "primary" | "danger";
+  disabled?: boolean;
+  /** The signal aborts when the dialog is closed. */
+  action(signal: AbortSignal): Promise<unknown>;
+}
+
+/** A form that closes when its action succeeds, and shows the error otherwise. */
+export function ActionDialog({
+  title,
+  confirm,
+  tone = "primary",
+  disabled,
+  action,
+  onClose,
+  children,
+}: ActionDialogProps) {
+  const running = useRef<AbortController>(null);
+  useLayoutEffect(() => () => running.current?.abort(), []);
+  const run = useMutation({
+    mutationFn: () => {
+      running.current = new AbortController();
+      return action(running.current.signal);
+    },
+  });
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <Form onSubmit={() => run.mutate(undefined, { onSuccess: onClose })}>
+        {children}
+        <ErrorNotice error={run.error} />
+        <div className="row end">
+          <Button onClick={onClose}>{run.isPending ? "Close" : "Cancel"}</Button>
+          <Button type="submit" tone={tone} busy={run.isPending} disabled={disabled}>
+            {confirm}
+          </Button>
+        </div>
+      </Form>
+    </Dialog>
+  );
+}

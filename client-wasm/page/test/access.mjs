@@ -1,0 +1,163 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { createHmac, randomBytes } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { Admin } from "../../js/dist/admin.js";
+import { Store } from "../../js/dist/inline.js";
+import { openTab } from "./browser.mjs";
+import { consoleUrl, initSecrets, startNode } from "./nodes.mjs";
+import { options } from "./options.mjs";
+
+const ISSUER = "https://issuer.invalid";
+const SECRET = randomBytes(32).toString("hex");
+
+/** @param {string} sub */
+function jwt(sub) {
+  const parts = [{ alg: "HS256" }, { iss: ISSUER, aud: "app", sub, exp: Math.floor(Date.now() / 1_000) + 3_600 }];
+  const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+  return `${signed}.${createHmac("sha256", SECRET).update(signed).digest("base64url")}`;
+}
+
+test("access on a secured node", async (t) => {
+  const { folder: cwd, flag, token } = initSecrets();
+  const node = await startNode(t, [flag]);
+  writeFileSync(join(cwd, "secret"), SECRET);
+  const issuer = `issuer set --url ${ISSUER} --audience app --secret-file secret --token-file admin.key`;
+  execFileSync(options.node, [...issuer.split(" "), "--endpoint", node.url], { cwd, stdio: "pipe" });
+  const admin = new Admin({ endpoints: node.url, token });
+  const store = new Store({ endpoints: node.url, bucket: "photos", token });
+  await store.put("users/ann/a.txt", "of ann");
+  await store.put("users/bob/b.bin", new Uint8Array(950 << 10));
+  const url = await consoleUrl(t, node.url);
+  const tab = await openTab(t);
+  const { page } = tab;
+  let requested = "";
+  page.on("request", (request) => {
+    requested += request.url();
+  });
+  /** @param {string} credential */
+  const signIn = async (credential) => {
+    await tab.field("Access key or JWT").fill(credential);
+    await tab.press("Enter");
+  };
+  const views = () => page.getByRole("navigation", { name: "Main" }).getByRole("link").allInnerTexts();
+  const scoped = { id: "", token: "" };
+
+  await tab.step("a wrong token is refused; the right one survives a reload", async () => {
+    await page.goto(url);
+    await signIn("wrong");
+    await page.getByRole("alert").waitFor();
+    await tab.review("sign-in");
+    await signIn(token);
+    await tab.sees("photos");
+    await page.reload();
+    await tab.sees("Private");
+    await tab.review("buckets");
+    await tab.click("Delete photos");
+    await tab.click("Delete bucket");
+    await page.getByRole("alert").waitFor();
+    await tab.confirm("Cancel");
+  });
+
+  await tab.step("draft rules can be tried, and do not overwrite another edit unnoticed", async () => {
+    await tab.click("Rules", "link");
+    const editor = tab.field("Rules in TOML or JSON");
+    await editor.fill("nonsense = 1");
+    await tab.click("Save rules");
+    await tab.sees("line 1");
+    await tab.click("Discard");
+    await tab.click("User folders");
+    await tab.click("Bucket quota");
+    await editor.fill((await editor.inputValue()).replace("1Gi", "1Mi"));
+    await tab.click("Try request");
+    await tab.sees(/^Allowed/);
+    await tab.review("rules");
+    await tab.field("Claims (JSON)").fill('{"sub": "bob"}');
+    await tab.click("Try request");
+    await tab.sees(/^Denied/);
+    await store.buckets.configure("photos", "# another edit");
+    await tab.click("Save rules");
+    await tab.sees("changed elsewhere");
+    await tab.click("Save rules");
+    await tab.sees(/^Saved$/);
+  });
+
+  await tab.step("quotas show each user's usage", async () => {
+    await tab.click("Quotas", "link");
+    await page.getByRole("row", { name: /users\/bob\/.*950 KiB of 1 MiB/ }).waitFor();
+    await tab.sees("951 KiB of 100 GiB");
+    await tab.review("quotas");
+  });
+
+  await tab.step("keys are created and revoked", async () => {
+    const old = await admin.createKey({ name: "old-operator", role: "admin" });
+    await tab.click("Keys", "link");
+    await tab.click("New key");
+    await tab.field("Name").fill("thumbnailer");
+    await tab.field("Bucket").fill("photos");
+    await tab.field("Prefix").fill("users/ann/");
+    await tab.field("delete").uncheck();
+    await tab.review("key-form");
+    await tab.click("Create key");
+    scoped.id = await tab.field("Key ID (S3 access key ID)").inputValue();
+    scoped.token = await tab.field("Token (S3 secret access key)").inputValue();
+    await tab.review("key-created");
+    await tab.confirm("Done");
+    await tab.sees(scoped.id);
+    await tab.review("keys");
+    await tab.click("Revoke old-operator");
+    await tab.confirm("Revoke key");
+    await assert.rejects(new Admin({ endpoints: node.url, token: old.token }).status(), { code: "unauthenticated" });
+    await tab.click("Sign out");
+  });
+
+  await tab.step("a monitor key sees only the cluster, without controls", async () => {
+    await signIn((await admin.createKey({ name: "prometheus", role: "monitor" })).token);
+    await tab.sees(/Total [\d.]+\/s/);
+    assert.deepEqual(await views(), ["Cluster"]);
+    assert.equal(await page.locator("main button").count(), 0);
+    await tab.click("Sign out");
+  });
+
+  await tab.step("a data key works within its scope until it is revoked", async () => {
+    await signIn(scoped.token);
+    await tab.field("Bucket").fill("photos");
+    await tab.field("Prefix").fill("users/ann/");
+    assert.deepEqual(await views(), ["Files"]);
+    await tab.review("open-bucket");
+    await tab.click("Open");
+    await tab.field("Select a.txt").click();
+    await tab.click("Delete");
+    await tab.click("Delete");
+    await tab.sees("may not delete");
+    await admin.revokeKey(scoped.id);
+    await tab.sees("expired or was revoked");
+  });
+
+  await tab.step("a user shares a file, hits the quota, and cannot list other folders", async () => {
+    await signIn(jwt("ann"));
+    await tab.file("a.txt").click();
+    await tab.click("Share");
+    assert.equal(await (await fetch(await tab.field("Link").inputValue())).text(), "of ann");
+    await tab.review("share");
+    await tab.confirm("Done");
+    await tab
+      .field("Files to upload")
+      .setInputFiles({ name: "big", mimeType: "text/plain", buffer: Buffer.alloc(2 << 20) });
+    await tab.sees("quota");
+    await tab.click("users", "link");
+    await tab.sees("Access denied");
+    await tab.review("denied");
+    await store.buckets.configure("photos", { allow: [{ prefix: "", verbs: ["list"] }] });
+    await tab.click("Try again");
+    await tab.file("bob").waitFor();
+  });
+
+  await tab.step("no token was in a URL, and signing out leaves none", async () => {
+    await tab.click("Sign out");
+    assert(!requested.includes(token) && !requested.includes(scoped.token));
+    assert.equal(await page.evaluate(() => localStorage.length + sessionStorage.length + document.cookie.length), 0);
+  });
+});

@@ -1,0 +1,6 @@
+// The console in Chromium, against real nodes. options.mjs has the usage.
+
+import { options } from "./options.mjs";
+
+const names = options.only?.split(",") ?? ["files", "access", "cluster", "large"];
+await Promise.all(names.map((name) => import(`./${name}.mjs`)));
