@@ -1,4 +1,4 @@
-//! Embeds the demo page: lists the files of `client-wasm/page/dist`, where `cargo xtask page` puts them.
+//! Embeds the console: lists the files of `client-wasm/page/dist`, where `cargo xtask page` puts them.
 //!
 //! When the page has not been built there is nothing to embed, and the node says so at `/`.
 
@@ -10,8 +10,8 @@ fn main() -> io::Result<()> {
     let page =
         PathBuf::from(env::var("CARGO_MANIFEST_DIR").expect("cargo sets it")).join("../../client-wasm/page");
     let built = page.join("dist");
-    // The folder above, which is always there: cargo takes a path that is not for changed each time.
-    println!("cargo:rerun-if-changed={}", page.display());
+    // Cargo treats a missing path as always changed.
+    println!("cargo:rerun-if-changed={}", if built.is_dir() { &built } else { &page }.display());
     println!("cargo:rerun-if-changed=build.rs");
 
     let mut files = Vec::new();

@@ -15,6 +15,7 @@ use holdfast_core::sometimes;
 use node_env::Workers;
 use node_frontend::health;
 use node_objects::{AdminApi, ObjectApi};
+use prometheus_client::metrics::info::Info;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -325,7 +326,9 @@ impl Running {
         let (stop_clients, stop_peers) = (CancellationToken::new(), CancellationToken::new());
         let metrics = Metrics::new();
         metrics.register_store(store.clone());
-        let help = "Chunks received without a hash";
+        let info = Info::new([("id", store.node_id().to_string())]);
+        metrics.register(|registry| registry.register("node", "This node's id", info));
+        let help = "Received chunks that did not match their hash";
         metrics.register(|registry| registry.register("wrong_chunks", help, engine.wrong_chunks()));
         let extra = health::services(engine.readiness(), stop_clients.clone());
         let checked = store.clone();

@@ -4,7 +4,7 @@ use bytes::Buf as _;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use prost::{DecodeError, Message};
 use tonic::Status;
-use tonic::codec::{Codec, DecodeBuf, Decoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
 
 /// Most fields of a message, each entry of a list counted. An empty entry has two bytes on the wire and hundreds in
@@ -33,7 +33,7 @@ where
     type Decoder = BoundedDecoder<U>;
 
     fn encoder(&mut self) -> Self::Encoder {
-        self.0.encoder()
+        ProstEncoder::new(buffers())
     }
 
     fn decoder(&mut self) -> Self::Decoder {
@@ -44,6 +44,11 @@ where
 /// See [`BoundedCodec`].
 #[derive(Debug)]
 pub struct BoundedDecoder<U>(ProstDecoder<U>);
+
+/// Buffers grow to fit a message. Tonic's initial 8 KiB would be a quarter of an idle watcher's memory.
+fn buffers() -> BufferSettings {
+    BufferSettings::new(512, 32 << 10)
+}
 
 impl<U: Message + Default> Decoder for BoundedDecoder<U> {
     type Item = U;

@@ -55,6 +55,7 @@ pub(crate) fn unless_fresh(
     let changed = |path: &Path| {
         walkdir::WalkDir::new(path)
             .into_iter()
+            .filter_entry(|entry| entry.file_name() != "node_modules")
             .filter_map(|entry| entry.ok()?.metadata().ok()?.modified().ok())
             .max()
     };

@@ -43,10 +43,9 @@ pub enum Miss<'a> {
 /// Decides an action. Of several rules that allow it, the one with the largest quota counts.
 pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {
     let origins = &policy.cors_origins;
-    if action
-        .origin
-        .is_some_and(|origin| !origins.is_empty() && !origins.iter().any(|listed| listed == origin))
-    {
+    // An administrator can change the list, and the console must reach every bucket.
+    let is_restricted = !origins.is_empty() && !matches!(caller, Caller::Admin);
+    if action.origin.is_some_and(|origin| is_restricted && !origins.iter().any(|listed| listed == origin)) {
         return Err(Denial::Origin);
     }
     let is_in_scope = match caller {

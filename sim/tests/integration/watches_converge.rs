@@ -31,14 +31,9 @@ fn under_faults_and_rebalancing() {
 
 fn faults(seed: u64, trace: Trace) {
     let mut random = Random::new(seed, "watch");
-    let mode = if random.one_in(4) { Mode::Wire } else { Mode::Direct };
-    let options = WorldOptions {
-        mode,
-        nodes: 3 + random.index(3),
-        clients: 3,
-        disk_latency: Some(Latency::ORDINARY),
-        ..WorldOptions::default()
-    };
+
+    let options =
+        WorldOptions { nodes: 3 + random.index(3), disk_latency: Some(Latency::ORDINARY), ..streaming() };
     let mut world = World::new(seed, &options, trace);
     world.wait_whole();
     let mut views = vec![
@@ -66,7 +61,7 @@ fn faults(seed: u64, trace: Trace) {
 fn strike(world: &mut World, random: &mut Random, options: &WorldOptions, round: usize) -> bool {
     let nodes = world.nodes();
     let victim = random.pick(&nodes);
-    if round == 1 && options.mode == Mode::Direct {
+    if round == 1 {
         world.add_node(options);
         let drain = vec![random.pick(&Vec::from_iter(world.layout().unwrap().nodes.keys().copied()))];
         world.run_for(SECOND / 2);
@@ -92,28 +87,24 @@ fn strike(world: &mut World, random: &mut Random, options: &WorldOptions, round:
     true
 }
 
-scenario!(
-    a_write_whose_hints_are_all_lost_is_found_by_a_new_listing,
-    WorldOptions { clients: 2, ..WorldOptions::default() },
-    |world| {
-        world.wait_whole();
-        world.isolate("c1", &["n0"]);
-        let views = [watch(world, "c1", "", "", Duration::ZERO)];
-        converge(world, &views, 5 * SECOND);
-        world.isolate("n0", &["c1"]);
-        world.call("c0", async |client| client.put("key", Condition::Always, 0).await.unwrap());
-        for node in ["n1", "n2"] {
-            world.kill(node);
-            world.restart(node);
-        }
-        world.rejoin("n0");
-        // Without a read, which would repair the replica and so make a hint.
-        world.run_for(3 * SECOND);
-        assert_eq!(views[0].entries.lock().as_ref().unwrap().len(), 1);
+scenario!(a_write_whose_hints_are_all_lost_is_found_by_a_new_listing, streaming(), |world| {
+    world.wait_whole();
+    world.isolate("c1", &["n0"]);
+    let views = [watch(world, "c1", "", "", Duration::ZERO)];
+    converge(world, &views, 5 * SECOND);
+    world.isolate("n0", &["c1"]);
+    world.call("c0", async |client| client.put("key", Condition::Always, 0).await.unwrap());
+    for node in ["n1", "n2"] {
+        world.kill(node);
+        world.restart(node);
     }
-);
+    world.rejoin("n0");
+    // Without a read, which would repair the replica and so make a hint.
+    world.run_for(3 * SECOND);
+    assert_eq!(views[0].entries.lock().as_ref().unwrap().len(), 1);
+});
 
-scenario!(a_watcher_that_does_not_read_is_resynchronized, WorldOptions::default(), |world| {
+scenario!(a_watcher_that_does_not_read_is_resynchronized, streaming(), |world| {
     world.wait_whole();
     world.call("c0", async |client| {
         let mut watcher = client.raw().watch("other", WatchOptions::default()).unwrap();
@@ -127,6 +118,11 @@ scenario!(a_watcher_that_does_not_read_is_resynchronized, WorldOptions::default(
         }
     });
 });
+
+/// The direct mode delivers a response only once it has ended.
+fn streaming() -> WorldOptions {
+    WorldOptions { mode: Mode::Wire, clients: 3, ..WorldOptions::default() }
+}
 
 /// Watches for ever, with a pause after each batch.
 fn watch(world: &mut World, client: &str, prefix: &str, delimiter: &str, pause: Duration) -> View {

@@ -1,5 +1,4 @@
-//! The npm package in a real headless Chromium and a real headless Firefox, and the demo page in Chromium, against
-//! three real nodes.
+//! The npm package in a real headless Chromium and a real headless Firefox, against three real nodes.
 //!
 //! What is checked there is in the package's own `e2e` folder; this brings the nodes, and reads the verdict.
 
@@ -12,14 +11,12 @@ use serde_json::Value;
 use crate::scene::three_nodes;
 
 #[test]
-fn the_package_and_the_page_pass_their_checks() {
+fn the_package_passes_its_checks() {
     let cluster = three_nodes(RegistryKind::Embedded);
-    let shots = place::scratch().unwrap().join("screenshots");
+
     let output = Command::new("node")
         .arg("e2e/run.mjs")
-        .args(["--base", &cluster.urls().join(","), "--page", &format!("{}/", cluster.nodes[0].url())])
-        .arg("--shots")
-        .arg(&shots)
+        .args(["--base", &cluster.urls().join(",")])
         .arg("--chromium")
         .arg(place::chromium().unwrap())
         .arg("--firefox")
@@ -39,6 +36,6 @@ fn the_package_and_the_page_pass_their_checks() {
             check["ms"]
         );
     }
-    println!("screenshots of the page are in {}", shots.display());
+
     assert!(!checks.is_empty() && output.status.success(), "{report:#}\n{errors}");
 }

@@ -84,7 +84,7 @@ fn statuses_are_the_standard_ones_and_come_before_the_upload() {
         ("PUT /o/b/k", "Transfer-Encoding: gzip, chunked".into(), "1\r\na\r\n0\r\n\r\n", 501),
         ("PUT /o/b/k", format!("{expect}\r\nIf-None-Match: *"), "", 412),
         ("PUT /o/B/k", expect.into(), "", 400),
-        ("PUT /b/k", expect.into(), "", 405),
+        ("PUT /healthz", expect.into(), "", 405),
         ("PUT /o/b/other", format!("{expect}\r\nIf-None-Match: *"), "", 100),
         ("PUT /o/b/k", "If-Match: \"x\"".into(), "", 412),
         ("PUT /o/b/absent", "If-Match: \"x\"".into(), "", 412),

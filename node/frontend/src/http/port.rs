@@ -145,6 +145,7 @@ impl ClientPort {
             rpcs: Rpc::ALL.map(|(_, name)| metrics.method(name)),
             other_grpc: metrics.method("other-grpc"),
             http: metrics.method("http"),
+            other_http: metrics.method("other-http"),
             api,
             admin,
             ambient,
@@ -253,6 +254,8 @@ struct Parts {
     puts: Room,
     rpcs: [MethodMetrics; Rpc::ALL.len()],
     other_grpc: MethodMetrics,
+    /// Probes, metrics and the console's files.
+    other_http: MethodMetrics,
     http: MethodMetrics,
     store_check: StoreCheck,
 }
@@ -340,7 +343,7 @@ impl Parts {
                 (grpc::call(self.others.clone(), request, MESSAGE_BYTES_MAX, &charge).await, &self.other_grpc)
             }
             Route::Plain => (self.plain(request, &charge).await, &self.http),
-            probe_or_page => (self.fixed(probe_or_page, request, &charge).await, &self.http),
+            probe_or_page => (self.fixed(probe_or_page, request, &charge).await, &self.other_http),
         };
         let code = code_label(&response);
         if code != "OK" || request_id.is_some() {

@@ -1,4 +1,4 @@
-//! The demo page at `/`: static files, embedded when the binary is built.
+//! The console at `/`: static files, embedded when the binary is built.
 
 use bytes::Bytes;
 use http::header::{
@@ -14,7 +14,7 @@ static FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/page_files.
 
 /// What `/` says when there is nothing to show.
 const NOT_BUILT: &str =
-    "The demo page is not in this binary: run `cargo xtask page`, then build the node again.\n";
+    "The console is not in this binary: run `cargo xtask page`, then build the node again.\n";
 /// Own scripts only, and wasm; the page talks to every node of the cluster and shows pictures from there.
 const PAGE_POLICY: HeaderValue = HeaderValue::from_static(
     "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; connect-src *; img-src * blob: data:; \

@@ -69,11 +69,15 @@ impl<O: 'static> v1::cluster_server::Cluster for ClusterService<O> {
     }
 }
 
-/// Browsers name the page that asks. Any page that is open where this port can be reached might.
+/// On an open cluster, any site that an operator visits could otherwise drain a node. Browsers send `Sec-Fetch-Site`
+/// only over HTTPS and to localhost, so DNS rebinding cannot pass for the console.
 fn refuse_pages<T>(request: &Request<T>) -> Result<(), Status> {
-    if request.metadata().contains_key("origin") {
+    let headers = request.metadata();
+    let is_foreign = headers.contains_key("origin")
+        && headers.get("sec-fetch-site").is_none_or(|site| site != "same-origin");
+    if is_foreign && !context_of(request.extensions()).principal.is_authenticated() {
         return Err(Status::permission_denied(
-            "a web page may not administer the cluster: use `holdfast cluster`",
+            "a web page may not administer the cluster without an admin key: use `holdfast cluster`",
         ));
     }
     Ok(())

@@ -40,7 +40,7 @@ async fn a_damaged_file_is_named_and_a_good_one_taken_up() {
         let Err(StoreError::Refused(why)) = pair.two.put("/x", "1", None).await else {
             panic!("a damaged file was written over")
         };
-        assert!(why.contains("registry.json is damaged"), "{why}");
+        assert!(why.contains("registry.json is corrupt"), "{why}");
         assert_eq!(std::fs::read(&file).unwrap(), bad, "a damaged file was changed");
     }
     let (view, _) = see(&registry, "the outage", SOON, |view| !view.connected).await;
