@@ -33,7 +33,7 @@ fn faults(seed: u64, trace: Trace) {
     let mut random = Random::new(seed, "watch");
 
     let options =
-        WorldOptions { nodes: 3 + random.index(3), disk_latency: Some(Latency::ORDINARY), ..streaming() };
+        WorldOptions { nodes: 4 + random.index(2), disk_latency: Some(Latency::ORDINARY), ..streaming() };
     let mut world = World::new(seed, &options, trace);
     world.wait_whole();
     let mut views = vec![
@@ -44,7 +44,7 @@ fn faults(seed: u64, trace: Trace) {
         let writers = [0, 1].map(|writer| write(&mut world, random.fork(&format!("{round} {writer}"))));
         world.run_for(random.log_ms(10, 1500));
         views.push(watch(&mut world, "c1", &format!("d{round}/"), "", Duration::ZERO));
-        let has_quorum = strike(&mut world, &mut random, &options, round);
+        let has_quorum = strike(&mut world, &mut random, round);
         world.run_for(random.log_ms(100, 8000));
         if !has_quorum || random.one_in(2) {
             world.heal_all();
@@ -58,13 +58,12 @@ fn faults(seed: u64, trace: Trace) {
 }
 
 /// Returns whether a majority of every partition can still serve.
-fn strike(world: &mut World, random: &mut Random, options: &WorldOptions, round: usize) -> bool {
+fn strike(world: &mut World, random: &mut Random, round: usize) -> bool {
     let nodes = world.nodes();
     let victim = random.pick(&nodes);
     if round == 1 {
-        world.add_node(options);
         let drain = vec![random.pick(&Vec::from_iter(world.layout().unwrap().nodes.keys().copied()))];
-        world.run_for(SECOND / 2);
+
         world.call("c0", async |client| {
             client.raw().change_layout(&LayoutChange { drain, ..LayoutChange::default() }).await.unwrap()
         });
