@@ -28,10 +28,11 @@ export async function suite(t, cluster) {
     await assertAbsent(s3, { Bucket, Key: "cut" });
   });
 
-  await t.test("a read ignores a range or date that it cannot use", async () => {
+  await t.test("a read ignores an unusable range or date, and refuses a signed one", async () => {
     await s3.putObject({ Bucket, Key: "read", Body: "meow" });
     for (const headers of [{ "if-modified-since": "junk" }, { range: "bytes=3-1" }, { range: "bytes=0-0,2-3" }]) {
-      assert.equal((await answers(wire.send("GET", `/${Bucket}/read`, { headers }), "200")).body, "meow");
+      assert.equal((await answers(wire.send("GET", `/${Bucket}/read`, { unsigned: headers }), "200")).body, "meow");
+      await answers(wire.send("GET", `/${Bucket}/read`, { headers }), "400 InvalidArgument");
     }
   });
 
@@ -43,6 +44,7 @@ export async function suite(t, cluster) {
       await answers(remove(body), "400 MalformedXML");
     }
     await answers(remove(`<Delete>${entry}${" ".repeat(5 * MIB)}</Delete>`), "400 MaxMessageLengthExceeded");
+    await answers(remove(`<Delete>${entry}${"<a/>".repeat(150_000)}</Delete>`), "400 MaxMessageLengthExceeded");
     const valid = `<Delete>${entry}</Delete>`;
     await answers(remove(valid, { "content-md5": digest("md5", "other", "base64") }), "400 BadDigest");
     await answers(remove(valid, { "x-amz-content-sha256": digest("sha256", "other") }), "400 XAmzContentSHA256Mismatch");

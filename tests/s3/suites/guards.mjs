@@ -38,6 +38,34 @@ async function onSecuredCluster(t, cluster) {
     await assertAbsent(s3, name);
   });
 
+  await t.test("a form's fields may exceed 20 KiB, but not 64 KiB", async () => {
+    const name = { Bucket, Key: "fields" };
+    const { url, fields } = await createPresignedPost(s3, name);
+    const post = (kib) => postForm({ url, fields: { ...fields, "x-ignore-padding": "x".repeat(kib * 1024) } }, "meow");
+    await answers(post(64), "400 MaxPostPreDataLengthExceededError");
+    await assertAbsent(s3, name);
+    for (const kib of [21, 60]) await answers(post(kib), "204");
+    await assertBytes(s3, name, "meow");
+  });
+
+  await t.test("CDATA is refused, since skipping it would name another key", async () => {
+    const body = "<Delete><Object><Key>source<![CDATA[.old]]></Key></Object></Delete>";
+    await answers(wire.send("POST", "/guards?delete", { body }), "400 MalformedXML");
+    await assertBytes(s3, { Bucket, Key: "source" }, "meow");
+  });
+
+  await t.test("SignedHeaders names each header once", async () => {
+    const url = new URL(wire.presign("GET", "/guards/source").replace("SignedHeaders=host", "$&%3Bhost"));
+    await answers(send("GET", url), "400 AuthorizationHeaderMalformed");
+    const credential = url.searchParams.get("X-Amz-Credential");
+    const naming = (names) => {
+      const authorization = `AWS4-HMAC-SHA256 Credential=${credential}, SignedHeaders=${names}, Signature=${"0".repeat(64)}`;
+      return wire.send("GET", "/guards/source", { unsigned: { authorization } });
+    };
+    await answers(naming("host;x-amz-date"), "403 SignatureDoesNotMatch");
+    await answers(naming("host;host;x-amz-date"), "400 AuthorizationHeaderMalformed");
+  });
+
   await t.test("an aws-chunk is not buffered without limit", async () => {
     const announced = 1024 * MIB;
     const body = Buffer.concat([Buffer.from(`${announced.toString(16)}\r\n`), Buffer.alloc(69 * MIB)]);

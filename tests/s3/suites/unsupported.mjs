@@ -20,7 +20,7 @@ const HEADERS = [
 ];
 const CALLS = [
   ["putBucketAcl", { ACL: "public-read" }, NO_ACLS],
-  ["putObjectAcl", { ACL: "private" }, NO_ACLS],
+  ["putObjectAcl", { ACL: "private" }],
   ["putBucketVersioning", { VersioningConfiguration: { Status: "Enabled" } }],
   ["putBucketEncryption", { ServerSideEncryptionConfiguration: { Rules: [{ BucketKeyEnabled: true }] } }],
   ["putBucketLifecycleConfiguration", { LifecycleConfiguration: { Rules: [{ Status: "Enabled", Expiration: { Days: 1 } }] } }],
