@@ -55,3 +55,18 @@ test("a secured cluster of four nodes", async (t) => {
     await tab.review("cluster-degraded");
   });
 });
+
+test("an open cluster", async (t) => {
+  const flags = [`--registry-dir=${scratch}/open-registry`, "--bootstrap-nodes=3"];
+  const [first] = await Promise.all([startNode(t, flags), startNode(t, flags), startNode(t, flags)]);
+  const tab = await openTab(t);
+  await tab.page.goto(`${await consoleUrl(t, first.url)}#/cluster`);
+
+  await tab.step("its own console scrubs and pauses without a key", async () => {
+    await tab.sees("3 of 3");
+    await tab.click("Start scrub");
+    await tab.sees("Scrub complete");
+    await tab.click("Pause");
+    await tab.sees("Paused");
+  });
+});

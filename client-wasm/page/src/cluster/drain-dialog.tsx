@@ -18,6 +18,7 @@ export function DrainDialog({ node, nodes, onClose }: { node: ShownNode; nodes: 
     gcTime: 0,
   });
   const plan = query.isSuccess ? query.data : undefined;
+  const positionOf = (id: string) => nodes.findIndex((each) => each.id === id);
   const apply = async () => {
     try {
       if (plan) await admin.applyLayout(plan);
@@ -44,15 +45,15 @@ export function DrainDialog({ node, nodes, onClose }: { node: ShownNode; nodes: 
             facts={{
               "Partitions to move": formatNumber(plan.moving),
               "Data to copy": `${plan.copiesUnmeasured > 0 ? "At least " : ""}${formatBytes(plan.bytes)}`,
-              "Estimated time": `${formatDuration(plan.idleMs)} when idle, ${formatDuration(plan.busyMs)} under load`,
+              "Estimated time": estimate(plan),
             }}
           />
           <Table
             label="Plan"
-            rows={plan.nodes}
+            rows={[...plan.nodes].sort((a, b) => positionOf(a.id) - positionOf(b.id))}
             keyOf={({ id }) => id}
             columns={{
-              node: ({ id }) => nodes.find((each) => each.id === id)?.address ?? id.slice(0, 8),
+              node: ({ id }) => nodes[positionOf(id)]?.address ?? id.slice(0, 8),
               partitions: ({ holds, willHold }) => `${formatNumber(holds)} → ${formatNumber(willHold)}`,
             }}
           />
@@ -60,4 +61,9 @@ export function DrainDialog({ node, nodes, onClose }: { node: ShownNode; nodes: 
       )}
     </ActionDialog>
   );
+}
+
+function estimate({ idleMs, busyMs }: { idleMs: number; busyMs: number }): string {
+  const [idle, busy] = [formatDuration(idleMs), formatDuration(busyMs)];
+  return idle === busy ? idle : `${idle} when idle, ${busy} under load`;
 }

@@ -35,10 +35,10 @@ export function NodeTable({ nodes }: { nodes: ShownNode[] }) {
               {layoutZone && <small>{layoutZone} in the layout</small>}
             </>
           ),
-          partitions: ({ replicaOf, leads }) => (
+          partitions: ({ replicaOf, leads, isUp }) => (
             <>
               {formatNumber(replicaOf)}
-              <small>leads {formatNumber(leads)}</small>
+              {isUp && <small>leads {formatNumber(leads)}</small>}
             </>
           ),
           stored: ({ report }) =>
