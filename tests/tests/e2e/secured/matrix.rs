@@ -137,11 +137,17 @@ fn every_rpc_and_route_admits_only_its_callers() {
             let before = bed.admin.put("b", KEY, "private", PutOptions::default()).await.unwrap().version;
             for rpc in &rpcs {
                 let (allowed, request) = entry(rpc, bed.admin.fresh_op_id());
-                if rpc == "Watch/Watch" && allowed.contains(&who) {
-                    // Its response has no end.
+                if rpc == "Watch/Watch" {
+                    // Its response has no end, and refuses scope by scope.
                     let options =
                         holdfast::WatchOptions { prefix: "users/alice/".into(), ..Default::default() };
-                    client(bed.cluster.urls(), token).watch("b", options).unwrap().next().await.unwrap();
+                    let first = client(bed.cluster.urls(), token).watch("b", options).unwrap().next().await;
+                    let refused = first.err().map(|error| match error.code() {
+                        Code::Unauthenticated => 401,
+                        Code::Forbidden => 403,
+                        _ => panic!("{error}"),
+                    });
+                    assert_eq!(refused, refusal(allowed, who), "{rpc} by {who:?}");
                     continue;
                 }
                 let refused = match bed
