@@ -141,7 +141,10 @@ fn every_rpc_and_route_admits_only_its_callers() {
                     // Its response has no end, and refuses scope by scope.
                     let options =
                         holdfast::WatchOptions { prefix: "users/alice/".into(), ..Default::default() };
-                    let first = client(bed.cluster.urls(), token).watch("b", options).unwrap().next().await;
+                    let urls = bed.cluster.urls();
+                    let caller =
+                        if token.is_empty() { Client::connect(urls).unwrap() } else { client(urls, token) };
+                    let first = caller.watch("b", options).unwrap().next().await;
                     let refused = first.err().map(|error| match error.code() {
                         Code::Unauthenticated => 401,
                         Code::Forbidden => 403,
