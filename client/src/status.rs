@@ -88,7 +88,7 @@ pub struct NodeStatus {
 pub struct NodeReport {
     /// Records that it holds, tombstones included.
     pub records: u64,
-    /// The bytes of their keys, heads and bodies. On the disk objects of 1 KiB take about twice as much.
+    /// The bytes of their keys, heads and bodies.
     pub bytes: u64,
     /// Of the disk that its data folder is on.
     pub free_bytes: u64,
@@ -102,6 +102,12 @@ pub struct NodeReport {
     pub scrub_late: bool,
     /// Bytes of bodies that it has copied from other replicas since its start, for moves and for what it lacked.
     pub copied_bytes: u64,
+    /// Disk space still taken by deleted and replaced objects of up to 1 MiB.
+    pub garbage_bytes: u64,
+    /// Compaction or migration has work.
+    pub compacting: bool,
+    /// Bodies that await migration from an older data folder format.
+    pub unmigrated_bodies: u64,
 }
 
 /// How many partitions are how well.
@@ -161,6 +167,9 @@ fn from_wire(status: v1::StatusResponse) -> Result<ClusterStatus, Error> {
                 scrubbed_ms_ago: report.scrubbed_ms_ago,
                 scrub_percent: report.scrub_percent,
                 scrub_late: report.scrub_late,
+                garbage_bytes: report.compaction.unwrap_or_default().garbage_bytes,
+                compacting: report.compaction.unwrap_or_default().running,
+                unmigrated_bodies: report.compaction.unwrap_or_default().unmigrated_bodies,
                 copied_bytes: report.copied_bytes,
             }),
         })

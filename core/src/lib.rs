@@ -13,6 +13,7 @@ pub mod background;
 pub mod body_prefix;
 pub mod byte_range;
 pub mod client;
+pub mod compaction;
 pub mod condition;
 pub mod error;
 pub mod feature_level;

@@ -393,7 +393,7 @@ impl Plan {
                 wave: self.wave,
             },
             // What one disk destroys, others must have.
-            copies_min: match self.last_act == Some(LastAct::DamagedRecords)
+            copies_min: match matches!(self.last_act, Some(LastAct::DamagedRecords | LastAct::Compaction))
                 || self.faults.iter().any(|fault| fault.fault.destroys())
             {
                 true => u8::try_from(self.nodes.min(3)).expect("at most three"),

@@ -68,7 +68,7 @@ export async function checkNewRecordsReadable(released, nodes) {
 export async function checkFolderRefused(released, stoppedNode) {
   const program = stoppedNode.spawn(released.binary);
   assert.equal(await within(60_000, "the released binary on an upgraded folder", program.exited), 1);
-  assert.match(program.stderr, /format 6/);
+  assert.match(program.stderr, /format 7/);
 }
 
 /** The newcomer may exit or keep waiting, but must neither join nor serve objects, whose headers it would drop. */

@@ -76,8 +76,9 @@ async function upgrade(released, current) {
   await step("upgrade node 2", () => restart(second, current));
   await step("two new nodes: level 1, stored headers refused", () => level.checkLevelOne(current, [first, second]));
   await step("new clients work on the mixed cluster", () => checkClients(current, nodes));
-  await step("roll node 2 back", () => restart(second, released));
-  await step("upgrade node 2 again", () => restart(second, current));
+  await step("the released binary refuses node 2's folder, which still opens afterwards", () =>
+    restart(second, current, () => level.checkFolderRefused(released, second)),
+  );
   await step("upgrade node 3; the level stays 1 while it is down", () =>
     restart(third, current, () => level.checkLevelOne(current, [first, second])),
   );

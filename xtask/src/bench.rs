@@ -14,6 +14,9 @@ pub(crate) struct BenchArguments {
     /// Large objects, in place of small ones
     #[arg(long)]
     large: bool,
+    /// Write amplification and disk use by object size, and the space that deletes give back
+    #[arg(long, conflicts_with_all = ["large", "s3", "many_keys", "missed_writes", "grow"])]
+    bodies: bool,
     /// Running S3 endpoints of any make, side by side
     #[arg(long, conflicts_with_all = ["large", "many_keys", "missed_writes", "grow"])]
     s3: bool,
@@ -52,6 +55,7 @@ pub(crate) fn bench(arguments: &BenchArguments) -> Result<(), String> {
     }
     let tasks = [
         (arguments.large, "large"),
+        (arguments.bodies, "bodies"),
         (arguments.many_keys, "many-keys"),
         (arguments.missed_writes, "missed-writes"),
         (arguments.grow, "grow"),

@@ -150,6 +150,11 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Has the system begin to write what is there to the device, as it may at any time. Only a hint: a failure is told by
     /// the next sync.
     fn write_back(&self) {}
+    /// Frees the blocks of a range whose contents are no longer needed. The length stays.
+    fn punch_hole(&self, _offset: u64, _bytes: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Makes what was written durable (fdatasync, with the length). After an error the file must not be used again.
     fn sync_data(&self) -> io::Result<()>;
 }

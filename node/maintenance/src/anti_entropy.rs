@@ -151,11 +151,13 @@ impl AntiEntropy {
 
     /// Starts a round whenever damage is found: until then the other nodes report these partitions as healthy.
     pub(crate) async fn watch_damage(self: Arc<Self>) {
+        let mut bodies = self.store.watch_corrupt_bodies();
         loop {
             tokio::select! {
                 biased;
                 _ = self.store.until_failed() => return,
                 () = self.store.until_damage() => self.compare_soon(),
+                _ = bodies.changed() => self.compare_soon(),
                 () = self.blob_repair.found.notified() => self.compare_soon(),
             }
         }
@@ -314,7 +316,9 @@ impl AntiEntropy {
         let ask = Ask::Census(v1::Census {
             partitions: Bytes::copy_from_slice(shared.as_bytes()),
             digest: Bytes::copy_from_slice(&sum(own, shared).0.to_be_bytes()),
-            damaged: !self.blob_repair.damage.is_nothing() || self.store.has_damage(),
+            damaged: !self.blob_repair.damage.is_nothing()
+                || self.store.has_damage()
+                || !self.store.partitions_with_corrupt_bodies().is_empty(),
         });
         let link = self.cluster.peers.links.get(node)?;
         // Before it is asked: if it starts again meanwhile, its answer counts as that of the earlier life.
@@ -385,7 +389,7 @@ impl AntiEntropy {
         if self.store.has_damage() {
             return PartitionSet::default();
         }
-        let damaged = self.blob_repair.damage.partitions();
+        let damaged = &self.blob_repair.damage.partitions() | &self.store.partitions_with_corrupt_bodies();
         match self.store.lost() {
             Some(lost) => &(&census.complete - &damaged) - &lost.partitions,
             None => &census.complete - &damaged,

@@ -4,6 +4,7 @@
 //! [`Maintenance::start`] builds each type from those before it, so none can call back into a later one.
 
 mod anti_entropy;
+mod body_repair;
 mod bootstrap;
 mod controller;
 mod fencer;
@@ -99,6 +100,7 @@ impl Maintenance {
             router: router.clone(),
             pacer: pacer.clone(),
         });
+        workers.spawn(body_repair::run(copier.clone()));
         let rebalancer = Arc::new(Rebalancer::new(
             cluster(),
             store(),

@@ -198,7 +198,8 @@ impl Rebalancer {
             place.next.is_some() && caught_up.get(partition) == Some(&place.config)
         };
         // What moves here has arrived when the bytes of its large objects are whole, too: others remove theirs then.
-        &caught_up.keys().copied().filter(has).collect() - &self.blob_repair.damage.partitions()
+        let damaged = &self.blob_repair.damage.partitions() | &self.store.partitions_with_corrupt_bodies();
+        &caught_up.keys().copied().filter(has).collect() - &damaged
     }
 
     /// Copies what is lacking of these partitions, as far as that is possible now. Answers whether the disk has refused

@@ -264,6 +264,17 @@ impl RecordCopier {
         ballot: Ballot,
         with_body: bool,
     ) -> Option<Record> {
+        let (held, record) = self.read_from(node, name, with_body).await?;
+        (held == ballot && (record.is_whole() || !with_body)).then_some(record)
+    }
+
+    /// What a peer holds of a key, chosen or not.
+    pub(crate) async fn read_from(
+        &self,
+        node: NodeId,
+        name: &ObjectName,
+        with_body: bool,
+    ) -> Option<(Ballot, Record)> {
         let read = v1::Read {
             bucket: name.bucket.as_str().to_owned(),
             key: name.key.as_str().to_owned(),
@@ -276,8 +287,7 @@ impl RecordCopier {
             .ok()?
             .ok()?;
         let Reply::Read(reply) = reply else { return None };
-        let (held, record) = copy_of(reply).ok()??;
-        (held == ballot && (record.is_whole() || !with_body)).then_some(record)
+        copy_of(reply).ok()?
     }
 
     async fn install(

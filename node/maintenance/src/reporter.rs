@@ -48,7 +48,13 @@ impl Reporter {
         let Amount { records, bytes } = amounts.iter().copied().sum();
         let strain = self.pacer.strain();
         let scrubbed = self.scrubber.scrub_status();
+        let space = self.store.space();
         let report = v1::NodeReport {
+            compaction: Some(v1::Compaction {
+                garbage_bytes: space.garbage_bytes,
+                running: space.is_compacting,
+                unmigrated_bodies: space.unmigrated_bodies,
+            }),
             records,
             bytes,
             // A disk that does not tell has failed, and so will the node.

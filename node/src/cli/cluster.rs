@@ -142,6 +142,7 @@ fn status_text(status: &ClusterStatus) -> String {
         "FREE",
         "SCRUBBED",
         "VERSION",
+        "GARBAGE",
     ]);
     for node in &status.nodes {
         let number = |count: u32| Cell::new(count).set_alignment(CellAlignment::Right);
@@ -159,6 +160,7 @@ fn status_text(status: &ClusterStatus) -> String {
             told(|report| BinaryBytes(report.free_bytes).to_string()),
             told(scrub_text),
             Cell::new(&node.software_version),
+            told(garbage_text),
         ]);
     }
     let counts = status.partitions;
@@ -224,6 +226,15 @@ fn census_text(status: &ClusterStatus) -> String {
     }
 }
 
+fn garbage_text(report: NodeReport) -> String {
+    let garbage = BinaryBytes(report.garbage_bytes);
+    match (report.unmigrated_bodies, report.compacting) {
+        (0, false) => garbage.to_string(),
+        (0, true) => format!("{garbage}, compacting"),
+        (left, _) => format!("{garbage}, {left} bodies to migrate"),
+    }
+}
+
 fn scrub_text(report: NodeReport) -> String {
     match (report.scrub_percent, report.scrubbed_ms_ago) {
         (Some(percent), _) => format!("{percent} %{}", if report.scrub_late { ", late" } else { "" }),
@@ -272,6 +283,9 @@ fn status_json(status: &ClusterStatus) -> Value {
                 "scrubbed_ms_ago": report.scrubbed_ms_ago,
                 "scrub_percent": report.scrub_percent,
                 "scrub_late": report.scrub_late,
+                "garbage_bytes": report.garbage_bytes,
+                "compacting": report.compacting,
+                "unmigrated_bodies": report.unmigrated_bodies,
                 "copied_bytes": report.copied_bytes,
             })),
         })

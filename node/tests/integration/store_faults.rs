@@ -227,9 +227,9 @@ async fn a_checkpoint_without_room_waits_for_it() {
     let store = open(&disk, large()).await.unwrap();
     stored(&store, accept("old", ballot(1, 1))).await;
     checkpointed(&store).await;
-    for key in 0..300 {
+    for key in 0..3000 {
         let name = name(&format!("k{key}"));
-        let record = object(ballot(1, 1), vec![1; 6000]).into();
+        let record = object(ballot(1, 1), vec![1; 500]).into();
         stored(&store, ReplicaOp::Accept { name, ballot: ballot(1, 1), record }).await;
     }
     disk.set_capacity(Some(disk.used() + 100_000));
@@ -388,8 +388,10 @@ async fn a_value_that_rots_is_an_error_and_counted() {
     store.close().await.unwrap();
     // Before redb's blocks had checksums: those that an upgrade makes are of what it finds.
     make_format_1(&disk, &store);
-    for wanted in [&b"precious bytes"[..], b"beside the head"] {
-        disk.edit("heads.redb", |bytes| {
+    for (file, wanted) in
+        [("heads.redb", &b"precious bytes"[..]), ("wal/0000000000000001.bodies", b"beside the head")]
+    {
+        disk.edit(file, |bytes| {
             let places: Vec<_> =
                 (0..bytes.len() - wanted.len()).filter(|at| bytes[*at..].starts_with(wanted)).collect();
             assert!(!places.is_empty());
@@ -401,7 +403,7 @@ async fn a_value_that_rots_is_an_error_and_counted() {
     assert!(matches!(store.read(&name("l"), true), Err(StoreError::Integrity(_))));
     assert_eq!(store.read(&name("l"), false).unwrap(), Some((ballot(1, 1), beside.head())));
     assert!(matches!(store.apply(accept("k", ballot(1, 2))).await, Err(StoreError::Integrity(_))));
-    assert_eq!(store.stats().integrity_errors, 3);
+    assert_eq!(store.stats().integrity_errors, 4, "three operations, and the scan for the body's neighbours");
     assert_eq!(store.failed(), None);
 }
 

@@ -94,10 +94,10 @@ async fn a_checkpoint_of_scattered_keys_writes_each_page_once_and_sends_it_on_it
     let options = StoreOptions { checkpoint_quiet: Duration::from_secs(600), ..options };
     let write = async |every: usize, ballot| {
         let store = Store::open(&env, options.clone()).await.unwrap();
-        let accepts = (0..12_000).step_by(every).map(|number| ReplicaOp::Accept {
+        let accepts = (0..20_000).step_by(every).map(|number| ReplicaOp::Accept {
             name: name(&format!("k{number:05}")),
             ballot,
-            record: Arc::new(object(ballot, vec![7; 1024])),
+            record: Arc::new(object(ballot, vec![7; 512])),
         });
         for some in accepts.collect::<Vec<_>>().chunks(1000) {
             assert!(store.apply_all(some.to_vec()).await.iter().all(Result::is_ok));
@@ -151,6 +151,10 @@ impl Bed {
         }
         store.close().await.unwrap();
         let store = Store::open(&env, options()).await.unwrap();
+        // The compactor's first survey reads too.
+        while store.space().segment_bytes == 0 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
         reads.slow.store(true, Ordering::Relaxed);
         Self { store, disk, reads }
     }

@@ -6,6 +6,7 @@
 //! everything has changed meanwhile, must not take effect.
 
 mod announced;
+mod compaction;
 mod damaged_records;
 mod failed_syncs;
 mod full_disks;
@@ -89,6 +90,8 @@ pub enum LastAct {
     ReturningPartition,
     /// Syncs of uploads fail.
     FailedSyncs,
+    /// Segments are compacted during writes, disk faults and bit rot.
+    Compaction,
 }
 
 impl LastAct {
@@ -149,6 +152,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan, mut random: Random) -> Result
         Some(LastAct::PurgeRaces) => return stage.purge_races(),
         Some(LastAct::ReturningPartition) => return stage.returning_partition(),
         Some(LastAct::FailedSyncs) => return stage.failed_syncs(),
+        Some(LastAct::Compaction) => return stage.compaction(),
         None => {}
     }
     match act {

@@ -111,6 +111,8 @@ impl Plan {
                 LastAct::ReturningPartition,
                 LastAct::FailedSyncs,
             ]));
+        } else if mode == Mode::Direct && random.fork("compaction last").one_in(5) {
+            plan.focus(LastAct::Compaction);
         }
         plan.faults = random_faults(&plan, is_contended, random.fork("faults"));
         let rots = |fault: &PlannedFault| matches!(fault.fault, Fault::Disk { fault: DiskFault::Rot, .. });
@@ -148,10 +150,13 @@ impl Plan {
         (self.last_act, self.browsers, self.timeout_ms) = (Some(act), 0, timeout_ms());
         // Peer requests are recorded in plaintext.
         self.secured = false;
+        if act == LastAct::Compaction {
+            self.checkpoint_log = 32 << 10;
+        }
         (self.latency_ms, self.jitter_ms) = (1, self.jitter_ms.min(2));
         (self.join_delay_ms, self.out_after_ms) = (join_delay_ms(), PATIENT_MS);
         (self.nodes, self.upload_expiry_ms) = match act {
-            LastAct::FailedSyncs => (3, 10_000),
+            LastAct::Compaction | LastAct::FailedSyncs => (3, 10_000),
             LastAct::PurgeRaces => (4, 1_000),
             _ => (NODES_TO_MOVE_TO, 1_000),
         };

@@ -61,9 +61,9 @@ fn random_plans_in_wire_mode() {
 }
 
 #[test]
-fn purges_returning_partitions_and_failed_syncs_are_safe() {
-    use sim::plan::LastAct::{FailedSyncs, PurgeRaces, ReturningPartition};
-    let plans = [PurgeRaces, ReturningPartition, FailedSyncs].into_iter().cycle().zip(0..24);
+fn purges_returning_partitions_failed_syncs_and_compaction_are_safe() {
+    use sim::plan::LastAct::{Compaction, FailedSyncs, PurgeRaces, ReturningPartition};
+    let plans = [PurgeRaces, ReturningPartition, FailedSyncs, Compaction].into_iter().cycle().zip(0..32);
     let mut sum = Sum::default();
     let jobs = plans.map(|(act, seed)| Job::Plan(Box::new(Plan::of_act(seed, act))));
     farm()

@@ -103,9 +103,9 @@ fn a_scrub_that_is_asked_for_finds_and_mends_what_the_status_cannot_know() {
     let (code, said) = scrub(&cluster.nodes[0], &["--timeout", "60s"]);
     assert!(code == Some(0) && said.matches("healthy").count() == 3, "{said}");
 
-    // That has had every record checkpointed. The node that is asked starts again to mend its own.
+    // That has had every record checkpointed.
     let data = cluster.nodes[1].options().data.clone();
-    let (records, file) = (data.join("heads.redb"), files(&data.join("uploads")).remove(0));
+    let (records, file) = (bodies(&data), files(&data.join("uploads")).remove(0));
     let whole = fs::read(&file).unwrap();
     flip_at(&file, 2 << 20, 1);
     let at = fs::read(&records).unwrap().windows(60).position(|there| small.starts_with(there)).unwrap();
@@ -239,10 +239,10 @@ fn a_node_on_its_own_says_what_it_has_lost_until_that_is_accepted() {
     sleep(CHECKPOINTED);
     cluster.nodes[0].kill().unwrap();
     // Two bits of the objects' own bytes, so that the blocks cannot be put right.
-    let records = cluster.nodes[0].options().data.join("heads.redb");
-    let bytes = fs::read(&records).unwrap();
-    let file = OpenOptions::new().write(true).open(&records).unwrap();
-    for text in DAMAGED.map(|number| format!("{number} ").repeat(3)) {
+    let data = &cluster.nodes[0].options().data;
+    for (number, path) in DAMAGED.into_iter().zip([data.join("heads.redb"), bodies(data)]) {
+        let (text, bytes) = (format!("{number} ").repeat(3), fs::read(&path).unwrap());
+        let file = OpenOptions::new().write(true).open(&path).unwrap();
         for at in (0..bytes.len()).filter(|at| bytes[*at..].starts_with(text.as_bytes())).step_by(90) {
             file.write_all_at(&[bytes[at] ^ 3], at as u64).unwrap();
         }
@@ -274,12 +274,25 @@ fn a_node_on_its_own_says_what_it_has_lost_until_that_is_accepted() {
     cluster.nodes[0] = Node::start(NodeOptions { extra: extra.into(), ..options }).unwrap();
     cluster.wait_ready().unwrap();
     let limit = Instant::now() + PATIENCE;
-    while DAMAGED.iter().any(|number| look(&cluster, *number).status != 404) {
+    while look(&cluster, 100).status != 404 {
         assert!(Instant::now() < limit, "{}", cluster.nodes[0].output());
         sleep(Duration::from_millis(50));
     }
+    // Its head is intact, so like a large object with a corrupt chunk it stays until it is deleted or replaced.
+    assert!(look(&cluster, 200).status >= 500);
+    assert!(request("DELETE", &url(&cluster, 200), &[], &[], PATIENCE).unwrap().status < 300);
+    assert_eq!(look(&cluster, 200).status, 404);
     assert_eq!(request("PUT", &url(&cluster, 100), &[], b"new", PATIENCE).unwrap().status, 200);
     assert!((0..OBJECTS).all(|number| lost.contains(&number) || look(&cluster, number).body == body(number)));
+}
+
+/// The first checkpointed segment.
+fn bodies(data: &Path) -> PathBuf {
+    wait_for("a body is checkpointed", || {
+        files(&data.join("wal"))
+            .into_iter()
+            .find(|file| file.extension().is_some_and(|kind| kind == "bodies"))
+    })
 }
 
 fn files(folder: &Path) -> Vec<PathBuf> {

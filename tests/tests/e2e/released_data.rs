@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::scene::{ask, play, run, until};
 
 #[test]
-fn format_5_opens_with_every_object_and_becomes_format_6() {
+fn format_5_opens_with_every_object_and_is_migrated() {
     let folder = tempfile::tempdir_in(place::scratch().unwrap()).unwrap();
     let (folder, binary) = (folder.path(), place::node_binary().unwrap());
     run(Command::new("tar")
@@ -34,25 +34,28 @@ fn format_5_opens_with_every_object_and_becomes_format_6() {
         node
     };
     let put_with_headers = |node: &Node| ask(node, "PUT", "/o/new/k", &[("cache-control", "no-store")], b"x");
-    let has_format = |node: &Node, format| {
-        fs::read_to_string(node.options().data.join("identity")).unwrap().starts_with(format)
+    let has_level = |node: &Node, level| {
+        fs::read_to_string(node.options().data.join("identity")).unwrap().contains(level)
     };
 
     // The third node was last seen running the released version.
     let mut nodes = vec![start(0), start(1)];
     let refused = put_with_headers(&nodes[0]);
     assert!(refused.status == 503 && refused.text().contains("feature level 2"), "{refused:?}");
-    assert!(nodes.iter().all(|node| has_format(node, "format: 5")));
+    assert!(nodes.iter().all(|node| has_level(node, "level: 1")));
     play(until("a put with the default header passes", READY_MAX, async || {
         ask(&nodes[0], "PUT", "/o/new/k", &[("cache-control", "no-cache")], b"x").status == 200
     }));
     nodes.push(start(2));
-    play(until("all folders have format 6", READY_MAX, async || {
-        nodes.iter().all(|node| has_format(node, "format: 6"))
+    play(until("all folders record level 2", READY_MAX, async || {
+        nodes.iter().all(|node| has_level(node, "level: 2"))
     }));
     run(Command::new(&binary).args(["cluster", "wait", "--nodes", "3", "--endpoint", &nodes[0].url()]));
     assert_eq!(put_with_headers(&nodes[0]).status, 200);
 
+    play(until("the bodies have left the index", READY_MAX, async || {
+        nodes.iter().all(|node| fs::metadata(node.options().data.join("heads.redb")).unwrap().len() < 3 << 20)
+    }));
     for ((path, expected), node) in objects.iter().zip(nodes.iter().cycle()) {
         let got = ask(node, "GET", path, &[], &[]);
         if expected.is_null() {

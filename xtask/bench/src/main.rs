@@ -5,6 +5,7 @@
 //! while is slow for all; medians are reported with the least and the greatest value.
 
 mod bars;
+mod bodies;
 mod disk;
 mod echo;
 mod grow;
@@ -43,6 +44,8 @@ struct Arguments {
 enum Task {
     /// Measure everything
     Run(Box<run::RunArguments>),
+    /// Measure write amplification and disk use by object size
+    Bodies(bodies::BodiesArguments),
     /// Measure large objects
     Large(large::LargeArguments),
     /// Measure many small objects on one node
@@ -61,6 +64,7 @@ enum Task {
 fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Task::S3(arguments) => s3::run(&arguments),
+        Task::Bodies(arguments) => bodies::run(&arguments),
         Task::Run(arguments) => run::run(&arguments),
         Task::Large(arguments) => large::run(&arguments),
         Task::ManyKeys(arguments) => many_keys::run(&arguments),

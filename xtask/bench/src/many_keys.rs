@@ -141,6 +141,10 @@ async fn compare(mut few: Filled, mut many: Filled, rounds: u32) -> Result<[Bar;
     let memory = usage::resident(many.node.id()).map_or(0, |(_, peak)| peak >> 20);
     println!("memory of the node: at most {memory} MiB");
     let restart = many.restart().await?;
+    match many.reads_per_cold_get().await {
+        Ok(reads) => println!("device reads per cold get: {reads:.2}"),
+        Err(error) => println!("device reads per cold get are unknown: {error}"),
+    }
     let growth = |what: &str, few: f64, many: f64, limit: f64| Bar {
         asked: format!(
             "p99 of a {what} among {keys} objects: at most {P99_GROWTH_MAX} times that among {FEW}, {few:.1} ms"
@@ -267,6 +271,20 @@ impl Filled {
         Err("a node did not finish checkpointing".into())
     }
 
+    /// With the node's files dropped from the page cache, and then warmed by as many other gets as are measured.
+    async fn reads_per_cold_get(&self) -> Result<f64, Failure> {
+        self.rest().await?;
+        let folder = &self.node.options().data;
+        #[cfg(target_os = "linux")]
+        for file in walkdir::WalkDir::new(folder) {
+            rustix::fs::fadvise(File::open(file?.path())?, 0, None, rustix::fs::Advice::DontNeed)?;
+        }
+        self.times("warm-up gets", 0, get, None).await?;
+        let before = usage::device(folder)?.reads;
+        self.times("cold gets", OPERATIONS, get, None).await?;
+        Ok((usage::device(folder)?.reads - before) as f64 / f64::from(OPERATIONS))
+    }
+
     /// Kills the node. From its start until it has served an object.
     async fn restart(&mut self) -> Result<Duration, Failure> {
         // So that there is a log to be read again.
@@ -310,10 +328,9 @@ fn scattered(number: u32) -> u32 {
     number.wrapping_mul(0x9e37_79b1)
 }
 
-/// Stores an object of `bytes` for each number, in the order of their keys: in any other, ten millions take hours.
+/// Stores an object of `bytes` for each number, and so in random key order.
 pub(crate) async fn fill(client: &Client, numbers: Range<u32>, bytes: usize) -> Result<(), Failure> {
-    let mut numbers: Vec<u32> = numbers.collect();
-    numbers.sort_unstable_by_key(|number| scattered(*number));
+    let numbers: Vec<u32> = numbers.collect();
     let mut calls = JoinSet::new();
     for batch in numbers.chunks(BATCH.min(BATCH_BYTES / bytes)) {
         if calls.len() >= BATCHES {

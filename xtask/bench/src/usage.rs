@@ -46,3 +46,22 @@ pub(crate) fn loopback_bytes() -> Result<u64, crate::Failure> {
 pub(crate) fn loopback_bytes() -> Result<u64, crate::Failure> {
     Err("loopback traffic can be measured only on Linux".into())
 }
+
+/// The counters of a block device. They include the file system's journal, and other processes.
+pub(crate) struct Device {
+    pub(crate) reads: u64,
+    pub(crate) written_bytes: u64,
+}
+
+/// Of the device that holds `path`, after flushing the page cache's dirty pages.
+pub(crate) fn device(path: &std::path::Path) -> Result<Device, crate::Failure> {
+    rustix::fs::sync();
+    let device = rustix::fs::stat(path)?.st_dev;
+    let file = format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device));
+    let text = std::fs::read_to_string(&file)
+        .map_err(|error| format!("--data must be on a Linux block device: {file}: {error}"))?;
+    let field = |at| {
+        Ok::<u64, crate::Failure>(text.split_whitespace().nth(at).ok_or("too few device counters")?.parse()?)
+    };
+    Ok(Device { reads: field(0)?, written_bytes: field(6)? * 512 })
+}

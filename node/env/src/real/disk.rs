@@ -194,6 +194,12 @@ impl DiskFile for RealFile {
         let _ = rustix::fs::fadvise(&self.0, offset, bytes.try_into().ok(), rustix::fs::Advice::DontNeed);
     }
 
+    #[cfg(target_os = "linux")]
+    fn punch_hole(&self, offset: u64, bytes: u64) -> io::Result<()> {
+        use rustix::fs::{FallocateFlags, fallocate};
+        Ok(fallocate(&self.0, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, offset, bytes)?)
+    }
+
     /// Without the flags that wait: with those the system would tell of a failure here, and not again.
     #[cfg(target_os = "linux")]
     #[allow(unsafe_code, reason = "neither rustix nor nix has this call")]

@@ -154,6 +154,7 @@ impl Run<'_> {
         // A file that was opened anew does not know what was read from memory before.
         let was_all_seen = has_ended && self.scrub()?.store.stats().reopenings == reopenings;
         self.read_again(&mut doubted).await?;
+        self.wait(Stage::Repairing, |scrub| scrub.store.partitions_with_corrupt_bodies().is_empty()).await?;
         Some(was_all_seen && !self.scrub()?.store.has_damage())
     }
 

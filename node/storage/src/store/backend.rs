@@ -1,7 +1,7 @@
 //! redb's storage on a [`DiskFile`], so that it runs unchanged on the simulated disk; every block that it reads is
 //! compared with its checksum ([`super::sums`]).
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::io;
 use std::ops::Range;
@@ -23,6 +23,7 @@ const CHECKED_MAX: usize = 64;
 
 thread_local! {
     static IS_READER: Cell<bool> = const { Cell::new(false) };
+    static PAGES_READ: RefCell<Option<Vec<Range<u64>>>> = const { RefCell::new(None) };
 }
 
 /// Runs a read, which must not unwind. redb has readers write pages of a checkpoint's parts, to make room in its cache:
@@ -32,6 +33,20 @@ pub(super) fn as_reader<T>(read: impl FnOnce() -> T) -> T {
     let done = read();
     IS_READER.set(false);
     done
+}
+
+/// Runs a lookup, and also returns the byte ranges that it read from the file.
+pub(super) fn with_pages_read<T>(lookup: impl FnOnce() -> T) -> (T, Vec<Range<u64>>) {
+    /// Ends the recording also if the lookup unwinds.
+    struct Recording;
+    impl Drop for Recording {
+        fn drop(&mut self) {
+            PAGES_READ.take();
+        }
+    }
+    let _recording = Recording;
+    PAGES_READ.set(Some(Vec::new()));
+    (lookup(), PAGES_READ.take().unwrap_or_default())
 }
 
 /// One file for redb. Clones are the same file.
@@ -102,6 +117,21 @@ impl Backend {
     /// Refuses all of redb's changes from now on: the file stays as after a crash.
     pub(super) fn seal(&self) {
         self.state.write().is_sealed = true;
+    }
+
+    /// Gives the file system the blocks of pages that redb has freed and not used again.
+    pub(super) fn punch_holes(&self, mut pages: Vec<Range<u64>>) -> io::Result<()> {
+        pages.sort_unstable_by_key(|page| page.start);
+        pages.dedup();
+        for run in pages.chunk_by(|page, next| page.end == next.start) {
+            let (start, bytes) = (run[0].start, run[run.len() - 1].end - run[0].start);
+            let state = self.state.read();
+            let _writing = state.writing.lock();
+            state.seen.lock().forget(block_of(start).0, usize::try_from(bytes).unwrap_or(usize::MAX));
+            self.file.punch_hole(start, bytes)?;
+            state.sums.clear(block_of(start).0..block_of(start + bytes).0);
+        }
+        Ok(())
     }
 
     /// Sends what was written on its way. Nothing refers to a block before the first one does, which waits for the sync.
@@ -294,6 +324,11 @@ impl StorageBackend for Backend {
         }
         let is_damaged = if skip == 0 && out.len().is_multiple_of(BLOCK_BYTES) {
             self.read_blocks(&state, first, out)?;
+            PAGES_READ.with_borrow_mut(|pages| {
+                if let Some(pages) = pages {
+                    pages.push(offset..offset + out.len() as u64);
+                }
+            });
             self.correct(&state, first, out)?
         } else {
             let mut blocks = vec![0; (skip + out.len()).next_multiple_of(BLOCK_BYTES)];

@@ -23,19 +23,17 @@ use node_env::Disk;
 use super::StoreOptions;
 use super::backend::Backend;
 use super::base_files::{BASE_FILE, BaseFiles};
-use super::change::{Change, write_column};
+use super::change::{Change, write_heads};
 use super::error::{OpenError, StoreError};
-use super::format::{self, Place};
+use super::format::{self};
 use super::memtable::Generation;
 use super::snapshot::Snapshot;
 use super::tally::{Counted, Tally};
-use super::{parts, ranges, tails};
+use super::{location, parts, ranges};
 use crate::disk::is_disk_full;
 
 pub(super) const HEADS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("heads");
-pub(super) const BODIES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("bodies");
-/// The ends of some bodies; see [`tails`]. A version that knows none made no such table.
-pub(super) const TAILS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("tails");
+
 /// What `heads` has of each range of keys; see [`ranges`]. The first checkpoint makes it.
 pub(super) const RANGES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("ranges");
 const PROMISED: TableDefinition<'_, u16, &[u8]> = TableDefinition::new("promised");
@@ -43,10 +41,10 @@ const PROMISED: TableDefinition<'_, u16, &[u8]> = TableDefinition::new("promised
 const PURGED: TableDefinition<'_, u16, &[u8]> = TableDefinition::new("purged");
 /// What `heads` has of each partition: a [`Tally`].
 const DIGESTS: TableDefinition<'_, u16, &[u8]> = TableDefinition::new("digests");
-const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
+pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 const META_NODE: &str = "node";
 /// The first log segment that is not in here.
-const META_WAL_FIRST: &str = "wal_first";
+pub(super) const META_WAL_FIRST: &str = "wal_first";
 /// The `wal_first` that `digests` was written with. Another one: a version that knows no digests wrote here since.
 const META_DIGESTS_AT: &str = "digests_at";
 /// Bytes that are free within the file, about.
@@ -61,6 +59,30 @@ pub(super) enum CommitError {
     Damaged(String),
     /// The disk failed.
     Failed(String),
+}
+
+impl From<io::Error> for CommitError {
+    fn from(error: io::Error) -> Self {
+        if is_disk_full(&error) { Self::Full } else { Self::Failed(error.to_string()) }
+    }
+}
+
+impl From<OpenError> for CommitError {
+    fn from(error: OpenError) -> Self {
+        match error {
+            OpenError::Io(error) => error.into(),
+            error => Self::Damaged(error.to_string()),
+        }
+    }
+}
+
+impl From<StoreError> for CommitError {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Integrity(what) => Self::Damaged(what),
+            error => Self::Failed(error.to_string()),
+        }
+    }
 }
 
 /// When a commit does what can wait: splits and counts ranges of keys. Only such a one has parts.
@@ -118,6 +140,23 @@ impl Base {
         Ok(Self { database: Guarded(Some(database)), backend, disk, files, options: options.clone() })
     }
 
+    /// Opens other files with the same options.
+    pub(super) fn open_beside(&self, files: BaseFiles) -> Result<Self, OpenError> {
+        Self::open(Arc::clone(&self.disk), files, &self.options)
+    }
+
+    pub(super) fn renamed(self, files: BaseFiles) -> Self {
+        Self { files, ..self }
+    }
+
+    pub(super) fn backend(&self) -> &Backend {
+        &self.backend
+    }
+
+    pub(super) fn rebuild_records(&self) -> usize {
+        self.options.rebuild_records()
+    }
+
     /// Bytes that the files take on the disk, about.
     pub(super) fn bytes(&self) -> io::Result<u64> {
         self.files.bytes(&*self.disk)
@@ -133,7 +172,7 @@ impl Base {
     pub(super) fn initialise(&self, node: NodeId, wal_first: u64) -> Result<(), OpenError> {
         self.write(|transaction| {
             transaction.open_table(HEADS)?;
-            transaction.open_table(BODIES)?;
+
             transaction.open_table(PROMISED)?;
             transaction.open_table(DIGESTS)?;
             let mut meta = transaction.open_table(META)?;
@@ -146,6 +185,13 @@ impl Base {
     /// Reads what stands besides records. `None`: the file is new.
     pub(super) fn meta(&self) -> Result<Option<Meta>, OpenError> {
         guarded(|| self.read_meta()).map_err(OpenError::Damaged)?.map_err(open_error)
+    }
+
+    /// The same, or an error if any part of it is unreadable.
+    pub(super) fn sound_meta(&self) -> Result<Meta, CommitError> {
+        self.meta()?
+            .filter(|meta| !meta.is_damaged)
+            .ok_or_else(|| CommitError::Damaged("the promises or digests are unreadable".to_owned()))
     }
 
     fn read_meta(&self) -> Result<Option<Meta>, redb::Error> {
@@ -258,13 +304,25 @@ impl Base {
                 self.backend.write_back();
             }
         });
+        self.judge_commit(written).map(|()| given_back)
+    }
+
+    /// Commits a change that touches no head, durably.
+    pub(super) fn commit_other(
+        &self,
+        fill: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
+    ) -> Result<(), CommitError> {
+        self.judge_commit(guarded(|| self.write(fill)))
+    }
+
+    fn judge_commit(&self, written: Result<Result<(), redb::Error>, String>) -> Result<(), CommitError> {
         if !matches!(written, Ok(Ok(()))) {
             // redb would make the parts durable when it is closed, and after a panic so that the next start reads all pages
             // first: one that is damaged would cost the whole file then.
             self.backend.seal();
         }
         match written {
-            Ok(Ok(())) => Ok(given_back),
+            Ok(Ok(())) => Ok(()),
             Ok(Err(redb::Error::Io(error))) if is_disk_full(&error) => Err(CommitError::Full),
             Ok(Err(redb::Error::Corrupted(what))) | Err(what) => {
                 Err(CommitError::Damaged(format!("a checkpoint failed: {what}")))
@@ -280,7 +338,7 @@ impl Base {
         let count = || -> Result<(), redb::Error> {
             for row in self.database.begin_read()?.open_table(HEADS)?.iter()? {
                 let (key, head) = row?;
-                let (key, head) = (key.value(), head.value());
+                let (key, head) = (key.value(), location::split(head.value()).1);
                 tallies[Partition::of_name(key).index()].replace(
                     self.digest_key(),
                     key,
@@ -324,29 +382,11 @@ fn write_changes(
     given_back: &mut u64,
     secret: &DigestKey,
 ) -> Result<(), redb::Error> {
-    // One table after the other: heads that follow each other lie together, and are listed with few reads.
-    write_column(
-        transaction,
-        HEADS,
-        changes,
-        |change| change.head,
-        |change, old| {
-            change.old = Counted::of(change.key, old);
-            format::says_body(old, Place::Beside)
-        },
-    )?;
-    write_column(
-        transaction,
-        BODIES,
-        changes,
-        |change| change.body,
-        |change, old| tails::may_be_apart(change.key.len(), old.len()),
-    )?;
-    write_column(transaction, TAILS, changes, |change| change.tail, |_, _| false)?;
+    write_heads(transaction, changes)?;
     ranges::follow(&mut transaction.open_table(RANGES)?, &transaction.open_table(HEADS)?, changes, keys_max)?;
     let mut tallies: BTreeMap<Partition, Tally> = BTreeMap::new();
     let mut stored = transaction.open_table(DIGESTS)?;
-    for &mut Change { key, head, body, tail, old, freed, .. } in changes {
+    for &mut Change { key, head, location, old, freed } in changes {
         let partition = Partition::of_name(key);
         let tally = match tallies.entry(partition) {
             Entry::Occupied(entry) => entry.into_mut(),
@@ -356,7 +396,9 @@ fn write_changes(
             }
         };
         tally.replace(secret, key, old, Counted::of(key, head));
-        *given_back = (*given_back + freed).saturating_sub((head.len() + body.len() + tail.len()) as u64);
+        // Bodies count too, or free pages here would let them use up the reserve.
+        let taken = head.len() as u64 + location.map_or(0, |location| u64::from(location.bytes));
+        *given_back = (*given_back + freed).saturating_sub(taken);
     }
     for (partition, tally) in tallies {
         stored.insert(partition.number(), tally.encode().as_slice())?;

@@ -74,7 +74,7 @@ impl BaseFiles {
     }
 }
 
-fn if_there(done: io::Result<()>) -> io::Result<()> {
+pub(super) fn if_there(done: io::Result<()>) -> io::Result<()> {
     match done {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,

@@ -36,26 +36,28 @@ fn generation_of(keys: impl IntoIterator<Item = Bytes>, seq: u64, size: usize) -
     let mut generation = Generation::default();
     for key in keys {
         let encoded = format::encode(&key, ballot, &record);
-        generation
-            .store(key, Some(memtable::Entry { ballot, head: encoded.head.into(), body: encoded.body }));
+        generation.store(
+            key,
+            Some(memtable::Entry { ballot, head: encoded.head.into(), body: encoded.body, location: None }),
+        );
     }
     generation
 }
 
 #[test]
-fn a_file_without_tails_and_ranges_is_read_and_gets_them() {
+fn a_file_without_usage_and_ranges_is_read_and_gets_them() {
     let folder = tempfile::tempdir().unwrap();
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(folder.path().to_owned()).unwrap());
     BaseFiles::IN_USE.create(&*disk).unwrap();
     let base = Base::open(disk, BaseFiles::IN_USE, &StoreOptions::new("test")).unwrap();
     base.initialise(NodeId(1), 1).unwrap();
     let body_has = |size: usize| {
-        let (_, record) = base.snapshot().unwrap().record(KEY, true).unwrap().unwrap();
-        assert_eq!(record.body_len(), size);
+        let (_, record) = base.snapshot().unwrap().record(KEY, None).unwrap().unwrap().unwrap();
+        assert_eq!(record.object().unwrap().size, size as u64);
     };
     base.commit(&generation(1, 3000), Some(1), 0, Upkeep::Now, drop).unwrap();
     base.write(|transaction| {
-        assert!(transaction.delete_table(TAILS)? && transaction.delete_table(RANGES)?);
+        assert!(transaction.delete_table(crate::store::usage::USAGE)? && transaction.delete_table(RANGES)?);
         Ok(())
     })
     .unwrap();
@@ -128,7 +130,7 @@ fn ruin(folder: &TempDir, key: &[u8]) {
 fn unreadable(base: &Base) -> Vec<Bytes> {
     let snapshot = base.snapshot().unwrap();
     let is_unreadable = |key: &Bytes| {
-        let found = snapshot.record(key, true).map(|held| held.map(|(ballot, _)| ballot.seq));
+        let found = snapshot.record(key, None).flatten().map(|held| held.map(|(ballot, _)| ballot.seq));
         found.inspect(|found| assert_eq!(*found, Some(1), "{key:?}")).is_err()
     };
     keys().filter(is_unreadable).collect()
@@ -159,5 +161,5 @@ fn what_a_damaged_page_held_is_not_forgotten_with_its_neighbours() {
     let records = keys().take(300).filter(|key| !lost.contains(key)).map(|key| (key, None)).collect();
     base.commit(&Generation { records, ..Generation::default() }, Some(3), 0, Upkeep::Now, drop).unwrap();
     let snapshot = base.snapshot().unwrap();
-    assert!(lost.iter().all(|key| snapshot.record(key, true).is_err()));
+    assert!(lost.iter().all(|key| snapshot.record(key, None).flatten().is_err()));
 }

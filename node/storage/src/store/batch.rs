@@ -18,7 +18,7 @@ use super::error::StoreError;
 use super::fact::{self, Placed};
 use super::format::{self, Encoded};
 use super::frame::{self, FRAME_HEADER_BYTES};
-use super::memtable::Entry;
+use super::location::{FramePosition, Location};
 use super::operation::{ReplicaAnswer, Task};
 use super::room::Room;
 use super::shared::{Shared, count};
@@ -28,12 +28,7 @@ use super::witnessed::{self, Judged};
 /// What becomes of an operation once the frame is durable.
 enum Outcome {
     Ready(Result<ReplicaAnswer, StoreError>),
-    /// A learn's answer, durable before.
-    Holds {
-        key: Vec<u8>,
-        entry: Entry,
-        with_body: bool,
-    },
+
     /// A learn's answer, from this very frame.
     HoldsNew {
         key: Vec<u8>,
@@ -54,6 +49,8 @@ struct Accepted {
     ballot: Ballot,
     counted: Option<Counted>,
     upload: Option<UploadId>,
+    /// Of its body in earlier frames.
+    logged_bytes: u64,
 }
 
 /// Operations on their way into one frame.
@@ -70,6 +67,8 @@ pub(super) struct Batch<'a> {
     /// In order: where somebody watches.
     judged: Vec<Judged>,
     lost: Option<Arc<Lost>>,
+    body_bytes_max: usize,
+    released_bytes: u64,
 }
 
 impl<'a> Batch<'a> {
@@ -88,6 +87,8 @@ impl<'a> Batch<'a> {
             unnamed: Vec::new(),
             judged: Vec::new(),
             lost: shared.lost(),
+            body_bytes_max: 0,
+            released_bytes: 0,
         }
     }
 
@@ -134,6 +135,7 @@ impl<'a> Batch<'a> {
                 Ok(Outcome::Ready(Ok(ReplicaAnswer::Stored)))
             }
             Task::Forget { key, partition, ballot, .. } => self.on_forget(key, *partition, *ballot),
+            Task::Relocate { key, from, body } => self.on_relocate(key, *from, body),
             Task::Refuse(error) => Err(error.clone()),
         };
         self.outcomes.push(outcome.unwrap_or_else(|error| Outcome::Ready(Err(error))));
@@ -156,15 +158,14 @@ impl<'a> Batch<'a> {
                 Outcome::HoldsNew { key: key.to_vec(), placed: placed.clone(), with_body }
             }
             Some(Change::Forgotten(_)) => Outcome::Ready(Ok(ReplicaAnswer::Learned(None))),
-            None => match self.shared.find(key, with_body) {
+            None => match self.shared.record(key, with_body) {
                 // Nothing of that can become chosen any more: whoever asks need not wait until it is back.
                 Err(StoreError::Lost) if self.takes_lost(partition) => {
                     Outcome::Ready(Ok(ReplicaAnswer::Lost))
                 }
-                found => match found? {
-                    None => Outcome::Ready(Ok(ReplicaAnswer::Learned(None))),
-                    Some(entry) => Outcome::Holds { key: key.to_vec(), entry, with_body },
-                },
+                found => Outcome::Ready(Ok(ReplicaAnswer::Learned(
+                    found?.map(|(ballot, record)| (ballot, Arc::new(record))),
+                ))),
             },
         };
         self.promise(partition, promise);
@@ -231,6 +232,24 @@ impl<'a> Batch<'a> {
         Ok(Outcome::Ready(Ok(answer)))
     }
 
+    /// Changes no register, so it needs no promise, and may use the reserve.
+    fn on_relocate(
+        &mut self,
+        key: &[u8],
+        from: Option<Location>,
+        body: &Bytes,
+    ) -> Result<Outcome, StoreError> {
+        let current = if self.records.contains_key(key) { None } else { self.shared.find(key)? };
+        match current.filter(|entry| entry.has_body_beside() && entry.location == from) {
+            Some(entry) => {
+                let value = Encoded { head: entry.head.to_vec(), body: Some(body.clone()), upload: None };
+                self.push_record(key, entry.ballot, &value);
+            }
+            None => sometimes!("a record changes while its body is relocated"),
+        }
+        Ok(Outcome::Ready(Ok(ReplicaAnswer::Stored)))
+    }
+
     /// The last of the disk is for those who delete.
     fn check_room(&self, grows: bool) -> Result<(), StoreError> {
         if grows && *self.shared.room.borrow() == Room::Scarce {
@@ -252,6 +271,7 @@ impl<'a> Batch<'a> {
             self.tell(|| Judged::Forgotten { key: key.to_vec() });
             self.records.insert(key.to_vec(), Change::Forgotten(place));
             self.unnamed.extend(accepted.upload);
+            self.released_bytes += accepted.logged_bytes;
         }
         Ok(Outcome::Ready(Ok(ReplicaAnswer::Stored)))
     }
@@ -299,14 +319,24 @@ impl<'a> Batch<'a> {
             Some(Change::Stored(placed)) => {
                 sometimes!("two proposals for one key share a sync of the log");
                 let counted = Counted::of(key, placed.head(&self.frame));
-                return Ok(Some(Accepted { ballot: placed.ballot, counted, upload: placed.upload }));
+                return Ok(Some(Accepted {
+                    ballot: placed.ballot,
+                    counted,
+                    upload: placed.upload,
+                    logged_bytes: 0,
+                }));
             }
             Some(Change::Forgotten(_)) => return Ok(None),
             None => {}
         }
-        let Some(entry) = self.shared.find(key, false)? else { return Ok(None) };
+        let Some(entry) = self.shared.find(key)? else { return Ok(None) };
         let counted = Counted::of(key, &entry.head);
-        Ok(Some(Accepted { ballot: entry.ballot, counted, upload: format::upload_of(key, &entry)? }))
+        Ok(Some(Accepted {
+            ballot: entry.ballot,
+            counted,
+            upload: format::upload_of(key, &entry)?,
+            logged_bytes: entry.logged_bytes(),
+        }))
     }
 
     fn promised(&self, partition: Partition) -> Term {
@@ -353,11 +383,23 @@ impl<'a> Batch<'a> {
     ) {
         let before = accepted.as_ref().and_then(|accepted| accepted.counted);
         self.recount(key, partition, before, Counted::of(key, &value.head));
-        let placed = fact::push_record(&mut self.frame, key, ballot, value);
-        self.tell(|| Judged::Stored { key: key.to_vec(), placed: placed.clone(), installed });
-        self.records.insert(key.to_vec(), Change::Stored(placed));
+        let placed = self.push_record(key, ballot, value);
+        self.tell(|| Judged::Stored { key: key.to_vec(), placed, installed });
+        self.released_bytes += accepted.as_ref().map_or(0, |accepted| accepted.logged_bytes);
         let unnamed = accepted.and_then(|accepted| accepted.upload).filter(|old| Some(*old) != value.upload);
         self.unnamed.extend(unnamed);
+    }
+
+    fn push_record(&mut self, key: &[u8], ballot: Ballot, value: &Encoded) -> Placed {
+        let placed = fact::push_record(&mut self.frame, key, ballot, value);
+        self.records.insert(key.to_vec(), Change::Stored(placed.clone()));
+        self.body_bytes_max = self.body_bytes_max.max(value.body.as_ref().map_or(0, Bytes::len));
+        placed
+    }
+
+    /// The largest body in the frame.
+    pub(super) fn body_bytes_max(&self) -> usize {
+        self.body_bytes_max
     }
 
     /// Whether there is anything to be made durable.
@@ -371,7 +413,7 @@ impl<'a> Batch<'a> {
     }
 
     /// The frame is durable (or there was none to write): publishes it and answers, in the order of the operations.
-    pub(super) fn publish(self) -> Vec<Result<ReplicaAnswer, StoreError>> {
+    pub(super) fn publish(self, position: FramePosition) -> Vec<Result<ReplicaAnswer, StoreError>> {
         let Self {
             shared,
             mut frame,
@@ -382,7 +424,8 @@ impl<'a> Batch<'a> {
             outcomes,
             unnamed,
             judged,
-            lost: _,
+            released_bytes,
+            ..
         } = self;
         if frame.capacity() / 2 > frame.len() {
             frame.shrink_to_fit();
@@ -407,7 +450,7 @@ impl<'a> Batch<'a> {
                 let (key, held) = match change {
                     Change::Stored(placed) => {
                         let (key, entry) = placed.entry(&frame);
-                        (key, Some(entry))
+                        (key, Some(entry.located(&frame, position)))
                     }
                     Change::Forgotten(key) => (frame.slice(key), None),
                 };
@@ -415,6 +458,7 @@ impl<'a> Batch<'a> {
                 published.memtable.active.store(key, held);
             }
             published.memtable.active.log_bytes += frame.len() as u64;
+            published.memtable.active.released_bytes += released_bytes;
         }
         shared.unnamed.add(unnamed);
         outcomes.into_iter().map(|outcome| answer(shared, &frame, outcome)).collect()
@@ -424,7 +468,7 @@ impl<'a> Batch<'a> {
 fn answer(shared: &Shared, frame: &Bytes, outcome: Outcome) -> Result<ReplicaAnswer, StoreError> {
     let (key, entry, with_body) = match outcome {
         Outcome::Ready(answer) => return answer,
-        Outcome::Holds { key, entry, with_body } => (key, entry, with_body),
+
         Outcome::HoldsNew { key, placed, with_body } => (key, placed.entry(frame).1, with_body),
     };
     let record = shared.counted(format::decode_entry(&key, &entry, with_body))?;

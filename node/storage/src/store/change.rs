@@ -1,51 +1,50 @@
-//! What a checkpoint does to one key: to its head, its body and its body's end, each in a table of its own.
+//! What a checkpoint does to one key of the index.
 
 use bytes::Bytes;
-use redb::{TableDefinition, WriteTransaction};
+use redb::WriteTransaction;
 
+use super::base::HEADS;
 use super::in_order::{Row, write_in_order};
+use super::location::{self, Location};
 use super::memtable::Held;
-use super::tails;
 use super::tally::Counted;
+use super::usage::UsageDelta;
 
-/// What is empty is removed.
 pub(super) struct Change<'a> {
     pub(super) key: &'a [u8],
+    /// Empty: the key is removed.
     pub(super) head: &'a [u8],
-    pub(super) body: &'a [u8],
-    pub(super) tail: &'a [u8],
+    pub(super) location: Option<Location>,
     /// What the key had.
     pub(super) old: Option<Counted>,
-    /// Bytes of that.
+    /// Bytes of that head.
     pub(super) freed: u64,
-    /// Whether the next table may have some of it.
-    goes_on: bool,
 }
 
 impl<'a> Change<'a> {
     pub(super) fn new((key, held): (&'a Bytes, &'a Held)) -> Self {
-        let head = held.as_ref().map_or(&[][..], |entry| &entry.head);
-        let body = held.as_ref().and_then(|entry| entry.body.as_deref()).unwrap_or_default();
-        let (body, tail) = body.split_at(body.len() - tails::bytes_apart(key.len(), body.len()));
-        Self { key, head, body, tail, old: None, freed: 0, goes_on: true }
+        let (head, location) = held.as_ref().map_or((&[][..], None), |entry| (&entry.head, entry.location));
+        Self { key, head, location, old: None, freed: 0 }
     }
 }
 
-/// Writes what one table has of each change, whose keys ascend. `on_old` is given what that replaces, and answers whether more of
-/// it may be in the next table.
-pub(super) fn write_column<'a>(
+/// Writes the heads, whose keys ascend, and the segments' live bytes. Fills in what each change replaced.
+pub(super) fn write_heads(
     transaction: &WriteTransaction,
-    table: TableDefinition<'_, &'static [u8], &'static [u8]>,
-    changes: &mut [Change<'a>],
-    column: impl Fn(&Change<'a>) -> &'a [u8],
-    on_old: impl Fn(&mut Change<'a>, &[u8]) -> bool,
+    changes: &mut [Change<'_>],
 ) -> Result<(), redb::Error> {
-    let rows = changes.iter_mut().filter_map(|change| {
-        let (value, may_be_there) = (column(change), std::mem::take(&mut change.goes_on));
-        (may_be_there || !value.is_empty()).then_some(Row { key: change.key, value, of: change })
-    });
-    write_in_order(&mut transaction.open_table(table)?, &mut rows.collect::<Vec<_>>(), |change, old| {
-        change.freed += old.len() as u64;
-        change.goes_on = on_old(change, old);
-    })
+    let values: Vec<_> = changes.iter().map(|change| location::join(change.location, change.head)).collect();
+    let mut rows: Vec<_> = changes
+        .iter_mut()
+        .zip(&values)
+        .map(|(change, value)| Row { key: change.key, value, of: change })
+        .collect();
+    let mut usage = UsageDelta::default();
+    rows.iter().filter(|row| !row.value.is_empty()).for_each(|row| usage.add(row.key, row.value));
+    write_in_order(&mut transaction.open_table(HEADS)?, &mut rows, |change, old| {
+        usage.subtract(change.key, old);
+        let (_, head) = location::split(old);
+        (change.old, change.freed) = (Counted::of(change.key, head), head.len() as u64);
+    })?;
+    usage.write(transaction)
 }

@@ -10,16 +10,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_core::sometimes;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use node_env::{Blocking, Disk, real, settle, tasks};
 
 use super::base::{Base, CommitError, Upkeep};
+use super::error::StoreError;
+use super::legacy::{self, Pages};
 use super::memtable::Generation;
 use super::parts::Progress;
+use super::rebuild::{self, Rebuild};
 use super::shared::{CheckpointPhase, Shared, count};
-use super::wal::Wal;
 
 /// When to begin a checkpoint.
 #[derive(Clone, Copy, Debug)]
@@ -62,8 +64,23 @@ pub(super) struct Job {
     pub(super) wal_first: u64,
 }
 
-/// Records in one piece of a checkpoint that found no room. Each may change a page of heads, one of bodies and one of
-/// their ends, 4 KiB each, and two of its range: up to 20 MiB, well below what a disk keeps free for checkpoints.
+/// What the checkpointer, the index's only writer, is asked to do.
+pub(super) enum Work {
+    Checkpoint(Job),
+    /// Answers whether the job is complete.
+    Index(IndexJob, oneshot::Sender<Result<bool, StoreError>>),
+}
+
+/// The compactor's changes to the index.
+pub(super) enum IndexJob {
+    /// Removes the legacy bodies up to `last`, then frees their pages. Incomplete if holes cannot be punched.
+    RemoveLegacy { last: Bytes, pages: Pages },
+    /// One step of a rebuild, which is abandoned if less than this is free.
+    Rebuild { free_bytes_min: u64 },
+}
+
+/// Records in one piece of a checkpoint that found no room. Each may change a page of heads, one of live bytes and two of
+/// its range, 4 KiB each: up to 16 MiB, well below what a disk keeps free for checkpoints.
 const PIECE_RECORDS: usize = 1024;
 /// After so many that fit, one after the other, they grow: there may be room again.
 const PIECES_TO_GROW: usize = 32;
@@ -118,17 +135,31 @@ pub(super) struct Checkpointer {
     on_damage: OnDamage,
     /// Some: the frozen generation did not fit at once, or there was little room to begin with.
     pieces: Option<Pieces>,
+    /// The first segment that is not checkpointed.
+    wal_first: u64,
+    rebuild: Option<Rebuild>,
+    /// Why a checkpoint ended the rebuild, until the compactor is told.
+    rebuild_error: Option<CommitError>,
 }
 
 impl Checkpointer {
-    pub(super) fn new(base: Base, disk: Arc<dyn Disk>, shared: Arc<Shared>, on_damage: OnDamage) -> Self {
-        Self { base, disk, shared, on_damage, pieces: None }
+    pub(super) fn new(
+        base: Base,
+        disk: Arc<dyn Disk>,
+        shared: Arc<Shared>,
+        on_damage: OnDamage,
+        wal_first: u64,
+    ) -> Self {
+        Self { base, disk, shared, on_damage, pieces: None, wal_first, rebuild: None, rebuild_error: None }
     }
 
     /// Writes what it is given until nobody can ask any more.
-    async fn run_all(mut self, mut jobs: mpsc::UnboundedReceiver<Job>) {
-        while let Some(job) = jobs.recv().await {
-            self.run(&job).await;
+    async fn run_all(mut self, mut jobs: mpsc::UnboundedReceiver<Work>) {
+        while let Some(work) = jobs.recv().await {
+            match work {
+                Work::Checkpoint(job) => self.run(&job).await,
+                Work::Index(job, done) => drop(done.send(self.run_index_job(job).await)),
+            }
         }
         let shared = Arc::clone(&self.shared);
         // The file is closed before anybody is told.
@@ -146,17 +177,120 @@ impl Checkpointer {
         };
         if phase == CheckpointPhase::Idle {
             count(&self.shared.counters.checkpoints, 1);
-            // What stays is removed at the next start.
-            if let Err(error) = Wal::remove_before(&*self.disk, job.wal_first) {
-                tracing::warn!(%error, "an old log segment could not be removed");
+            let base = self.shared.base();
+            for segment in std::mem::replace(&mut self.wal_first, job.wal_first)..job.wal_first {
+                self.shared.bodies.segments.retire(segment, base.may_reference(segment));
             }
+            drop(base);
             settle(&*self.disk).await;
         }
+        if let Some(rebuild) = &self.rebuild {
+            self.rebuild_error = if phase == CheckpointPhase::Idle {
+                rebuild.on_checkpoint(&job.frozen).err()
+            } else {
+                Some(CommitError::Full)
+            };
+            if self.rebuild_error.is_some() {
+                self.abandon_rebuild();
+            }
+        }
+        self.shared.garbage_changed.notify_one();
         *self.shared.progress.lock() = None;
         self.shared.set_phase(phase);
     }
 
+    async fn run_index_job(&mut self, job: IndexJob) -> Result<bool, StoreError> {
+        self.shared.check()?;
+        if self.on_damage != OnDamage::Fail || self.pieces.is_some() {
+            return Err(StoreError::DiskFull);
+        }
+        let done = match job {
+            IndexJob::RemoveLegacy { last, pages } => self.remove_legacy(&last, pages).await,
+            IndexJob::Rebuild { free_bytes_min } => match self.advance_rebuild(free_bytes_min) {
+                Ok(Some(complete)) => self.switch_to(complete).map(|()| true).map_err(StoreError::Failed),
+                Ok(None) => Ok(false),
+                // The index in use is untouched.
+                Err(error) => {
+                    self.abandon_rebuild();
+                    return Err(match error {
+                        CommitError::Full => StoreError::DiskFull,
+                        CommitError::Damaged(why) | CommitError::Failed(why) => StoreError::Integrity(why),
+                    });
+                }
+            },
+        };
+        if let Err(StoreError::Failed(why)) = &done {
+            self.shared.fail(why);
+        }
+        settle(&*self.disk).await;
+        self.shared.look_for_room();
+        done
+    }
+
+    async fn remove_legacy(&mut self, last: &[u8], pages: Pages) -> Result<bool, StoreError> {
+        let shared = Arc::clone(&self.shared);
+        {
+            let _writing = shared.base_writing.lock();
+            match self.base.commit_other(|transaction| legacy::remove_through(transaction, last)) {
+                Ok(()) => {}
+                Err(CommitError::Full) => {
+                    return Err(self.reopen().map_or_else(StoreError::Failed, |()| StoreError::DiskFull));
+                }
+                Err(CommitError::Damaged(why)) => {
+                    shared.on_damage(&why);
+                    return Err(StoreError::Failed(why));
+                }
+                Err(CommitError::Failed(why)) => return Err(StoreError::Failed(why)),
+            }
+        }
+        settle(&*self.disk).await;
+        self.publish(CheckpointPhase::Running).map_err(StoreError::Failed)?;
+        // The old snapshot kept that commit from reusing the pages. No other commit may come before the holes.
+        shared.until_old_snapshots_are_dropped().await;
+        Ok(self
+            .base
+            .backend()
+            .punch_holes(pages)
+            .err()
+            .is_none_or(|error| error.kind() != std::io::ErrorKind::Unsupported))
+    }
+
+    /// Returns the copy once it is complete.
+    fn advance_rebuild(&mut self, free_bytes_min: u64) -> Result<Option<Rebuild>, CommitError> {
+        self.rebuild_error.take().map_or(Ok(()), Err)?;
+        if self.disk.free()? < free_bytes_min {
+            return Err(CommitError::Full);
+        }
+        let rebuild = match &mut self.rebuild {
+            Some(rebuild) => rebuild,
+            none => none.insert(Rebuild::begin(&*self.disk, &self.base)?),
+        };
+        Ok(if rebuild.advance(&self.base, &self.shared)? { self.rebuild.take() } else { None })
+    }
+
+    fn switch_to(&mut self, complete: Rebuild) -> Result<(), String> {
+        let _writing = self.shared.base_writing.lock();
+        self.base.backend().seal();
+        let new =
+            complete.switch(&*self.disk).map_err(|error| format!("replacing the index failed: {error}"))?;
+        let _closed_after_publishing = std::mem::replace(&mut self.base, new);
+        self.shared.given_back.store(0, Ordering::Relaxed);
+        count(&self.shared.counters.reopenings, 1);
+        self.publish(CheckpointPhase::Running)
+    }
+
+    fn abandon_rebuild(&mut self) {
+        self.rebuild = None;
+        if let Err(error) = rebuild::remove_files(&*self.disk) {
+            tracing::warn!(%error, "cannot remove an unfinished copy of the index");
+        }
+    }
+
     async fn write(&mut self, job: &Job) -> Result<CheckpointPhase, String> {
+        // A job of the compactor may have failed the store since this one was queued.
+        if let Some(why) = self.shared.failure() {
+            return Err(why.to_owned());
+        }
         if self.on_damage == OnDamage::Kept {
             return Ok(CheckpointPhase::Full);
         }
@@ -173,11 +307,7 @@ impl Checkpointer {
                         Some(pieces) => pieces.shrink(),
                         none => *none = Some(Pieces::new()),
                     }
-                    count(&self.shared.counters.reopenings, 1);
-                    self.base
-                        .reopen()
-                        .map_err(|error| format!("opening it after a full disk failed: {error}"))?;
-                    self.publish(CheckpointPhase::Full)?;
+                    self.reopen()?;
                     return Ok(CheckpointPhase::Full);
                 }
                 Err(CommitError::Damaged(why)) if self.on_damage == OnDamage::Keep => {
@@ -202,6 +332,13 @@ impl Checkpointer {
         settle(&*self.disk).await;
         self.publish(CheckpointPhase::Idle)?;
         Ok(CheckpointPhase::Idle)
+    }
+
+    /// After a commit that found no room.
+    fn reopen(&mut self) -> Result<(), String> {
+        count(&self.shared.counters.reopenings, 1);
+        self.base.reopen().map_err(|error| format!("opening it after a full disk failed: {error}"))?;
+        self.publish(CheckpointPhase::Full)
     }
 
     /// Writes what is frozen: at once, or in pieces where that has found no room, or there is little.
@@ -254,6 +391,8 @@ impl Checkpointer {
         let (_old_base, _frozen) = {
             let mut published = self.shared.published.write();
             let old = std::mem::replace(&mut published.base, snapshot);
+            published.replaced.retain(|snapshot| snapshot.strong_count() > 0);
+            published.replaced.push(Arc::downgrade(&old));
             let frozen = if phase == CheckpointPhase::Idle { published.memtable.frozen.take() } else { None };
             (old, frozen)
         };
@@ -262,12 +401,12 @@ impl Checkpointer {
 }
 
 /// Where checkpoints are asked for.
-pub(super) struct Checkpoints(mpsc::UnboundedSender<Job>);
+pub(super) struct Checkpoints(mpsc::UnboundedSender<Work>);
 
 impl Checkpoints {
     /// Starts what writes them. Within a tokio runtime.
     pub(super) fn start(blocking: Blocking, checkpointer: Checkpointer) -> std::io::Result<Self> {
-        let (jobs, receiver) = mpsc::unbounded_channel::<Job>();
+        let (jobs, receiver) = mpsc::unbounded_channel::<Work>();
         match blocking {
             Blocking::InPlace => {
                 tasks::spawn(checkpointer.run_all(receiver));
@@ -287,10 +426,14 @@ impl Checkpoints {
         Ok(Self(jobs))
     }
 
+    pub(super) fn downgrade(&self) -> mpsc::WeakUnboundedSender<Work> {
+        self.0.downgrade()
+    }
+
     /// Starts one.
     pub(super) fn begin(&self, shared: &Shared, job: Job) {
         shared.set_phase(CheckpointPhase::Running);
-        if self.0.send(job).is_err() {
+        if self.0.send(Work::Checkpoint(job)).is_err() {
             shared.fail("the checkpoint thread has ended");
             shared.set_phase(CheckpointPhase::Ended);
         }

@@ -18,7 +18,7 @@ const PROMISE: u8 = 1;
 const RECORD: u8 = 2;
 const FORGOTTEN: u8 = 3;
 const PURGE: u8 = 4;
-const RECORD_FIXED_BYTES: usize = 1 + 2 + 4 + 4;
+pub(super) const RECORD_FIXED_BYTES: usize = 1 + 2 + 4 + 4;
 
 /// Where a record lies within a frame that is being built.
 #[derive(Clone, Debug)]
@@ -43,6 +43,7 @@ impl Placed {
             ballot: self.ballot,
             head: frame.slice(self.head.clone()),
             body: self.body.clone().map(|range| frame.slice(range)),
+            location: None,
         };
         (frame.slice(self.key.clone()), entry)
     }
@@ -129,7 +130,7 @@ fn read_one(rest: &mut Bytes) -> Option<Fact> {
             let body = take(rest, len_at(7) as usize)?;
             let checked = format::check(&key, &head).ok()?;
             let body = (checked.place == format::Place::Beside).then_some(body);
-            Some(Fact::Record(key, Entry { ballot: checked.ballot, head, body }))
+            Some(Fact::Record(key, Entry { ballot: checked.ballot, head, body, location: None }))
         }
         FORGOTTEN => {
             let fixed = take(rest, 3)?;

@@ -22,14 +22,10 @@ use prost::Message as _;
 use super::error::StoreError;
 use super::memtable::Entry;
 
-/// The newest format of the data folder as a whole: records may have headers. A folder gets it when its cluster reaches
-/// feature level 2, which keeps older versions from opening it.
-pub const FORMAT_NEWEST: u32 = 6;
-/// The format that a data folder is made in, or brought to when it is opened.
-/// 4: ranges of keys have no digests. 3: of a partition only the
-/// digest is kept, not the amount. 2: no body's end is kept apart either. 1: nor have redb's blocks checksums, or the
-/// identity.
-pub const FORMAT: u32 = 5;
+/// The newest format of a data folder that this version opens.
+pub const FORMAT_NEWEST: u32 = FORMAT;
+/// The format that a data folder is made in, or brought to when it is opened. `docs/storage.md` lists them all.
+pub const FORMAT: u32 = 7;
 /// The first one in which redb's blocks have checksums.
 pub(super) const FORMAT_SUMMED: u32 = 2;
 

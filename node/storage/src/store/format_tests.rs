@@ -45,7 +45,7 @@ fn golden_record() -> Record {
 }
 
 fn entry(ballot: Ballot, value: Encoded) -> Entry {
-    Entry { ballot, head: value.head.into(), body: value.body }
+    Entry { ballot, head: value.head.into(), body: value.body, location: None }
 }
 
 #[test]
@@ -54,7 +54,12 @@ fn the_golden_file_of_format_1_is_read_and_written() {
     let value = encode(&key, golden_ballot(), &golden_record());
     assert!(value.body.is_none());
     assert_eq!(value.head, GOLDEN, "format 1 has changed: give the new form a new number");
-    let stored = Entry { ballot: check(&key, GOLDEN).unwrap().ballot, head: GOLDEN.into(), body: None };
+    let stored = Entry {
+        ballot: check(&key, GOLDEN).unwrap().ballot,
+        head: GOLDEN.into(),
+        body: None,
+        location: None,
+    };
     assert_eq!(stored.ballot, golden_ballot());
     assert_eq!(decode_entry(&key, &stored, true).unwrap(), golden_record());
 }
@@ -144,7 +149,7 @@ proptest! {
 
     #[test]
     fn no_bytes_panic(key in prop::collection::vec(any::<u8>(), 0..40), value in prop::collection::vec(any::<u8>(), 0..200)) {
-        let entry = Entry { ballot: Ballot::ZERO, head: value.into(), body: None };
+        let entry = Entry { ballot: Ballot::ZERO, head: value.into(), body: None, location: None };
         prop_assert!(decode_entry(&key, &entry, true).is_err());
     }
 }

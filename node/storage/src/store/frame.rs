@@ -126,6 +126,27 @@ pub(super) fn missing_table(segment: &SegmentHeader, bytes: &[u8], payload: Rang
     (segment.format != 1 && !bytes[payload.end..].starts_with(&table)).then_some(table)
 }
 
+/// The payload length in an unverified frame header.
+pub(super) fn payload_bytes(header: &[u8]) -> Option<usize> {
+    Some(u32_at(header, 4) as usize).filter(|bytes| *bytes <= PAYLOAD_BYTES_MAX)
+}
+
+/// Corrects one flipped bit in each sector that overlaps the range `wanted` of a frame. `offset`: the frame's, in its
+/// segment. `None`: a sector is worse off than that.
+pub(super) fn correct(frame: &mut [u8], offset: usize, wanted: &Range<usize>) -> Option<()> {
+    let (frame, table) = frame.split_at_mut_checked(FRAME_HEADER_BYTES + payload_bytes(frame)?)?;
+    let parts = sector_parts(offset + FRAME_HEADER_BYTES..offset + frame.len());
+    for (part, crc) in
+        parts.map(|part| part.start - offset..part.end - offset).zip(table.chunks_exact(CRC_BYTES))
+    {
+        let is_right = |bytes: &[u8]| crc32fast::hash(bytes).to_le_bytes() == crc;
+        if part.start < wanted.end && wanted.start < part.end && !is_right(&frame[part.clone()]) {
+            flip_back(&mut frame[part], is_right).then_some(())?;
+        }
+    }
+    Some(())
+}
+
 /// A whole frame.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Frame {

@@ -24,6 +24,8 @@ const IDENTITY_BYTES_MAX: u64 = 4096;
 const CHECK: &str = "checksum: ";
 /// The first format that has one.
 const FORMAT_CHECKED: u32 = 2;
+/// This format stood for feature level 2. Later ones have a line for the level.
+const FORMAT_HEADERS: u32 = 6;
 
 /// Whose data folder it is.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,6 +34,8 @@ pub(super) struct Identity {
     pub(super) format: u32,
     pub(super) cluster: String,
     pub(super) node: NodeId,
+    /// The highest feature level that this node has seen its cluster reach.
+    pub(super) level: FeatureLevel,
 }
 
 impl Identity {
@@ -72,14 +76,28 @@ impl Identity {
             said(text).ok_or_else(|| damaged("its checksum is missing or wrong"))?;
         }
         let node = field("node")?.parse().map_err(|_| damaged("the node id is invalid"))?;
-        Ok(Self { format, cluster: field("cluster")?.to_owned(), node })
+        let level = match format {
+            ..FORMAT_HEADERS => FeatureLevel::FIRST,
+            FORMAT_HEADERS => FeatureLevel::HEADERS,
+            _ => {
+                FeatureLevel::new(field("level")?.parse().map_err(|_| damaged("the level is not a number"))?)
+            }
+        };
+        Ok(Self { format, level, cluster: field("cluster")?.to_owned(), node })
     }
 
     /// Writes it, durable before this returns.
     pub(super) fn write(&self, disk: &dyn Disk) -> io::Result<()> {
         let mut text = String::new();
-        writeln!(text, "format: {}\ncluster: {}\nnode: {}", self.format, self.cluster, self.node)
-            .expect("writing to a String cannot fail");
+        writeln!(
+            text,
+            "format: {}\ncluster: {}\nnode: {}\nlevel: {}",
+            self.format,
+            self.cluster,
+            self.node,
+            self.level.number()
+        )
+        .expect("writing to a String cannot fail");
         let check = checksum(&text);
         writeln!(text, "{CHECK}{check}").expect("writing to a String cannot fail");
         let file = disk.open(IDENTITY_FILE_NEW, true)?;
@@ -91,20 +109,18 @@ impl Identity {
     }
 }
 
-/// The feature level that the folder's format records. The first one where it is unreadable now: peers tell it again.
+/// The feature level that the folder records. The first one where it is unreadable now: peers tell it again.
 pub fn stored_level(disk: &dyn Disk) -> FeatureLevel {
     match Identity::read(disk) {
-        Ok(Some(Identity { format: FORMAT_NEWEST, .. })) => FeatureLevel::HEADERS,
+        Ok(Some(identity)) => identity.level,
         _ => FeatureLevel::FIRST,
     }
 }
 
-/// Gives an open folder the format of this feature level.
+/// Records a higher feature level in an open folder.
 pub fn raise_level(disk: &dyn Disk, level: FeatureLevel) -> io::Result<()> {
     match Identity::read(disk).map_err(io::Error::other)? {
-        Some(identity) if level >= FeatureLevel::HEADERS && identity.format < FORMAT_NEWEST => {
-            Identity { format: FORMAT_NEWEST, ..identity }.write(disk)
-        }
+        Some(identity) if level > identity.level => Identity { level, ..identity }.write(disk),
         _ => Ok(()),
     }
 }

@@ -61,9 +61,10 @@ pub(super) fn keep(disk: &dyn Disk, lost: &Lost, change: Change) -> io::Result<(
 }
 
 /// Removes the files that were set aside, if what is lost may not fit beside them. Enough others tell what was in them.
-pub(super) fn make_room(disk: &dyn Disk) -> io::Result<()> {
+/// `garbage_bytes`: of the segments, which are kept as long as those files.
+pub(super) fn make_room(disk: &dyn Disk, garbage_bytes: u64) -> io::Result<()> {
     let aside = BaseFiles::SET_ASIDE;
-    if aside.is_there(disk)? && disk.free()? < disk.open(aside.base, false)?.len()? {
+    if aside.is_there(disk)? && disk.free()? < disk.open(aside.base, false)?.len()? + garbage_bytes {
         tracing::warn!("removing the corrupt records file to free space for repair from other replicas");
         aside.remove(disk)?;
     }
@@ -103,6 +104,9 @@ pub(super) fn read(disk: &dyn Disk) -> Result<Option<Lost>, OpenError> {
         // Those from before the first damage are worth most.
         if !aside.is_there(disk)? {
             used.replace(disk, aside)?;
+            // Also if the index was missing: this file keeps the compactor from deleting the segments.
+            disk.open(aside.base, true)?;
+            disk.sync_dir("")?;
         }
         keep(disk, &lost, Change::Replace)?;
     }

@@ -10,6 +10,10 @@ use holdfast_core::register::Purge;
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Term};
 
+use super::error::StoreError;
+use super::format::{self, Place};
+use super::location::{self, FramePosition, Location};
+
 /// One key's accepted record in stored form. Shares the memory of the log frame that it came with, so that memory is
 /// bounded by the log's bytes since the last checkpoint.
 #[derive(Clone, Debug)]
@@ -18,6 +22,35 @@ pub(super) struct Entry {
     pub(super) head: Bytes,
     /// The body where it is kept beside the head.
     pub(super) body: Option<Bytes>,
+    /// Where that body is in the log. A body that awaits migration has none.
+    pub(super) location: Option<Location>,
+}
+
+impl Entry {
+    /// From a value of the index, with its checksum verified and without the body.
+    pub(super) fn of_value(key: &[u8], value: &Bytes) -> Result<Self, StoreError> {
+        let (location, head) = location::split(value);
+        Ok(Self {
+            ballot: format::check(key, head)?.ballot,
+            head: value.slice_ref(head),
+            body: None,
+            location,
+        })
+    }
+
+    /// Sets the location of an entry that shares the memory of `frame`.
+    pub(super) fn located(self, frame: &[u8], position: FramePosition) -> Self {
+        Self { location: self.body.as_ref().map(|body| Location::of(body, frame, position)), ..self }
+    }
+
+    pub(super) fn has_body_beside(&self) -> bool {
+        format::says_body(&self.head, Place::Beside)
+    }
+
+    /// The bytes of its body in the log.
+    pub(super) fn logged_bytes(&self) -> u64 {
+        self.location.map_or(0, |location| location.bytes.into())
+    }
 }
 
 /// What a key holds since: a record, or nothing any more.
@@ -31,6 +64,8 @@ pub(super) struct Generation {
     pub(super) purges: BTreeMap<Partition, Purge>,
     /// Bytes of the log that they took: what memory and a replay cost.
     pub(super) log_bytes: u64,
+    /// Bytes of the bodies that they replaced, which become garbage with their checkpoint.
+    pub(super) released_bytes: u64,
 }
 
 impl Generation {
@@ -66,9 +101,23 @@ impl Generation {
 pub(super) struct Memtable {
     pub(super) active: Generation,
     pub(super) frozen: Option<Arc<Generation>>,
+    /// Generations frozen so far.
+    freezes: u64,
 }
 
 impl Memtable {
+    pub(super) fn new(active: Generation) -> Self {
+        Self { active, ..Self::default() }
+    }
+
+    pub(super) fn generations_begun(&self) -> u64 {
+        self.freezes + u64::from(self.active.log_bytes > 0)
+    }
+
+    pub(super) fn generations_checkpointed(&self) -> u64 {
+        self.freezes - u64::from(self.frozen.is_some())
+    }
+
     /// `None`: nothing has become of the key since the last checkpoint.
     pub(super) fn find(&self, key: &[u8]) -> Option<Held> {
         let frozen = || self.frozen.as_ref().and_then(|frozen| frozen.records.get(key));
@@ -82,6 +131,7 @@ impl Memtable {
         assert!(self.frozen.is_none(), "one checkpoint at a time");
         let frozen = Arc::new(std::mem::take(&mut self.active));
         self.frozen = Some(Arc::clone(&frozen));
+        self.freezes += 1;
         frozen
     }
 }

@@ -19,10 +19,9 @@ use super::StoreOptions;
 use super::base::{Base, CommitError, Meta, Upkeep};
 use super::base_files::BaseFiles;
 use super::error::{OpenError, StoreError};
-use super::format::{self, Place};
-use super::lost;
 use super::memtable::{Entry, Generation};
 use super::snapshot::{Side, Snapshot};
+use super::{legacy, lost};
 
 /// Heads that are read at a time.
 const PAGE: usize = 1000;
@@ -60,6 +59,7 @@ pub(super) fn mend(
         to,
         wal_first: meta.wal_first,
         some: Generation::default(),
+        legacy_bodies: Vec::new(),
         records: 0,
         lost: BTreeSet::new(),
     };
@@ -119,6 +119,7 @@ struct Mending {
     wal_first: u64,
     /// On its way into the new file.
     some: Generation,
+    legacy_bodies: Vec<(Bytes, legacy::Rows)>,
     records: u64,
     /// Keys of which only a part can be read.
     lost: BTreeSet<String>,
@@ -205,7 +206,7 @@ impl Mending {
             let is_last = rows.len() < PAGE;
             for (key, head) in rows {
                 reached = key.clone();
-                self.take(key, head)?;
+                self.take(key, &head)?;
             }
             if !is_whole || is_last {
                 return Ok((reached, is_whole));
@@ -217,28 +218,32 @@ impl Mending {
         }
     }
 
-    fn take(&mut self, key: Bytes, head: Bytes) -> Result<(), CommitError> {
-        let entry = if format::says_body(&head, Place::Beside) {
-            match self.from.find(&key, true) {
-                Err(StoreError::Failed(why)) => return Err(CommitError::Failed(why)),
-                found => found.ok().flatten(),
-            }
-        } else {
-            format::check(&key, &head).ok().map(|checked| Entry { ballot: checked.ballot, head, body: None })
-        };
-        match entry.filter(|entry| format::decode_entry(&key, entry, true).is_ok()) {
-            Some(entry) => {
+    /// Bodies in the log stay where they are, and are not read.
+    fn take(&mut self, key: Bytes, value: &Bytes) -> Result<(), CommitError> {
+        let read = Entry::of_value(&key, value).and_then(|entry| {
+            self.from.decode(&key, &entry)?;
+            let is_legacy = entry.has_body_beside() && entry.location.is_none();
+            Ok((entry, if is_legacy { Some(self.from.legacy_rows(&key)?.0) } else { None }))
+        });
+        match read {
+            Ok((entry, rows)) => {
                 self.records += 1;
                 self.some.log_bytes +=
-                    (key.len() + entry.head.len() + entry.body.as_ref().map_or(0, Bytes::len)) as u64;
+                    (key.len() + entry.head.len() + rows.as_ref().map_or(0, |rows| rows[0].len())) as u64;
+                self.legacy_bodies.extend(rows.map(|rows| (key.clone(), rows)));
                 self.some.store(key, Some(entry));
             }
-            None => self.lost.extend(String::from_utf8(key.to_vec())),
+            Err(StoreError::Failed(why)) => return Err(CommitError::Failed(why)),
+            Err(_) => self.lost.extend(String::from_utf8(key.to_vec())),
         }
         if self.some.log_bytes >= GENERATION_BYTES { self.write() } else { Ok(()) }
     }
 
     fn write(&mut self) -> Result<(), CommitError> {
+        let bodies = std::mem::take(&mut self.legacy_bodies);
+        if !bodies.is_empty() {
+            self.to.commit_other(|transaction| legacy::salvage(transaction, &bodies))?;
+        }
         self.to.commit(&std::mem::take(&mut self.some), Some(self.wal_first), 0, Upkeep::Now, drop).map(drop)
     }
 }

@@ -10,7 +10,7 @@ use super::Store;
 
 impl Collector for Store {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> std::fmt::Result {
-        let stats = self.stats();
+        let (stats, space) = (self.stats(), self.space());
         let counters = [
             ("store_operations", "Operations on registers", stats.operations),
             ("store_commits", "Group commits: writes and syncs of the log", stats.commits),
@@ -18,14 +18,28 @@ impl Collector for Store {
             ("store_checkpoints", "Checkpoints written", stats.checkpoints),
             ("store_integrity_errors", "Corruption detected in stored data", stats.integrity_errors),
             ("store_disk_full", "Writes that failed for lack of free space", stats.disk_full),
+            (
+                "store_relocated_bytes",
+                "Bytes of bodies copied by compaction and migration",
+                space.relocated_bytes,
+            ),
+            ("store_reclaimed_bytes", "Bytes of segments deleted by compaction", space.reclaimed_bytes),
         ];
         for (name, help, value) in counters {
             let counter = ConstCounter::new(value);
             counter.encode(encoder.encode_descriptor(name, help, None, MetricType::Counter)?)?;
         }
-        let pending = ConstGauge::new(i64::try_from(stats.pending_log_bytes).unwrap_or(i64::MAX));
-        let help = "Log bytes that are not checkpointed yet";
-        let kind = MetricType::Gauge;
-        pending.encode(encoder.encode_descriptor("store_pending_log_bytes", help, None, kind)?)
+        let gauges = [
+            ("store_pending_log_bytes", "Log bytes that are not checkpointed yet", stats.pending_log_bytes),
+            ("store_segment_bytes", "Bytes of checkpointed log segments", space.segment_bytes),
+            ("store_garbage_bytes", "Bytes of those that no record references", space.garbage_bytes),
+            ("store_compacting", "1 while compaction or migration has work", space.is_compacting.into()),
+            ("store_unmigrated_bodies", "Bodies still stored in an older format", space.unmigrated_bodies),
+        ];
+        for (name, help, value) in gauges {
+            let gauge = ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));
+            gauge.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)?;
+        }
+        Ok(())
     }
 }

@@ -1,7 +1,8 @@
 //! The store: a node's registers and promises on its own disk.
 //!
 //! A write-ahead log (one sync for many operations) stands in front of redb (written by rare checkpoints); what lies
-//! between the two is in memory. One writer judges and commits all operations in order; reads go straight to what it
+//! between the two is in memory. Bodies stay in the log, and redb is their index.
+//! One writer judges and commits all operations in order; reads go straight to what it
 //! has published, which is always on disk. `docs/storage.md` has the formats and the walk of a write; why it is so is
 //! in `docs/decisions/0002-write-ahead-log.md`.
 
@@ -12,14 +13,19 @@ mod base;
 mod base_files;
 mod batch;
 mod block_sum;
+mod bodies;
+mod body_damage;
 mod change;
 mod checkpoint;
+mod compactor;
 mod error;
 mod fact;
 mod format;
 mod frame;
 mod identity;
 mod in_order;
+mod legacy;
+mod location;
 mod lost;
 mod memtable;
 mod mend;
@@ -30,16 +36,18 @@ mod options;
 mod parts;
 mod ranges;
 mod read_ahead;
+mod rebuild;
 mod record_cache;
 mod replay;
 mod room;
 mod scan;
+mod segments;
 mod shared;
 mod snapshot;
 mod sums;
-mod tails;
 mod tally;
 mod unmended;
+mod usage;
 mod wal;
 mod witnessed;
 mod writer;
@@ -74,6 +82,8 @@ pub use scan::{BallotPage, Checked, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombs
 use crate::storage_key;
 use aside::Aside;
 use checkpoint::{CheckpointPolicy, Checkpoints};
+pub use compactor::Space;
+use compactor::{Compactor, Relocator};
 use open::Opened;
 use operation::{Done, OnDone, Task};
 pub use room::Room;
@@ -120,8 +130,10 @@ pub struct Store {
     room: Arc<Semaphore>,
     aside: Arc<Aside>,
     disk: Arc<dyn Disk>,
-    /// Ends with the last of the clones.
-    _ticker: Arc<AbortOnDropHandle<()>>,
+    /// Held while the compactor uses the disk.
+    compacting: Arc<tokio::sync::Mutex<()>>,
+    /// The ticker and the compactor end with the last of the clones.
+    _tasks: Arc<[AbortOnDropHandle<()>; 2]>,
 }
 
 impl std::fmt::Debug for Store {
@@ -149,7 +161,7 @@ impl Store {
             }
             Blocking::Threads => {
                 let (sender, receiver) = oneshot::channel();
-                let env = env.clone();
+                let (env, options) = (env.clone(), options.clone());
                 real::spawn_thread("store-open", move || {
                     let _ = sender.send(open::open(&env, &options));
                 })?;
@@ -160,12 +172,30 @@ impl Store {
         let Opened { node, shared, wal, checkpointer } = opened;
         let checkpoints = Checkpoints::start(env.blocking, checkpointer)?;
         let (commands, receiver) = mpsc::channel(QUEUE_SUBMISSIONS);
+        let (room, compacting) = (Arc::new(Semaphore::new(QUEUE_KIB as usize)), Arc::default());
+        let relocator = Relocator {
+            env: env.clone(),
+            shared: Arc::clone(&shared),
+            writer: commands.downgrade(),
+            queue_room: Arc::clone(&room),
+            checkpointer: checkpoints.downgrade(),
+            working: Arc::clone(&compacting),
+        };
         Writer::new(env.clone(), Arc::clone(&shared), wal, checkpoints, policy).start(receiver)?;
         let ticker = tasks::spawn(tick(Arc::clone(&shared), commands.downgrade()));
-        let ticker = Arc::new(AbortOnDropHandle::new(ticker));
-        let room = Arc::new(Semaphore::new(QUEUE_KIB as usize));
+        let compactor = tasks::spawn(Compactor::new(relocator, &options).run());
+        let tasks = Arc::new([ticker, compactor].map(AbortOnDropHandle::new));
         let aside = Arc::new(Aside::new(env.blocking));
-        Ok(Self { node, shared, commands, room, aside, disk: Arc::clone(&env.disk), _ticker: ticker })
+        Ok(Self {
+            node,
+            shared,
+            commands,
+            room,
+            aside,
+            disk: Arc::clone(&env.disk),
+            compacting,
+            _tasks: tasks,
+        })
     }
 
     /// The node that this folder is of.
@@ -424,7 +454,7 @@ impl Store {
 
     /// Sees to it that what is lost has room here. Only where enough others have all of it.
     pub async fn make_room_for_lost(&self) {
-        self.change_files(|disk, _| lost::make_room(disk)).await;
+        self.change_files(|disk, store| lost::make_room(disk, store.space().garbage_bytes)).await;
     }
 
     /// Writes down what is lost still.
@@ -442,6 +472,7 @@ impl Store {
         let (sender, receiver) = oneshot::channel();
         self.aside(move |store| {
             let changed = if store.shared.check().is_ok() { change(&*disk, store) } else { Ok(()) };
+            store.shared.garbage_changed.notify_one();
             // Whoever asked may have gone.
             let _ = sender.send(changed);
         });
@@ -486,6 +517,11 @@ impl Store {
         count(&self.shared.counters.integrity_errors, 1);
     }
 
+    /// The space that bodies take, and the state of compaction.
+    pub fn space(&self) -> Space {
+        *self.shared.space.lock()
+    }
+
     /// What it has done and holds.
     pub fn stats(&self) -> StoreStats {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -511,6 +547,7 @@ impl Store {
     pub async fn close(&self) -> Result<(), StoreError> {
         // A page that is read ahead would take the closed file for one that has failed.
         let _no_reads = self.aside.stop().await;
+        let _no_compaction = self.compacting.lock().await;
         let (sender, receiver) = oneshot::channel();
         let _ = self.commands.send(Command::Close(sender)).await;
         // The sender is dropped when the writer has ended, or had before.

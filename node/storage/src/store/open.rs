@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::register::{Lost, Purge};
 use holdfast_core::sometimes;
@@ -18,15 +19,16 @@ use super::error::OpenError;
 use super::format::{FORMAT, FORMAT_SUMMED};
 use super::frame::{SEGMENT_HEADER_BYTES, WAL_FORMAT};
 use super::identity::Identity;
-use super::lost;
-use super::memtable::Memtable;
+use super::memtable::{Entry, Memtable};
 use super::mend::{begin_anew, mend};
 use super::replay::{Replayed, replay};
+use super::segments::Kind;
 use super::shared::{Published, Shared, count};
 use super::tally::{Counted, Tally};
 use super::unmended;
 use super::wal::{WAL_FOLDER, Wal, WalError, segment_path, segments};
 use super::witnessed;
+use super::{lost, rebuild};
 
 /// The log's first segment.
 const SEGMENT_FIRST: u64 = 1;
@@ -55,6 +57,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         }
         None => first_start(env, options)?,
     };
+    rebuild::recover(disk)?;
     let mut lost = lost::read(disk)?;
     let open_base = || -> Result<(Base, Meta), OpenError> {
         let base = Base::open(Arc::clone(&env.disk), BaseFiles::IN_USE, options)?;
@@ -63,7 +66,10 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     };
     let mut mends = options.mend || unmended::is_noted(disk)?;
     let heals = mends || options.mend_after.is_some();
-    let (mut base, mut meta) = match (open_base(), segments(disk)?.first()) {
+    let logs = segments(disk)?;
+    // A crash may have undone the retirement of any earlier one.
+    let last_run = logs.chunk_by(|log, next| log + 1 == *next).next_back();
+    let (mut base, mut meta) = match (open_base(), last_run.and_then(<[u64]>::first)) {
         (Err(OpenError::Damaged(why)), Some(wal_first)) if heals => {
             tracing::error!(
                 why,
@@ -109,7 +115,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
             meta.node, identity.node
         )));
     }
-    let Replayed { facts, segment, end, sequence, abandoned, missing_table, frames } =
+    let Replayed { mut facts, segment, end, sequence, abandoned, missing_table, frames } =
         replay(disk, meta.wal_first)?;
     if let Some(abandoned) = abandoned {
         disk.remove(&segment_path(abandoned))?;
@@ -127,8 +133,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         segments(disk)?.first().is_some_and(|first| *first < meta.wal_first),
         "a crash came between a checkpoint and the removal of the log before it"
     );
-    // A crash came between a checkpoint and the removal of what it made superfluous.
-    Wal::remove_before(disk, meta.wal_first)?;
+
     tracing::info!(node = %identity.node, frames, "the store is open");
 
     let mut promised = vec![Term::ZERO; usize::from(Partition::COUNT)].into_boxed_slice();
@@ -158,21 +163,41 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     };
     for (key, held) in &facts.records {
         // A damaged head makes the digest wrong: then the others' differ, and a leader learns each key.
-        let old = snapshot.find(key, false).ok().flatten().and_then(|old| Counted::of(key, &old.head));
+        let old = snapshot.find(key).ok().flatten();
+        facts.released_bytes += old.as_ref().map_or(0, Entry::logged_bytes);
+        let old = old.and_then(|old| Counted::of(key, &old.head));
         let new = held.as_ref().and_then(|entry| Counted::of(key, &entry.head));
         tallies[Partition::of_name(key).index()].replace(base.digest_key(), key, old, new);
     }
-    let memtable = Memtable { active: facts, frozen: None };
-    let published =
-        Published { memtable, base: snapshot, promised, purged, tallies, lost: lost.map(Arc::new) };
+    let memtable = Memtable::new(facts);
+    // Pages that legacy bodies have left are of no use to new bodies.
+    let given_back =
+        if snapshot.legacy_bodies().is_ok_and(|left| left.unwrap_or(0) > 0) { 0 } else { meta.given_back };
+    let published = Published {
+        memtable,
+        base: snapshot,
+        replaced: Vec::new(),
+        promised,
+        purged,
+        tallies,
+        lost: lost.map(Arc::new),
+    };
     let options = StoreOptions { mend_after, ..options.clone() };
-    let shared = Arc::new(Shared::new(published, claim, env, identity.node, meta.given_back, &options));
+    let shared = Arc::new(Shared::new(published, claim, env, identity.node, given_back, &options));
+    // The compactor deletes those that nothing references.
+    for checkpointed in logs.into_iter().filter(|log| *log < meta.wal_first) {
+        shared.bodies.segments.retire(checkpointed, true);
+    }
+    for segment in Kind::Suspect.list(disk)? {
+        shared.bodies.damage.suspect(segment);
+    }
     if on_damage != OnDamage::Fail {
         shared.on_damage("there was no free space to repair them");
     }
     shared.look_for_room();
     witnessed::opened(&shared, identity.node);
-    let checkpointer = Checkpointer::new(base, Arc::clone(&env.disk), Arc::clone(&shared), on_damage);
+    let checkpointer =
+        Checkpointer::new(base, Arc::clone(&env.disk), Arc::clone(&shared), on_damage, meta.wal_first);
     Ok(Opened { node: identity.node, shared, wal, checkpointer })
 }
 
@@ -212,7 +237,8 @@ fn first_start(env: &Env, options: &StoreOptions) -> Result<Identity, OpenError>
     disk.create_dir(WAL_FOLDER)?;
     disk.sync_dir("")?;
     Wal::create(env, options.fsync, SEGMENT_FIRST, 1).map_err(no_segment)?;
-    let identity = Identity { format: FORMAT, cluster: options.cluster.clone(), node };
+    let identity =
+        Identity { format: FORMAT, cluster: options.cluster.clone(), node, level: FeatureLevel::FIRST };
     identity.write(disk)?;
     Ok(identity)
 }
@@ -248,6 +274,9 @@ fn check_unused(env: &Env, options: &StoreOptions) -> Result<(), OpenError> {
         if number > SEGMENT_FIRST || len > SEGMENT_HEADER_BYTES as u64 {
             return Err(lost());
         }
+    }
+    if !Kind::Bodies.list(disk)?.is_empty() {
+        return Err(lost());
     }
     let files = BaseFiles::IN_USE;
     match disk.open(files.base, false) {

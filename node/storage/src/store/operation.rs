@@ -10,6 +10,7 @@ use holdfast_core::term::{Ballot, ConfigVersion, Term};
 
 use super::error::StoreError;
 use super::format::{self, Encoded};
+use super::location::Location;
 use crate::LargeBody;
 use crate::storage_key;
 
@@ -211,6 +212,12 @@ pub(super) enum Task {
         ballot: Ballot,
         config: ConfigVersion,
     },
+    /// Appends the key's record again with this verified body, if that is still at `from` (`None`: in the legacy tables).
+    Relocate {
+        key: Vec<u8>,
+        from: Option<Location>,
+        body: Bytes,
+    },
     /// Cannot be carried out.
     Refuse(StoreError),
 }
@@ -267,6 +274,8 @@ impl Task {
                 FIXED + key.len() + value.head.len() + value.body.as_ref().map_or(0, Bytes::len)
             }
             Self::Forget { key, .. } => FIXED + key.len(),
+            // The head is not known yet. A longer one makes the frame grow.
+            Self::Relocate { key, body, .. } => 8 * FIXED + key.len() + body.len(),
             Self::Purge { tombstones, .. } => {
                 FIXED + tombstones.iter().map(|(key, _)| FIXED + key.len()).sum::<usize>()
             }

@@ -68,6 +68,11 @@ impl StoreOptions {
         (self.checkpoint_log_bytes >> 10).clamp(2, RANGE_KEYS_MAX)
     }
 
+    /// Records in a step of an index rebuild, which delays checkpoints: about as many as one of those has.
+    pub(super) fn rebuild_records(&self) -> usize {
+        (self.checkpoint_log_bytes >> 11).clamp(8, 8192) as usize
+    }
+
     /// Records in a part of a checkpoint. Fewer where checkpoints are small, so that those of tests have parts too.
     pub(super) fn part_records(&self) -> usize {
         usize::try_from(self.checkpoint_log_bytes >> 13).unwrap_or(usize::MAX).clamp(2, PART_RECORDS)

@@ -19,6 +19,7 @@ use redb::{ReadOnlyTable, ReadableTable, StorageError, Table};
 
 use super::change::Change;
 use super::error::StoreError;
+use super::location;
 use super::shared::Shared;
 use super::tally::Counted;
 use super::{format, memtable};
@@ -110,7 +111,9 @@ fn count(
     let bounds = (Bound::Excluded(&first[..]), until.map_or(Bound::Unbounded, Bound::Included));
     for row in heads.range::<&[u8]>(bounds)? {
         let (key, head) = row?;
-        let (key, Some(ballot)) = (key.value(), format::says_ballot(head.value())) else { continue };
+        let (key, Some(ballot)) = (key.value(), format::says_ballot(location::split(head.value()).1)) else {
+            continue;
+        };
         open.push((key.to_vec(), difference(key, None, Some(ballot))));
         let Some(bound) = (open.len() as u64 > keys_max).then(|| bound_between(&open[0].0, key)).flatten()
         else {
@@ -161,7 +164,7 @@ pub(super) fn page(shared: &Shared, partitions: &PartitionSet, from: &[u8]) -> R
             let Some(digest) = page.ranges[at].digest.take() else { continue };
             if look_ups < LOOK_UPS_MAX {
                 look_ups += 1;
-                let old = base.find(key, false)?.map(|old| old.ballot);
+                let old = base.find(key)?.map(|old| old.ballot);
                 page.ranges[at].digest = Some(digest + difference(key, old, *new));
             } else if at > 0 {
                 page.next = page.ranges.drain(at..).next().map(|range| range.after);

@@ -14,6 +14,7 @@ use node_env::Disk;
 use super::error::OpenError;
 use super::fact::{self, Fact};
 use super::frame::{self, Frame, SEGMENT_HEADER_BYTES, SegmentHeader, Tail};
+use super::location::FramePosition;
 use super::memtable::Generation;
 use super::wal::{segment_path, segments};
 
@@ -100,7 +101,10 @@ fn replay_segment(
         for fact in fact::read_all(&payload).map_err(|what| damaged(segment.number, at as u64, &what))? {
             match fact {
                 Fact::Promise(partition, term) => facts.promise(partition, term),
-                Fact::Record(key, entry) => facts.store(key, Some(entry)),
+                Fact::Record(key, entry) => {
+                    let position = FramePosition { segment: segment.number, offset: at as u64 };
+                    facts.store(key, Some(entry.located(&bytes[at..], position)));
+                }
                 Fact::Forgotten(key) => facts.store(key, None),
                 Fact::Purge(partition, purge) => facts.purge(partition, purge),
             }

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use holdfast_core::background::Amount;
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, Partition};
 use holdfast_core::listing;
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::error::StoreError;
 use super::format::{self};
+use super::location;
 use super::memtable::{Entry, Held};
 use super::shared::Shared;
 use crate::LargeBody;
@@ -220,22 +221,16 @@ pub struct Checked {
 
 pub(super) fn check_some(shared: &Shared, after: &[u8]) -> Result<Option<Checked>, StoreError> {
     let base = Arc::clone(&shared.published.read().base);
-    let start = [after, b"\0"].concat();
     shared.read_base(&base, |base| {
-        let rows = base.range(if after.is_empty() { after } else { &start }, None, CHECKED_MAX)?;
+        let rows = base.entries_after(after, CHECKED_MAX)?;
         let (mut bodies, mut amount, mut reached) = (Vec::new(), Amount::default(), None);
         let began = Instant::now();
-        for (key, head) in rows {
-            let entry = match format::says_body(&head, format::Place::Beside) {
-                true => {
-                    base.find(&key, true)?.ok_or(StoreError::Integrity("a record is missing".to_owned()))?
-                }
-                false => Entry { ballot: format::check(&key, &head)?.ballot, head, body: None },
-            };
-            let record = format::decode_entry(&key, &entry, true)?;
+        for (key, entry) in rows {
+            let record = base.decode(&key, &entry)?;
+            shared.scrub_body(&key, &entry)?;
             bodies.extend(name_of(&key).and_then(|name| LargeBody::of(&name, record.object()?)));
-            let bytes = key.len() + entry.head.len() + entry.body.map_or(0, |body| body.len());
-            amount = amount + Amount::record(bytes as u64);
+            let beside = record.object().filter(|_| entry.has_body_beside()).map_or(0, |object| object.size);
+            amount = amount + Amount::record((key.len() + entry.head.len()) as u64 + beside);
             reached = Some(key);
             if began.elapsed() >= CHECKED_FOR {
                 break;
@@ -304,7 +299,9 @@ impl Row {
     fn entry(self, key: &[u8]) -> Result<Entry, StoreError> {
         match self {
             Self::Memory(entry) => Ok(entry),
-            Self::Stored(head) => Ok(Entry { ballot: format::check(key, &head)?.ballot, head, body: None }),
+            Self::Stored(head) => {
+                Ok(Entry { ballot: format::check(key, &head)?.ballot, head, body: None, location: None })
+            }
         }
     }
 }
@@ -360,7 +357,10 @@ fn with_forgotten(
     newer.extend(active.into_iter().take_while(|(key, _)| is_within(key)));
     let mut rows = Vec::with_capacity(stored.len() + newer.len());
     let mut stored = stored.into_iter().peekable();
-    let of_base = |(key, head)| (key, Some(Row::Stored(head)));
+    let of_base = |(key, mut value): (Bytes, Bytes)| {
+        value.advance(value.len() - location::split(&value).1.len());
+        (key, Some(Row::Stored(value)))
+    };
     for (key, held) in newer {
         while let Some(older) = stored.next_if(|(other, _)| *other < key) {
             rows.push(of_base(older));

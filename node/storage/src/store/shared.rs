@@ -3,7 +3,7 @@
 //! Everything in [`Published`] is on disk: the writer publishes after its sync.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use holdfast_core::ids::{NodeId, Partition, UploadId};
@@ -19,9 +19,13 @@ use tokio_util::sync::CancellationToken;
 use node_env::witness::Witness;
 use node_env::{Disk, Env};
 
+use super::bodies::{Bodies, Source};
+use super::compactor::Space;
 use super::error::StoreError;
 use super::format;
+use super::location::Location;
 use super::memtable::{Entry, Held, Memtable};
+use super::operation::Task;
 use super::parts::Progress;
 use super::read_ahead::Expected;
 use super::room::Room;
@@ -34,6 +38,8 @@ use node_env::pulse::Pulse;
 pub(super) struct Published {
     pub(super) memtable: Memtable,
     pub(super) base: Arc<Snapshot>,
+    /// Earlier snapshots, which readers may still hold.
+    pub(super) replaced: Vec<Weak<Snapshot>>,
     /// By partition.
     pub(super) promised: Box<[Term]>,
     /// By partition.
@@ -114,7 +120,11 @@ pub(super) struct Shared {
     pub(super) room: watch::Sender<Room>,
     /// Bytes that were given back within redb's file and not taken again.
     pub(super) given_back: AtomicU64,
-    disk: Arc<dyn Disk>,
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) bodies: Bodies,
+    pub(super) space: Mutex<Space>,
+    /// Wakes the compactor.
+    pub(super) garbage_changed: Notify,
     /// Bytes of the disk that new objects leave free.
     reserve_bytes: u64,
     pub(super) digest_key: DigestKey,
@@ -170,6 +180,9 @@ impl Shared {
             room: watch::Sender::new(Room::Enough),
             given_back: AtomicU64::new(given_back),
             disk: Arc::clone(&env.disk),
+            bodies: Bodies::new(&env.disk, Arc::clone(&options.integrity_errors)),
+            space: Mutex::default(),
+            garbage_changed: Notify::new(),
             reserve_bytes: options.reserve_bytes,
             digest_key: options.digest_key,
             node,
@@ -241,12 +254,52 @@ impl Shared {
         }
     }
 
-    /// What a key holds, durably.
-    pub(super) fn find(&self, key: &[u8], with_body: bool) -> Result<Option<Entry>, StoreError> {
+    pub(super) fn base(&self) -> Arc<Snapshot> {
+        Arc::clone(&self.published.read().base)
+    }
+
+    /// Until no reader holds a snapshot older than the current one.
+    pub(super) async fn until_old_snapshots_are_dropped(&self) {
+        let old = self.published.read().replaced.clone();
+        while old.iter().any(|snapshot| snapshot.strong_count() > 0) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    /// Reads a key's body for relocation, if it has one beside the head at a location that `is_wanted`.
+    pub(super) fn relocation(
+        &self,
+        key: &[u8],
+        is_wanted: impl Fn(Option<Location>) -> bool,
+    ) -> Result<Option<Task>, StoreError> {
+        let Some(entry) =
+            self.find(key)?.filter(|entry| entry.has_body_beside() && is_wanted(entry.location))
+        else {
+            return Ok(None);
+        };
+        // If this is a later record already, the writer finds that the location has changed.
+        let body = self.record(key, true)?.and_then(|(_, record)| record.object()?.body.clone());
+        Ok(body.map(|body| Task::Relocate { key: key.to_vec(), from: entry.location, body }))
+    }
+
+    /// Verifies a checkpointed entry's body on the device. Corruption is recorded for repair, and is no error.
+    pub(super) fn scrub_body(&self, key: &[u8], entry: &Entry) -> Result<(), StoreError> {
+        let Some(location) = entry.location.filter(|_| self.published.read().memtable.find(key).is_none())
+        else {
+            return Ok(());
+        };
+        match self.bodies.read(key, entry, location, Source::Device) {
+            Ok(_) | Err(StoreError::Integrity(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// What a key holds, durably. The body may be left out.
+    pub(super) fn find(&self, key: &[u8]) -> Result<Option<Entry>, StoreError> {
         let (entry, base, lost) = self.look_up(key)?;
         match entry {
             Some(held) => Ok(held),
-            None => found_or_lost(key, lost, self.read_base(&base, |base| base.find(key, with_body))?),
+            None => found_or_lost(key, lost, self.read_base(&base, |base| base.find(key))?),
         }
     }
 
@@ -255,7 +308,10 @@ impl Shared {
         let (entry, base, lost) = self.look_up(key)?;
         match entry {
             Some(held) => self.decoded(key, held, with_body),
-            None => found_or_lost(key, lost, self.read_base(&base, |base| base.record(key, with_body))?),
+            None => {
+                let body = with_body.then_some((&self.bodies, Source::Any));
+                found_or_lost(key, lost, self.read_base(&base, |base| base.record(key, body))??)
+            }
         }
     }
 
@@ -267,7 +323,9 @@ impl Shared {
         };
         let found = match entry {
             Some(held) => return Some(self.decoded(key, held, with_body)),
-            None if tries_file => at_once::attempt(|| base.record(key, with_body))?,
+            None if tries_file => at_once::attempt(|| {
+                base.record(key, with_body.then_some((&self.bodies, Source::PageCache)))?
+            })?,
             None => Some(base.cached(key, with_body)?),
         };
         Some(found_or_lost(key, lost, found))

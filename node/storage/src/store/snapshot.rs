@@ -8,16 +8,20 @@ use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use holdfast_core::term::Ballot;
-use redb::{AccessGuard, ReadOnlyTable, ReadTransaction, StorageError, TableError};
+use redb::{ReadOnlyTable, ReadTransaction, StorageError, TableDefinition, TableError};
 
+use super::Holds;
 use super::backend::{Backend, as_reader};
-use super::base::{BODIES, CommitError, HEADS, RANGES, TAILS, guarded};
+use super::base::{CommitError, HEADS, META, META_WAL_FIRST, RANGES, guarded};
 use super::base_files::BASE_FILE;
+use super::bodies::{Bodies, Source};
 use super::error::StoreError;
-use super::format::{self, Place};
+use super::format::{self};
+use super::legacy::{self, Legacy};
+use super::memtable::Entry;
 use super::ranges::{self, RangePage};
 use super::record_cache::RecordCache;
-use super::{memtable, tails};
+use super::usage::{USAGE, Usage};
 
 /// Where a walk over keys begins.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,8 +35,9 @@ pub(super) enum Side {
 /// A consistent view of one checkpoint. Pages that it sees are not reused while it lives.
 pub(super) struct Snapshot {
     heads: ReadOnlyTable<&'static [u8], &'static [u8]>,
-    bodies: ReadOnlyTable<&'static [u8], &'static [u8]>,
-    tails: Option<ReadOnlyTable<&'static [u8], &'static [u8]>>,
+    meta: ReadOnlyTable<&'static str, &'static [u8]>,
+    usage: Option<ReadOnlyTable<u64, u64>>,
+    legacy: Legacy,
     ranges: Option<ReadOnlyTable<&'static [u8], &'static [u8]>>,
     records: RecordCache,
     backend: Backend,
@@ -40,15 +45,12 @@ pub(super) struct Snapshot {
 
 impl Snapshot {
     pub(super) fn new(transaction: &ReadTransaction, backend: Backend) -> Result<Self, TableError> {
-        let if_there = |table| match transaction.open_table(table) {
-            Err(TableError::TableDoesNotExist(_)) => Ok(None),
-            table => table.map(Some),
-        };
         Ok(Self {
             heads: transaction.open_table(HEADS)?,
-            bodies: transaction.open_table(BODIES)?,
-            tails: if_there(TAILS)?,
-            ranges: if_there(RANGES)?,
+            meta: transaction.open_table(META)?,
+            usage: optional_table(transaction, USAGE)?,
+            legacy: Legacy::open(transaction)?,
+            ranges: optional_table(transaction, RANGES)?,
             records: RecordCache::new(),
             backend,
         })
@@ -64,16 +66,32 @@ impl Snapshot {
         self.backend.check_seen(from)
     }
 
-    /// A key's record, its checksums verified when it was read from the file; the body only when it is asked for.
-    pub(super) fn record(&self, key: &[u8], with_body: bool) -> Result<Option<(Ballot, Record)>, StoreError> {
-        if let Some(cached) = self.cached(key, with_body) {
-            return Ok(Some(cached));
+    /// A key's record, verified; with its body if `body` says how to read that. The outer error is the index's, the
+    /// inner one the body's.
+    pub(super) fn record(&self, key: &[u8], body: Option<(&Bodies, Source)>) -> Result<Holds, StoreError> {
+        if let Some(cached) = self.cached(key, body.is_some()) {
+            return Ok(Ok(Some(cached)));
         }
-        let Some(entry) = self.find(key, with_body)? else { return Ok(None) };
+        let Some(entry) = self.find(key)? else { return Ok(Ok(None)) };
         sometimes!("a record is read from the checkpointed store");
-        let record = format::decode_entry(key, &entry, with_body)?;
-        self.records.insert(key, entry.ballot, &record);
-        Ok(Some((entry.ballot, record)))
+        let record = match (body, entry.location) {
+            (Some((bodies, source)), Some(location)) => bodies.read(key, &entry, location, source),
+            (Some(_), None) => Ok(self.decode(key, &entry)?),
+            (None, _) => Ok(format::decode_entry(key, &entry, false)?),
+        };
+        Ok(record.map(|record| {
+            self.records.insert(key, entry.ballot, &record);
+            Some((entry.ballot, record))
+        }))
+    }
+
+    /// All that the index has of a record, verified: everything but a body in the log.
+    pub(super) fn decode(&self, key: &[u8], entry: &Entry) -> Result<Record, StoreError> {
+        if entry.location.is_some() || !entry.has_body_beside() {
+            return format::decode_entry(key, entry, entry.location.is_none());
+        }
+        let body = Some(self.legacy_rows(key)?.0.concat().into());
+        format::decode_entry(key, &Entry { body, ..entry.clone() }, true)
     }
 
     /// The same, where that needs no file.
@@ -81,29 +99,53 @@ impl Snapshot {
         self.records.get(key, with_body)
     }
 
-    /// A key's entry, its checksum verified; the body only when it is asked for.
-    pub(super) fn find(&self, key: &[u8], with_body: bool) -> Result<Option<memtable::Entry>, StoreError> {
-        let get = || -> Result<Option<(Bytes, Option<Bytes>)>, StorageError> {
-            let Some(head) = self.heads.get(key)? else { return Ok(None) };
-            let head = Bytes::copy_from_slice(head.value());
-            let is_wanted = with_body && format::says_body(&head, Place::Beside);
-            Ok(Some((head, if is_wanted { self.body(key)? } else { None })))
-        };
-        let Some((head, body)) = read(get)? else { return Ok(None) };
-        let ballot = format::check(key, &head)?.ballot;
-        Ok(Some(memtable::Entry { ballot, head, body }))
+    /// A key's entry without the body.
+    pub(super) fn find(&self, key: &[u8]) -> Result<Option<Entry>, StoreError> {
+        let value = read(|| Ok(self.heads.get(key)?.map(|value| Bytes::copy_from_slice(value.value()))))?;
+        value.map(|value| Entry::of_value(key, &value)).transpose()
     }
 
-    fn body(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
-        let Some(body) = self.bodies.get(key)? else { return Ok(None) };
-        let tail = match &self.tails {
-            Some(tails) if tails::may_be_apart(key.len(), body.value().len()) => tails.get(key)?,
-            _ => None,
-        };
-        Ok(Some([body.value(), tail.as_ref().map_or(&[], AccessGuard::value)].concat().into()))
+    /// Up to `limit` entries after a key (empty: from the first), without their bodies.
+    pub(super) fn entries_after(
+        &self,
+        after: &[u8],
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Entry)>, StoreError> {
+        let rows = self.range(&[after, b"\0"].concat(), None, limit)?;
+        rows.into_iter().map(|(key, value)| Entry::of_value(&key, &value).map(|entry| (key, entry))).collect()
     }
 
-    /// Heads within some bounds, beginning on one side, until there are `limit` of them; and whether that, or the end,
+    /// The first segment that is not checkpointed.
+    pub(super) fn wal_first(&self) -> Result<u64, StoreError> {
+        let number =
+            read(|| Ok(self.meta.get(META_WAL_FIRST)?.and_then(|number| number.value().try_into().ok())))?;
+        number
+            .map(u64::from_le_bytes)
+            .ok_or_else(|| StoreError::Integrity("the log segment number is missing".to_owned()))
+    }
+
+    pub(super) fn usage(&self) -> Result<Usage, StoreError> {
+        read(|| self.usage.as_ref().map_or_else(|| Ok(Usage::default()), Usage::read))
+    }
+
+    /// Also if that cannot be read.
+    pub(super) fn may_reference(&self, segment: u64) -> bool {
+        self.usage.as_ref().is_some_and(|usage| read(|| Ok(usage.get(segment)?.is_some())).unwrap_or(true))
+    }
+
+    pub(super) fn legacy_bodies(&self) -> Result<Option<u64>, StoreError> {
+        read(|| self.legacy.bodies())
+    }
+
+    pub(super) fn first_legacy_key(&self) -> Result<Option<(Bytes, legacy::Pages)>, StoreError> {
+        read(|| self.legacy.first_key())
+    }
+
+    pub(super) fn legacy_rows(&self, key: &[u8]) -> Result<(legacy::Rows, legacy::Pages), StoreError> {
+        read(|| self.legacy.rows(key))
+    }
+
+    /// Rows within some bounds, beginning on one side, until there are `limit` of them; and whether that, or the end,
     /// is why there are no more: else the next one is behind damage. What the disk refuses to read is an error: it may
     /// be there later.
     pub(super) fn walk(
@@ -134,7 +176,7 @@ impl Snapshot {
         }
     }
 
-    /// Up to `limit` heads from `start` (inclusive) to `end` (exclusive; `None`: the end), in key order.
+    /// Up to `limit` rows from `start` (inclusive) to `end` (exclusive; `None`: the end), in key order.
     pub(super) fn range(
         &self,
         start: &[u8],
@@ -156,6 +198,17 @@ impl Snapshot {
             Ok(lengths.into_iter().map(|(key, head)| (all.split_to(key), all.split_to(head))).collect())
         };
         read(collect)
+    }
+}
+
+/// A table that some folder formats lack.
+pub(super) fn optional_table<K: redb::Key, V: redb::Value>(
+    transaction: &ReadTransaction,
+    table: TableDefinition<'_, K, V>,
+) -> Result<Option<ReadOnlyTable<K, V>>, TableError> {
+    match transaction.open_table(table) {
+        Err(TableError::TableDoesNotExist(_)) => Ok(None),
+        table => table.map(Some),
     }
 }
 

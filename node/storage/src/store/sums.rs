@@ -162,6 +162,11 @@ impl Sums {
         }
     }
 
+    /// These blocks are holes again, as if never written.
+    pub(super) fn clear(&self, blocks: std::ops::Range<u64>) {
+        self.pending.lock().extend(blocks.map(|number| (number, 0)));
+    }
+
     /// What the first block is about to be.
     pub(super) fn set_first(&mut self, block: &[u8]) {
         self.first.1 = block_sum(0, block);

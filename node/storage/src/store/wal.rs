@@ -9,6 +9,8 @@ use holdfast_core::sometimes;
 use node_env::{Disk, DiskFile, Env, settle};
 
 use super::frame::{self, SEGMENT_HEADER_BYTES, SegmentHeader, WAL_FORMAT};
+use super::location::FramePosition;
+use super::segments::Kind;
 use crate::disk::is_disk_full;
 use crate::disk::is_out_of_files;
 use crate::disk::write_again;
@@ -22,21 +24,19 @@ pub(super) const WAL_FOLDER: &str = "wal";
 static FILL_AHEAD: [u8; 256 << 10] = [0; 256 << 10];
 /// A longer frame is not worth it: it would be written twice.
 const FILL_FRAME_BYTES_MAX: usize = 64 << 10;
+/// Nor are larger bodies, which would overwrite the zeros within a few frames.
+const FILL_BODY_BYTES_MAX: usize = 16 << 10;
+/// Filling pauses for this many frames after either, so that a promise or delete between them does not start it.
+const FILL_PAUSE_FRAMES: u64 = 16;
 
 /// The file of a segment.
 pub(super) fn segment_path(number: u64) -> String {
-    format!("{WAL_FOLDER}/{number:016x}.log")
+    Kind::Log.path(number)
 }
 
 /// The numbers of the segments in the folder, ascending. Other files are none of ours.
 pub(super) fn segments(disk: &dyn Disk) -> io::Result<Vec<u64>> {
-    let number = |name: &String| {
-        let digits = name.strip_suffix(".log").filter(|digits| digits.len() == 16)?;
-        u64::from_str_radix(digits, 16).ok()
-    };
-    let mut numbers: Vec<u64> = disk.list(WAL_FOLDER)?.iter().filter_map(number).collect();
-    numbers.sort_unstable();
-    Ok(numbers)
+    Kind::Log.list(disk)
 }
 
 /// Why nothing was appended.
@@ -61,6 +61,8 @@ pub(super) struct Wal {
     sequence: u64,
     /// Whether something half written may lie after `end`: to be cut before anything else is appended.
     tail_dirty: bool,
+    /// The sequence of the first frame that may fill ahead.
+    fills_from: u64,
 }
 
 impl Wal {
@@ -84,7 +86,7 @@ impl Wal {
             Err(error) => return Err(failed("cannot create a log segment", &error)),
         };
         let end = SEGMENT_HEADER_BYTES as u64;
-        Ok(Self { fsync, segment, file, end, filled: end, sequence, tail_dirty: false })
+        Ok(Self { fsync, segment, file, end, filled: end, sequence, tail_dirty: false, fills_from: 0 })
     }
 
     /// Goes on in a segment that was replayed up to `end`. What lies behind is cut, and all of it made durable: what a
@@ -107,7 +109,7 @@ impl Wal {
             file.sync_data()?;
             env.disk.sync_dir(WAL_FOLDER)?;
         }
-        Ok(Self { fsync, segment, file, end, filled: end, sequence, tail_dirty: false })
+        Ok(Self { fsync, segment, file, end, filled: end, sequence, tail_dirty: false, fills_from: 0 })
     }
 
     /// The number of the segment that is appended to.
@@ -115,10 +117,23 @@ impl Wal {
         self.segment.number
     }
 
+    /// Where the next frame goes.
+    pub(super) fn position(&self) -> FramePosition {
+        FramePosition { segment: self.segment.number, offset: self.end }
+    }
+
     /// Appends a frame and makes it durable. `frame` begins with room for its header. `disk`: where the log is.
-    pub(super) async fn append(&mut self, disk: &dyn Disk, frame: &mut Vec<u8>) -> Result<(), WalError> {
+    pub(super) async fn append(
+        &mut self,
+        disk: &dyn Disk,
+        body_bytes_max: usize,
+        frame: &mut Vec<u8>,
+    ) -> Result<(), WalError> {
         self.cut_tail()?;
         frame::seal(frame, &self.segment, self.end, self.sequence);
+        if body_bytes_max > FILL_BODY_BYTES_MAX || frame.len() > FILL_FRAME_BYTES_MAX {
+            self.fills_from = self.sequence + FILL_PAUSE_FRAMES;
+        }
         self.fill_ahead(frame.len())?;
         if let Err(error) = self.file.write_at(self.end, frame) {
             if is_disk_full(&error) {
@@ -144,7 +159,7 @@ impl Wal {
     /// Makes the file longer than the next frame needs, so that those after it need not.
     fn fill_ahead(&mut self, frame_bytes: usize) -> Result<(), WalError> {
         let enough = self.end + frame_bytes as u64 <= self.filled;
-        if enough || frame_bytes > FILL_FRAME_BYTES_MAX || !self.fsync {
+        if enough || self.sequence < self.fills_from || !self.fsync {
             return Ok(());
         }
         let from = self.filled.max(self.end);
@@ -160,15 +175,13 @@ impl Wal {
     /// Starts the next segment and appends there from now on.
     pub(super) fn rotate(&mut self, env: &Env) -> Result<(), WalError> {
         self.cut_tail()?;
-        *self = Self::create(env, self.fsync, self.segment.number + 1, self.sequence)?;
-        Ok(())
-    }
-
-    /// Removes the segments before `number`. Those that stay because of an error are removed at the next start.
-    pub(super) fn remove_before(disk: &dyn Disk, number: u64) -> io::Result<()> {
-        for old in segments(disk)?.into_iter().take_while(|&old| old < number) {
-            disk.remove(&segment_path(old))?;
+        // The segment may stay for its bodies.
+        if self.filled > self.end {
+            self.file.set_len(self.end).map_err(|error| failed("truncating the log failed", &error))?;
+            self.filled = self.end;
         }
+        let next = Self::create(env, self.fsync, self.segment.number + 1, self.sequence)?;
+        *self = Self { fills_from: self.fills_from, ..next };
         Ok(())
     }
 

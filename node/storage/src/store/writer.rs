@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use holdfast_core::sometimes;
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use node_env::{Blocking, Env, real, settle, tasks};
@@ -18,6 +18,7 @@ use super::batch::Batch;
 use super::checkpoint::{CheckpointPolicy, Checkpoints, Job};
 use super::error::StoreError;
 use super::operation::{Done, ReplicaAnswer, Task};
+use super::room::Room;
 use super::shared::{CheckpointPhase, Shared, count};
 use super::wal::{Wal, WalError};
 
@@ -193,10 +194,10 @@ impl Writer {
         room: bool,
     ) -> Result<Vec<Result<ReplicaAnswer, StoreError>>, StoreError> {
         self.shared.check()?;
-        let counters = &self.shared.counters;
+        let (counters, position) = (&self.shared.counters, self.wal.position());
         if batch.has_facts() {
             let appended = match room {
-                true => self.wal.append(&*self.env.disk, batch.frame()).await,
+                true => self.wal.append(&*self.env.disk, batch.body_bytes_max(), batch.frame()).await,
                 false => Err(WalError::Full),
             };
             match appended {
@@ -214,7 +215,7 @@ impl Writer {
             count(&counters.log_bytes, batch.frame().len() as u64);
         }
         let has_facts = batch.has_facts();
-        let answers = batch.publish();
+        let answers = batch.publish(position);
         if has_facts {
             self.shared.look_for_room();
             self.shared.pending.start();
@@ -247,7 +248,11 @@ impl Writer {
         if self.shared.phase() == CheckpointPhase::Full {
             self.retry_checkpoint();
         }
-        if self.shared.wants_checkpoint.swap(false, Ordering::Relaxed) {
+        // Deletes take little of the log, and free nothing before their checkpoint.
+        let released = self.shared.published.read().memtable.active.released_bytes;
+        let frees_space =
+            released >= self.policy.log_bytes || released > 0 && *self.shared.room.borrow() != Room::Enough;
+        if self.shared.wants_checkpoint.swap(false, Ordering::Relaxed) || frees_space {
             self.checkpoint_if_due(self.policy.quiet).await;
         }
         let log_bytes = self.active_log_bytes();
@@ -337,4 +342,25 @@ fn judge<'s, 't>(
         batch.on_task(task);
     }
     batch
+}
+
+/// Submits [`Task::Relocate`]s and waits for their commit.
+pub(super) async fn relocate(
+    commands: &mpsc::Sender<Command>,
+    room: &Arc<Semaphore>,
+    tasks: Vec<Task>,
+) -> Result<(), StoreError> {
+    if tasks.is_empty() {
+        return Ok(());
+    }
+    let log_bytes: usize = tasks.iter().map(Task::log_bytes).sum();
+    let kib = u32::try_from(log_bytes.div_ceil(1024)).expect("a batch of relocations is a few MiB");
+    let room = Arc::clone(room).acquire_many_owned(kib).await.map_err(|_| StoreError::Closed)?;
+    let (sender, answers) = oneshot::channel();
+    let done = Done::new(tasks.len(), Box::new(move |answers| drop(sender.send(answers))));
+    commands
+        .send(Command::Work(Submission { tasks, log_bytes, done, room }))
+        .await
+        .map_err(|_| StoreError::Closed)?;
+    answers.await.map_err(|_| StoreError::Closed)?.into_iter().try_for_each(|answer| answer.map(drop))
 }

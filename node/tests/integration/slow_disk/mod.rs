@@ -85,7 +85,11 @@ impl DiskFile for SlowFile {
 impl Disk for Slow {
     fn open(&self, path: &str, create: bool) -> io::Result<Box<dyn DiskFile>> {
         let file = self.disk.open(path, create)?;
-        Ok(if path.starts_with("heads.") { Box::new(SlowFile(file, self.reads.clone())) } else { file })
+        Ok(if path.starts_with("heads.") || path.ends_with(".bodies") {
+            Box::new(SlowFile(file, self.reads.clone()))
+        } else {
+            file
+        })
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {

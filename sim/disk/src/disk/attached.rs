@@ -239,6 +239,11 @@ impl DiskFile for Handle {
         Ok(state.contents[self.at].now.len() as u64)
     }
 
+    /// Destroys the contents. This disk has no sparse files, so it frees no space.
+    fn punch_hole(&self, offset: u64, bytes: u64) -> io::Result<()> {
+        self.write_at(offset, &vec![0; place(bytes.min(self.len()?.saturating_sub(offset)))?])
+    }
+
     fn let_go(&self, offset: u64, bytes: u64) {
         let end = if bytes == 0 { Ok(usize::MAX) } else { place(offset + bytes) };
         if let (Ok(offset), Ok(end)) = (place(offset), end) {

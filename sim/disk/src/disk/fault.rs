@@ -107,18 +107,21 @@ pub enum FileKind {
     Layout,
     /// The bytes of large objects.
     Uploads,
+    /// Checkpointed log segments, which hold the bodies up to 1 MiB.
+    Bodies,
 }
 
 impl FileKind {
     /// Each single kind.
-    pub const EACH: [Self; 6] =
-        [Self::Log, Self::Base, Self::Sums, Self::Identity, Self::Layout, Self::Uploads];
+    pub const EACH: [Self; 7] =
+        [Self::Log, Self::Bodies, Self::Base, Self::Sums, Self::Identity, Self::Layout, Self::Uploads];
 
     /// Its name in a sentence.
     pub const fn title(self) -> &'static str {
         match self {
             Self::Any => "any file",
             Self::Log => "the log",
+            Self::Bodies => "the bodies of small objects",
             Self::Base => "redb's file",
             Self::Sums => "the checksums of redb's file",
             Self::Identity => "the identity",
@@ -131,7 +134,8 @@ impl FileKind {
     pub fn has(self, path: &str) -> bool {
         match self {
             Self::Any => true,
-            Self::Log => path == "wal" || path.starts_with("wal/"),
+            Self::Log => path == "wal" || path.starts_with("wal/") && !Self::Bodies.has(path),
+            Self::Bodies => path.ends_with(".bodies"),
             Self::Base => path.starts_with("heads.redb"),
             Self::Sums => path.starts_with("heads.sums"),
             Self::Identity => path.starts_with("identity"),
