@@ -71,7 +71,8 @@ impl Migration {
             reached = Some(batch.last);
         };
         relocator.checkpoint().await?;
-        self.frees_space = relocator.index_job(IndexJob::RemoveLegacy { last, pages }).await?;
+        // A step without pages to free succeeds on any file system.
+        self.frees_space &= relocator.index_job(IndexJob::RemoveLegacy { last, pages }).await?;
         Ok(())
     }
 }

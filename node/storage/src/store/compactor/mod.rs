@@ -53,6 +53,8 @@ enum Stall {
     Store(#[from] StoreError),
     #[error(transparent)]
     Io(#[from] std::io::Error),
+    #[error("the index is corrupt and must be repaired first")]
+    CorruptIndex,
 }
 
 pub(super) struct Compactor {
@@ -133,7 +135,10 @@ impl Compactor {
         shared.space.lock().is_compacting = has_work || plan.has_more;
 
         // Without checkpoints, relocations would only fill the log that deletes need.
-        if has_work && (shared.phase() == CheckpointPhase::Full || shared.has_damaged_records()) {
+        if has_work && shared.has_damaged_records() {
+            return Err(Stall::CorruptIndex);
+        }
+        if has_work && shared.phase() == CheckpointPhase::Full {
             return Err(StoreError::DiskFull.into());
         }
         if !plan.victims.is_empty() {
