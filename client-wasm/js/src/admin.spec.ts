@@ -95,6 +95,24 @@ test("a scrub at 0 percent differs from none", async () => {
   );
 });
 
+test("idle compaction differs from a version without compaction", async () => {
+  const busy = encode([
+    [1, 5e9],
+    [2, 1],
+    [3, 7],
+  ]);
+  const reports: Field[][] = [[], [[13, encode([])]], [[13, busy]]];
+  const { admin } = scripted([reply(...reports.map((report): Field => [7, encode([[14, encode(report)]])]))]);
+  assert.deepEqual(
+    (await admin.status()).nodes.map((node) => node.report?.compaction),
+    [
+      undefined,
+      { garbageBytes: 0, running: false, unmigratedBodies: 0 },
+      { garbageBytes: 5e9, running: true, unmigratedBodies: 7 },
+    ],
+  );
+});
+
 test("metrics are parsed, and quantiles interpolated", () => {
   assert.deepEqual(parseMetrics('# HELP a b\na{x="\\"} \\n"} 1e3\n'), [
     { name: "a", labels: { x: '"} \n' }, value: 1_000 },

@@ -70,3 +70,22 @@ test("an open cluster", async (t) => {
     await tab.sees("Paused");
   });
 });
+
+test("a single node", async (t) => {
+  // Garbage is counted at checkpoints.
+  const { url } = await startNode(t, ["--checkpoint-log=1MiB"]);
+  const store = new Store({ endpoints: url, bucket: "churn" });
+  const tab = await openTab(t);
+  await tab.page.goto(`${await consoleUrl(t, url)}#/cluster`);
+
+  await tab.step("deleted objects show as garbage", async () => {
+    const garbage = tab.page.getByTitle("compaction can reclaim");
+    await until(async () => {
+      // A segment without live objects would be deleted at once.
+      for (const key of [String(Math.random()), "deleted"]) await store.put(key, new Uint8Array(100_000));
+      await store.delete("deleted");
+      return /MiB/.test(await garbage.innerText());
+    });
+    await tab.review("cluster-garbage", 1_300);
+  });
+});

@@ -5,6 +5,7 @@ import { concatenated } from "../buffers.js";
 import { encode, Message } from "../protobuf.js";
 import type {
   AccessKey,
+  Compaction,
   FullNodeStatus,
   FullStatus,
   LayoutChange,
@@ -87,6 +88,15 @@ function reportOf(bytes: Uint8Array): NodeReport {
     copyRateMax: optional(9),
     operations: report.number(10),
     slowOperations: report.number(11),
+    compaction: messages(report, 13).map(compactionOf).at(-1),
+  };
+}
+
+function compactionOf(compaction: Message): Compaction {
+  return {
+    garbageBytes: compaction.number(1),
+    running: compaction.number(2) === 1,
+    unmigratedBodies: compaction.number(3),
   };
 }
 

@@ -83,6 +83,17 @@ export interface NodeReport {
   /** Client operations since its baseline p99 latency is known, and those over 1.25 times that latency. */
   readonly operations: number;
   readonly slowOperations: number;
+  /** Undefined if the node's version does not compact. */
+  readonly compaction: Compaction | undefined;
+}
+
+export interface Compaction {
+  /** Disk space still taken by deleted and replaced objects of up to 1 MiB. */
+  readonly garbageBytes: number;
+  /** Compaction or migration has work. */
+  readonly running: boolean;
+  /** Bodies that await migration from an older data folder format. */
+  readonly unmigratedBodies: number;
 }
 
 export interface FullNodeStatus extends Omit<NodeStatus, "report"> {

@@ -1,3 +1,4 @@
+import type { Compaction } from "holdfast/admin";
 import { useState } from "react";
 import { useSession } from "../session/session.js";
 import { Button } from "../ui/controls.js";
@@ -50,6 +51,7 @@ export function NodeTable({ nodes }: { nodes: ShownNode[] }) {
             ) : (
               "–"
             ),
+          garbage: ({ report }) => (report?.compaction ? <Garbage {...report.compaction} /> : "–"),
           "anti-entropy": ({ report }) =>
             report?.censusMsAgo === undefined ? "–" : `${formatDuration(report.censusMsAgo)} ago`,
           ...(role === "admin" && {
@@ -70,4 +72,19 @@ function Health({ node }: { node: ShownNode }) {
     return node.replicaOf > 0 ? <Badge tone="warn">Draining</Badge> : <Badge>Drained</Badge>;
   if (node.full) return <Badge tone="warn">Disk full</Badge>;
   return node.member ? <Badge tone="good">Up</Badge> : <Badge>Joining</Badge>;
+}
+
+function Garbage({ garbageBytes, running, unmigratedBodies }: Compaction) {
+  return (
+    <>
+      <span title="Disk space that compaction can reclaim">{formatBytes(garbageBytes)}</span>
+      {unmigratedBodies > 0 ? (
+        <small>
+          {formatNumber(unmigratedBodies)} {unmigratedBodies === 1 ? "body" : "bodies"} to migrate
+        </small>
+      ) : (
+        running && <small>compacting</small>
+      )}
+    </>
+  );
 }
