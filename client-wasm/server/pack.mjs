@@ -66,6 +66,7 @@ function stageBinary(binary) {
   cpSync(binary, join(folder, "bin/holdfast"), { dereference: true });
   chmodSync(join(folder, "bin/holdfast"), 0o755);
   cpSync(LICENSE, join(folder, "LICENSE"));
+  execFileSync(process.execPath, [join(LAUNCHER, "notices.mjs"), join(folder, "THIRD-PARTY-NOTICES")]);
   writeFileSync(join(folder, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
   return folder;
 }

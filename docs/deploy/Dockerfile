@@ -17,7 +17,8 @@ WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,target=/src/target,sharing=locked \
-    cargo xtask build && install --strip target/release/node /usr/local/bin/holdfast
+    cargo xtask build && install --strip target/release/node /usr/local/bin/holdfast \
+    && node client-wasm/server/notices.mjs /THIRD-PARTY-NOTICES
 
 FROM docker.io/library/debian:bookworm-slim
 
@@ -29,6 +30,7 @@ RUN useradd --system --uid 7070 --home-dir /var/lib/holdfast --shell /usr/sbin/n
 
 COPY --from=build /usr/local/bin/holdfast /usr/local/bin/holdfast
 COPY LICENSE /usr/share/doc/holdfast/copyright
+COPY --from=build /THIRD-PARTY-NOTICES /usr/share/doc/holdfast/
 # For scripts that call the program `node`.
 RUN ln -s holdfast /usr/local/bin/node
 

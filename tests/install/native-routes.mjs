@@ -6,6 +6,7 @@ import { cpSync, existsSync, readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 
 import { buildOptions, GIT_URL } from "./git-source.mjs";
+import { assertNotices } from "./notices.mjs";
 import { installLocalStore } from "./npm-packages.mjs";
 import { freeUrl, REPOSITORY } from "./project.mjs";
 
@@ -21,6 +22,7 @@ export const archive = async (project, { packages }) => {
   for (const name of ["LICENSE", "README.md", "completions/holdfast.bash"]) {
     assert(existsSync(project.path(`${folder}/${name}`)), `the archive lacks ${name}`);
   }
+  assertNotices(project.path(folder));
   await assertConsole(await putAndGet(project, project.path(`${folder}/holdfast`)));
 };
 
@@ -30,6 +32,7 @@ export const deb = async (project, { packages }) => {
   assert.deepEqual(readdirSync(project.path("root/usr/bin")), ["holdfast"]);
   const unit = readFileSync(project.path("root/lib/systemd/system/holdfast.service"), "utf8");
   assert.match(unit, /^ExecStart=(\/usr\/bin\/)?holdfast serve/m);
+  assertNotices(project.path("root/usr/share/doc/holdfast"));
   await assertConsole(await putAndGet(project, project.path("root/usr/bin/holdfast")));
 };
 

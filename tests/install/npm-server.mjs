@@ -9,6 +9,7 @@ import { after, test } from "node:test";
 import { parseArgs } from "node:util";
 
 import { platformPackage } from "../../client-wasm/server/src/binary.mjs";
+import { assertNotices } from "./notices.mjs";
 import { installTarballs, NPX_SERVER, readBanner } from "./npm-packages.mjs";
 import { Project, REPOSITORY, TIMEOUT_MS, VERSION } from "./project.mjs";
 
@@ -24,6 +25,10 @@ await project.run("strip", ["-o", "stripped", resolve(binary)]);
 await project.run("node", [join(REPOSITORY, "client-wasm/server/pack.mjs"), "--binary", "stripped", "--out", "."]);
 await installTarballs(project, project.folder);
 after(project.remove);
+
+test("the binary comes with third-party notices", () => {
+  assertNotices(project.path(`node_modules/${platformPackage()}`));
+});
 
 test("the snippet that npx prints works, and its object survives a restart", timed, async () => {
   const first = project.start("npx", [...NPX_SERVER, "--port", "0"]);

@@ -13,6 +13,7 @@ use crate::install;
 use crate::workspace::{self, repository};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+const NOTICES: &str = "THIRD-PARTY-NOTICES";
 
 /// Each shell, its script's name, and the folder below `/usr/share` where Debian looks for it.
 const COMPLETIONS: [(&str, &str, &str); 3] = [
@@ -71,6 +72,9 @@ fn pack(built: &Path, packages: &Path) -> Result {
     for file in ["LICENSE", "README.md"] {
         copy(&repository().join(file), &archive.join(file), 0o644)?;
     }
+    let generator = repository().join("client-wasm/server/notices.mjs");
+    run(Command::new("node").arg(generator).arg(staging.join(NOTICES)))?;
+    copy(&staging.join(NOTICES), &archive.join(NOTICES), 0o644)?;
     copy_manual(&archive.join("docs"))?;
     for (shell, file, _) in COMPLETIONS {
         let script = output(Command::new(&binary).args(["completions", shell]))?;
@@ -99,6 +103,7 @@ fn deb(archive: &Path, root: &Path, packages: &Path) -> Result {
     let (share, sources) = (root.join("usr/share"), repository().join("xtask/debian"));
     copy(&archive.join("holdfast"), &root.join("usr/bin/holdfast"), 0o755)?;
     copy(&archive.join("LICENSE"), &share.join("doc/holdfast/copyright"), 0o644)?;
+    copy(&archive.join(NOTICES), &share.join("doc/holdfast").join(NOTICES), 0o644)?;
     copy_manual(&share.join("doc/holdfast"))?;
     copy(
         &archive.join("docs/deploy/holdfast.service"),
