@@ -42,15 +42,17 @@ fn released() -> CrashPoint {
     disk.crash_point("released")
 }
 
-async fn open(disk: &SimDisk, mend: bool) -> Store {
-    let options = StoreOptions {
+fn small_steps() -> StoreOptions {
+    StoreOptions {
         cluster: "bar".to_owned(),
         checkpoint_log_bytes: 256 << 10,
         cache_bytes: 64 << 10,
-        mend,
         ..options()
-    };
-    Store::open(&env(disk, 1, Blocking::InPlace), options).await.unwrap()
+    }
+}
+
+async fn open(disk: &SimDisk, mend: bool) -> Store {
+    Store::open(&env(disk, 1, Blocking::InPlace), StoreOptions { mend, ..small_steps() }).await.unwrap()
 }
 
 fn contents(store: &Store) -> Contents {
@@ -135,6 +137,43 @@ async fn writes_during_the_migration_win() {
     }
     until_migrated(&disk, &store).await;
     assert!(contents(&store).records == expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn holes_are_punched_for_bodies_without_a_head_and_between_heads_without_a_body() {
+    let released = released();
+    let records = contents(&open(&released.kill(), false).await).records;
+    for forgets in [false, true] {
+        let disk = released.kill();
+        let used_bytes = || {
+            disk.durable("heads.redb").unwrap().chunks(4096).filter(|block| *block != [0; 4096]).count()
+                * 4096
+        };
+        let before = used_bytes();
+        // A page that stays in the cache is read only once, so migration has one chance to locate it.
+        let options =
+            StoreOptions { cache_bytes: 256 << 20, checkpoint_log_bytes: 64 << 10, ..small_steps() };
+        let store = Store::open(&env(&disk, 1, Blocking::InPlace), options).await.unwrap();
+        for (name, (ballot, _)) in &records {
+            if forgets {
+                let config = store.promised(name.partition()).config;
+                stored(&store, ReplicaOp::Forget { name: name.clone(), ballot: *ballot, config }).await;
+            }
+            if let Ok(name) = ObjectName::new(name.bucket.as_str(), &format!("{}~", name.key.as_str())) {
+                let ballot = Ballot { term: store.promised(name.partition()), seq: u64::MAX };
+                stored(&store, ReplicaOp::Accept { name, ballot, record: tombstone(ballot).into() }).await;
+            }
+        }
+        let rebuild_begins = async {
+            while !disk.files().iter().any(|file| file.ends_with(".rebuilt")) {
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::time::timeout(MIGRATED_WITHIN, rebuild_begins).await.unwrap();
+        let after = used_bytes();
+        // Heads, promises and digests stay.
+        assert!(after < before / 2, "forgets: {forgets}; {after} of {before} bytes are left");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use node_env::{Blocking, Disk, real, settle, tasks};
 
 use super::base::{Base, CommitError, Upkeep};
+use super::compactor::Stall;
 use super::error::StoreError;
 use super::legacy::{self, Pages};
 use super::memtable::Generation;
@@ -68,7 +69,7 @@ pub(super) struct Job {
 pub(super) enum Work {
     Checkpoint(Job),
     /// Answers whether the job is complete.
-    Index(IndexJob, oneshot::Sender<Result<bool, StoreError>>),
+    Index(IndexJob, oneshot::Sender<Result<bool, Stall>>),
 }
 
 /// The compactor's changes to the index.
@@ -199,10 +200,10 @@ impl Checkpointer {
         self.shared.set_phase(phase);
     }
 
-    async fn run_index_job(&mut self, job: IndexJob) -> Result<bool, StoreError> {
+    async fn run_index_job(&mut self, job: IndexJob) -> Result<bool, Stall> {
         self.shared.check()?;
         if self.on_damage != OnDamage::Fail || self.pieces.is_some() {
-            return Err(StoreError::DiskFull);
+            return Err(StoreError::DiskFull.into());
         }
         let done = match job {
             IndexJob::RemoveLegacy { last, pages } => self.remove_legacy(&last, pages).await,
@@ -213,8 +214,8 @@ impl Checkpointer {
                 Err(error) => {
                     self.abandon_rebuild();
                     return Err(match error {
-                        CommitError::Full => StoreError::DiskFull,
-                        CommitError::Damaged(why) | CommitError::Failed(why) => StoreError::Integrity(why),
+                        CommitError::Full => StoreError::DiskFull.into(),
+                        CommitError::Damaged(why) | CommitError::Failed(why) => Stall::Rebuild(why),
                     });
                 }
             },
@@ -224,7 +225,7 @@ impl Checkpointer {
         }
         settle(&*self.disk).await;
         self.shared.look_for_room();
-        done
+        Ok(done?)
     }
 
     async fn remove_legacy(&mut self, last: &[u8], pages: Pages) -> Result<bool, StoreError> {

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use redb::{
-    ReadOnlyTable, ReadTransaction, ReadableTable as _, ReadableTableMetadata as _, StorageError,
-    TableDefinition, TableError, WriteTransaction,
+    ReadOnlyTable, ReadTransaction, ReadableTableMetadata as _, StorageError, TableDefinition, TableError,
+    WriteTransaction,
 };
 
 use super::backend::with_pages_read;
@@ -20,6 +20,18 @@ pub(super) type Rows = [Vec<u8>; 2];
 /// Byte ranges of the index file.
 pub(super) type Pages = Vec<Range<u64>>;
 
+/// A row of either table.
+pub(super) struct Row {
+    pub(super) key: Bytes,
+    pub(super) bytes: usize,
+    /// Pages that are free once this row and all before it are removed.
+    ///
+    /// A seek reads only the paths from the root to the row and to its predecessor. Pages are immutable, so a tree that
+    /// still had any of them would still have one of the two rows. Pages in redb's cache are missed, and stay until the
+    /// index is rebuilt.
+    pub(super) pages: Pages,
+}
+
 /// The tables, as of one snapshot.
 pub(super) struct Legacy([Option<ReadOnlyTable<&'static [u8], &'static [u8]>>; 2]);
 
@@ -33,27 +45,29 @@ impl Legacy {
         self.0[0].as_ref().map(|bodies| bodies.len()).transpose()
     }
 
-    /// With its pages, as for [`Self::rows`].
-    pub(super) fn first_key(&self) -> Result<Option<(Bytes, Pages)>, StorageError> {
-        let Some(bodies) = &self.0[0] else { return Ok(None) };
-        let (first, path) = with_pages_read(|| bodies.first());
-        Ok(first?.map(|(key, _)| (Bytes::copy_from_slice(key.value()), path)))
-    }
-
-    /// A key's rows, and pages that are free once those are removed.
-    ///
-    /// A lookup reads only the path from the root to the row. Pages are immutable, so a tree that still had any page of
-    /// that path would still have the row. Pages in redb's cache are missed, and stay until the index is rebuilt.
-    pub(super) fn rows(&self, key: &[u8]) -> Result<(Rows, Pages), StorageError> {
-        let (mut rows, mut pages) = (Rows::default(), Pages::new());
+    /// Each table's first row at or after `from`.
+    pub(super) fn seek(&self, from: &[u8]) -> Result<[Option<Row>; 2], StorageError> {
+        let mut rows = [None, None];
         for (table, row) in self.0.iter().zip(&mut rows) {
             let Some(table) = table else { break };
-            let (found, path) = with_pages_read(|| table.get(key));
-            let Some(found) = found? else { break };
-            *row = found.value().to_vec();
-            pages.extend(path);
+            let (found, pages) = with_pages_read(|| table.range(from..)?.next().transpose());
+            *row = found?.map(|(key, value)| Row {
+                key: Bytes::copy_from_slice(key.value()),
+                bytes: value.value().len(),
+                pages,
+            });
         }
-        Ok((rows, pages))
+        Ok(rows)
+    }
+
+    pub(super) fn rows(&self, key: &[u8]) -> Result<Rows, StorageError> {
+        let mut rows = Rows::default();
+        for (table, row) in self.0.iter().zip(&mut rows) {
+            let Some(table) = table else { break };
+            let Some(found) = table.get(key)? else { break };
+            *row = found.value().to_vec();
+        }
+        Ok(rows)
     }
 }
 

@@ -223,7 +223,7 @@ impl Mending {
         let read = Entry::of_value(&key, value).and_then(|entry| {
             self.from.decode(&key, &entry)?;
             let is_legacy = entry.has_body_beside() && entry.location.is_none();
-            Ok((entry, if is_legacy { Some(self.from.legacy_rows(&key)?.0) } else { None }))
+            Ok((entry, if is_legacy { Some(self.from.legacy_rows(&key)?) } else { None }))
         });
         match read {
             Ok((entry, rows)) => {

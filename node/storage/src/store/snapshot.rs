@@ -90,7 +90,7 @@ impl Snapshot {
         if entry.location.is_some() || !entry.has_body_beside() {
             return format::decode_entry(key, entry, entry.location.is_none());
         }
-        let body = Some(self.legacy_rows(key)?.0.concat().into());
+        let body = Some(self.legacy_rows(key)?.concat().into());
         format::decode_entry(key, &Entry { body, ..entry.clone() }, true)
     }
 
@@ -137,11 +137,11 @@ impl Snapshot {
         read(|| self.legacy.bodies())
     }
 
-    pub(super) fn first_legacy_key(&self) -> Result<Option<(Bytes, legacy::Pages)>, StoreError> {
-        read(|| self.legacy.first_key())
+    pub(super) fn seek_legacy(&self, from: &[u8]) -> Result<[Option<legacy::Row>; 2], StoreError> {
+        read(|| self.legacy.seek(from))
     }
 
-    pub(super) fn legacy_rows(&self, key: &[u8]) -> Result<(legacy::Rows, legacy::Pages), StoreError> {
+    pub(super) fn legacy_rows(&self, key: &[u8]) -> Result<legacy::Rows, StoreError> {
         read(|| self.legacy.rows(key))
     }
 

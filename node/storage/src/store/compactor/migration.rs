@@ -10,14 +10,11 @@ use tokio::time::Instant;
 use super::Stall;
 use super::relocator::{BATCH_BYTES, BATCH_KEYS, Relocator, pause};
 use crate::store::checkpoint::IndexJob;
-use crate::store::legacy::Pages;
+use crate::store::legacy::Row;
 use crate::store::operation::Task;
 use crate::store::shared::Shared;
-use crate::store::snapshot::Snapshot;
-use crate::store::{StoreError, StoreOptions};
 
-/// Sorts after every stored key, which is UTF-8.
-const AFTER_ALL_KEYS: &[u8] = &[u8::MAX];
+use crate::store::{StoreError, StoreOptions};
 
 pub(super) struct Migration {
     step_bytes: u64,
@@ -29,9 +26,11 @@ pub(super) struct Migration {
 #[derive(Default)]
 struct Batch {
     relocations: Vec<Task>,
-    pages: Pages,
+    /// Only those with known pages. A tail may lie after `last`.
+    rows: Vec<Row>,
     bytes: usize,
-    last: Bytes,
+    /// `None`: the batch is empty.
+    last: Option<Bytes>,
 }
 
 impl Migration {
@@ -43,33 +42,32 @@ impl Migration {
         }
     }
 
+    /// One step. There must be bodies left.
     pub(super) async fn advance(&mut self, relocator: &Relocator, free_bytes: u64) -> Result<(), Stall> {
         let floor = if self.frees_space { self.reserve_bytes / 16 } else { 2 * self.reserve_bytes };
 
         let mut budget = usize::try_from(self.step_bytes.min(free_bytes / 4)).unwrap_or(usize::MAX);
-        let first =
-            relocator.blocking(|shared| Ok(shared.read_base(&shared.base(), Snapshot::first_legacy_key)?));
-        let Some((mut from, mut pages)) = first.await? else { return Ok(()) };
-        let mut reached = None;
-        let last = loop {
-            let began = Instant::now();
+        let (mut reached, mut rows) = (None, Vec::new());
+        loop {
+            let (began, after) = (Instant::now(), reached.clone().unwrap_or_default());
             let batch = relocator
-                .blocking(move |shared| Ok(next_batch(shared, &from, budget.min(BATCH_BYTES))?))
+                .blocking(move |shared| {
+                    Ok(next_batch(shared, &after, budget.min(BATCH_BYTES), free_bytes <= floor)?)
+                })
                 .await?;
-            // The rows of deleted objects can still go.
-            if free_bytes <= floor && !batch.relocations.is_empty() {
-                break reached.ok_or(StoreError::DiskFull)?;
+            if batch.last.is_none() {
+                break;
             }
             relocator.append(batch.relocations).await?;
             pause(began, 1).await;
-            pages.extend(batch.pages);
-            budget = budget.saturating_sub(batch.bytes);
-            if budget == 0 || batch.last == AFTER_ALL_KEYS {
-                break batch.last;
+            rows.extend(batch.rows);
+            (reached, budget) = (batch.last, budget.saturating_sub(batch.bytes));
+            if budget == 0 {
+                break;
             }
-            from = [&batch.last[..], b"\0"].concat().into();
-            reached = Some(batch.last);
-        };
+        }
+        let last = reached.ok_or(StoreError::DiskFull)?;
+        let pages = rows.into_iter().filter(|row| row.key <= last).flat_map(|row| row.pages).collect();
         relocator.checkpoint().await?;
         // A step without pages to free succeeds on any file system.
         self.frees_space &= relocator.index_job(IndexJob::RemoveLegacy { last, pages }).await?;
@@ -77,16 +75,26 @@ impl Migration {
     }
 }
 
-/// Walks the heads and not the bodies, whose pages must be read by a lookup first to become known.
-fn next_batch(shared: &Shared, from: &[u8], bytes_max: usize) -> Result<Batch, StoreError> {
-    let base = shared.base();
-    let mut batch = Batch { last: AFTER_ALL_KEYS.into(), ..Batch::default() };
-    for (key, _) in shared.read_base(&base, |base| base.range(from, None, BATCH_KEYS))? {
-        let (rows, pages) = shared.read_base(&base, |base| base.legacy_rows(&key))?;
-        batch.pages.extend(pages);
-        batch.relocations.extend(shared.relocation(&key, |location| location.is_none())?);
-        batch.bytes += key.len() + rows[0].len();
-        batch.last = key;
+/// The bodies after a key (empty: from the first). The seek must be the first read of a row, or its pages stay unknown.
+/// On a full disk the batch ends before the first live body.
+fn next_batch(shared: &Shared, after: &Bytes, bytes_max: usize, is_full: bool) -> Result<Batch, StoreError> {
+    let (base, mut batch) = (shared.base(), Batch::default());
+    for _ in 0..BATCH_KEYS {
+        let from = [&batch.last.as_ref().unwrap_or(after)[..], b"\0"].concat();
+        let [Some(body), tail] = shared.read_base(&base, |base| base.seek_legacy(&from))? else { break };
+        // A row without a head is garbage, even among keys that await repair.
+        if shared.read_base(&base, |base| base.find(&body.key))?.is_some()
+            && let Some(relocation) = shared.relocation(&body.key, |location| location.is_none())?
+        {
+            if is_full {
+                break;
+            }
+            batch.relocations.push(relocation);
+        }
+        let tail_bytes = tail.as_ref().filter(|tail| tail.key == body.key).map_or(0, |tail| tail.bytes);
+        batch.bytes += body.key.len() + body.bytes + tail_bytes;
+        batch.last = Some(body.key.clone());
+        batch.rows.extend([body].into_iter().chain(tail).filter(|row| !row.pages.is_empty()));
         if batch.bytes >= bytes_max {
             break;
         }

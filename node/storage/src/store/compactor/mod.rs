@@ -48,13 +48,15 @@ pub struct Space {
 
 /// Why a round ended early.
 #[derive(Debug, thiserror::Error)]
-enum Stall {
+pub(super) enum Stall {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error("the index is corrupt and must be repaired first")]
     CorruptIndex,
+    #[error("copying the index failed: {0}")]
+    Rebuild(String),
 }
 
 pub(super) struct Compactor {

@@ -178,7 +178,7 @@ impl Relocator {
             .upgrade()
             .and_then(|jobs| jobs.send(Work::Index(job, done)).ok())
             .ok_or(StoreError::Closed)?;
-        Ok(answer.await.map_err(|_| StoreError::Closed)??)
+        answer.await.map_err(|_| StoreError::Closed)?
     }
 
     pub(super) async fn blocking<T: Send + 'static>(
