@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::{Stage, plays};
 use crate::cluster_node::SCRUBS_EVERY;
-use crate::disk::{DiskFault, FileKind, Strike};
+use crate::disk::{DiskFault, FileKind, Latency, Strike};
 use crate::run::Failure;
 use crate::world::Job;
 
@@ -18,6 +18,8 @@ const KEYS: usize = 48;
 /// About ten bodies to a segment.
 const BODY_BYTES: usize = 3_000;
 const ROUNDS: usize = 4;
+/// Enough writes for several rounds of compaction.
+const SLOW_ROUNDS: usize = 6;
 /// A round's writes are spread over this time, so that they meet relocations.
 const ROUND_MS: u64 = 600;
 /// A restart, an idle checkpoint, and the compactor's longest pause after a failure.
@@ -32,6 +34,9 @@ impl Stage<'_> {
         let filling = self.churn(&keys, 100, 0);
         self.world.wait(filling);
         self.bodies_are_intact(&node, &keys)?;
+        if plays("slow syncs") {
+            self.writes_overtake_relocations(&node, &keys)?;
+        }
         let (never_deleted, others) = keys.split_at(KEYS * 3 / 4);
         for round in (0..ROUNDS).filter(|round| plays(&format!("round {round}"))) {
             let writes = [self.churn(never_deleted, 70, 0), self.churn(others, 100, 50)];
@@ -66,6 +71,18 @@ impl Stage<'_> {
             ));
         }
         if plays("rot") { self.rotten_bodies(&node, &keys) } else { Ok(()) }
+    }
+
+    /// With slow syncs, writes commit between the compactor's read of a body and its relocation.
+    fn writes_overtake_relocations(&mut self, node: &str, keys: &[String]) -> Result<(), Failure> {
+        self.world.slow_disk(node, Some(Latency::SLOW));
+        for _ in 0..SLOW_ROUNDS {
+            let writes = self.churn(keys, 60, 0);
+            self.world.wait(writes);
+            self.disk_has(node, keys)?;
+        }
+        self.world.slow_disk(node, None);
+        Ok(())
     }
 
     fn churn(&mut self, keys: &[String], percent: u64, deletes_percent: u64) -> Job<()> {

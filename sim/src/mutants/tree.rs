@@ -13,8 +13,7 @@ use super::catalog::{CRATES, Catalog, CatalogError, Form, Mutant};
 /// Names the mistake that a process of the copy makes.
 pub const CHOICE: &str = "HOLDFAST_MUTANT";
 /// Folders of a crate that the copy does without.
-const LEFT_OUT: [&str; 8] =
-    ["gallery", "tests", "benches", "examples", "report-check", "js", "node_modules", "target"];
+const LEFT_OUT: [&str; 7] = ["gallery", "tests", "benches", "examples", "report-check", "js", "target"];
 
 /// Where the switch is added.
 const SWITCH_FILE: &str = "core/src/lib.rs";
@@ -244,7 +243,8 @@ fn collect(root: &Path, folder: &Path, paths: &mut Vec<PathBuf>) -> Result<(), T
         names.insert((entry.file_name(), entry.file_type().map_err(failed)?.is_dir()));
     }
     for (name, is_folder) in names {
-        let left_out = LEFT_OUT.iter().any(|out| name == *out) && folder.components().count() == 1;
+        let left_out = name == "node_modules"
+            || LEFT_OUT.iter().any(|out| name == *out) && folder.components().count() == 1;
         match is_folder {
             true if left_out => {}
             true => collect(root, &folder.join(name), paths)?,
