@@ -4,6 +4,7 @@
 //! late, doubled and reordered. It keeps no clock: `on_tick` sends again what was not answered, `on_expired` ends a
 //! request whose deadline passed.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -24,8 +25,8 @@ mod tombstones;
 pub use crate::register::message::{AcceptReply, Effect, LearnReply, Token};
 
 /// Keys remembered per partition before the oldest idle ones are forgotten (and learnt again when needed). With 1024
-/// partitions and some 400 bytes a head this stays below 60 MB on a node that leads everything.
-pub const SLOTS_REMEMBERED_MAX: usize = 128;
+/// partitions and about 1 kB a key this stays below 60 MB on a node that leads everything.
+pub const SLOTS_REMEMBERED_MAX: usize = 48;
 /// Keys with unfinished business per partition; beyond it requests are refused as overload.
 pub const SLOTS_MAX: usize = 4096;
 /// Requests waiting on one key; beyond it they are refused as overload.
@@ -54,7 +55,7 @@ pub struct Leader {
     phase: Phase,
     /// Counts proposals and questions in the current term: no number is given twice.
     counter: u64,
-    slots: BTreeMap<ObjectName, Slot>,
+    slots: BTreeMap<ObjectName, Box<Slot>>,
     /// Keys in the order in which they came, for forgetting.
     arrival: VecDeque<ObjectName>,
     /// The key of each unanswered request.
@@ -184,7 +185,7 @@ impl Leader {
                 effects.push(Effect::Answer { token, answer: Answer::Refused(Code::Overloaded) });
                 return;
             }
-            self.slots.insert(name.clone(), Slot::new());
+            self.slots.insert(name.clone(), Box::new(Slot::new()));
             self.arrival.push_back(name.clone());
         }
         let slot = self.slots.get_mut(name).expect("it was there or just inserted");
@@ -487,6 +488,7 @@ impl Leader {
             slot.answer_lookers(&mut self.tokens, effects);
             // Who only looks needs a question, or a completion, where no write does the same.
             let Some(front) = slot.queue.front().or(slot.lookers.front()) else {
+                slot.release_queues();
                 // One of this term that is known by its head alone was forgotten, and so it was chosen.
                 if let Known::Proposed(held) = &slot.known
                     && held.ballot.term == term

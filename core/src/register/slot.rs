@@ -201,6 +201,12 @@ impl Slot {
         self.busy == Busy::Idle && self.waiting() == 0
     }
 
+    /// An empty queue's buffer is larger than all else that is remembered of a key.
+    pub(super) fn release_queues(&mut self) {
+        self.queue.shrink_to_fit();
+        self.lookers.shrink_to_fit();
+    }
+
     /// Whether a majority stood by the term after a request came. A deposed leader does not know that it is: what it
     /// remembers is true now only then.
     pub(super) fn is_confirmed(&self, since: u64) -> bool {

@@ -58,6 +58,7 @@ impl QuorumReader {
         hops: u32,
         deadline: Instant,
     ) -> Result<Record, Error> {
+        // The rare paths are boxed to keep this future small.
         loop {
             let view = self.cluster.view().ok_or_else(no_layout)?;
             let quorum = view.quorum(name.partition());
@@ -65,7 +66,7 @@ impl QuorumReader {
                 self.quorum_read(quorum, name, head_only, deadline).await
             } else if hops == 0 {
                 sometimes!("a node without a replica of the key passes a read on");
-                return self.read_elsewhere(quorum, name, head_only, deadline).await;
+                return Box::pin(self.read_elsewhere(quorum, name, head_only, deadline)).await;
             } else {
                 return Err(Error::new(Code::Unavailable, "this node holds no replica of the key"));
             };
@@ -93,7 +94,9 @@ impl QuorumReader {
                     sometimes!("a read waits until enough replicas answer");
                     sleep(RETRY_PAUSE).await;
                 }
-                Found::Resolve | Found::Unavailable => return self.resolved(name, head_only, deadline).await,
+                Found::Resolve | Found::Unavailable => {
+                    return Box::pin(self.resolved(name, head_only, deadline)).await;
+                }
             }
         }
     }

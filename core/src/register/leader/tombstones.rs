@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Leader, Slot};
+use super::Leader;
 use crate::ids::{ObjectName, OpId};
 use crate::register::purge::Purge;
 use crate::term::Ballot;
@@ -17,7 +17,7 @@ impl Leader {
     /// with something under way keep theirs: to one question a replica may have answered before it had the tombstone,
     /// and another one when that has gone.
     pub fn purge(&mut self, purge: Purge, tombstones: &mut Vec<(ObjectName, Ballot)>) -> bool {
-        tombstones.retain(|(name, _)| self.slots.get(name).is_none_or(Slot::is_idle));
+        tombstones.retain(|(name, _)| self.slots.get(name).is_none_or(|slot| slot.is_idle()));
         let may = self.leading() == Some(purge.term) && !self.quorum.is_moving();
         if may {
             self.on_purged(purge.forgotten);

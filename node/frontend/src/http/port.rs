@@ -342,8 +342,9 @@ impl Parts {
             Route::OtherGrpc => {
                 (grpc::call(self.others.clone(), request, MESSAGE_BYTES_MAX, &charge).await, &self.other_grpc)
             }
-            Route::Plain => (self.plain(request, &charge).await, &self.http),
-            probe_or_page => (self.fixed(probe_or_page, request, &charge).await, &self.other_http),
+            // Boxed, or every gRPC call would allocate and copy their 10 kB of state.
+            Route::Plain => (Box::pin(self.plain(request, &charge)).await, &self.http),
+            probe_or_page => (Box::pin(self.fixed(probe_or_page, request, &charge)).await, &self.other_http),
         };
         let code = code_label(&response);
         if code != "OK" || request_id.is_some() {

@@ -286,8 +286,15 @@ impl Base {
                 let part;
                 (part, rest) = rest.split_at_mut(len);
                 on_part(generation.records.len() - rest.len());
-                write_changes(&transaction, part, keys_max, &mut given_back, self.digest_key())?;
+                write_heads(&transaction, part)?;
+                ranges::follow(
+                    &mut transaction.open_table(RANGES)?,
+                    &transaction.open_table(HEADS)?,
+                    part,
+                    keys_max,
+                )?;
                 if rest.is_empty() {
+                    write_tallies(&transaction, &changes, &mut given_back, self.digest_key())?;
                     write_the_rest(
                         &transaction,
                         generation,
@@ -374,19 +381,16 @@ fn commit_durably(mut transaction: WriteTransaction) -> Result<(), redb::Error> 
     Ok(transaction.commit()?)
 }
 
-/// Writes some records, and all that is derived from them. `keys_max`: as for [`ranges::follow`].
-fn write_changes(
+/// Counts all changes of a commit, in its last part: each part would rewrite most of the table.
+fn write_tallies(
     transaction: &WriteTransaction,
-    changes: &mut [Change<'_>],
-    keys_max: Option<u64>,
+    changes: &[Change<'_>],
     given_back: &mut u64,
     secret: &DigestKey,
 ) -> Result<(), redb::Error> {
-    write_heads(transaction, changes)?;
-    ranges::follow(&mut transaction.open_table(RANGES)?, &transaction.open_table(HEADS)?, changes, keys_max)?;
     let mut tallies: BTreeMap<Partition, Tally> = BTreeMap::new();
     let mut stored = transaction.open_table(DIGESTS)?;
-    for &mut Change { key, head, location, old, freed } in changes {
+    for &Change { key, head, location, old, freed } in changes {
         let partition = Partition::of_name(key);
         let tally = match tallies.entry(partition) {
             Entry::Occupied(entry) => entry.into_mut(),

@@ -4,7 +4,6 @@
 //! they may rest on a promise of the same frame.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -40,8 +39,7 @@ enum Outcome {
 /// What becomes of a key in the frame.
 enum Change {
     Stored(Placed),
-    /// Where the key lies.
-    Forgotten(Range<usize>),
+    Forgotten,
 }
 
 /// What a key holds before an operation.
@@ -157,7 +155,7 @@ impl<'a> Batch<'a> {
             Some(Change::Stored(placed)) => {
                 Outcome::HoldsNew { key: key.to_vec(), placed: placed.clone(), with_body }
             }
-            Some(Change::Forgotten(_)) => Outcome::Ready(Ok(ReplicaAnswer::Learned(None))),
+            Some(Change::Forgotten) => Outcome::Ready(Ok(ReplicaAnswer::Learned(None))),
             None => match self.shared.record(key, with_body) {
                 // Nothing of that can become chosen any more: whoever asks need not wait until it is back.
                 Err(StoreError::Lost) if self.takes_lost(partition) => {
@@ -267,9 +265,9 @@ impl<'a> Batch<'a> {
         };
         if let Some(accepted) = accepted.filter(|accepted| accepted.ballot == ballot) {
             self.recount(key, partition, accepted.counted, None);
-            let place = fact::push_forgotten(&mut self.frame, key);
+            fact::push_forgotten(&mut self.frame, key);
             self.tell(|| Judged::Forgotten { key: key.to_vec() });
-            self.records.insert(key.to_vec(), Change::Forgotten(place));
+            self.records.insert(key.to_vec(), Change::Forgotten);
             self.unnamed.extend(accepted.upload);
             self.released_bytes += accepted.logged_bytes;
         }
@@ -292,10 +290,10 @@ impl<'a> Batch<'a> {
             let held = accepted.as_ref().map(|accepted| accepted.ballot);
             if purge.takes(*tombstone, held) {
                 self.recount(key, partition, accepted.and_then(|accepted| accepted.counted), None);
-                let place = fact::push_forgotten(&mut self.frame, key);
+                fact::push_forgotten(&mut self.frame, key);
                 let (ballot, config) = (*tombstone, purge.term.config);
                 self.tell(|| Judged::Purged { key: key.clone(), ballot, config });
-                self.records.insert(key.clone(), Change::Forgotten(place));
+                self.records.insert(key.clone(), Change::Forgotten);
             }
         }
         Ok(Outcome::Ready(Ok(ReplicaAnswer::Stored)))
@@ -326,7 +324,7 @@ impl<'a> Batch<'a> {
                     logged_bytes: 0,
                 }));
             }
-            Some(Change::Forgotten(_)) => return Ok(None),
+            Some(Change::Forgotten) => return Ok(None),
             None => {}
         }
         let Some(entry) = self.shared.find(key)? else { return Ok(None) };
@@ -446,16 +444,14 @@ impl<'a> Batch<'a> {
             for (partition, tally) in tallies {
                 published.tallies[partition.index()] = tally;
             }
-            for change in records.into_values() {
-                let (key, held) = match change {
-                    Change::Stored(placed) => {
-                        let (key, entry) = placed.entry(&frame);
-                        (key, Some(entry.located(&frame, position)))
-                    }
-                    Change::Forgotten(key) => (frame.slice(key), None),
+            // Keys keep their own allocations: searching keys that lie between bodies would miss the CPU's cache.
+            for (key, change) in records {
+                let held = match change {
+                    Change::Stored(placed) => Some(placed.entry(&frame).1.located(&frame, position)),
+                    Change::Forgotten => None,
                 };
                 shared.expected.on_written(&key);
-                published.memtable.active.store(key, held);
+                published.memtable.active.store(key.into(), held);
             }
             published.memtable.active.log_bytes += frame.len() as u64;
             published.memtable.active.released_bytes += released_bytes;

@@ -79,14 +79,11 @@ pub(super) fn push_record(frame: &mut Vec<u8>, key: &[u8], ballot: Ballot, value
     Placed { ballot, upload: value.upload, key, head, body }
 }
 
-/// Answers where the key lies.
-pub(super) fn push_forgotten(frame: &mut Vec<u8>, key: &[u8]) -> Range<usize> {
+pub(super) fn push_forgotten(frame: &mut Vec<u8>, key: &[u8]) {
     let key_len = u16::try_from(key.len()).expect("bucket and key are bounded far below 64 KiB");
     frame.push(FORGOTTEN);
     frame.extend_from_slice(&key_len.to_le_bytes());
-    let start = frame.len();
     frame.extend_from_slice(key);
-    start..frame.len()
 }
 
 /// One fact read back.

@@ -90,8 +90,6 @@ impl Generation {
     }
 
     pub(super) fn store(&mut self, key: Bytes, held: Held) {
-        // An insert alone would keep the old key's memory, which is the old frame's.
-        self.records.remove(&key);
         self.records.insert(key, held);
     }
 }

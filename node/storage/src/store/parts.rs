@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::change::Change;
 
 /// Records in a part. Scattered ones change some hundred pages, which hold up a sync of the log for milliseconds.
-pub(super) const PART_RECORDS: usize = 32;
+pub(super) const PART_RECORDS: usize = 128;
 /// What the syncs at the end of a checkpoint are taken to need, as a share of the time before them.
 const SYNC_SHARE: f64 = 0.1;
 
