@@ -13,7 +13,6 @@ use crate::store::checkpoint::IndexJob;
 use crate::store::legacy::Row;
 use crate::store::operation::Task;
 use crate::store::shared::Shared;
-
 use crate::store::{StoreError, StoreOptions};
 
 pub(super) struct Migration {

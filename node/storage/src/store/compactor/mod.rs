@@ -53,7 +53,7 @@ pub(super) enum Stall {
     Store(#[from] StoreError),
     #[error(transparent)]
     Io(#[from] std::io::Error),
-    #[error("the index is corrupt and must be repaired first")]
+    #[error("the index is corrupt: restart the node, with free disk space, to repair it")]
     CorruptIndex,
     #[error("copying the index failed: {0}")]
     Rebuild(String),
