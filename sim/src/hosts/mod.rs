@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast::{Client, ClientOptions};
+use holdfast::{Client, ClientOptions, Code};
 pub use net::TurmoilNet;
 use node::config::Settings;
 use node::env::witness::Unwatched;
@@ -104,7 +104,7 @@ impl Cluster {
         while client
             .head("probe", "probe")
             .await
-            .is_err_and(|error| *error.code() == holdfast::Code::Unavailable)
+            .is_err_and(|error| matches!(error.code(), Code::Unavailable | Code::Timeout))
         {
             tokio::time::sleep(READY_POLL).await;
         }

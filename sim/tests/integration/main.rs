@@ -7,6 +7,7 @@
 mod a_cloned_node_never_votes;
 mod a_healthy_majority_serves_through_every_node;
 mod a_lost_leader_is_replaced;
+mod a_lost_quorum_is_named;
 mod a_narrow_uplink_is_shared;
 mod a_pause_keeps_nobody_waiting;
 mod acknowledged_writes_survive;

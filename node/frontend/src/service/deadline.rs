@@ -7,11 +7,16 @@ use http::HeaderMap;
 use node_objects::{DEADLINE_DEFAULT, DEADLINE_MAX};
 use tokio::time::Instant;
 
+const HEADER: &str = "grpc-timeout";
+/// One part in this many of a caller's timeout is left for the round trip, up to [`ROUND_TRIP_MAX`].
+const ROUND_TRIP_PARTS: u32 = 8;
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
+
 /// The deadline that a request's headers ask for, at most [`DEADLINE_MAX`] from `now`.
 ///
 /// Errors with `Invalid` for a malformed `grpc-timeout`, with `Timeout` for one of zero: nothing was done then.
 pub fn deadline_of(headers: &HeaderMap, now: Instant) -> Result<Instant, Error> {
-    let Some(value) = headers.get("grpc-timeout") else {
+    let Some(value) = headers.get(HEADER) else {
         return Ok(now + DEADLINE_DEFAULT);
     };
     let timeout = value
@@ -26,6 +31,16 @@ pub fn deadline_of(headers: &HeaderMap, now: Instant) -> Result<Instant, Error> 
         ));
     }
     Ok(now + timeout.min(DEADLINE_MAX))
+}
+
+/// When to stop waiting and answer. An error sent at the caller's own deadline would arrive after it, and the caller
+/// would see a timeout instead of the cause.
+pub(super) fn answer_by(headers: &HeaderMap, now: Instant) -> Result<Instant, Error> {
+    let deadline = deadline_of(headers, now)?;
+    if !headers.contains_key(HEADER) {
+        return Ok(deadline);
+    }
+    Ok(deadline - ((deadline - now) / ROUND_TRIP_PARTS).min(ROUND_TRIP_MAX))
 }
 
 /// `{1 to 8 digits}{unit}`, as the gRPC protocol over HTTP/2 writes it.
@@ -56,6 +71,16 @@ mod tests {
         headers.insert("grpc-timeout", text.parse().unwrap());
         let now = Instant::now();
         deadline_of(&headers, now).map(|at| at - now).map_err(|error| error.code)
+    }
+
+    #[tokio::test]
+    async fn the_answer_has_time_to_travel() {
+        let (mut headers, now) = (HeaderMap::new(), Instant::now());
+        assert_eq!(answer_by(&headers, now), Ok(now + DEADLINE_DEFAULT));
+        for (timeout, ms) in [("800m", 700), ("30S", 29_000)] {
+            headers.insert(HEADER, timeout.parse().unwrap());
+            assert_eq!(answer_by(&headers, now), Ok(now + Duration::from_millis(ms)));
+        }
     }
 
     #[tokio::test]

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 use super::arrivals::{Arrival, Arrivals, Attempt};
-use super::deadline::deadline_of;
+use super::deadline::answer_by;
 use super::many::{get_many, put_many};
 use super::{AnswerRoom, to_status};
 use crate::metrics::Metrics;
@@ -200,7 +200,7 @@ pub(crate) fn context_of(extensions: &http::Extensions) -> RequestContext {
 /// Takes a request apart: the message, and its context with the deadline that it asks for.
 pub(super) fn open<T>(request: Request<T>) -> Result<(T, RequestContext), Status> {
     let deadline =
-        deadline_of(request.metadata().as_ref(), Instant::now()).map_err(|error| to_status(&error))?;
+        answer_by(request.metadata().as_ref(), Instant::now()).map_err(|error| to_status(&error))?;
     let context = context_of(request.extensions()).until(deadline);
     Ok((request.into_inner(), context))
 }
