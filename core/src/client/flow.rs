@@ -54,6 +54,7 @@ pub struct Flow {
 }
 
 const UPLOADS: usize = 1;
+const DOWNLOADS: usize = 2;
 
 #[derive(Clone, Debug, Default)]
 struct Lane {
@@ -171,6 +172,12 @@ impl Flow {
         }
     }
 
+    /// Whether this is a running download, and none has ended since `since_ms`.
+    pub(super) fn is_stuck_download(&self, ticket: Ticket, since_ms: u64) -> bool {
+        let lane = &self.lanes[DOWNLOADS];
+        lane.released_ms <= since_ms && lane.running.iter().any(|request| request.ticket == ticket)
+    }
+
     /// A read got no answer in time. If it is small, the calls behind it need not wait for its hedges.
     pub(super) fn on_overdue(&mut self, ticket: Ticket) {
         if let Some(request) = self.lanes[0].running.iter_mut().find(|request| request.ticket == ticket) {
@@ -202,7 +209,7 @@ impl Transfer {
         match self {
             Self::Up(..SMALL_BODY_BYTES) => 0,
             Self::Up(_) => UPLOADS,
-            Self::Down(_) => 2,
+            Self::Down(_) => DOWNLOADS,
         }
     }
 }

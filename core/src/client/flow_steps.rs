@@ -117,6 +117,30 @@ fn an_unavailable_key_does_not_hold_up_the_queue() {
     assert_eq!(admitted(run.router.flow(), 10), [third]);
 }
 
+#[test]
+fn a_silent_download_yields_its_share_only_on_a_working_idle_link() {
+    for (link, expected) in [("idle", 1), ("offline", 0), ("transferring", 0), ("delivering", 0)] {
+        let mut run = begin(router(), Kind::Read, Transfer::Down(PHOTO));
+        let [second, ..] = [(); 3].map(|()| run.router.flow().enqueue(Transfer::Down(PHOTO), 0));
+        assert_eq!(admitted(run.router.flow(), 0), [second]);
+        if link != "offline" {
+            run.router.on_topology(Slot(1), &topology(), 1_000).unwrap();
+        }
+        match link {
+            "transferring" => run.router.on_slow_transfer(Slot(2), 1_000),
+            "delivering" => {
+                run.router.flow().release(second, Some(PHOTO), 1_000);
+                assert_eq!(admitted(run.router.flow(), 1_000).len(), 1);
+            }
+            _ => {}
+        }
+        run.time(1_250);
+        assert_eq!(admitted(run.router.flow(), 1_250), [], "{link}");
+        run.time(1_750);
+        assert_eq!(admitted(run.router.flow(), 1_750).len(), expected, "{link}");
+    }
+}
+
 fn behind_proxy() -> Router {
     let mut router = Router::new(["http://proxy/storage"], Policy::NEAR).unwrap();
     router.on_topology(Slot(0), &topology(), 0).unwrap();

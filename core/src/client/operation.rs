@@ -398,6 +398,7 @@ impl Operation {
         }
         self.give_up_silent(router, now_ms, effects);
         self.cancel_second_download(now_ms, effects);
+        self.park_silent_download(router, now_ms);
         if let Some(ending) = self.early_ending(router) {
             return self.finish(ending, effects);
         }

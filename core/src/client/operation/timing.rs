@@ -104,6 +104,22 @@ impl Operation {
         }
     }
 
+    /// A download that gets nothing over a working, idle link waits for its nodes: others may have its share of the
+    /// window. On a busy or dead link it keeps it, or the whole queue would start at once.
+    pub(super) fn park_silent_download(&self, router: &mut Router, now_ms: u64) {
+        let (Some(Admitted { ticket, .. }), Some(oldest)) = (self.admitted, self.pending().next()) else {
+            return;
+        };
+        let since_ms = now_ms.saturating_sub(GAP_MS);
+        if oldest.alive_ms + self.allowance(oldest, router) < since_ms
+            && router.has_heard_since(oldest.alive_ms)
+            && !router.has_slow_transfer_since(since_ms)
+            && router.flow().is_stuck_download(ticket, since_ms)
+        {
+            router.flow().park(ticket);
+        }
+    }
+
     /// Of two attempts that both download the answer slowly, the first is enough.
     pub(super) fn cancel_second_download(&mut self, now_ms: u64, effects: &mut Vec<Effect>) {
         if self.admitted.is_none() || self.spec.kind != Kind::Read || self.spec.body_bytes > 0 {

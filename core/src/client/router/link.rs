@@ -28,6 +28,10 @@ impl Router {
         self.peers[slot.index()].slow_transfer_ms
     }
 
+    pub(in crate::client) fn has_slow_transfer_since(&self, since_ms: u64) -> bool {
+        self.peers.iter().any(|peer| peer.slow_transfer_ms > since_ms)
+    }
+
     pub(in crate::client) fn has_heard_since(&self, since_ms: u64) -> bool {
         self.refused_ms > since_ms || self.peers.iter().any(|peer| peer.heard_ms > since_ms)
     }
