@@ -165,7 +165,7 @@ impl Flow {
         }
     }
 
-    /// A node could not carry this request out for now. Other keys may still be served.
+    /// This request waits for nodes that are unavailable or silent. Other keys may still be served.
     pub(super) fn park(&mut self, ticket: Ticket) {
         if let Some(request) = self.running(ticket) {
             request.parked = true;
