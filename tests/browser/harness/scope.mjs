@@ -28,7 +28,8 @@ export class Scope {
   spawn(name, command, args) {
     if (!open.has(this)) throw new Error(`cannot start ${name}: the test has ended`);
     const child = spawn(command, args, { cwd: this.folder, env: ENVIRONMENT, stdio: ["ignore", "pipe", "pipe"] });
-    const program = { name, stdout: "", stderr: "", status: undefined, kill: (signal) => child.kill(signal) };
+    const kill = (signal) => child.kill(signal);
+    const program = { name, pid: child.pid, stdout: "", stderr: "", status: undefined, kill };
     for (const stream of ["stdout", "stderr"]) {
       child[stream].setEncoding("utf8").on("data", (text) => {
         program[stream] += text;
