@@ -1,0 +1,96 @@
+// One account floods a node wave after wave. Another user must not notice, and the node's memory must stay bounded.
+
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { SecuredNode } from "../browser/harness/secured-node.mjs";
+import { ACCOUNTS, MIB, prepareAccount } from "./accounts.mjs";
+import { Bystander } from "./bystander.mjs";
+import { budgetsOf, describe, mib, residentOf } from "./memory.mjs";
+import * as plans from "./plans.mjs";
+import { routesOf } from "./routes.mjs";
+import { Wave } from "./wave.mjs";
+
+/** An account may hold about a fifth of a budget. */
+const SHARE_MAX = 1 / 4;
+/** The largest budget in docs/http.md. Whatever a wave makes the node allocate, counted or not, stays below it. */
+const GROWTH_BYTES_MAX = 512 * MIB;
+/** For what no budget counts: the store's log and caches, connections, and memory that the allocator has not returned. */
+const UNCOUNTED_BYTES = 256 * MIB;
+/** Well beyond the time after which a node gives up a stalled body. */
+const RELEASE_MS_MAX = 90_000;
+const RELEASE_POLL_MS = 10;
+/** The gRPC status for a path that the node does not know. */
+const UNIMPLEMENTED = "grpc 12";
+
+export const scenarios = {
+  "endless-unary-call": (test) => flood(test, "anonymous", plans.endlessUnaryCalls),
+  ...forEachAccount("routes", (routes, full) => (full ? plans.everyRouteAtLength(routes) : plans.everyRoute(routes))),
+  ...forEachAccount("budgets", (routes) => [...plans.budgetFillers(routes), ...plans.fullWindows(routes)]),
+};
+
+function forEachAccount(name, plansOf) {
+  return Object.fromEntries(ACCOUNTS.map((account) => [`${account}-${name}`, (test) => flood(test, account, plansOf)]));
+}
+
+async function flood({ scope, binary, full, only, verbose, note }, accountName, plansOf) {
+  const node = await SecuredNode.start(scope, binary);
+  const [account, accessKeyId] = await Promise.all([prepareAccount(node, accountName), node.createKey()]);
+  const bystander = new Bystander(node);
+  assert.deepEqual(await bystander.everySize(), [], "before any flood");
+
+  const currentPlans = async () => plansOf(await routesOf(node, account, accessKeyId), full).filter(({ name }) => name.includes(only));
+  let [selected, plannedAt] = [await currentPlans(), performance.now()];
+  assert(selected.length > 0, `no wave is named like "${only}"`);
+  const failures = [];
+  for (let index = 0; index < selected.length; index++) {
+    // The dates in S3's signatures must stay within the allowed clock skew.
+    if (performance.now() - plannedAt > 300_000) [selected, plannedAt] = [await currentPlans(), performance.now()];
+    const [plan, started] = [selected[index], performance.now()];
+    const { summary, faults } = await sendWave(node, bystander, plan);
+    if (verbose) console.log(`${plan.name}: ${summary}; ${Math.round(performance.now() - started)} ms`);
+    failures.push(...faults.map((fault) => `${plan.name}: ${fault}`));
+    const held = await untilReleased(node);
+    assert(held.length === 0, [...failures, `${plan.name}: afterwards the node still holds ${describe(held)}`].join("\n"));
+  }
+
+  const [budgets, { peakBytes }] = [await budgetsOf(node), await residentOf(node)];
+  const allowedBytes = budgets.reduce((sum, { capacityBytes }) => sum + SHARE_MAX * capacityBytes, UNCOUNTED_BYTES);
+  if (budgets.length === 0) failures.push("the node reports no budgets");
+  else if (peakBytes > allowedBytes) failures.push(`the resident set reached ${mib(peakBytes)}, more than ${mib(allowedBytes)}`);
+  note(`${selected.length} waves; peak resident set ${mib(peakBytes)}`);
+  assert(failures.length === 0, failures.join("\n"));
+}
+
+async function sendWave(node, bystander, { options, quietMs, requests }) {
+  const before = await residentOf(node);
+  const wave = new Wave(node, options);
+  try {
+    for (const request of requests) wave.add(request);
+    const [faults] = await Promise.all([bystander.small(), wave.risen(quietMs)]);
+    // The bystander is idle now, so all that is held is the flooder's.
+    const held = (await budgetsOf(node)).filter(({ heldBytes }) => heldBytes !== 0);
+    const overShare = held.filter(({ heldBytes, capacityBytes }) => !(heldBytes <= SHARE_MAX * capacityBytes));
+    if (overShare.length > 0) faults.push(`one account holds ${describe(overShare)}`);
+    faults.push(...(await bystander.everySize()));
+
+    const growthBytes = (await residentOf(node)).nowBytes - before.nowBytes;
+    if (growthBytes > GROWTH_BYTES_MAX) faults.push(`the resident set grew by ${mib(growthBytes)}`);
+    const outcomes = wave.outcomes();
+    if (UNIMPLEMENTED in outcomes) faults.push("the node does not serve this RPC");
+    const summary = `sent ${mib(wave.sentBytes)}, ${JSON.stringify(outcomes)}, held [${describe(held)}], grew by ${mib(growthBytes)}`;
+    return { summary, faults };
+  } finally {
+    wave.stop();
+  }
+}
+
+/** Resolves to the budgets that do not return to zero. */
+async function untilReleased(node) {
+  const deadline = performance.now() + RELEASE_MS_MAX;
+  for (;;) {
+    const held = (await budgetsOf(node)).filter(({ heldBytes }) => heldBytes !== 0);
+    if (held.length === 0 || performance.now() > deadline) return held;
+    await sleep(RELEASE_POLL_MS);
+  }
+}

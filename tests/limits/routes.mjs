@@ -1,0 +1,124 @@
+// Every RPC and route of the client port, as requests of one account.
+//
+// A route has a `name`, the `protocols` that it is flooded on, `method`, `path`, `headers`, and these bodies:
+//
+//   valid      a complete request
+//   largest    about the largest that the node has to accept
+//   opening    the start of one that never ends, and `filler`, which may follow it any number of times
+//   oversized  the start of one that is far too large
+//
+// `buffers` is "request" or "response" where that side is large enough to fill a memory budget.
+
+import { randomBytes } from "node:crypto";
+
+import { BUCKET, bearer } from "../browser/harness/secured-node.mjs";
+import { MIB } from "./accounts.mjs";
+import { BODY, END, GRPC_HEADERS, STREAMED_BODY_BYTES } from "./grpc.mjs";
+import { encode, frame } from "./protobuf.mjs";
+import { s3Routes } from "./s3-routes.mjs";
+import { carriesBody, encodeRequest, isBatch, RPCS } from "./schema.mjs";
+
+const EMPTY = Buffer.alloc(0);
+const ZEROS = Buffer.alloc(MIB);
+/** With a MiB each, just within the limit of docs/http.md. */
+const BATCH_ITEMS = 15;
+/** A field that no message has, and that decoders skip. */
+const PADDING = encode([[1000, ZEROS]]);
+
+/** The services that are not Holdfast's own, with a valid message. */
+const STANDARD_RPCS = [
+  ["grpc.health.v1.Health/Check", EMPTY],
+  ["grpc.health.v1.Health/Watch", EMPTY],
+  ["grpc.reflection.v1.ServerReflection/ServerReflectionInfo", encode([[4, "holdfast.v1.Objects"]])],
+  ["grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", encode([[4, "holdfast.v1.Objects"]])],
+];
+
+/** S3 knows no JWTs, so only the anonymous account gets its routes. They name `accessKeyId`, but lack its secret. */
+export async function routesOf(node, account, accessKeyId) {
+  const native = [
+    ...RPCS.flatMap((rpc) => ownRpc(rpc, account)),
+    ...STANDARD_RPCS.flatMap(([name, message]) => standardRpc(name, message)),
+    ...plainRoutes(account, await consoleFiles(node)),
+  ].map((route) => ({ ...route, headers: { ...route.headers, ...bearer(account.token) } }));
+  const defaults = { protocols: ["h1", "h2"], valid: EMPTY, largest: ZEROS, opening: EMPTY, filler: ZEROS, oversized: EMPTY };
+  return [...native, ...(account.token ? [] : s3Routes(account, accessKeyId))].map((route) => ({ ...defaults, ...route }));
+}
+
+function ownRpc({ name, request, response, streamsRequests }, account) {
+  const values = { bucket: BUCKET, prefix: account.folder, ...subjectOf(name, account) };
+  const valid = frame(encodeRequest(request, values, BATCH_ITEMS));
+  const buffers = (carriesBody(request) && "request") || (carriesBody(response) && "response");
+  const bodies = { valid, opening: valid, oversized: frame(EMPTY, 1024 * MIB) };
+  if (streamsRequests) {
+    const part = frame(encode([[BODY, ZEROS.subarray(0, STREAMED_BODY_BYTES)]]));
+    bodies.filler = Buffer.concat(Array(MIB / STREAMED_BODY_BYTES).fill(part));
+    bodies.largest = Buffer.concat([valid, bodies.filler, bodies.filler]);
+    bodies.valid = Buffer.concat([valid, part, frame(encode([[END, EMPTY]]))]);
+  } else if (buffers === "request") {
+    bodies.filler = frame(encodeRequest(request, { ...values, body: ZEROS }));
+    bodies.largest = isBatch(request) ? frame(encodeRequest(request, { ...values, body: ZEROS }, BATCH_ITEMS)) : bodies.filler;
+  } else {
+    bodies.filler = frame(Buffer.concat([valid.subarray(5), PADDING]));
+    bodies.largest = bodies.filler;
+  }
+  return dialects(name, `/holdfast.v1.${name}`, { ...bodies, buffers });
+}
+
+/** Reads name the stored objects. Every other RPC gets a key that it may overwrite or delete. */
+function subjectOf(rpc, { inline, large, scratch, chunks }) {
+  if (rpc === "Chunks/Read") return { key: large, ...chunks };
+  if (rpc === "Streams/Get") return { key: large };
+  if (/\/(Get|Head)/.test(rpc)) return { key: inline };
+  const write = { key: scratch, upload: randomBytes(16) };
+  if (rpc === "Objects/Copy") return { ...write, from_key: inline };
+  if (rpc === "Objects/Rename") return { key: `${scratch}-renamed`, from_key: scratch };
+  if (rpc === "Objects/Outcome") return { ...write, op_id: operationId() };
+  if (rpc === "Chunks/Write") return { ...write, body: "x" };
+  if (rpc === "Chunks/Complete") return { ...chunks, ...write };
+  return write;
+}
+
+/** A UUIDv7 of now. */
+function operationId() {
+  const id = randomBytes(16);
+  id.writeUIntBE(Date.now(), 0, 6);
+  [id[6], id[8]] = [0x70, 0x80];
+  return id;
+}
+
+function standardRpc(name, message) {
+  const [valid, largest] = [frame(message), frame(Buffer.concat([message, PADDING]))];
+  return dialects(name, `/${name}`, { valid, largest, opening: valid, filler: largest, oversized: frame(EMPTY, 1024 * MIB) });
+}
+
+function dialects(name, path, bodies) {
+  const route = { name, method: "POST", path, ...bodies };
+  return [
+    { ...route, protocols: ["h2"], headers: GRPC_HEADERS },
+    { ...route, headers: { "content-type": "application/grpc-web+proto" } },
+  ];
+}
+
+function plainRoutes({ folder, inline, large, scratch }, files) {
+  const route = (name, method, path, more) => ({ name, method, path, ...more });
+  const object = (key) => `/o/${BUCKET}/${key}`;
+  const preflight = { origin: "https://app.test", "access-control-request-method": "PUT" };
+  return [
+    route("PUT /o/ inline", "PUT", object(scratch), { buffers: "request" }),
+    route("PUT /o/ large", "PUT", object(scratch), { buffers: "request", largest: Buffer.alloc(3 * MIB) }),
+    route("GET /o/ inline", "GET", object(inline), { buffers: "response" }),
+    route("GET /o/ large", "GET", object(large), { buffers: "response" }),
+    route("HEAD /o/", "HEAD", object(large)),
+    ...["DELETE", "POST", "PATCH"].map((method) => route(`${method} /o/`, method, object(scratch))),
+    route("OPTIONS /o/", "OPTIONS", object(scratch), { headers: preflight }),
+    route("GET /o/ listing", "GET", `/o/${BUCKET}?prefix=${folder}`),
+    ...["/metrics", "/healthz", "/readyz", ...files].map((path) => route(`GET ${path}`, "GET", path)),
+  ];
+}
+
+/** The console's page, and the files that it names. */
+async function consoleFiles(node) {
+  const page = (await node.request("GET", "/")).body.toString();
+  const named = [...page.matchAll(/(?:src|href)="(?:\.?\/)?([\w./-]+\.(?:js|css))"/g)].map(([, path]) => `/${path}`);
+  return ["/", ...new Set(named)];
+}
