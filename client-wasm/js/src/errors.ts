@@ -3,7 +3,7 @@
  * handles differently. "May have happened" (`outcome-unknown`) is never mixed with "did not happen" (all others).
  */
 
-/** Every code that a {@link StoreError} can have. All but `network` are the node's own words too. */
+/** Every code that a {@link StoreError} can have. All but the last three are the node's own words too. */
 export type ErrorCode =
   | "not-found"
   | "condition-failed"
@@ -23,7 +23,9 @@ export type ErrorCode =
   | "unauthenticated"
   | "forbidden"
   | "quota-exceeded"
-  | "network";
+  | "network"
+  | "closed"
+  | "user-changed";
 
 /** An error as the wasm core words it. */
 export interface Fault {
@@ -31,6 +33,7 @@ export interface Fault {
   readonly message: string;
   readonly currentVersion?: string | null;
   readonly limit?: number;
+  readonly used?: number;
   readonly floor?: string;
 }
 
@@ -137,7 +140,21 @@ export class UnauthenticatedError extends StoreError {}
 export class ForbiddenError extends StoreError {}
 
 /** The bucket's or the user's quota is used up. Deletes still work. */
-export class QuotaExceededError extends StoreError {}
+export class QuotaExceededError extends StoreError {
+  /** The quota in bytes. Undefined if the node is too old to say. */
+  readonly limit: number | undefined;
+  /** The bytes that count towards it, without this write. Undefined if the node is too old to say. */
+  readonly used: number | undefined;
+
+  constructor(fault: Fault, context?: ErrorContext) {
+    super(fault, context);
+    this.limit = fault.limit;
+    this.used = fault.used;
+  }
+}
+
+/** It did not happen: the store was closed (`closed`), or another user signed in after the call was made (`user-changed`). */
+export class CancelledError extends StoreError {}
 
 /** A defect of Holdfast's. */
 export class InternalError extends StoreError {}
@@ -145,7 +162,7 @@ export class InternalError extends StoreError {}
 // Minifiers rename classes, in the application's build too, but leave property names alone.
 for (const [name, errorClass] of Object.entries({
   StoreError, NotFoundError, ConditionFailedError, InvalidError, TooLargeError, UnavailableError, NetworkError, TimeoutError,
-  OutcomeUnknownError, IntegrityError, InternalError, UnauthenticatedError, ForbiddenError, QuotaExceededError,
+  OutcomeUnknownError, IntegrityError, InternalError, UnauthenticatedError, ForbiddenError, QuotaExceededError, CancelledError,
 })) {
   Object.defineProperty(errorClass, "name", { value: name });
 }
@@ -172,6 +189,8 @@ const CLASSES: Readonly<Record<ErrorCode, ErrorClass>> = {
   forbidden: ForbiddenError,
   "quota-exceeded": QuotaExceededError,
   network: NetworkError,
+  closed: CancelledError,
+  "user-changed": CancelledError,
 };
 
 /** The error of a fault, of the class that its code has. */

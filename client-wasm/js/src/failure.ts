@@ -1,6 +1,8 @@
 /** Turns the failure of a request into the error of the call that it served. */
 
-import { ConditionFailedError, type ErrorCode, errorOf, type Fault, StoreError, TooLargeError } from "./errors.js";
+import {
+  CancelledError, ConditionFailedError, type ErrorCode, errorOf, type Fault, QuotaExceededError, StoreError, TooLargeError,
+} from "./errors.js";
 import { hexOf } from "./hex.js";
 import type { Mutation } from "./mutation.js";
 
@@ -37,8 +39,9 @@ export function attributed(error: unknown, key: string, mutation?: Mutation): un
   if (error.key !== undefined && !hidesDoubt) {
     return error;
   }
+  const sequel = error instanceof CancelledError ? error.message : `its retry failed with ${error.code}`;
   const fault: Fault = hidesDoubt
-    ? { code: "outcome-unknown", message: `an earlier request may have taken effect, and its retry failed with ${error.code}` }
+    ? { code: "outcome-unknown", message: `an earlier request may have taken effect, and ${sequel}` }
     : faultOf(error);
   const { endpoint, attempts, hint, status } = error;
   const operation = mutation !== undefined && (attempts > 0 || mutation.doubtful) ? hexOf(mutation.op) : undefined;
@@ -52,5 +55,6 @@ function faultOf(error: StoreError): Fault {
     message: error.message,
     ...(error instanceof ConditionFailedError && { currentVersion: error.currentVersion }),
     ...(error instanceof TooLargeError && { limit: error.limit }),
+    ...(error instanceof QuotaExceededError && error.limit !== undefined && { limit: error.limit, used: error.used ?? 0 }),
   };
 }
