@@ -59,6 +59,24 @@ test("a refused token is refreshed once", async () => {
   );
 });
 
+test("a call neither fails over nor refreshes as another user", async () => {
+  for (const [first, code] of [
+    [refusal("unauthenticated"), "user-changed"],
+    [undefined, "outcome-unknown"],
+  ] as const) {
+    const tokens = ["hfk_ann_1", "hfk_bob_1"];
+    const { admin, requests } = scripted([first, reply()], { token: () => tokens.shift() });
+    await assert.rejects(admin.revokeKey("id"), { code });
+    assert.equal(requests.length, 1);
+  }
+});
+
+test("a node that is too old for a call is passed over", async () => {
+  const old = () => new Response(null, { headers: { "content-type": CONTENT_TYPE, "grpc-status": "12" } });
+  assert.deepEqual(await scripted([old(), reply([2, 1])]).admin.listUploads("b"), { uploads: [], truncated: true });
+  await assert.rejects(scripted([old(), old()]).admin.listUploads("b"), { code: "invalid", message: /too old/ });
+});
+
 test("advertised addresses are used, unless they lack TLS or endpointsOnly is set", async () => {
   const nodes = [B, "http://c.test"].map(
     (url): Field => [

@@ -1,4 +1,4 @@
-/** The part of protobuf that the Access and Watch services need. The wasm core encodes all other messages. */
+/** The part of protobuf that the Access, Usage and Watch services need. The wasm core encodes all other messages. */
 
 import { concatenated } from "./buffers.js";
 import { NotAReplyError } from "./grpc-web.js";
@@ -64,6 +64,11 @@ export class Message {
 
   number(field: number): number {
     return this.#numbers.get(field) ?? 0;
+  }
+
+  /** For a field that is declared `optional`. */
+  optionalNumber(field: number): number | undefined {
+    return this.#numbers.get(field);
   }
 
   text(field: number): string {

@@ -3,7 +3,7 @@ import { encode, type Field } from "../protobuf.js";
 import { Connection } from "./connection.js";
 import { AdminError } from "./error.js";
 import { parseMetrics, type Sample } from "./metrics.js";
-import { keysOf, planOf, scrubOf, statusOf } from "./replies.js";
+import { keysOf, planOf, scrubOf, statusOf, uploadsOf } from "./replies.js";
 import type {
   AccessKey,
   AdminCallOptions,
@@ -15,7 +15,9 @@ import type {
   KeyRequest,
   LayoutChange,
   LayoutPlan,
+  OpenUpload,
   ScrubStatus,
+  UploadList,
 } from "./types.js";
 
 const ALL_VERBS = ["read", "list", "create", "replace", "delete"];
@@ -81,6 +83,26 @@ export class Admin {
     return { allowed: reply.number(1) === 1, lines: reply.texts(2) };
   }
 
+  /** The unfinished uploads of all users under a prefix, including S3 multipart uploads. */
+  async listUploads(bucket: string, prefix = "", options?: AdminCallOptions): Promise<UploadList> {
+    const request = encode([
+      [1, text(bucket, "the bucket")],
+      [2, text(prefix, "the prefix")],
+    ]);
+    return uploadsOf(await this.#connection.call("read", "Usage/ListUploads", request, options));
+  }
+
+  /** Frees the space of an entry of {@link listUploads}. Succeeds also if it has ended, and never changes an object. */
+  async abortUpload(upload: Omit<OpenUpload, "bytes" | "idleMs">, options?: AdminCallOptions): Promise<void> {
+    const request = encode([
+      [1, text(upload.bucket, "the upload's bucket")],
+      [2, text(upload.key, "the upload's key")],
+      [3, text(upload.id, "the upload's id")],
+      [6, upload.multipart ? 1 : 0],
+    ]);
+    await this.#connection.call("change", "Usage/AbortUpload", request, options);
+  }
+
   /** What a change, such as a drain, would move. Changes nothing. */
   async planLayout(change: LayoutChange, options?: AdminCallOptions): Promise<LayoutPlan> {
     const request = encode([...layoutFields(change), [5, 1]]);
@@ -121,6 +143,11 @@ function repeated(field: number, values: readonly string[]): Field[] {
 
 function requestId(): Field {
   return [1, crypto.getRandomValues(new Uint8Array(16))];
+}
+
+function text(value: unknown, name: string): string {
+  if (typeof value !== "string") throw new AdminError("invalid", `${name} must be a string`);
+  return value;
 }
 
 function unsigned(value: number, name: string): number {

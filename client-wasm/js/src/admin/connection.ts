@@ -5,6 +5,7 @@ import type { ErrorCode } from "../errors.js";
 import { CONTENT_TYPE, frame, parseReply } from "../grpc-web.js";
 import { Message } from "../protobuf.js";
 import { grpcRefusal, httpRefusal } from "../refusal.js";
+import { ANONYMOUS, changeOfUser, userOf } from "../user.js";
 import { AdminError } from "./error.js";
 import { nested } from "./replies.js";
 import type { AdminCallOptions, AdminOptions } from "./types.js";
@@ -12,8 +13,17 @@ import type { AdminCallOptions, AdminOptions } from "./types.js";
 /** A change takes a second, and a plan waits for nodes that are down. */
 const TIMEOUT_MS = 15_000;
 const PERMISSION_DENIED = 7;
+const UNIMPLEMENTED = 12;
 const IN_DOUBT: readonly ErrorCode[] = ["network", "timeout", "outcome-unknown"];
 const TRY_NEXT: readonly ErrorCode[] = [...IN_DOUBT, "unavailable", "overloaded"];
+
+/** All requests of a call carry tokens of the user who made it. */
+interface CallState extends AdminCallOptions {
+  user: string;
+}
+
+/** The node is too old for the call. During an upgrade, another may know it. */
+class UnimplementedError extends AdminError {}
 
 export class Connection {
   readonly #options: AdminOptions;
@@ -43,17 +53,16 @@ export class Connection {
     options: AdminCallOptions = {},
   ): Promise<Message> {
     const failures: AdminError[] = [];
+    const state = { ...options, user: ANONYMOUS };
     for (const url of new Set([this.#preferred, ...this.#endpoints, ...this.#advertised])) {
       try {
-        const reply = await this.#authorized(options, (init) =>
-          this.#rpc(`${url}/holdfast.v1.${method}`, request, init),
-        );
+        const reply = await this.#authorized(state, (init) => this.#rpc(`${url}/holdfast.v1.${method}`, request, init));
         this.#preferred = url;
         return reply;
       } catch (error) {
         if (!(error instanceof AdminError)) throw error;
         failures.unshift(error);
-        if (!TRY_NEXT.includes(error.code)) break;
+        if (!TRY_NEXT.includes(error.code) && !(error instanceof UnimplementedError)) break;
       }
     }
     const failure = failures.find(({ code }) => !IN_DOUBT.includes(code)) ?? failures.at(-1);
@@ -72,7 +81,7 @@ export class Connection {
     if (![...this.#endpoints, ...this.#advertised].includes(url)) {
       throw new AdminError("invalid", `${url} is neither an endpoint nor a usable address from status()`);
     }
-    return this.#authorized(options, async (init) => {
+    return this.#authorized({ ...options, user: ANONYMOUS }, async (init) => {
       const response = await (this.#options.fetch ?? fetch)(`${url}/metrics`, init);
       const text = await response.text();
       if (response.ok) return text;
@@ -100,17 +109,17 @@ export class Connection {
     const detail = nested(nested(new Message(reply.details), 3), 2);
     if (detail.text(1) !== "") throw new AdminError(detail.text(1) as ErrorCode, detail.text(2));
     if (reply.status === PERMISSION_DENIED) throw new AdminError("forbidden", reply.message);
+    if (reply.status === UNIMPLEMENTED) throw new UnimplementedError("invalid", `the node is too old for ${url}: upgrade it`);
     const code = grpcRefusal(url, reply.status, reply.message)?.code ?? "network";
     throw new AdminError(code, `gRPC status ${reply.status}: ${reply.message}`);
   }
 
   /** One request with the credentials and the timeout; a second one if a refused token can be refreshed. */
-  async #authorized<T>(
-    options: AdminCallOptions,
-    send: (init: RequestInit) => Promise<T>,
-    refresh = false,
-  ): Promise<T> {
-    const headers = await this.#headers(refresh);
+  async #authorized<T>(options: CallState, send: (init: RequestInit) => Promise<T>, refresh = false): Promise<T> {
+    const { headers, user } = await this.#credentials(refresh);
+    const change = changeOfUser(options.user, user);
+    if (change !== undefined) throw new AdminError(change.code, change.message);
+    options.user = user;
     const timeout = AbortSignal.timeout(options.timeout ?? this.#options.timeout ?? TIMEOUT_MS);
     try {
       return await send({ headers, signal: options.signal ? AbortSignal.any([options.signal, timeout]) : timeout });
@@ -126,13 +135,13 @@ export class Connection {
     }
   }
 
-  async #headers(refresh: boolean): Promise<Headers> {
+  async #credentials(refresh: boolean): Promise<{ headers: Headers; user: string }> {
     const { headers, token } = this.#options;
     try {
       const result = new Headers(typeof headers === "function" ? await headers() : headers);
       const bearer = typeof token === "function" ? await token({ refresh }) : token;
       if (bearer) result.set("authorization", `Bearer ${bearer}`);
-      return result;
+      return { headers: result, user: userOf(bearer || undefined) };
     } catch (cause) {
       // The cause may quote a credential, so it stays out of the message.
       throw new AdminError("unauthenticated", "the token or a header is malformed, or its function threw", cause);

@@ -1,8 +1,7 @@
-/** Decodes the replies of cluster.proto and access.proto. */
+/** Decodes the replies of cluster.proto, access.proto and usage.proto. */
 
 import type { Verb } from "../access-types.js";
-import { concatenated } from "../buffers.js";
-import { encode, Message } from "../protobuf.js";
+import { Message } from "../protobuf.js";
 import type {
   AccessKey,
   Compaction,
@@ -14,6 +13,7 @@ import type {
   Role,
   ScrubStage,
   ScrubStatus,
+  UploadList,
 } from "./types.js";
 
 /** By their numbers in `ScrubProgress.Stage`. */
@@ -71,21 +71,16 @@ function nodeOf(node: Message): FullNodeStatus {
 
 function reportOf(bytes: Uint8Array): NodeReport {
   const report = new Message(bytes);
-  // `Message` does not tell an absent number from 0. The last occurrence wins, so a 1 in front survives only absence.
-  const optional = (field: number): number | undefined => {
-    const value = report.number(field);
-    return new Message(concatenated([encode([[field, 1]]), bytes])).number(field) === value ? value : undefined;
-  };
   return {
     records: report.number(1),
     bytes: report.number(2),
     freeBytes: report.number(3),
-    censusMsAgo: optional(4),
-    scrubbedMsAgo: optional(5),
-    scrubPercent: optional(6),
+    censusMsAgo: report.optionalNumber(4),
+    scrubbedMsAgo: report.optionalNumber(5),
+    scrubPercent: report.optionalNumber(6),
     scrubLate: report.number(7) === 1,
     copiedBytes: report.number(8),
-    copyRateMax: optional(9),
+    copyRateMax: report.optionalNumber(9),
     operations: report.number(10),
     slowOperations: report.number(11),
     compaction: messages(report, 13).map(compactionOf).at(-1),
@@ -146,6 +141,18 @@ export function keysOf(reply: Message): AccessKey[] {
     verbs: key.texts(6) as Verb[],
     created: new Date(key.number(7)),
   }));
+}
+
+export function uploadsOf(reply: Message): UploadList {
+  const uploads = messages(reply, 1).map((upload) => ({
+    bucket: upload.text(1),
+    key: upload.text(2),
+    id: upload.text(3),
+    bytes: upload.number(4),
+    idleMs: upload.number(5),
+    multipart: upload.number(6) === 1,
+  }));
+  return { uploads, truncated: reply.number(2) === 1 };
 }
 
 /** An absent message has all defaults. */

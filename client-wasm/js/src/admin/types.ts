@@ -40,6 +40,27 @@ export interface CreatedKey {
   readonly token: string;
 }
 
+/** An upload that has not become an object. Its bytes count towards quotas. */
+export interface OpenUpload {
+  readonly bucket: string;
+  readonly key: string;
+  /** 32 hex digits. */
+  readonly id: string;
+  /** Received so far. */
+  readonly bytes: number;
+  /** Since its latest chunk or part. */
+  readonly idleMs: number;
+  /** An S3 multipart upload. */
+  readonly multipart: boolean;
+}
+
+export interface UploadList {
+  /** The largest first, at most 1,000. */
+  readonly uploads: readonly OpenUpload[];
+  /** There are more: abort some, or list a longer prefix. */
+  readonly truncated: boolean;
+}
+
 /** A request to evaluate. Without `token` and `claims` its caller is anonymous. */
 export interface ExplainRequest {
   readonly bucket: string;

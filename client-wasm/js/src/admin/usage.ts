@@ -1,4 +1,4 @@
-/** Measures a prefix by listing it, as nodes do for quotas. */
+/** Measures a prefix by listing it, in groups of any shape. `store.usage` reads counters, which is much faster. */
 
 import type { CallOptions, ObjectInfo } from "../types.js";
 
