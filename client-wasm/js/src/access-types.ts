@@ -1,4 +1,4 @@
-/** Public types for tokens, signed URLs and buckets. */
+/** Public types for tokens, signed URLs, usage and buckets. */
 
 import type { CallOptions, UrlOptions } from "./types.js";
 
@@ -23,6 +23,35 @@ export interface SignedUrlOptions extends CallOptions, UrlOptions {
   readonly maxSize?: number;
   /** Makes browsers save the object, under this name if it is a string. Like `version`, it is not covered by the signature. */
   readonly download?: boolean | string;
+}
+
+/** A limit on the total size of the keys under a prefix. */
+export interface Quota {
+  /** Empty: the whole bucket. */
+  readonly prefix: string;
+  /** Bytes. */
+  readonly limit: number;
+  /** The bytes that count towards it. Quotas are soft, so this can exceed the limit. */
+  readonly used: number;
+}
+
+/** What is stored under a prefix, and the limits on the caller's writes there. */
+export interface PrefixUsage {
+  readonly objects: number;
+  /** The sum of their sizes. */
+  readonly bytes: number;
+  /** What counts towards a quota: each object as at least 1 KiB, plus `uploadBytes`. */
+  readonly chargedBytes: number;
+  /** Of unfinished uploads. The parts of S3 multipart uploads count only for the whole bucket. */
+  readonly uploadBytes: number;
+  /** The one of `quotas` with the fewest bytes left. */
+  readonly quota: Quota | undefined;
+  /** That of the caller's rule first, then that of the bucket. */
+  readonly quotas: readonly Quota[];
+  /** The largest object in bytes. Undefined: no rule limits it. */
+  readonly maxSize: number | undefined;
+  /** Allowed content types, such as `image/*`. Empty: any. */
+  readonly types: readonly string[];
 }
 
 /** Limits on writes. A size is a number of bytes, or a string such as `"50Mi"`. */

@@ -30,6 +30,7 @@ const KNOWN = {
   signedUrl: ["expiresIn", "verbs", "maxSize", "download", "version", ...CALL],
   buckets: CALL,
   head: CALL,
+  usage: CALL,
   outcome: CALL,
   putMany: CALL,
   getMany: CALL,
