@@ -1,5 +1,8 @@
 /** Listens to abort signals. Thousands of calls may share one signal, so each signal gets a single event listener. */
 
+/** Any one of them ends a piece of work. */
+export type Signals = readonly (AbortSignal | undefined)[];
+
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
 /** Calls `action` on abort, at once if the signal is already aborted. Returns the function that stops listening. */
@@ -19,6 +22,17 @@ export function onAbort(signal: AbortSignal | undefined, action: () => void): ()
   return () => {
     if (actions.delete(action) && actions.size === 0) {
       signal.removeEventListener("abort", dispatch);
+    }
+  };
+}
+
+/** Like {@link onAbort}, for the first of several signals. `action` receives its reason. */
+export function onAnyAbort(signals: Signals, action: (reason: unknown) => void): () => void {
+  const aborted = signals.find((signal) => signal?.aborted);
+  const stops = (aborted ? [aborted] : signals).map((signal) => onAbort(signal, () => action(signal?.reason)));
+  return () => {
+    for (const stop of stops) {
+      stop();
     }
   };
 }

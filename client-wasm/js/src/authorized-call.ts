@@ -1,36 +1,64 @@
 /**
- * Runs a call with the store's token, and once more if a node refuses it and a refresh gives another. The token is awaited
- * outside the call, so a slow identity provider neither counts against a node nor puts an unsent mutation in doubt.
+ * Runs a call with its user's token, and again if a node refuses it and a refresh gives another. Every try takes its token
+ * when it leaves the queue. The token is awaited outside the call, so a slow identity provider neither counts against a node
+ * nor puts an unsent mutation in doubt.
  */
 
 import { Call } from "./call.js";
 import type { Client } from "./client.js";
 import { OutcomeUnknownError, UnauthenticatedError } from "./errors.js";
 import type { Ticket } from "./flow-queue.js";
-import { type Limits, within } from "./limits.js";
+import { type Limits, now, signalsOf, within } from "./limits.js";
 import { loadOf, type Operation } from "./operation.js";
-import { tokenTimeout } from "./tokens.js";
+import { type Credential, tokenTimeout } from "./tokens.js";
+
+/** A token that is refused this soon after a refresh has not expired in the queue, so another refresh would not help. */
+const FRESH_MS = 1_000;
+/** Bounds the uploads of a user whose tokens are all refused, while the queue is long. */
+const REFRESHES_MAX = 5;
 
 /** The caller must release the ticket afterwards. */
-export async function authorizedCall<T>(client: Client, operation: Operation<T>, limits: Limits, ticket: Ticket): Promise<T> {
-  const { tokens, handle, queue } = client;
-  const { deadline, signal } = limits;
-  const credential = tokens && await within(deadline, signal, tokens.current(), tokenTimeout);
-  handle.use((core) => operation.mutation?.onAdmitted(core));
-  const call = new Call(client, operation, limits, ticket, credential?.token);
-  try {
-    return await call.run();
-  } catch (error) {
-    const isRefused = call.wasUnauthenticated && (error instanceof UnauthenticatedError || error instanceof OutcomeUnknownError);
-    if (!isRefused || tokens === undefined || credential === undefined) {
-      throw error;
+export async function authorizedCall<T>(client: Client, operation: Operation<T>, limits: Limits, first: Ticket): Promise<T> {
+  const { caller } = limits;
+  const refused: (string | undefined)[] = [];
+  let refreshed: Credential | undefined;
+  for (let ticket = first; ; ticket = await client.queue.enter(loadOf(operation), limits)) {
+    const isFresh = refreshed !== undefined && now() - refreshed.obtainedAt < FRESH_MS;
+    let credential: Credential | undefined;
+    let call: Call<T> | undefined;
+    try {
+      const current = isFresh ? refreshed : caller && await inTime(limits, caller.credential());
+      // A token function need not remember what it returned for a refresh.
+      credential = refused.includes(current?.token) ? refreshed : current;
+      if (!isFresh) {
+        client.handle.use((core) => operation.mutation?.onAdmitted(core));
+      }
+      call = new Call(client, operation, limits, ticket, credential?.token);
+      return await call.run();
+    } catch (error) {
+      const isRefused = call?.wasUnauthenticated && (error instanceof UnauthenticatedError || error instanceof OutcomeUnknownError);
+      if (!isRefused || caller === undefined || credential === undefined || isFresh || refused.length === REFRESHES_MAX) {
+        throw error;
+      }
+      ticket.release();
+      refused.push(credential.token);
+      refreshed = await inTime(limits, caller.refresh(credential));
+      if (refreshed.token === undefined || refused.includes(refreshed.token)) {
+        throw error;
+      }
+    } finally {
+      ticket.release();
     }
-    ticket.release();
-    const { token } = await within(deadline, signal, tokens.refresh(credential), tokenTimeout);
-    if (token === undefined || token === credential.token) {
-      throw error;
-    }
-    const next = await queue.enter(loadOf(operation), limits);
-    return new Call(client, operation, limits, next, token).run().finally(() => next.release());
   }
+}
+
+/** Waits for something that waits for the token function. */
+export function inTime<T>(limits: Limits, work: Promise<T>): Promise<T> {
+  return within(limits.deadline, signalsOf(limits), work, tokenTimeout);
+}
+
+/** Waits until the call's user is known, and returns that user. */
+export async function callingUser(limits: Limits): Promise<string | undefined> {
+  await inTime(limits, limits.caller?.identified ?? Promise.resolve());
+  return limits.caller?.user;
 }

@@ -2,7 +2,7 @@
 
 import type { BucketConfig, BucketInfo, Buckets } from "./access-types.js";
 import type { Client } from "./client.js";
-import { errorOf, StoreError } from "./errors.js";
+import { CancelledError, errorOf, StoreError } from "./errors.js";
 import { isDenial } from "./failure.js";
 import { hexOf } from "./hex.js";
 import type { Limits } from "./limits.js";
@@ -91,6 +91,7 @@ async function change(client: Client, method: string, name: string, fields: read
 }
 
 /** Other errors are a node's verdict on the change itself, which holds for every attempt. A proxy's error has a cause. */
-function leavesDoubt({ code, retryable, cause }: StoreError): boolean {
-  return retryable || isDenial(code) || code === "internal" || cause !== undefined;
+function leavesDoubt(error: StoreError): boolean {
+  const { code, retryable, cause } = error;
+  return retryable || isDenial(code) || code === "internal" || cause !== undefined || error instanceof CancelledError;
 }

@@ -3,7 +3,7 @@
  * counts; this performs it.
  */
 
-import { onAbort } from "./abort.js";
+import { onAnyAbort } from "./abort.js";
 import type { Reply } from "./channel.js";
 import type { Client } from "./client.js";
 import { type Core, parse } from "./core-host.js";
@@ -11,7 +11,7 @@ import { errorOf, type Fault, StoreError } from "./errors.js";
 import { asOutage, isDenial, UNREACHABLE_HINT } from "./failure.js";
 import type { Ticket } from "./flow-queue.js";
 import { NotAReplyError } from "./grpc-web.js";
-import { type Limits, now } from "./limits.js";
+import { type Limits, now, signalsOf, throwIfEnded } from "./limits.js";
 import { PLACEHOLDER_OP } from "./mutation.js";
 import type { Envelope, Operation } from "./operation.js";
 import { Refusal } from "./refusal.js";
@@ -74,11 +74,11 @@ export class Call<T> {
   /** Releases the ticket if a node answers; otherwise the caller must. */
   run(): Promise<T> {
     return new Promise((resolve, reject) => {
-      const { signal, deadline, stallMs } = this.#limits;
-      signal?.throwIfAborted();
+      const { deadline, stallMs } = this.#limits;
+      throwIfEnded(this.#limits);
       this.#resolve = resolve;
       this.#reject = reject;
-      this.#unlisten = onAbort(signal, () => this.#fail(signal?.reason));
+      this.#unlisten = onAnyAbort(signalsOf(this.#limits), (reason) => this.#fail(reason));
       this.#client.discovery.refreshSoon();
       this.#guard(() => {
         const { bucket, key, chunk, mutation, uploadBytes = 0, workMs = 0 } = this.#operation;

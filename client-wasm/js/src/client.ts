@@ -1,13 +1,14 @@
 /** What all calls of one store share: the core, the channel, the topology and the queue. */
 
 import { SharedBuffers } from "./buffers.js";
+import { Caller } from "./caller.js";
 import { Channel } from "./channel.js";
 import { type CoreHandle, type CoreSource, loadCore } from "./core-host.js";
 import { Discovery } from "./discovery.js";
 import { errorOf } from "./errors.js";
 import { FlowQueue } from "./flow-queue.js";
 import type { Hasher } from "./hasher.js";
-import { type Limits, waitDeadline, within } from "./limits.js";
+import { type Limits, signalsOf, throwIfEnded, waitDeadline, within } from "./limits.js";
 import { Tokens } from "./tokens.js";
 import type { Transport } from "./transport.js";
 import type { StoreOptions } from "./types.js";
@@ -22,6 +23,10 @@ export class Client {
   /** Undefined without the `token` option. */
   readonly tokens: Tokens | undefined;
   readonly uploadBuffers = new SharedBuffers();
+  readonly #closing = new AbortController();
+  /** Aborted by {@link close}, with the error for the calls. */
+  readonly closed = this.#closing.signal;
+  readonly #delaying = new Set<Promise<unknown>>();
   readonly #source: CoreSource;
   #isLoaded = false;
 
@@ -30,18 +35,38 @@ export class Client {
     this.handle = handle;
     this.hasher = hasher;
     this.channel = new Channel(handle, transport, headers, token !== undefined);
-    this.tokens = token === undefined ? undefined : new Tokens(token);
-    this.discovery = new Discovery(handle, this.channel);
+    this.tokens = token === undefined ? undefined : new Tokens(token, this.closed);
+    this.discovery = new Discovery(handle, this.channel, this.closed);
     this.queue = new FlowQueue(handle);
+  }
+
+  /** For a call that the current user makes now. */
+  newCaller(): Caller {
+    return new Caller(this.tokens, this.closed);
   }
 
   /** Loads the core, if it comes in time. */
   async load(limits: Limits): Promise<void> {
-    limits.signal?.throwIfAborted();
+    throwIfEnded(limits);
     if (!this.#isLoaded) {
       const message = "the wasm core was not loaded in time: nothing was sent";
-      await within(waitDeadline(limits), limits.signal, loadCore(this.#source), () => errorOf({ code: "timeout", message }));
+      await within(waitDeadline(limits), signalsOf(limits), loadCore(this.#source), () => errorOf({ code: "timeout", message }));
       this.#isLoaded = true;
+    }
+  }
+
+  /** Makes {@link close} wait for work that cleans up. */
+  delayClose<T>(work: Promise<T>): Promise<T> {
+    const settled: Promise<unknown> = work.catch(() => undefined).then(() => this.#delaying.delete(settled));
+    this.#delaying.add(settled);
+    return work;
+  }
+
+  /** Fails all calls at once, and resolves when they have cleaned up. */
+  async close(): Promise<void> {
+    this.#closing.abort(errorOf({ code: "closed", message: "the store is closed" }));
+    while (this.#delaying.size > 0) {
+      await Promise.all(this.#delaying);
     }
   }
 }

@@ -1,6 +1,7 @@
 /** Deletes everything under a prefix, one page of its listing at a time. */
 
 import { errorOf } from "./errors.js";
+import { CALLER, type StepOptions } from "./limits.js";
 import type { BaseStore } from "./store.js";
 import type { DeletePrefixOptions } from "./types.js";
 import { text } from "./words.js";
@@ -10,20 +11,21 @@ const PAGE_SIZE = 200;
 
 /** See {@link BaseStore.deletePrefix}. */
 export async function deletePrefix(
-  store: Pick<BaseStore, "list" | "deleteMany">, prefix: string, { all, onProgress, signal, timeout }: DeletePrefixOptions,
+  store: Pick<BaseStore, "list" | "deleteMany">, prefix: string, options: DeletePrefixOptions & StepOptions,
 ): Promise<number> {
+  const { all, onProgress, signal, timeout } = options;
   if (text(prefix, "the prefix") === "" && all !== true) {
     throw errorOf({ code: "invalid", message: "an empty prefix deletes every object in the bucket: pass { all: true } to confirm" });
   }
-  const call = { ...(signal && { signal }), ...(timeout !== undefined && { timeout }) };
+  const call = { [CALLER]: options[CALLER], ...(signal && { signal }), ...(timeout !== undefined && { timeout }) };
   let deleted = 0;
   for await (const { objects } of store.list(prefix, { ...call, pageSize: PAGE_SIZE }).pages()) {
     const results = await store.deleteMany(objects.map(({ key }) => key), call);
     deleted += results.filter((result) => result.ok && result.value).length;
     onProgress?.({ deleted });
-    const failed = results.find((result) => !result.ok);
-    if (failed !== undefined) {
-      throw failed.error;
+    const errors = results.flatMap((result) => (result.ok ? [] : [result.error]));
+    if (errors.length > 0) {
+      throw errors.find(({ code }) => code === "outcome-unknown") ?? errors[0];
     }
   }
   return deleted;

@@ -2,9 +2,10 @@
 
 import type { Channel, Reply } from "./channel.js";
 import { type CoreHandle, parse } from "./core-host.js";
+import { endedBy } from "./ended-by.js";
 import { errorOf, type Fault, type StoreError } from "./errors.js";
 import { asOutage, UNREACHABLE_HINT } from "./failure.js";
-import { type Limits, now, waitDeadline, within } from "./limits.js";
+import { type Limits, now, signalsOf, waitDeadline, within } from "./limits.js";
 import { Message } from "./protobuf.js";
 import { Refusal } from "./refusal.js";
 
@@ -17,6 +18,7 @@ const ASK_INTERVAL_MS = [50, 500] as const;
 export class Discovery {
   readonly #handle: CoreHandle;
   readonly #channel: Channel;
+  readonly #closed: AbortSignal;
   readonly #waiting = new Set<{ resolve(): void; reject(error: StoreError): void }>();
   /** Endpoints that failed while calls were waiting, each with its permanent refusal, if it gave one. */
   readonly #failed = new Map<string, Refusal | undefined>();
@@ -28,7 +30,8 @@ export class Discovery {
   /** The latest TopologyResponse. */
   #topology: Uint8Array = new Uint8Array();
 
-  constructor(handle: CoreHandle, channel: Channel) {
+  constructor(handle: CoreHandle, channel: Channel, closed: AbortSignal) {
+    this.#closed = closed;
     this.#handle = handle;
     this.#channel = channel;
   }
@@ -50,6 +53,9 @@ export class Discovery {
 
   /** Starts a topology request or a probe in the background if one is due, and returns whether it did. */
   refreshSoon(): boolean {
+    if (this.#closed.aborted) {
+      return false;
+    }
     try {
       const due = parse<{ node: number; url: string } | null>(
         this.#handle.use((core) => core.refreshDue(now(), Math.random() * 2 ** 53)),
@@ -76,7 +82,7 @@ export class Discovery {
       this.#poll(ASK_INTERVAL_MS[0]);
     }
     try {
-      await within(waitDeadline(limits), limits.signal, arrived, () => this.#unreachable());
+      await within(waitDeadline(limits), signalsOf(limits), arrived, () => this.#unreachable());
     } finally {
       this.#waiting.delete(waiter);
       if (this.#waiting.size === 0) {
@@ -104,9 +110,9 @@ export class Discovery {
   /** Never rejects. */
   async #ask(node: number, url: string): Promise<void> {
     let message = new Uint8Array();
-    const signal = AbortSignal.timeout(REFRESH_TIMEOUT_MS);
+    const end = new AbortController();
     try {
-      const reply = await this.probe(url, signal);
+      const reply = await endedBy(end, [AbortSignal.timeout(REFRESH_TIMEOUT_MS), this.#closed], () => this.probe(url, end.signal));
       this.#fault = "fault" in reply ? reply.fault : undefined;
       this.#failed.delete(url);
       message = "message" in reply ? reply.message : message;

@@ -2,7 +2,7 @@
 
 import type { CoreHandle } from "./core-host.js";
 import { errorOf } from "./errors.js";
-import { type Limits, now, within } from "./limits.js";
+import { type Limits, now, signalsOf, throwIfEnded, within } from "./limits.js";
 
 /** The load that a request puts on the link. */
 export interface Load {
@@ -33,15 +33,15 @@ export class FlowQueue {
   }
 
   /** Waits for a ticket, which the caller must release. Only a deadline ends the wait: the core judges stalls. */
-  async enter(load: Load, { deadline, signal }: Limits): Promise<Ticket> {
-    signal?.throwIfAborted();
+  async enter(load: Load, limits: Limits): Promise<Ticket> {
+    throwIfEnded(limits);
     const ticket = this.#enqueue(load);
     const admitted = new Promise<void>((admit, fail) => this.#waiting.set(ticket.id, { admit, fail }));
     this.poll();
     try {
       if (this.#waiting.has(ticket.id)) {
         const message = "the timeout passed while the call was queued behind others";
-        await within(deadline, signal, admitted, () => errorOf({ code: "timeout", message }));
+        await within(limits.deadline, signalsOf(limits), admitted, () => errorOf({ code: "timeout", message }));
       }
       return ticket;
     } catch (error) {

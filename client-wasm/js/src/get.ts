@@ -1,5 +1,6 @@
 /** Reads an object, alone or in a batch, and presents it as a Response. */
 
+import { callingUser } from "./authorized-call.js";
 import type { BatchKind } from "./batch.js";
 import { Batcher } from "./batcher.js";
 import type { Buffers } from "./buffers.js";
@@ -77,6 +78,7 @@ export class Reader {
     const range = rangeText(options.range);
     try {
       await this.#client.load(limits);
+      await callingUser(limits);
       const fetched = await throughOutage(this.#client, limits, () => this.#fetch(key, range, known, limits));
       const currentVersion = fetched.got.info.version;
       if (wanted !== "*" && wanted !== currentVersion) {

@@ -5,7 +5,7 @@ import type { Client } from "./client.js";
 import { parse } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { bytesOf } from "./hex.js";
-import type { Limits } from "./limits.js";
+import { type Limits, throwIfEnded } from "./limits.js";
 import type { WireGot } from "./messages.js";
 import type { Operation } from "./operation.js";
 import { patiently } from "./patience.js";
@@ -34,7 +34,7 @@ export function streamOf(body: LargeBody, start: number, end: number): ReadableS
   let next = Math.floor(start / PIECE_BYTES);
   return new ReadableStream({
     async pull(controller) {
-      body.limits.signal?.throwIfAborted();
+      throwIfEnded(body.limits);
       while (ahead.length < AHEAD && next * PIECE_BYTES < end) {
         const index = next;
         const from = index * PIECE_BYTES;

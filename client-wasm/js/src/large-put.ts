@@ -6,13 +6,11 @@
 import { unless } from "./abort.js";
 import { type Buffers, concatenated } from "./buffers.js";
 import type { Client } from "./client.js";
-import { holds } from "./conditions.js";
 import { Method } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
-import { type ErrorCode, errorOf, NotFoundError, StoreError } from "./errors.js";
-import { isDenial } from "./failure.js";
+import { type ErrorCode, errorOf, StoreError } from "./errors.js";
 import type { Ticket } from "./flow-queue.js";
-import { atLeast, type Limits, limitsOf } from "./limits.js";
+import { atLeast, type Limits, limitsOf, now, signalsOf, throwIfEnded, within } from "./limits.js";
 import { infoOf, readWhole, type WireInfo } from "./messages.js";
 import { Mutation } from "./mutation.js";
 import type { Operation } from "./operation.js";
@@ -21,8 +19,10 @@ import { PIECE_BYTES, type Pieces, piecesOf } from "./pieces.js";
 import { PLACEHOLDER_HASH, type PutHead } from "./put-head.js";
 import { isFile } from "./realm.js";
 import { admit, DRY_RUN, run } from "./run.js";
+import { ServerUpload } from "./server-upload.js";
 import type { ObjectInfo, PutBody, PutOptions } from "./types.js";
-import { type UploadNote, UploadNotes } from "./upload-notes.js";
+import { notesOf } from "./unfinished.js";
+import type { UploadNote } from "./upload-notes.js";
 
 /** As `holdfast_core::upload` has it. */
 const OBJECT_BYTES_MAX = 100 * 2 ** 30;
@@ -32,7 +32,11 @@ const PROGRESS_EVERY_MS = 125;
 const COMPLETE_MS = 120_000;
 /** A slow disk makes so many bytes durable in a ms. */
 const SEALED_BYTES_PER_MS = 8_192;
+/** A refused put waits this long for its upload to be aborted, in ms. After that the Abort goes on in the background. */
+const GIVE_UP_WAIT_MS = 3_000;
 
+/** After these the user can sign in again, and resume. */
+const SIGNED_OUT: readonly ErrorCode[] = ["unauthenticated", "user-changed", "closed"];
 /** How nodes refuse chunks that are not those of one object, or not any more. */
 const UNFIT: readonly ErrorCode[] = ["invalid", "checksum-mismatch", "integrity"];
 /** How they refuse those of an upload that has become an object, or of which they lack some. */
@@ -55,7 +59,7 @@ export async function putLarge(large: LargePut, pieces: Pieces): Promise<ObjectI
     throw errorOf({ code: "too-large", message: "an object can be at most 100 GiB", limit: OBJECT_BYTES_MAX });
   }
   // The cluster's feature level decides how chunks are framed, and whether it can store the put's headers.
-  await throughOutage(client, limitsOf(undefined, large.limits.signal), (limits) => client.discovery.ready(limits));
+  await throughOutage(client, limitsOf(undefined, { ...large.limits, gate: undefined }), (limits) => client.discovery.ready(limits));
   client.handle.use((core) => head.encode(core, DRY_RUN, PLACEHOLDER_HASH, 0));
   const name = fileName(bucket, key, body);
   if (name === undefined) {
@@ -66,11 +70,6 @@ export async function putLarge(large: LargePut, pieces: Pieces): Promise<ObjectI
     .catch(onRefused(OUTDATED, () => send(large, piecesOf(body, key), name)))
     // What is there under this name is not this file: it was changed and kept its date, or a disk has damaged it.
     .catch(onRefused(UNFIT, () => send(large, piecesOf(body, key), undefined)));
-}
-
-/** Gives an upload's space back, unless it has become an object. */
-export function abortUpload(client: Client, bucket: string, key: string, id: Uint8Array, limits: Limits): Promise<void> {
-  return run(client, about("Abort", bucket, key, id, () => undefined), limits);
 }
 
 /** Goes on with `next` after a refusal with one of these codes. An error with a cause is a proxy's or the file's. */
@@ -93,16 +92,19 @@ async function send(
   const stop = new AbortController();
   return endedBy(stop, [large.limits.signal], () => large.client.uploadBuffers.use(async (buffers) => {
     const upload = new LargeUpload(large, pieces, buffers, name, stop);
-    // Where it does not hold, what an earlier try has brought stays: the user may choose to replace the object.
-    await upload.checkCondition();
-    upload.begin();
-    let canGoOn = false;
     const ticks = large.onProgress && setInterval(() => large.limits.gate?.isPaused || upload.report(), PROGRESS_EVERY_MS);
+    let isBegun = false;
+    let canGoOn = false;
     try {
-      await upload.sendChunks();
+      // After a refusal here, what an earlier put has brought stays: the user may choose to replace the object.
+      const there = await upload.check();
+      await upload.begin();
+      isBegun = true;
+      await upload.sendChunks(there);
       return await upload.complete();
     } catch (error) {
-      canGoOn = upload.stop(error, kept);
+      clearInterval(ticks);
+      canGoOn = isBegun && await upload.stop(error, kept);
       throw error;
     } finally {
       clearInterval(ticks);
@@ -125,6 +127,7 @@ class LargeUpload {
   readonly #stop: AbortController;
   readonly #key: string;
   readonly #id: Uint8Array<ArrayBuffer>;
+  readonly #held: ServerUpload;
   /** The id is made of the file: another try finds what is there. */
   readonly #isNamed: boolean;
   #note: UploadNote | undefined;
@@ -144,39 +147,26 @@ class LargeUpload {
     this.#id = name === undefined
       ? crypto.getRandomValues(new Uint8Array(16))
       : new Uint8Array(client.handle.use((core) => core.hash(client.handle.fill(core, new TextEncoder().encode(name))))).slice(0, 16);
+    this.#held = new ServerUpload(client, head.bucket, head.key, this.#id);
   }
 
-  /** A condition that is false now is told before gigabytes are sent. What decides is the one at the end. */
-  async checkCondition(): Promise<void> {
-    const { client, head: { bucket, condition } } = this.#large;
-    if (condition === "") {
-      return;
+  /** Rejects before the first chunk if the put would fail now. Returns the chunks that an earlier try has brought. */
+  async check(): Promise<ReadonlySet<number>> {
+    const { head } = this.#large;
+    this.#held.onResumed();
+    const there = this.#isNamed ? await patiently(this.#limits(), (limits) => this.#held.chunks(limits)) : new Set<number>();
+    // Chunks that are there count towards the quota already, so checking the whole size would charge them twice.
+    if (there.size > 0 || !await this.#held.checkPut(head, this.#pieces.size ?? 0, this.#limits())) {
+      await this.#held.checkCondition(head.condition, this.#limits());
     }
-    const head: Operation<string> = {
-      path: "holdfast.v1.Objects/Head", bucket, key: this.#key,
-      encode: (core) => core.headRequest(bucket, this.#key),
-      read: (message) => readWhole<{ info: WireInfo }>(client.handle, Method.Head, message).info.version,
-    };
-    const currentVersion = await throughOutage(client, this.#limits(), (limits) => run(client, head, limits)).catch((error: unknown) => {
-      if (error instanceof NotFoundError) {
-        return null;
-      }
-      // A caller may have the right to write without the right to read.
-      if (error instanceof StoreError && isDenial(error.code)) {
-        return undefined;
-      }
-      throw error;
-    });
-    if (currentVersion !== undefined && !holds(condition, currentVersion)) {
-      throw errorOf({ code: "condition-failed", message: "precondition failed: nothing was sent", currentVersion }, { key: this.#key });
-    }
+    return there;
   }
 
   /** Its first chunk comes next. */
-  begin(): void {
+  async begin(): Promise<void> {
     const { client, head: { bucket }, body } = this.#large;
     if (this.#isNamed && isFile(body)) {
-      this.#note = new UploadNotes(client.handle.endpoints, bucket).begin(this.#key, body, this.#id);
+      this.#note = (await notesOf(client, bucket, this.#limits())).begin(this.#key, body, this.#id);
     }
     this.report();
   }
@@ -187,10 +177,10 @@ class LargeUpload {
   }
 
   /** Reads, hashes and sends all chunks, as fast as the queue admits them. */
-  async sendChunks(): Promise<void> {
-    const there = this.#isNamed ? await this.#uploaded() : new Set();
+  async sendChunks(there: ReadonlySet<number>): Promise<void> {
     const { size } = this.#pieces;
     for (let index = 0; this.#size < (size ?? Infinity); index += 1) {
+      throwIfEnded(this.#large.limits);
       // A queued file takes no memory. A stream is read first, because a silent one must not hold a ticket.
       const early = size === undefined || there.has(index) ? undefined : await this.#admit(Math.min(size - this.#size, PIECE_BYTES));
       const chunk = await this.#read(index).catch((error: unknown) => {
@@ -242,24 +232,32 @@ class LargeUpload {
   }
 
   /** It has failed: what is under way ends, and what came is given up, unless another try can go on with it: whether it can. */
-  stop(error: unknown, kept: readonly ErrorCode[]): boolean {
+  async stop(error: unknown, kept: readonly ErrorCode[]): Promise<boolean> {
     this.#stop.abort(error);
     const mayHaveHappened = error instanceof StoreError && error.code === "outcome-unknown";
     // What fills the disks does not stay there for the day that another try may take.
     const canGoOn = this.#isNamed && error instanceof StoreError
-      && (error.retryable && error.code !== "disk-full" || error.code === "unauthenticated" || kept.includes(error.code));
+      && (error.retryable && error.code !== "disk-full" || [...SIGNED_OUT, ...kept].includes(error.code));
     if (mayHaveHappened || canGoOn) {
       return true;
     }
-    const { client, head: { bucket }, limits } = this.#large;
-    abortUpload(client, bucket, this.#key, this.#id, limitsOf(limits.timeoutMs)).catch(() => undefined);
+    const { client, limits } = this.#large;
+    // With its note, the application can discard the upload later.
+    const givenUp = client.delayClose(this.#held.giveUp(limits, this.#underWay.size > 0)).then(() => false, () => true);
+    if (error instanceof StoreError && !error.retryable) {
+      // The next put should find the quota free.
+      const hasFailed = await within(now() + GIVE_UP_WAIT_MS, signalsOf(limits), givenUp, () => error).catch(() => undefined);
+      if (hasFailed !== undefined) {
+        return hasFailed;
+      }
+    }
+    void givenUp.then((hasFailed) => (hasFailed ? this.#note?.restore() : undefined));
     return false;
   }
 
   /** A chunk's timeout starts when it has its ticket. */
   async #admit(bytes: number): Promise<Ticket> {
-    const { client, limits: { gate } } = this.#large;
-    return (await admit(client, { download: false, bytes }, limitsOf(undefined, this.#stop.signal, gate))).ticket;
+    return (await admit(this.#large.client, { download: false, bytes }, limitsOf(undefined, this.#limits()))).ticket;
   }
 
   /** Undefined at the end of a stream. Rejects as soon as another chunk fails. */
@@ -273,23 +271,6 @@ class LargeUpload {
     this.#hashes.push(hash);
     this.#size += piece.byteLength;
     return { hash, piece };
-  }
-
-  /** The chunks that an earlier try has brought. A node may have to hash them first. */
-  async #uploaded(): Promise<Set<number>> {
-    const { client, head: { bucket } } = this.#large;
-    const { handle } = client;
-    const list = about("List", bucket, this.#key, this.#id, (message) =>
-      handle.use((core) => core.uploadedChunks(handle.fill(core, message))));
-    const ranges = await patiently(this.#limits(), (limits) => run(client, list, limits));
-    const there = new Set<number>();
-    for (let at = 0; at + 1 < ranges.length; at += 2) {
-      const [first = 0, count = 0] = ranges.subarray(at, at + 2);
-      for (let index = first; index < first + count; index += 1) {
-        there.add(index);
-      }
-    }
-    return there;
   }
 
   /** The first try uses and releases the ticket; later ones queue again. */
@@ -326,13 +307,9 @@ class LargeUpload {
   }
 
   #limits(): Limits {
-    const { timeoutMs, gate } = this.#large.limits;
-    return limitsOf(timeoutMs, this.#stop.signal, gate);
+    const { limits } = this.#large;
+    return limitsOf(limits.timeoutMs, { ...limits, signal: this.#stop.signal });
   }
-}
-
-function about<T>(method: "List" | "Abort", bucket: string, key: string, id: Uint8Array, read: Operation<T>["read"]): Operation<T> {
-  return { path: `holdfast.v1.Chunks/${method}`, bucket, key, read, encode: (core) => core.uploadRequest(bucket, key, id) };
 }
 
 /** What tells a file on its way to an object from others, also when it is picked again; undefined: it is none. */

@@ -28,9 +28,10 @@ export function pageRequest(handle: CoreHandle, scope: Scope, cursor: string, pa
   };
 }
 
-/** Each iteration starts at the first page. */
-export function listingOf(pageAt: (cursor: string) => Promise<CursorPage>): Listing {
+/** Each iteration calls `begin`, and starts at the first page. */
+export function listingOf(begin: () => (cursor: string) => Promise<CursorPage>): Listing {
   async function* pages(): AsyncGenerator<ListPage, void, undefined> {
+    const pageAt = begin();
     for (let next: string | null = ""; next !== null;) {
       const { cursor, ...page }: CursorPage = await pageAt(next);
       next = cursor;

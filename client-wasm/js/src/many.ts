@@ -1,9 +1,10 @@
 /** `putMany`, `getMany` and `deleteMany`: concurrent calls under one time limit, each with its own result. An abort rejects the whole. */
 
 import type { Client } from "./client.js";
+import { endedBy } from "./ended-by.js";
 import { errorOf, StoreError } from "./errors.js";
 import type { Reader } from "./get.js";
-import type { Limits } from "./limits.js";
+import { type Limits, signalsOf, throwIfEnded } from "./limits.js";
 import { warnOfUnknown } from "./option-names.js";
 import { throughOutage } from "./patience.js";
 import { PIECE_BYTES, type Pieces, piecesOf } from "./pieces.js";
@@ -20,13 +21,21 @@ interface Entry {
 }
 
 /** Results in the order of the items. Rejects if no node can be reached at all. */
-export async function putMany(client: Client, writer: Writer, items: readonly PutItem[], limits: Limits): Promise<ManyResult<ObjectInfo>[]> {
+export function putMany(client: Client, writer: Writer, items: readonly PutItem[], limits: Limits): Promise<ManyResult<ObjectInfo>[]> {
+  const reading = new AbortController();
+  return endedBy(reading, signalsOf(limits), () => putAll(client, writer, items, limits, reading.signal));
+}
+
+/** `reading` ends the waits for streams. */
+async function putAll(
+  client: Client, writer: Writer, items: readonly PutItem[], limits: Limits, reading: AbortSignal,
+): Promise<ManyResult<ObjectInfo>[]> {
   const results = new Array<ManyResult<ObjectInfo>>(items.length);
   // Before the first await: the caller may reuse its buffers.
   const entries = items.flatMap((item, at): Entry[] => {
     try {
       warnOfUnknown("putMany item", item);
-      return [{ at, item, pieces: piecesOf(item.body, item.key, limits.signal) }];
+      return [{ at, item, pieces: piecesOf(item.body, item.key, reading) }];
     } catch (error) {
       results[at] = failed(error);
       return [];
@@ -64,7 +73,7 @@ export async function getMany(client: Client, reader: Reader, keys: readonly str
 
 /** Results in the order of the keys. */
 export function deleteMany(keys: readonly string[], remove: (key: string) => Promise<boolean>, limits: Limits): Promise<ManyResult<boolean>[]> {
-  limits.signal?.throwIfAborted();
+  throwIfEnded(limits);
   if (!Array.isArray(keys)) {
     throw errorOf({ code: "invalid", message: "the keys must be an array" });
   }

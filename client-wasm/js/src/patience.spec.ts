@@ -34,15 +34,15 @@ const failing = (...took: number[]) => async (): Promise<string> => {
 };
 
 test("a line that stays down is given up five minutes after the first failure", async () => {
-  await assert.rejects(patiently(limitsOf(0, signal), failing(...Array<number>(100).fill(2 * MINUTE))), down);
+  await assert.rejects(patiently(limitsOf(0, { signal }), failing(...Array<number>(100).fill(2 * MINUTE))), down);
   assert.ok(clock >= 6 * MINUTE && clock <= 9 * MINUTE, `after ${clock} ms`);
 });
 
 test("a page that was frozen tries again, whenever that was", async () => {
-  assert.equal(await patiently(limitsOf(0, signal), failing(60 * MINUTE)), "done", "within the first try");
+  assert.equal(await patiently(limitsOf(0, { signal }), failing(60 * MINUTE)), "done", "within the first try");
   began = [];
   const late = failing(2 * MINUTE, 2 * MINUTE, 60 * MINUTE, MINUTE, MINUTE, MINUTE);
-  assert.equal(await patiently(limitsOf(0, signal), late), "done", "within a later one");
+  assert.equal(await patiently(limitsOf(0, { signal }), late), "done", "within a later one");
 });
 
 test("while it is paused nothing is tried, and patience begins anew", async () => {
@@ -50,14 +50,14 @@ test("while it is paused nothing is tried, and patience begins anew", async () =
     clock += began.length === 2 ? 60 * MINUTE : 0;
   };
   const steps = failing(2 * MINUTE, 2 * MINUTE, 2 * MINUTE, MINUTE, MINUTE);
-  assert.equal(await patiently(limitsOf(0, signal, { isPaused: false, ready }), steps), "done");
+  assert.equal(await patiently(limitsOf(0, { signal, gate: { isPaused: false, ready } }), steps), "done");
   assert.ok((began[2] ?? 0) > 64 * MINUTE);
 });
 
 test("what time does not mend is not tried again", async () => {
   let tries = 0;
   const gone = new NotFoundError({ code: "not-found", message: "it was replaced" });
-  await assert.rejects(patiently(limitsOf(0, signal), async () => {
+  await assert.rejects(patiently(limitsOf(0, { signal }), async () => {
     tries += 1;
     throw gone;
   }), gone);

@@ -1,10 +1,9 @@
 /** Repeats the steps of puts and gets while the link is down: the user may be in a tunnel. */
 
-import { unless } from "./abort.js";
 import type { Client } from "./client.js";
 import { StoreError } from "./errors.js";
 import { isOutage } from "./failure.js";
-import { atLeast, type Limits, limitsOf, now } from "./limits.js";
+import { atLeast, type Limits, limitsOf, now, rest } from "./limits.js";
 import { isOffline } from "./transport.js";
 
 /** How long a step is repeated after its first failure. */
@@ -22,9 +21,9 @@ const ASLEEP_MS = 90_000;
 type Step<T> = (limits: Limits) => Promise<T>;
 
 /** Repeats a step of a chunked transfer after any transient error. A caller's timeout applies to each try. */
-export function patiently<T>({ timeoutMs, signal, gate }: Limits, step: Step<T>): Promise<T> {
+export function patiently<T>(limits: Limits, step: Step<T>): Promise<T> {
   const isTransient = (error: unknown): boolean => error instanceof StoreError && error.retryable && error.code !== "disk-full";
-  return repeat(() => atLeast(limitsOf(timeoutMs, signal, gate), CHUNK_MS_MIN), isTransient, step);
+  return repeat(() => atLeast(limitsOf(limits.timeoutMs, limits), CHUNK_MS_MIN), isTransient, step);
 }
 
 /** Repeats a step while no node answers, unless the caller gave a timeout. */
@@ -53,7 +52,7 @@ async function repeat<T>(nextLimits: () => Limits, isTransient: (error: unknown)
       if (!isTransient(error) || failedAt + PAUSE_MS > until) {
         throw error;
       }
-      await unless(limits.signal, new Promise((resolve) => setTimeout(resolve, PAUSE_MS)));
+      await rest(PAUSE_MS, limits);
       await limits.gate?.ready();
       if (now() > failedAt + PAUSE_MS + ASLEEP_MS) {
         until = undefined;

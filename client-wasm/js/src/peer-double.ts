@@ -276,6 +276,8 @@ export class NodeDouble {
         const keys = [...objects.keys()].filter((name) => name.startsWith(text(fields, 2))).sort();
         return Buffer.concat(keys.map((name) => bytes(1, info(name, objects.get(name)!))));
       }
+      case "Chunks/Begin":
+        return this.#failedCondition(fields) ?? new Uint8Array();
       case "Chunks/Write":
       case "Chunks/List":
       case "Chunks/Complete":
@@ -346,21 +348,26 @@ export class NodeDouble {
     return Buffer.concat((fields.get(1) ?? []).map((item) => bytes(1, one(decode(item as Uint8Array)))));
   }
 
+  #failedCondition(fields: Fields): Failure | undefined {
+    const condition = fields.get(4)?.[0];
+    if (!(condition instanceof Uint8Array)) {
+      return undefined;
+    }
+    const [wanted, current] = [decode(condition), this.#cluster.objects.get(text(fields, 2))?.version];
+    const kind = wanted.get(1)?.[0];
+    const holds = kind === 1 ? current === undefined : kind === 2 ? current !== undefined : current === text(wanted, 2);
+    return holds ? undefined : { status: 9, code: "condition-failed", message: "precondition failed", currentVersion: current };
+  }
+
   #put(fields: Fields, upload?: Uint8Array): Uint8Array | Failure {
     if (this.mode === "restarted") {
       return { status: 2, code: "outcome-unknown", message: "the request was meant for an earlier process" };
     }
     const key = text(fields, 2);
     const { objects } = this.#cluster;
-    const condition = fields.get(4)?.[0];
-    const current = objects.get(key)?.version;
-    if (condition instanceof Uint8Array) {
-      const wanted = decode(condition);
-      const kind = wanted.get(1)?.[0];
-      const holds = kind === 1 ? current === undefined : kind === 2 ? current !== undefined : current === text(wanted, 2);
-      if (!holds) {
-        return { status: 9, code: "condition-failed", message: "precondition failed", currentVersion: current };
-      }
+    const failure = this.#failedCondition(fields);
+    if (failure !== undefined) {
+      return failure;
     }
     this.#cluster.writes += 1;
     const stored: Stored = {

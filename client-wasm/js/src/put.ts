@@ -1,5 +1,6 @@
 /** Routes a put by its size: into a batch, as one request, or in chunks. */
 
+import { callingUser } from "./authorized-call.js";
 import type { BatchItem, BatchKind } from "./batch.js";
 import { Batcher } from "./batcher.js";
 import { REQUEST_BYTES_MAX } from "./channel.js";
@@ -65,8 +66,9 @@ export class Writer {
         client.handle.use((core) => head.encode(core, DRY_RUN, PLACEHOLDER_HASH, 0));
       }
       if ("large" in body) {
-        return await putLarge({ client, head, body: put.body, limits, onProgress }, body.large);
+        return await client.delayClose(putLarge({ client, head, body: put.body, limits, onProgress }, body.large));
       }
+      await callingUser(limits);
       const mutation = new Mutation();
       return await throughOutage(client, limits, async () => {
         await client.discovery.ready(limits);

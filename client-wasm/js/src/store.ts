@@ -1,20 +1,21 @@
 /** The store: what applications use. */
 
-import type { Buckets, SignedUrlOptions } from "./access-types.js";
+import type { Buckets, PrefixUsage, SignedUrlOptions } from "./access-types.js";
 import { bucketsOf } from "./buckets.js";
 import { Buffers } from "./buffers.js";
+import { Caller } from "./caller.js";
 import { Client } from "./client.js";
 import { conditionOf, versionOf } from "./conditions.js";
 import { CoreHandle, type CoreSource, Method } from "./core-host.js";
 import { deletePrefix } from "./delete-prefix.js";
 import { REFRESH_TIMEOUT_MS } from "./discovery.js";
+import { endedBy } from "./ended-by.js";
 import { endpointsOf, objectUrl } from "./endpoints.js";
 import { errorOf, NotFoundError } from "./errors.js";
 import { BULK_GETS, COALESCED_GETS, Reader } from "./get.js";
 import { Hasher } from "./hasher.js";
 import { bytesOf } from "./hex.js";
-import { abortUpload } from "./large-put.js";
-import { atLeast, type Gate, type Limits, limitsOf, remaining } from "./limits.js";
+import { atLeast, CALLER, type Gate, type Limits, limitsOf, remaining, type StepOptions } from "./limits.js";
 import { listingOf, pageRequest, scopeOf } from "./list.js";
 import { deleteMany, getMany, putMany } from "./many.js";
 import { infoOf, readWhole, type WireInfo } from "./messages.js";
@@ -32,9 +33,10 @@ import type {
   ListOptions, ListPageOptions, ManyResult, MetadataOptions, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody,
   PutItem, PutOptions, StoreOptions, UnfinishedUpload, UpdateOptions, Updater, Upload, UrlOptions,
 } from "./types.js";
+import { unfinished } from "./unfinished.js";
 import { setMetadata, update } from "./update.js";
 import { UploadControl } from "./upload-control.js";
-import { UploadNotes } from "./upload-notes.js";
+import { usageRequest } from "./usage.js";
 import { Watches } from "./watch.js";
 import type { Watch, WatchOptions } from "./watch-types.js";
 import { text } from "./words.js";
@@ -76,37 +78,35 @@ export class BaseStore {
    */
   put(key: string, body: PutBody, options: PutOptions = {}): Upload {
     warnOfUnknown("put", options);
-    const control = new UploadControl();
-    return control.of(options.signal, () => this[UNPROXIED]().#put(key, body, options, control));
+    const [store, control] = [this[UNPROXIED](), new UploadControl()];
+    return control.of(options.signal, store.#client.closed, () => store.#put(key, body, options, control));
   }
 
-  async #put(key: string, body: PutBody, options: PutOptions, control: UploadControl): Promise<ObjectInfo> {
+  async #put(key: string, body: PutBody, given: PutOptions, control: UploadControl): Promise<ObjectInfo> {
     control.signal.throwIfAborted();
-    const pieces = piecesOf(body, key, control.signal);
-    try {
-      const onProgress = options.onProgress && monotonic(options.onProgress);
-      const startClock = (): Limits => this.#limits({ ...options, signal: control.signal }, control);
-      const info = await this.#writer.put({ ...options, key, body }, pieces, startClock, onProgress);
-      onProgress?.({ loaded: info.size, total: info.size });
-      return info;
-    } finally {
-      pieces.end();
-    }
+    const options = this.#bound(given);
+    const reading = new AbortController();
+    return endedBy(reading, [control.signal, this.#client.closed], async () => {
+      const pieces = piecesOf(body, key, reading.signal);
+      try {
+        const onProgress = options.onProgress && monotonic(options.onProgress);
+        const startClock = (): Limits => this.#limits({ ...options, signal: control.signal }, control);
+        const info = await this.#writer.put({ ...options, key, body }, pieces, startClock, onProgress);
+        onProgress?.({ loaded: info.size, total: info.size });
+        return info;
+      } finally {
+        pieces.end();
+      }
+    });
   }
 
   /**
-   * The files whose puts broke off in this browser within a week, with these endpoints and this bucket: the latest first. Those
-   * that a tab is sending now are left out, where the page is a secure context. Empty where there is no IndexedDB.
+   * The current user's files whose puts broke off in this browser within a week, with these endpoints and this bucket: the
+   * latest first. Those that a tab is sending now are left out, where the page is a secure context. Empty without IndexedDB.
    */
   async unfinished(): Promise<UnfinishedUpload[]> {
     const store = this[UNPROXIED]();
-    const notes = new UploadNotes(store.#client.handle.endpoints, this.bucket);
-    return (await notes.unfinished()).map((noted) => {
-      const { upload, ...told } = noted;
-      const discard = (options: CallOptions = {}): Promise<void> =>
-        notes.discard(noted, () => abortUpload(store.#client, this.bucket, told.key, upload, store.#limits(options)));
-      return { ...told, discard };
-    });
+    return unfinished(store.#client, this.bucket, store.#limits({}));
   }
 
   /**
@@ -185,7 +185,7 @@ export class BaseStore {
   /** Deletes the objects whose keys begin with `prefix`, and counts them. Not atomic: after an error, call it again. */
   async deletePrefix(prefix: string, options: DeletePrefixOptions = {}): Promise<number> {
     warnOfUnknown("deletePrefix", options);
-    return deletePrefix(this, prefix, options);
+    return deletePrefix(this, prefix, this[UNPROXIED]().#bound(options));
   }
 
   /** Changes an object's content type, metadata or headers without uploading it again. It gets a new version. */
@@ -211,7 +211,8 @@ export class BaseStore {
     return this[UNPROXIED]().#copy("Copy", from, to, options);
   }
 
-  async #copy(method: "Copy" | "Rename", from: string, to: string, options: CopyOptions): Promise<ObjectInfo> {
+  async #copy(method: "Copy" | "Rename", from: string, to: string, given: CopyOptions): Promise<ObjectInfo> {
+    const options = this.#bound(given);
     const { size, version } = await this.#head(from, options);
     if (options.fromVersion === null) {
       throw errorOf({ code: "condition-failed", message: "fromVersion is null, but the object exists", currentVersion: version }, { key: from });
@@ -244,13 +245,23 @@ export class BaseStore {
   /** Lists the objects whose keys begin with `prefix`. */
   list(prefix = "", options: ListOptions = {}): Listing {
     warnOfUnknown("list", options);
-    return listingOf((cursor) => this[UNPROXIED]().#page(prefix, cursor, options));
+    const store = this[UNPROXIED]();
+    return listingOf(() => {
+      const bound = store.#bound(options);
+      return (cursor) => store.#page(prefix, cursor, bound);
+    });
   }
 
   /** One page of a listing. Pass its `cursor` to get the next. */
   async listPage(prefix = "", options: ListPageOptions = {}): Promise<CursorPage> {
     warnOfUnknown("listPage", options);
     return this[UNPROXIED]().#page(prefix, options.cursor ?? "", options);
+  }
+
+  /** The objects and bytes under `prefix`, and the limits on the caller's writes there. Needs the right to list it. */
+  async usage(prefix = "", options: CallOptions = {}): Promise<PrefixUsage> {
+    warnOfUnknown("usage", options);
+    return this[UNPROXIED]().#run(usageRequest(this.bucket, prefix), options);
   }
 
   /** A live listing of the keys that begin with `prefix`. Nothing is sent until it is iterated or subscribed to. */
@@ -324,11 +335,13 @@ export class BaseStore {
     const given = options.version ?? undefined;
     const version = given === undefined ? undefined : versionOf(given, "the version");
     const { handle, discovery } = store.#client;
-    await store.#client.load(store.#limits({}));
+    // It needs no token.
+    const caller = new Caller(undefined, store.#client.closed);
+    await store.#client.load(limitsOf(store.#timeoutMs, { caller }));
     discovery.refreshSoon();
     const answered = (): string => handle.use((core) => core.answeredUrl(this.bucket, key));
     if (answered() === "" && handle.endpoints.length > 1) {
-      await discovery.ready(limitsOf(Math.min(store.#timeoutMs ?? Infinity, REFRESH_TIMEOUT_MS))).catch(() => undefined);
+      await discovery.ready(limitsOf(Math.min(store.#timeoutMs ?? Infinity, REFRESH_TIMEOUT_MS), { caller })).catch(() => undefined);
     }
     return objectUrl(answered() || (handle.endpoints[0] ?? ""), this.bucket, key, version);
   }
@@ -343,6 +356,14 @@ export class BaseStore {
     return store.#run(signing(store.#client.handle.endpoints, this.bucket, key, options), options);
   }
 
+  /**
+   * Ends all calls, uploads and watches at once, and rejects later ones, with the code `closed`; a write that was sent ends
+   * as `outcome-unknown`. Files can be resumed by another store. Resolves when other unfinished uploads have been aborted.
+   */
+  close(): Promise<void> {
+    return this[UNPROXIED]().#client.close();
+  }
+
   #page(prefix: string, cursor: string, options: ListOptions): Promise<CursorPage> {
     return this.#run(pageRequest(this.#client.handle, scopeOf(this.bucket, prefix, options), cursor, options.pageSize), options);
   }
@@ -351,8 +372,13 @@ export class BaseStore {
     return run(this.#client, { ...operation, bucket: this.bucket }, this.#limits(options));
   }
 
-  #limits(options: CallOptions, gate?: Gate): Limits {
-    return limitsOf(options.timeout ?? this.#timeoutMs, options.signal ?? undefined, gate);
+  #limits({ timeout, signal, [CALLER]: caller = this.#client.newCaller() }: StepOptions, gate?: Gate): Limits {
+    return limitsOf(timeout ?? this.#timeoutMs, { signal: signal ?? undefined, gate, caller });
+  }
+
+  /** Ties all steps that take these options to the current user. */
+  #bound<Options extends CallOptions>(options: Options & StepOptions): Options & StepOptions {
+    return { ...options, [CALLER]: options[CALLER] ?? this.#client.newCaller() };
   }
 }
 

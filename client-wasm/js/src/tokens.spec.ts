@@ -75,7 +75,7 @@ test("a put in doubt is sent again as a retry after a refresh", async (context) 
 test("a refresh in mid-upload sends no accepted chunk again", async (context) => {
   const { bed, store, refreshes } = await expiredSession(context);
   const { intercept } = bed;
-  bed.intercept = (request) => (bed.requests.length === 1 ? request.forward() : intercept(request));
+  bed.intercept = (request) => (bed.requests.length <= 2 ? request.forward() : intercept(request));
   assert.equal((await store.put("large", new Uint8Array(4 << 20))).size, 4 << 20);
   assert.deepEqual([refreshes(), bed.seen.filter(({ method }) => method === "Chunks/Write").length], [1, 4]);
 });
@@ -127,7 +127,7 @@ test("items that are refused as anonymous ask for a token", async (context) => {
 
 test("a malformed token or a throwing function sends nothing, and is not quoted", async (context) => {
   const bed = await TestBed.start(context, 1);
-  for (const token of ["", "secret\n", "Bearer secret", "secreté", "secret".repeat(2_000), () => ({ secret: 1 }) as never]) {
+  for (const token of ["", "secret\n", "Bearer secret", "secreté", () => ({ secret: 1 }) as never]) {
     await assert.rejects(bed.store({ token }).put("k", "v"), (error) => error instanceof UnauthenticatedError && !inspect(error).includes("secret"));
   }
   const cause = new Error("secret");
@@ -167,6 +167,8 @@ test("with https endpoints, advertised http addresses are not contacted", async 
 
 test("a conditional large put needs no right to read", async (context) => {
   const bed = await TestBed.start(context, 1);
-  bed.intercept = ({ method, forward }) => (method === "Head" ? refusal("forbidden") : forward());
+  // Without an answer to Begin, the client reads the version itself.
+  bed.intercept = ({ method, forward }) =>
+    (method === "Begin" ? new Response(null, { status: 404 }) : method === "Head" ? refusal("forbidden") : forward());
   assert.equal((await bed.store().put("k", new Uint8Array(2 << 20), { ifNoneMatch: "*" })).size, 2 << 20);
 });

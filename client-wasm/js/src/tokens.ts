@@ -3,9 +3,10 @@
 import type { TokenSource } from "./access-types.js";
 import { errorOf } from "./errors.js";
 import { now, STALL_MS, within } from "./limits.js";
+import { ANONYMOUS, userOf } from "./user.js";
 
-/** Nodes accept at most 8,192 bytes. */
-const TOKEN = /^[!-~]{1,8192}$/;
+/** What a header can carry. Nodes judge the length. */
+const TOKEN = /^[!-~]+$/;
 /** After the function has hung, calls fail at once for this long, so that queued ones do not each wait again. */
 const HUNG_MS = 500;
 
@@ -13,24 +14,48 @@ const HUNG_MS = 500;
 export interface Credential {
   /** Undefined: anonymous. */
   readonly token: string | undefined;
+  /** See {@link userOf}. */
+  readonly user: string;
   /** The number of refreshes begun when it was asked for. */
   readonly epoch: number;
+  /** When the function returned it, by the clock of {@link now}. */
+  readonly obtainedAt: number;
 }
 
-/** One per store. Concurrent requests share one call of the function. */
+/** One per store. Concurrent requests share one call of an async function. */
 export class Tokens {
   readonly #source: TokenSource;
+  readonly #closed: AbortSignal | undefined;
   #epoch = 0;
   #latest: { readonly result: Promise<Credential>; sharedUntil: number } | undefined;
   #refreshed: Promise<Credential> | undefined;
+  #next: Promise<Credential> | undefined;
+  /** Spares parsing the same token for every request. */
+  #parsed: Pick<Credential, "token" | "user"> = { token: undefined, user: ANONYMOUS };
 
-  constructor(source: TokenSource) {
+  /** Once `closed` is aborted, the function is neither called nor waited for. */
+  constructor(source: TokenSource, closed?: AbortSignal) {
     this.#source = source;
+    this.#closed = closed;
+  }
+
+  /** The user of the last token that was obtained. */
+  get latestUser(): string {
+    return this.#parsed.user;
   }
 
   /** The credential for a request that starts now. */
   current(): Promise<Credential> {
     return this.#latest !== undefined && now() < this.#latest.sharedUntil ? this.#latest.result : this.#ask(false);
+  }
+
+  /** Like {@link current}, but from a call of the function that begins later: one under way may give the previous user's. */
+  next(): Promise<Credential> {
+    this.#next ??= Promise.resolve().then(() => this.#latest?.result).catch(() => undefined).then(() => {
+      this.#next = undefined;
+      return this.#ask(false);
+    });
+    return this.#next;
   }
 
   /** A replacement for a refused credential. Requests that were in flight together cause one refresh. */
@@ -43,8 +68,18 @@ export class Tokens {
   }
 
   #ask(refresh: boolean): Promise<Credential> {
+    if (this.#closed?.aborted === true) {
+      return Promise.reject(this.#closed.reason);
+    }
+    const given = this.#call(refresh);
+    const obtained = this.#obtain(given, this.#epoch);
+    // An immediate result is not shared, because the user can change within one tick.
+    if (typeof given !== "object" || given === null) {
+      this.#latest = undefined;
+      return obtained;
+    }
     let sharedUntil = 0;
-    const result = within(now() + STALL_MS, undefined, this.#obtain(refresh, this.#epoch), () => {
+    const result = within(now() + STALL_MS, [this.#closed], obtained, () => {
       sharedUntil = now() + HUNG_MS;
       return tokenTimeout();
     }).finally(() => {
@@ -55,20 +90,31 @@ export class Tokens {
     return result;
   }
 
-  async #obtain(refresh: boolean, epoch: number): Promise<Credential> {
+  #call(refresh: boolean): unknown {
     const source = this.#source;
+    try {
+      return typeof source === "function" ? source({ refresh }) : source;
+    } catch (cause) {
+      return Promise.reject(cause);
+    }
+  }
+
+  async #obtain(given: unknown, epoch: number): Promise<Credential> {
     let token: unknown;
     try {
-      token = (typeof source === "function" ? await source({ refresh }) : source) ?? undefined;
+      token = (await given) ?? undefined;
     } catch (cause) {
       // The cause may quote a credential, so it stays out of the message.
       throw errorOf({ code: "unauthenticated", message: "the Store's token function threw: see the cause" }, { cause });
     }
-    if (token === undefined || (typeof token === "string" && TOKEN.test(token))) {
-      return { token, epoch };
+    if (token !== this.#parsed.token) {
+      if (token !== undefined && (typeof token !== "string" || !TOKEN.test(token))) {
+        const message = 'the token must be a string of visible ASCII characters, without "Bearer " or a line break';
+        throw errorOf({ code: "unauthenticated", message });
+      }
+      this.#parsed = { token, user: userOf(token) };
     }
-    const message = 'the token must be a string of 1 to 8,192 visible ASCII characters, without "Bearer " or a line break';
-    throw errorOf({ code: "unauthenticated", message });
+    return { ...this.#parsed, epoch, obtainedAt: now() };
   }
 }
 

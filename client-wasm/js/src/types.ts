@@ -17,8 +17,9 @@ export interface StoreOptions {
    */
   readonly headers?: RequestHeaders | (() => RequestHeaders | Promise<RequestHeaders>);
   /**
-   * Sent as `authorization: Bearer`. A function is called before requests, so it should cache its token. When a node
-   * refuses the token, the function is called once with `refresh: true`, and the request is repeated with the new one.
+   * Sent as `authorization: Bearer`. A function is called for every call and request, so it should cache its token. When a
+   * node refuses the token, the function is called with `refresh: true`, and the request is repeated with the new one. A
+   * call never continues with another user's token.
    */
   readonly token?: TokenSource | undefined;
   /** The default of {@link CallOptions.timeout}. */

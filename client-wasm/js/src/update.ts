@@ -4,8 +4,9 @@ import { unless } from "./abort.js";
 import type { Client } from "./client.js";
 import { conditionOf, holds } from "./conditions.js";
 import { Method } from "./core-host.js";
+import { endedBy } from "./ended-by.js";
 import { ConditionFailedError, errorOf, NotFoundError } from "./errors.js";
-import { backoffMs, type Limits, now, remaining, sleep } from "./limits.js";
+import { backoffMs, type Limits, now, remaining, rest, signalsOf } from "./limits.js";
 import { infoOf, readWhole, type WireInfo } from "./messages.js";
 import { Mutation } from "./mutation.js";
 import { PIECE_BYTES } from "./pieces.js";
@@ -31,7 +32,8 @@ export function update(
     const ifMatch = info?.version ?? null;
     let body: PutBody | undefined;
     try {
-      body = await unless(limits.signal, Promise.resolve(updater(current)));
+      const end = new AbortController();
+      body = await endedBy(end, signalsOf(limits), () => unless(end.signal, Promise.resolve(updater(current))));
       return body === undefined ? info : await store.put(key, body, { ...attributesOf(info, options), ifMatch, ...remaining(limits) });
     } catch (error) {
       if (body !== undefined) {
@@ -87,7 +89,7 @@ async function untilSwapped<T>(key: string, limits: Limits, attempt: () => Promi
     if (now() + pauseMs >= limits.deadline) {
       throw errorOf({ code: "timeout", message: "other writers kept changing the object: nothing was changed" }, { key, cause: result });
     }
-    await sleep(pauseMs, limits.signal);
+    await rest(pauseMs, limits);
   }
 }
 

@@ -1,5 +1,6 @@
 /** What an application can do with a put under way. */
 
+import { onAbort } from "./abort.js";
 import { endedBy } from "./ended-by.js";
 import type { Upload } from "./types.js";
 
@@ -23,16 +24,21 @@ export class UploadControl {
     this.signal.throwIfAborted();
   }
 
-  /** What `put` does, with what applications call. `given` is the caller's signal. */
-  of<T>(given: AbortSignal | undefined, put: () => Promise<T>): Upload<T> {
+  /** What `put` does, with what applications call. `given` is the caller's signal; `closed`, the store's. */
+  of<T>(given: AbortSignal | undefined, closed: AbortSignal, put: () => Promise<T>): Upload<T> {
     const resume = (): void => {
       this.#paused?.end();
       this.#paused = undefined;
     };
     // Whoever waits has to hear of the end.
     this.signal.addEventListener("abort", resume, { once: true });
-    return Object.assign(endedBy(this.#end, [given], put), {
+    // Not an abort: the put's next step fails, and knows whether it may have happened.
+    const unlisten = onAbort(closed, resume);
+    return Object.assign(endedBy(this.#end, [given], put).finally(unlisten), {
       pause: () => {
+        if (closed.aborted) {
+          return;
+        }
         let end = (): void => undefined;
         this.#paused ??= { over: new Promise((resolve) => (end = resolve)), end: () => end() };
       },

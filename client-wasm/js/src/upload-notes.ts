@@ -23,28 +23,49 @@ export interface Noted extends Omit<UnfinishedUpload, "discard"> {
 /** Opened when it is first used. */
 const database = createStore("holdfast", "uploads");
 
-/** The notes about one bucket of one cluster. */
+/** One user's notes about one bucket of one cluster. */
 export class UploadNotes {
   readonly #prefix: string;
+  /** Of the notes that name no user: those of stores without a token, and all that version 0.1 wrote. */
+  readonly #ownerless: string;
 
-  constructor(endpoints: readonly string[], bucket: string) {
-    this.#prefix = `holdfast ${JSON.stringify([[...endpoints].sort(), bucket])} `;
+  /** `user` is undefined for a store without a token. */
+  constructor(endpoints: readonly string[], bucket: string, user: string | undefined) {
+    const prefixOf = (...owner: string[]): string => `holdfast ${JSON.stringify([[...endpoints].sort(), bucket, ...owner])} `;
+    this.#ownerless = prefixOf();
+    this.#prefix = user === undefined ? this.#ownerless : prefixOf(user);
   }
 
   /** A put of this file begins. */
   begin(key: string, { name, size, lastModified, type }: File, upload: Uint8Array<ArrayBuffer>): UploadNote {
+    if (this.#prefix !== this.#ownerless) {
+      void quietly(() => del(this.#ownerless + upload.join("."), database));
+    }
     return new UploadNote(this.#nameOf(upload), { key, file: { name, size, lastModified, type }, upload });
   }
 
-  /** Those that no tab goes on with, the latest first. Forgets old ones, of all buckets. */
-  async unfinished(): Promise<Noted[]> {
+  /** Takes over the notes that name no user, where `isOwn` confirms that they are this one's. */
+  async claim(isOwn: (noted: Noted) => Promise<boolean>): Promise<void> {
+    const ownerless = this.#prefix === this.#ownerless ? [] : await this.#idle(this.#ownerless);
+    await Promise.all(ownerless.map(async (noted) => await isOwn(noted) && quietly(async () => {
+      await update(this.#nameOf(noted.upload), (own?: Noted) => own ?? noted, database);
+      await del(this.#ownerless + noted.upload.join("."), database);
+    })));
+  }
+
+  /** Those that no tab goes on with, the latest first. Forgets old ones, of all buckets and users. */
+  unfinished(): Promise<Noted[]> {
+    return this.#idle(this.#prefix);
+  }
+
+  async #idle(prefix: string): Promise<Noted[]> {
     // In this order: a put lets go of its lock once its note is gone.
     const held = await running();
     const all = await quietly(() => entries<string, Noted>(database)) ?? [];
     const isOld = ({ updated }: Noted): boolean => Date.now() - updated.getTime() > KEPT_MS;
     all.filter(([, noted]) => isOld(noted)).forEach(([name]) => void quietly(() => del(name, database)));
     return all
-      .filter(([name, noted]) => name.startsWith(this.#prefix) && !isOld(noted) && !held.includes(name))
+      .filter(([name, noted]) => name.startsWith(prefix) && !isOld(noted) && !held.includes(name))
       .map(([, noted]) => noted)
       .sort((a, b) => b.updated.getTime() - a.updated.getTime());
   }
@@ -99,6 +120,11 @@ export class UploadNote {
     const late = new Promise((resolve) => (timer = setTimeout(resolve, WRITE_WAIT_MS)));
     await Promise.race([written.then(this.#unlock).then(() => this.#locked), late]);
     clearTimeout(timer);
+  }
+
+  /** Writes an ended note again: the nodes could not be told to give the upload up. Never rejects. */
+  restore(): Promise<void> {
+    return this.#write();
   }
 
   #write(): Promise<void> {

@@ -52,7 +52,7 @@ export class WatchNodes {
       await this.#client.discovery.probe(url, signal).catch((error: unknown) => error instanceof Refusal || Promise.reject(error));
       return url;
     });
-    return within(now() + SILENCE_MS_MAX, outer, Promise.any(probes), () => new NoReplyError("no response", true))
+    return within(now() + SILENCE_MS_MAX, [outer], Promise.any(probes), () => new NoReplyError("no response", true))
       .finally(() => controller.abort());
   }
 }

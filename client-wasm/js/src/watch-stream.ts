@@ -1,6 +1,7 @@
-/** Keeps one request open for a changing set of views: reconnects, refreshes the token, and decides which errors are final. */
+/** Keeps one request open for one user's changing set of views: reconnects, refreshes the token, and decides which errors are final. */
 
 import { unless } from "./abort.js";
+import { Caller } from "./caller.js";
 import type { Client } from "./client.js";
 import { errorOf, StoreError } from "./errors.js";
 import { UNREACHABLE_HINT } from "./failure.js";
@@ -8,6 +9,7 @@ import { backoffMs, limitsOf, now, sleep } from "./limits.js";
 import { Refusal } from "./refusal.js";
 import type { Credential } from "./tokens.js";
 import { isOffline } from "./transport.js";
+import { ANONYMOUS, UNNAMED } from "./user.js";
 import { REOPEN, WatchCall } from "./watch-call.js";
 import { WatchNodes } from "./watch-nodes.js";
 import type { WatchView } from "./watch-view.js";
@@ -17,11 +19,15 @@ const [BACKOFF_MS_MIN, BACKOFF_MS_MAX] = [250, 10_000];
 /** An error that is not retryable is final after this many: the next try may have a fresh token, or an upgraded node. */
 const REFUSALS_MAX = 3;
 
+/** Stands in while the token function has given nothing. */
+const NO_CREDENTIAL: Credential = { token: undefined, user: ANONYMOUS, epoch: -1, obtainedAt: 0 };
+
 /** Holds no timer, listener or request once all its views have failed or lost their listeners. */
 export class WatchStream {
   /** By scope. Call {@link onListenersChanged} after adding one. */
   readonly views = new Map<string, WatchView>();
-  readonly #client: Client;
+  readonly client: Client;
+  readonly #caller: Caller;
   readonly #nodes: WatchNodes;
   readonly #onEmpty: () => void;
   /** Ends the current attempt or pause. Undefined while the stream is not running. */
@@ -32,10 +38,24 @@ export class WatchStream {
   /** The next attempt must refresh this credential. */
   #refused: Credential | undefined;
 
-  constructor(client: Client, onEmpty: () => void) {
-    this.#client = client;
+  /** Without a `credential`, it belongs to the user of its first token. */
+  constructor(client: Client, credential: Credential | undefined, onEmpty: () => void) {
+    this.client = client;
+    this.#caller = new Caller(client.tokens, client.closed, credential ?? NO_CREDENTIAL);
     this.#nodes = new WatchNodes(client);
     this.#onEmpty = onEmpty;
+  }
+
+  /** Whether the holder of this credential may see the stream's listings. */
+  belongsTo({ user, token }: Credential = NO_CREDENTIAL): boolean {
+    return user === this.#caller.user && (user !== UNNAMED || token === this.#caller.latest?.token);
+  }
+
+  /** A new watch has obtained this credential. A request with another token is replaced, or ends if it is another user's. */
+  onCredential({ token }: Credential): void {
+    if (token !== this.#caller.latest?.token) {
+      this.#controller?.abort(REOPEN);
+    }
   }
 
   /** Deferred, so that one React commit causes at most one request, and resubscribing under StrictMode causes none. */
@@ -60,7 +80,7 @@ export class WatchStream {
   }
 
   #active(): WatchView[] {
-    return [...this.views.values()].filter((view) => view.failure === undefined);
+    return this.client.closed.aborted ? [] : [...this.views.values()].filter((view) => view.failure === undefined);
   }
 
   async #run(): Promise<void> {
@@ -83,18 +103,18 @@ export class WatchStream {
 
   /** Runs one request to its end, and returns the pause before the next. */
   async #attempt(controller: AbortController): Promise<number> {
-    const [{ signal }, { tokens }, began] = [controller, this.#client, now()];
-    const call = new WatchCall(this.#client, controller);
+    const [{ signal }, caller, began] = [controller, this.#caller, now()];
+    const call = new WatchCall(this.client, controller);
     let url = "";
     let credential: Credential | undefined;
     try {
-      await this.#client.load(limitsOf(undefined, signal));
+      await this.client.load(limitsOf(undefined, { signal }));
       // Reports invalid endpoints.
-      this.#client.handle.use(() => undefined);
+      this.client.handle.use(() => undefined);
       url = await this.#nodes.choose(signal);
       const refused = this.#refused;
       this.#refused = undefined;
-      credential = tokens && await unless(signal, refused === undefined ? tokens.current() : tokens.refresh(refused));
+      credential = await unless(signal, refused === undefined ? caller.credential() : caller.refresh(refused));
       this.#call = call;
       return await call.run(url, credential?.token, this.#active());
     } catch (cause) {
@@ -110,8 +130,15 @@ export class WatchStream {
   }
 
   #onError(error: StoreError, wasOpen: boolean, credential: Credential | undefined): number {
+    if (error.code === "user-changed") {
+      for (const view of this.views.values()) {
+        view.clear();
+        view.onFailed(error);
+      }
+      return 0;
+    }
     // Offline, a token function cannot reach its provider either.
-    const isRefusal = !error.retryable && !wasOpen && !this.#client.handle.endpoints.some(isOffline);
+    const isRefusal = !error.retryable && !wasOpen && !this.client.handle.endpoints.some(isOffline);
     this.#refusals += isRefusal ? 1 : 0;
     if (error.code !== "unauthenticated") {
       this.#nodes.onFailed();

@@ -75,6 +75,14 @@ export class WatchView {
     this.#update("error", this.#error?.code === error.code ? this.#error : error);
   }
 
+  /** Forgets the listing, which the next user must not see. */
+  clear(): void {
+    for (const list of [this.#objects, this.#prefixes]) {
+      list.beginListing();
+      list.endListing();
+    }
+  }
+
   #update(status: WatchSnapshot["status"], error: StoreError | undefined): void {
     this.#status = status;
     this.#error = error;

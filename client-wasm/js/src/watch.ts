@@ -1,11 +1,13 @@
-/** `store.watch`: a lazy handle on a shared view. All stores that connect in the same way share their streams. */
+/** `store.watch`: a lazy handle on a shared view. All stores that connect in the same way share each user's streams. */
 
 import { onAbort } from "./abort.js";
 import type { Client } from "./client.js";
 import type { Scope } from "./list.js";
 import { difference } from "./sorted-list.js";
+import type { Credential } from "./tokens.js";
 import type { ListPage, StoreOptions } from "./types.js";
 import { WatchStream } from "./watch-stream.js";
+import { type WatchSource, WatchSubscription } from "./watch-subscription.js";
 import type { Watch, WatchChange, WatchUpdate } from "./watch-types.js";
 import { LOADING, WatchView } from "./watch-view.js";
 
@@ -15,8 +17,8 @@ const SCOPES_MAX = 64;
 /** The streams that have subscribers, each with the identity of its connection. */
 const streams = new Map<WatchStream, readonly unknown[]>();
 
-interface Subscription {
-  readonly view: WatchView;
+interface Subscribed {
+  readonly subscription: WatchSubscription;
   readonly end: () => void;
 }
 
@@ -32,15 +34,31 @@ export class Watches {
 
   /** Has no side effects. The result has no private fields, so it works through a Proxy. */
   watch(scope: Scope, signal: AbortSignal | undefined): Watch {
-    const [name, identity] = [JSON.stringify(scope), this.#identity()];
-    const shared = (): WatchStream[] =>
-      [...streams].filter(([, other]) => other.every((part, at) => part === identity[at])).map(([stream]) => stream);
-    const serving = (): WatchStream | undefined => shared().find(({ views }) => views.has(name));
-    const join = (listener: () => void): Subscription => {
-      const stream = serving() ?? shared().find(({ views }) => views.size < SCOPES_MAX) ?? this.#newStream(identity);
-      const view = stream.views.get(name) ?? new WatchView(scope);
-      stream.views.set(name, view);
-      return subscription(stream, view, listener, signal);
+    const name = JSON.stringify(scope);
+    const identity = this.#identity();
+    const source: WatchSource = {
+      client: this.#client,
+      scope,
+      hasChangingUser: typeof this.#options.token === "function",
+      join: (credential) => this.#join(identity, scope, credential),
+    };
+    const subscriptions = new Set<WatchSubscription>();
+    const subscribe = (listener: () => void): Subscribed => {
+      const subscription = new WatchSubscription(source, listener, signal);
+      subscriptions.add(subscription);
+      return {
+        subscription,
+        end() {
+          subscriptions.delete(subscription);
+          subscription.end();
+        },
+      };
+    };
+    const viewNow = (): WatchView | undefined => {
+      // Without a subscription, the user is known only if the token is fixed.
+      const shared = source.hasChangingUser || source.client.closed.aborted ? [] : streamsOf(identity);
+      const own = Array.from(subscriptions, ({ view }) => view).filter(({ snapshot }) => snapshot !== LOADING);
+      return own.at(-1) ?? shared.find(({ views }) => views.has(name))?.views.get(name);
     };
     let latest = LOADING;
     return {
@@ -48,9 +66,9 @@ export class Watches {
         if (signal?.aborted === true) {
           return () => undefined;
         }
-        const { view, end } = join(() => {
-          if (seen !== view.snapshot) {
-            seen = view.snapshot;
+        const { subscription, end } = subscribe(() => {
+          if (seen !== subscription.view.snapshot) {
+            seen = subscription.view.snapshot;
             latest = seen;
             listener();
           }
@@ -61,12 +79,12 @@ export class Watches {
       },
       getSnapshot() {
         if (signal?.aborted !== true) {
-          latest = serving()?.views.get(name)?.snapshot ?? LOADING;
+          latest = viewNow()?.snapshot ?? LOADING;
         }
         return latest;
       },
       getServerSnapshot: () => LOADING,
-      [Symbol.asyncIterator]: () => iterate(join, signal),
+      [Symbol.asyncIterator]: () => iterate(subscribe, signal),
     };
   }
 
@@ -79,37 +97,47 @@ export class Watches {
     return [values, token, fetch, typeof headers === "function" && headers];
   }
 
-  #newStream(identity: readonly unknown[]): WatchStream {
-    const stream: WatchStream = new WatchStream(this.#client, () => streams.delete(stream));
+  #join(identity: readonly unknown[], scope: Scope, credential: Credential | undefined): ReturnType<WatchSource["join"]> {
+    const [name, alike] = [JSON.stringify(scope), streamsOf(identity)];
+    const own = alike.filter((stream) => typeof this.#options.token !== "function" || stream.belongsTo(credential));
+    if (credential !== undefined) {
+      for (const stream of alike) {
+        stream.onCredential(credential);
+      }
+    }
+    const stream = own.find(({ views }) => views.has(name)) ?? own.find(({ views }) => views.size < SCOPES_MAX)
+      ?? this.#newStream(identity, credential);
+    const view = stream.views.get(name) ?? new WatchView(scope);
+    stream.views.set(name, view);
+    return { stream, view };
+  }
+
+  #newStream(identity: readonly unknown[], credential: Credential | undefined): WatchStream {
+    const stream: WatchStream = new WatchStream(this.#client, credential, () => streams.delete(stream));
     streams.set(stream, identity);
     return stream;
   }
 }
 
-function subscription(stream: WatchStream, view: WatchView, listener: () => void, signal: AbortSignal | undefined): Subscription {
-  const end = (): void => {
-    unlisten();
-    view.listeners.delete(listener);
-    stream.onListenersChanged();
-  };
-  const unlisten = onAbort(signal, end);
-  view.listen(listener);
-  stream.onListenersChanged();
-  return { view, end };
+/** The streams of open stores that connect in this way, whatever their users. */
+function streamsOf(identity: readonly unknown[]): WatchStream[] {
+  return [...streams]
+    .filter(([{ client }, other]) => !client.closed.aborted && other.every((part, at) => part === identity[at]))
+    .map(([stream]) => stream);
 }
 
 /** Compares snapshots when the consumer asks, so a slow one holds one old listing and no queue. */
-function iterate(join: (listener: () => void) => Subscription, signal: AbortSignal | undefined): AsyncIterator<WatchUpdate> {
+function iterate(subscribe: (listener: () => void) => Subscribed, signal: AbortSignal | undefined): AsyncIterator<WatchUpdate> {
   let wake = (): void => undefined;
   let isClosed = false;
   async function* updates(): AsyncGenerator<WatchUpdate, void> {
     signal?.throwIfAborted();
-    const { view, end } = join(() => wake());
+    const { subscription, end } = subscribe(() => wake());
     const unlisten = onAbort(signal, () => wake());
     try {
       for (let last = LOADING; !isClosed;) {
         signal?.throwIfAborted();
-        const { snapshot, failure } = view;
+        const { snapshot, failure } = subscription.view;
         if (failure !== undefined) {
           throw failure;
         }
