@@ -9,12 +9,15 @@ import { within } from "./harness/wait.mjs";
 import { launchChromium, launchFirefox } from "./watch/browsers.mjs";
 import { deploy } from "./watch/deployment.mjs";
 import * as everydayCalls from "./watch/everyday-calls.mjs";
+import * as limits from "./watch/limits.mjs";
 import * as listings from "./watch/listings.mjs";
+import * as users from "./watch/users.mjs";
 
 const SCENARIO_TIMEOUT_MS = 120_000;
 
-const concurrent = { ...listings.scenarios, ...everydayCalls.scenarios };
-const names = Object.keys({ ...concurrent, ...listings.nodeScenarios, ...listings.exclusiveScenarios });
+const concurrent = { ...listings.scenarios, ...everydayCalls.scenarios, ...users.scenarios, ...limits.scenarios };
+const inNodejs = { ...listings.nodeScenarios, ...limits.nodeScenarios };
+const names = Object.keys({ ...concurrent, ...inNodejs, ...listings.exclusiveScenarios });
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { node: { type: "string" } } });
 assert(values.node && positionals.every((name) => names.includes(name)), `usage: node watch.mjs --node <binary> [${names.join(" ")}]`);
 
@@ -25,7 +28,7 @@ const counts = { passed: 0, failed: 0 };
 
 await Promise.all(pages.map(([client, page]) => run(concurrent, client, page)));
 for (const [client, page] of pages) await run(listings.exclusiveScenarios, client, page);
-await run(listings.nodeScenarios, "nodejs");
+await run(inNodejs, "nodejs");
 
 if (counts.failed > 0) console.log(scope.logs());
 await scope.close();

@@ -150,6 +150,27 @@ test("old nodes and a refused token are final, after one refresh", async (contex
   assert.equal(token.mock.calls.filter((call) => call.arguments[0].refresh).length, 1);
 });
 
+test("closing a store fails its watches, and another store's shared watch goes on", async (context) => {
+  const { bed, stream, follow } = await start(context);
+  const fetch: typeof globalThis.fetch = async (url, init) => bed.intercept({
+    url: String(url), method: String(url).replace(/.*\//, ""), bytes: 0, body: init?.body as Blob, headers: new Headers(init?.headers),
+    signal: init?.signal ?? undefined, forward: () => globalThis.fetch(url, init),
+  });
+  const [closing, staying] = [bed.store({ fetch }), bed.store({ fetch })];
+  const [ended, kept] = [follow(closing.watch()), follow(staying.watch())];
+  const first = await stream(0);
+  await first.send(LISTING, LISTED, present("a"));
+  await reaches(kept, "live");
+  await closing.close();
+  const { status, prefixes, error } = ended.getSnapshot();
+  assert.deepEqual([status, prefixes, error?.code], ["error", [], "closed"]);
+  const second = await stream(1);
+  await second.send(LISTING, LISTED, present("b"));
+  await until(() => kept.getSnapshot().prefixes[0] === "b");
+  await staying.close();
+  await until(() => first.signal?.aborted === true && second.signal?.aborted === true);
+});
+
 for (const [name, options, scheme, moves] of [
   ["moves to an advertised node", {}, "http:", true],
   ["stays with endpointsOnly", { endpointsOnly: true }, "http:", false],

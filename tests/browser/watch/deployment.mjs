@@ -37,8 +37,8 @@ export async function deploy(scope, binary) {
     adminKey,
     /** Bypasses nginx. */
     admin: (bucket) => new Store({ bucket, endpoints: nodes.map((node) => node.url), endpointsOnly: true, token: adminKey }),
-    userToken(seconds) {
-      const parts = [{ alg: "HS256" }, { iss, aud: "app", sub: "ann", exp: Math.ceil(Date.now() / 1000) + seconds }];
+    userToken(seconds, claims = {}) {
+      const parts = [{ alg: "HS256" }, { iss, aud: "app", sub: "ann", exp: Math.ceil(Date.now() / 1000) + seconds, ...claims }];
       const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
       return `${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`;
     },
