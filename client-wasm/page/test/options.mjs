@@ -3,8 +3,8 @@ import { parseArgs } from "node:util";
 
 const USAGE = `usage: node client-wasm/page/test/run.mjs --node BINARY [options]
   --dist            serve dist/ in front of the node, instead of its embedded console
-  --full            list 100,000 objects instead of 3,000, and measure a whole idle minute
-  --only SUITES     any of files,access,cluster,large
+  --full            list 100,000 objects and 5,000 folders, and measure a whole idle minute
+  --only SUITES     any of files,access,usage,cluster,large
   --shots FOLDER    save every view in light, dark and phone width
   --keep FOLDER     keep the large bucket there, to fill it only once
   --chromium PATH   default: $CHROMIUM, or the one on the PATH`;

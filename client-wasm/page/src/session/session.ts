@@ -47,6 +47,7 @@ export async function openSession(token: string | undefined, onEnd: (reason?: st
     if (hasEnded) return;
     hasEnded = true;
     uploads.clear();
+    for (const each of stores.values()) void each.close();
     onEnd(reason);
   };
   const onError = (error: unknown): void => {

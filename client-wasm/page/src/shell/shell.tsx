@@ -1,6 +1,6 @@
 /** The navigation, and the view that the route and the role select. */
 
-import { Folder, Gauge, KeyRound, LogIn, LogOut, Server, ShieldCheck, SunMoon } from "lucide-react";
+import { CloudUpload, Folder, Gauge, KeyRound, LogIn, LogOut, Server, ShieldCheck, SunMoon } from "lucide-react";
 import { useEffect, useRef } from "react";
 import { KeysView } from "../access/keys-view.js";
 import { QuotasView } from "../access/quotas-view.js";
@@ -13,13 +13,14 @@ import { useSession } from "../session/session.js";
 import { IconButton } from "../ui/controls.js";
 import { sentence } from "../ui/format.js";
 import { Notice } from "../ui/states.js";
+import { UnfinishedView } from "../uploads/unfinished-view.js";
 import { UploadPanel } from "../uploads/upload-panel.js";
 import { hrefOf, useRoute, type View } from "./route.js";
 import { toggleTheme } from "./theme.js";
 
-const ICONS = { files: Folder, keys: KeyRound, rules: ShieldCheck, quotas: Gauge, cluster: Server };
+const ICONS = { files: Folder, keys: KeyRound, rules: ShieldCheck, quotas: Gauge, uploads: CloudUpload, cluster: Server };
 const VIEWS = {
-  admin: ["files", "keys", "rules", "quotas", "cluster"],
+  admin: ["files", "keys", "rules", "quotas", "uploads", "cluster"],
   monitor: ["cluster"],
   data: ["files"],
 } as const;
@@ -69,6 +70,7 @@ export function Shell() {
         {view === "keys" && <KeysView />}
         {view === "rules" && <RulesView />}
         {view === "quotas" && <QuotasView />}
+        {view === "uploads" && <UnfinishedView />}
         {view === "cluster" && <ClusterView />}
       </main>
       <UploadPanel />
@@ -78,7 +80,7 @@ export function Shell() {
 
 function NavLink({ view, bucket, isCurrent }: { view: View; bucket: string; isCurrent: boolean }) {
   const Icon = ICONS[view];
-  const href = hrefOf(view, view === "rules" || view === "quotas" ? bucket : "");
+  const href = hrefOf(view, ["rules", "quotas", "uploads"].includes(view) ? bucket : "");
   return (
     <a href={href} aria-current={isCurrent ? "page" : undefined}>
       <Icon />
