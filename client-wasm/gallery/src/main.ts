@@ -3,7 +3,7 @@
 import { ConditionFailedError, type ObjectInfo, UnauthenticatedError } from "holdfast";
 
 import { currentUser, signIn, signOut } from "./auth.js";
-import { deletePhoto, photoUrl, uploadPhoto, watchPhotos } from "./storage.js";
+import { deletePhoto, photoUrl, quotaOf, uploadPhoto, watchPhotos } from "./storage.js";
 
 const pick = find<HTMLInputElement>("#pick");
 const link = find<HTMLInputElement>("#link");
@@ -48,7 +48,15 @@ async function showPhotos(owner: string): Promise<void> {
     }
     isEmpty = objects.length === 0;
     showSections();
+    void showQuota(owner);
   }
+}
+
+/** The gallery works without it, so a failure only hides it. */
+async function showQuota(owner: string): Promise<void> {
+  const quota = await quotaOf(owner).catch(() => undefined);
+  const mebibytes = (bytes: number): string => (bytes / 2 ** 20).toLocaleString("en", { maximumFractionDigits: 1 });
+  find("#quota").textContent = quota ? `${mebibytes(quota.used)} of ${mebibytes(quota.limit)} MiB` : "";
 }
 
 /** Runs a user's action, then shows its error and the sections that apply now. */

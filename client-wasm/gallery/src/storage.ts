@@ -1,6 +1,6 @@
 /** All of the gallery's storage code. The nodes enforce `rules.toml`. */
 
-import { type ObjectInfo, Store, type Watch } from "holdfast";
+import { type ObjectInfo, type Quota, Store, type Watch } from "holdfast";
 
 import { accessToken } from "./auth.js";
 
@@ -13,6 +13,10 @@ const folderOf = (user: string): string => `users/${user.replace(/[%/]/g, encode
 /** The user's photos, and then every change from any device. */
 export function watchPhotos(user: string): Watch {
   return store.watch(folderOf(user));
+}
+
+export async function quotaOf(user: string): Promise<Quota | undefined> {
+  return (await store.usage(folderOf(user))).quota;
 }
 
 /** Never replaces a photo of the same name. */

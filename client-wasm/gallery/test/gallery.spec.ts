@@ -52,6 +52,7 @@ describe("gallery", { timeout: 240_000 }, () => {
     await addPhoto(alice, "large.png", 200, 2 << 20);
     await addPhoto(bob, "hills.png", 280);
     assert.deepEqual(await photoNames(bob), ["hills.png"]);
+    await alice.locator("#quota", { hasText: /^2(\.\d)? of 1,024 MiB$/ }).waitFor();
     await screenshot(alice, "gallery");
   });
 
