@@ -1,19 +1,18 @@
-// Builds the two versions. Each function returns the paths of the node binary and of the npm package's dist folder.
+// Builds a release or the working tree. Each function returns the paths of the node binary and of the npm package's dist folder.
 
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const RELEASED_COMMIT = "29ac221";
 const REPOSITORY = fileURLToPath(new URL("../../", import.meta.url));
 const PACKAGE = "client-wasm/js/dist";
 
 export const WORKING_TREE_PACKAGE = join(REPOSITORY, PACKAGE);
 
-export function buildReleased() {
-  const folder = join(REPOSITORY, "target/released");
-  extract(RELEASED_COMMIT, folder);
+export function buildReleased(commit) {
+  const folder = join(REPOSITORY, "target/released", commit);
+  extract(commit, folder);
   // With a target folder shared through the environment, one version's binary would overwrite the other's.
   const target = join(folder, "target");
   const env = { ...process.env, CARGO_TARGET_DIR: target };

@@ -1,4 +1,4 @@
-// What the cluster must refuse at feature level 1, and what it must do and refuse at level 2.
+// What the cluster must refuse before its feature level rises, and what it must do and refuse afterwards.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -11,6 +11,7 @@ const HEADERS = { "cache-control": "max-age=60", "content-disposition": 'attachm
 /** One stored inline, one in chunks. */
 const OBJECTS = [1_000, 3_000_000].map((size) => ({ key: `with-headers-${size}`, body: randomBytes(size) }));
 
+export const CURRENT_LEVEL = 3;
 export const JOIN_DELAY_S = 1;
 /** Many times the join delay: a node that was going to be admitted would have been. */
 const JOIN_WATCH_S = 15 * JOIN_DELAY_S;
@@ -19,9 +20,13 @@ const objectUrl = (node, key) => `${node.url}/o/${BUCKET}/${key}`;
 const putWithHeaders = (node, { key, body }) => fetch(objectUrl(node, key), { method: "PUT", headers: HEADERS, body });
 const levelAt = async (current, node) => (await current.cli([node]).status()).feature_level;
 
+export async function checkLevel(current, upgradedNodes, expected) {
+  for (const node of upgradedNodes) assert.equal(await levelAt(current, node), expected, `the feature level of ${node.name}`);
+}
+
 export async function checkLevelOne(current, upgradedNodes) {
+  await checkLevel(current, upgradedNodes, 1);
   for (const node of upgradedNodes) {
-    assert.equal(await levelAt(current, node), 1);
     for (const object of OBJECTS) {
       const response = await putWithHeaders(node, object);
       assert.equal(response.status, 503);
@@ -31,9 +36,9 @@ export async function checkLevelOne(current, upgradedNodes) {
   }
 }
 
-export async function untilLevelTwo(current, nodes) {
+export async function untilCurrentLevel(current, nodes) {
   for (const node of nodes) {
-    await until(`${node.name} reports feature level 2`, async () => (await levelAt(current, node)) === 2);
+    await until(`${node.name} reports feature level ${CURRENT_LEVEL}`, async () => (await levelAt(current, node)) === CURRENT_LEVEL);
   }
 }
 
@@ -68,19 +73,19 @@ export async function checkNewRecordsReadable(released, nodes) {
 export async function checkFolderRefused(released, stoppedNode) {
   const program = stoppedNode.spawn(released.binary);
   assert.equal(await within(60_000, "the released binary on an upgraded folder", program.exited), 1);
-  assert.match(program.stderr, /format 7/);
+  assert.match(program.stderr, /format \d+|feature level/);
 }
 
-/** The newcomer may exit or keep waiting, but must neither join nor serve objects, whose headers it would drop. */
-export async function checkJoinRefused(released, newcomer, cli) {
+/** The newcomer may exit or keep waiting, but must neither join nor serve `key`, an object that anyone may read. */
+export async function checkJoinRefused(released, newcomer, cli, key = OBJECTS[0].key) {
   const program = newcomer.spawn(released.binary);
   for (let second = 0; second < JOIN_WATCH_S; second++) {
     await sleep(1_000);
     const status = await cli.status();
     assert.equal(status.nodes.filter(({ member }) => member).length, 3, "the released node became a member");
-    assert.equal(status.feature_level, 2);
+    assert.equal(status.feature_level, CURRENT_LEVEL);
   }
-  const response = await fetch(objectUrl(newcomer, OBJECTS[0].key)).catch(() => undefined);
+  const response = await fetch(objectUrl(newcomer, key)).catch(() => undefined);
   assert(!response?.ok, "the released node serves objects");
   console.log(`     its last log line: ${program.stderr.trimEnd().split("\n").at(-1)}`);
   await newcomer.stop();

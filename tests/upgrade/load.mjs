@@ -21,8 +21,12 @@ export class Load {
   #deadline = performance.now() + DURATION_MS_MAX;
 
   /** Each version's clients put new objects, and its package competes with the others for the same counters. */
-  static async start(versions, nodes) {
+  static async start(scope, versions, nodes) {
     const load = new Load();
+    // After a failed step, the load must not run on into the next upgrade.
+    scope.defer(() => {
+      load.#deadline = 0;
+    });
     for (const key of COUNTERS) await versions[0].store(nodes).put(key, "0");
     for (const version of versions) {
       const store = version.store(nodes);

@@ -1,111 +1,78 @@
-// Upgrades a three-node cluster on a real etcd from the released version to the working tree, one node at a time and
-// under load. Run it after every change to a stored or wire format. It is not part of CI, because it builds twice.
-//
-// usage: node tests/upgrade/run.mjs [--old-node <binary> --old-package <dist>] [--new-node <binary>] [--new-package <dist>]
-//
-// A version that is not given is built. Exits with 1 at the first failed step.
+// Upgrades a three-node cluster on a real etcd from a released version to the working tree, one node at a time and
+// under load. Run it after every change to a stored or wire format. A version that is not given is built. An upgrade
+// ends at its first failed step, and the script then exits with 1.
 
-import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 
-import { StorageNode, startCluster } from "../browser/harness/cluster.mjs";
 import { Scope } from "../browser/harness/scope.mjs";
 import { within } from "../browser/harness/wait.mjs";
 import { buildReleased, buildWorkingTree, WORKING_TREE_PACKAGE } from "./build.mjs";
-import { checkClients } from "./clients.mjs";
-import { startEtcd } from "./etcd.mjs";
-import * as level from "./feature-level.mjs";
-import { Load } from "./load.mjs";
+import { upgradeOpenCluster } from "./open-cluster.mjs";
+import { upgradeSecuredCluster } from "./secured-cluster.mjs";
 import { installVersion } from "./version.mjs";
 
+/** The released commits, newest first. */
+const UPGRADES = { e7ac530: upgradeSecuredCluster, "29ac221": upgradeOpenCluster };
+const COMMITS = Object.keys(UPGRADES);
+const USAGE = `usage: node run.mjs [options]
+  --from <commit>          the release to start from: ${COMMITS.join(" or ")} (default: the first)
+  --full                   start from each release in turn
+  --old-node <binary>      the binary of the release that --from names
+  --old-package <folder>   its npm package's dist folder
+  --node <binary>          the new binary
+  --package <folder>       its npm package's dist folder (default: the working tree's)`;
 const STEP_TIMEOUT_MS = 600_000;
 
-const sources = resolveSources();
-const scope = new Scope();
-let passed = 0;
-let failed = 0;
-try {
-  await upgrade(
-    await installVersion(scope, "released", sources.released),
-    await installVersion(scope, "current", sources.current),
-  );
-} catch (error) {
-  failed = 1;
-  console.error(scope.logs());
-  console.error(error);
-}
-await scope.close();
-console.log(`upgrade: ${passed} passed, ${failed} failed`);
-process.exit(failed);
-
-function resolveSources() {
-  const names = ["old-node", "old-package", "new-node", "new-package"];
-  const { values } = parseArgs({ options: Object.fromEntries(names.map((name) => [name, { type: "string" }])) });
-  const built = values["old-node"] && values["old-package"] ? undefined : buildReleased();
-  return {
-    released: {
-      binary: values["old-node"] ?? built.binary,
-      packageFolder: values["old-package"] ?? built.packageFolder,
-    },
-    current: {
-      binary: values["new-node"] ?? buildWorkingTree().binary,
-      packageFolder: values["new-package"] ?? WORKING_TREE_PACKAGE,
-    },
-  };
+const { values: options } = parseArgs({
+  options: {
+    from: { type: "string", default: COMMITS[0] },
+    full: { type: "boolean", default: false },
+    "old-node": { type: "string" },
+    "old-package": { type: "string" },
+    node: { type: "string" },
+    package: { type: "string", default: WORKING_TREE_PACKAGE },
+  },
+});
+if (!COMMITS.includes(options.from)) {
+  console.error(USAGE);
+  process.exit(1);
 }
 
-async function upgrade(released, current) {
-  const flags = [`--etcd=${await startEtcd(scope)}`, `--join-delay-s=${level.JOIN_DELAY_S}`];
-  const nodes = await startCluster(scope, released.binary, () => flags);
-  const [first, second, third] = nodes;
-  const cli = current.cli(nodes);
-  const load = await Load.start([released, current], nodes);
+const current = { binary: options.node ?? buildWorkingTree().binary, packageFolder: options.package };
+const counts = { passed: 0, failed: 0 };
+for (const commit of options.full ? COMMITS : [options.from]) await upgradeFrom(commit);
+console.log(`upgrade: ${counts.passed} passed, ${counts.failed} failed`);
+process.exit(counts.failed === 0 ? 0 : 1);
 
-  async function restart(node, version, whileStopped) {
-    assert.equal(await node.stop(), 0, `${node.name} did not stop cleanly`);
-    await load.advance();
-    await whileStopped?.();
-    await node.start(version.binary);
-    await cli.untilHealthy();
-    await load.advance();
+async function upgradeFrom(commit) {
+  const released = releasedSource(commit);
+  const scope = new Scope();
+  console.log(`from ${commit}`);
+  try {
+    await UPGRADES[commit]({
+      scope,
+      step,
+      released: await installVersion(scope, "released", released),
+      current: await installVersion(scope, "current", current),
+    });
+  } catch (error) {
+    counts.failed += 1;
+    console.error(scope.logs());
+    console.error(error);
   }
-
-  await step("three released nodes serve both versions' clients", () => load.advance());
-  await step("upgrade node 1", () => restart(first, current));
-  await step("one new node: level 1, stored headers refused", () => level.checkLevelOne(current, [first]));
-  await step("upgrade node 2", () => restart(second, current));
-  await step("two new nodes: level 1, stored headers refused", () => level.checkLevelOne(current, [first, second]));
-  await step("new clients work on the mixed cluster", () => checkClients(current, nodes));
-  await step("the released binary refuses node 2's folder, which still opens afterwards", () =>
-    restart(second, current, () => level.checkFolderRefused(released, second)),
-  );
-  await step("upgrade node 3; the level stays 1 while it is down", () =>
-    restart(third, current, () => level.checkLevelOne(current, [first, second])),
-  );
-  await step("the level rises to 2 by itself", () => level.untilLevelTwo(current, nodes));
-  await step("every node stores and serves headers", () => level.checkHeadersStored(nodes));
-  await step("released clients work on the upgraded cluster", () => checkClients(released, nodes));
-  await step("released clients read objects that have headers", () => level.checkNewRecordsReadable(released, nodes));
-  await step("new clients work on the upgraded cluster", () => checkClients(current, nodes));
-  for (const node of nodes) {
-    await step(`the released binary refuses the folder of ${node.name}`, () =>
-      restart(node, current, () => level.checkFolderRefused(released, node)),
-    );
-  }
-  await step("a released node with an empty folder does not join", async () =>
-    level.checkJoinRefused(released, await StorageNode.create(scope, "node-4", flags), cli),
-  );
-  await step("no call failed", () => load.stop());
-  await step("no acknowledged write is lost", async () => {
-    for (const version of [released, current]) await load.verify(version.store(nodes));
-    await level.checkHeadersServed(nodes);
-    await cli.run("cluster", "scrub");
-  });
-  console.log(`load: ${load.summary()}`);
+  await scope.close();
 }
 
+function releasedSource(commit) {
+  const [binary, packageFolder] = commit === options.from ? [options["old-node"], options["old-package"]] : [];
+  const built = binary && packageFolder ? undefined : buildReleased(commit);
+  return { binary: binary ?? built.binary, packageFolder: packageFolder ?? built.packageFolder };
+}
+
+/** Resolves to the result of `action`. */
 async function step(name, action) {
-  console.log(`step ${passed + 1}: ${name}`);
-  await within(STEP_TIMEOUT_MS, name, action());
-  passed++;
+  console.log(`step ${counts.passed + counts.failed + 1} at ${Math.round(process.uptime())} s: ${name}`);
+  const result = await within(STEP_TIMEOUT_MS, name, action());
+  counts.passed += 1;
+  return result;
 }

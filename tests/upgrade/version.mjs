@@ -17,10 +17,13 @@ export async function installVersion(scope, name, source) {
   await writeFile(join(folder, "package.json"), '{ "type": "module" }');
   const { Store } = await import(pathToFileURL(join(folder, "inline.js")));
   const urls = (nodes) => nodes.map(({ url }) => url);
-  return {
+  const clients = ({ token, tokenFile }) => ({
     name,
     binary,
-    cli: (nodes) => new Cli(scope, binary, urls(nodes).join(",")),
-    store: (nodes) => new Store({ bucket: BUCKET, endpoints: urls(nodes) }),
-  };
+    cli: (nodes) => new Cli(scope, binary, urls(nodes).join(","), tokenFile ? [`--token-file=${tokenFile}`] : []),
+    store: (nodes, options) => new Store({ bucket: BUCKET, endpoints: urls(nodes), token, ...options }),
+    /** The same version, whose package sends `token` and whose CLI reads `tokenFile`. */
+    signedIn: clients,
+  });
+  return clients({});
 }
