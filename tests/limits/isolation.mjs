@@ -22,6 +22,8 @@ const RELEASE_MS_MAX = 90_000;
 const RELEASE_POLL_MS = 10;
 /** The gRPC status for a path that the node does not know. */
 const UNIMPLEMENTED = "grpc 12";
+/** Clients do not retry after this one. */
+const INVALID_ARGUMENT = "grpc 3";
 
 export const scenarios = {
   "endless-unary-call": (test) => flood(test, "anonymous", plans.endlessUnaryCalls),
@@ -78,6 +80,8 @@ async function sendWave(node, bystander, { options, quietMs, requests }) {
     if (growthBytes > GROWTH_BYTES_MAX) faults.push(`the resident set grew by ${mib(growthBytes)}`);
     const outcomes = wave.outcomes();
     if (UNIMPLEMENTED in outcomes) faults.push("the node does not serve this RPC");
+    const areWellFormed = requests.every(({ misuse }) => misuse === "slow");
+    if (areWellFormed && INVALID_ARGUMENT in outcomes) faults.push("a valid message was refused as invalid, not as overloaded");
     const summary = `sent ${mib(wave.sentBytes)}, ${JSON.stringify(outcomes)}, held [${describe(held)}], grew by ${mib(growthBytes)}`;
     return { summary, faults };
   } finally {
