@@ -28,7 +28,7 @@ const INVALID_ARGUMENT = "grpc 3";
 export const scenarios = {
   "endless-unary-call": (test) => flood(test, "anonymous", plans.endlessUnaryCalls),
   ...forEachAccount("routes", (routes, full) => (full ? plans.everyRouteAtLength(routes) : plans.everyRoute(routes))),
-  ...forEachAccount("budgets", (routes) => [...plans.budgetFillers(routes), ...plans.fullWindows(routes)]),
+  ...forEachAccount("budgets", (routes) => [plans.budgetFillers, plans.fullWindows, plans.openStreams].flatMap((plansOf) => plansOf(routes))),
 };
 
 function forEachAccount(name, plansOf) {

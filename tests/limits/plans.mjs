@@ -60,6 +60,17 @@ export function fullWindows(routes) {
   }));
 }
 
+/** Requests that send one byte and stay open take memory even after a refusal, and HTTP/2 makes thousands cheap. */
+export function openStreams(routes) {
+  const names = ["Objects/Get", "S3 PutObject wrongly signed"];
+  return [...byName(routes.filter(({ name }) => names.includes(name)))].map(([name, [route]]) => ({
+    name: `${name} in open streams`,
+    options: { streamsPerConnection: 1_000 },
+    quietMs: 500,
+    requests: [{ route: { ...route, opening: Buffer.alloc(1) }, protocol: "h2", misuse: "never-ending", count: 4_000, bodyBytesMax: 1 }],
+  }));
+}
+
 function crowd(name, variants, misuse) {
   const ways = transports(variants);
   // Fewer of the largest requests fill a budget as well.
