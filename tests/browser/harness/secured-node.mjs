@@ -38,16 +38,13 @@ export const bearer = (token) => (token ? { authorization: `Bearer ${token}` } :
 
 export class SecuredNode {
   issuer = new Issuer();
-  #ca;
 
   /** `advertise` is the URL that clients are sent to. The node's log is JSON, in `program.stderr`. */
   static async start(scope, binary, { tls = false, port, advertise } = {}) {
-    const node = new SecuredNode();
-    node.port = port ?? (await freePort());
-    node.url = `${tls ? "https" : "http"}://${HOST}:${node.port}`;
     assert.equal(await scope.spawn("init", binary, ["init", "keys"]).exited, 0);
+    const ca = tls ? await readFile(join(scope.folder, "keys/ca.pem"), "utf8") : undefined;
+    const node = new SecuredNode(port ?? (await freePort()), ca);
     node.adminKey = (await readFile(join(scope.folder, "keys/admin.key"), "utf8")).trim();
-    if (tls) node.#ca = await readFile(join(scope.folder, "keys/ca.pem"));
 
     const flags = [`--peer-listen=${HOST}:${await freePort()}`, "--secrets-file=keys/secrets.toml", "--log-format=json"];
     if (tls) flags.push("--tls-cert=keys/cert.pem", "--tls-key=keys/key.pem");
@@ -64,10 +61,17 @@ export class SecuredNode {
     return node;
   }
 
+  /** Enough to send requests to a running node, as from another thread. Without a `ca`, it has no TLS. */
+  constructor(port, ca) {
+    this.port = port;
+    this.ca = ca;
+    this.url = `${ca ? "https" : "http"}://${HOST}:${port}`;
+  }
+
   /** A new connection for the ALPN `protocol`. `port` may be that of a link to the node. */
   connect(protocol = "http/1.1", port = this.port) {
     const address = { host: HOST, port };
-    return (this.#ca ? connectTls({ ...address, ca: this.#ca, ALPNProtocols: [protocol] }) : connectTcp(address)).setNoDelay();
+    return (this.ca ? connectTls({ ...address, ca: this.ca, ALPNProtocols: [protocol] }) : connectTcp(address)).setNoDelay();
   }
 
   /** A new HTTP/2 connection. Its errors also reach its streams, where callers handle them. */
