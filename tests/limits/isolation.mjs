@@ -20,6 +20,7 @@ const UNCOUNTED_BYTES = 256 * MIB;
 /** Well beyond the time after which a node gives up a stalled body. */
 const RELEASE_MS_MAX = 90_000;
 const RELEASE_POLL_MS = 10;
+const SAMPLE_MS = 100;
 /** The gRPC status for a path that the node does not know. */
 const UNIMPLEMENTED = "grpc 12";
 /** Clients do not retry after this one. */
@@ -69,9 +70,9 @@ async function sendWave(node, bystander, { options, quietMs, requests }) {
   const wave = new Wave(node, options);
   try {
     for (const request of requests) wave.add(request);
-    const [faults] = await Promise.all([bystander.small(), wave.risen(quietMs)]);
-    // The bystander is idle now, so all that is held is the flooder's.
-    const held = (await budgetsOf(node)).filter(({ heldBytes }) => heldBytes !== 0);
+    // The bystander's small objects are too little to matter among what the flooder holds.
+    const risen = Promise.all([bystander.small(), wave.risen(quietMs)]);
+    const [[faults], held] = await Promise.all([risen, mostHeldUntil(node, risen)]);
     const overShare = held.filter(({ heldBytes, capacityBytes }) => !(heldBytes <= SHARE_MAX * capacityBytes));
     if (overShare.length > 0) faults.push(`one account holds ${describe(overShare)}`);
     faults.push(...(await bystander.everySize()));
@@ -87,6 +88,18 @@ async function sendWave(node, bystander, { options, quietMs, requests }) {
   } finally {
     wave.stop();
   }
+}
+
+/** Samples the budgets until `event` and once after it. Resolves to the largest sample of each one in use. */
+async function mostHeldUntil(node, event) {
+  const most = new Map();
+  for (let isOver = false; !isOver; ) {
+    isOver = await Promise.race([event.then(() => true), sleep(SAMPLE_MS, false)]);
+    for (const budget of await budgetsOf(node)) {
+      if (!(budget.heldBytes <= (most.get(budget.name)?.heldBytes ?? 0))) most.set(budget.name, budget);
+    }
+  }
+  return [...most.values()];
 }
 
 /** Resolves to the budgets that do not return to zero. */
