@@ -1,72 +1,29 @@
 //! What the tests need on the machine, and how it gets there.
 
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use holdfast_tests::place::{CHROMIUM_NAMES, FIREFOX_NAMES, on_path};
+use holdfast_tests::place::{on_path, repository};
 
 use crate::build::run;
-
-/// A program, by the names it goes by, and Debian's package of it.
-struct Need {
-    programs: &'static [&'static str],
-    package: &'static str,
-}
-
-const NEEDS: [Need; 10] = [
-    Need { programs: &["rclone"], package: "rclone" },
-    Need { programs: &["curl"], package: "curl" },
-    Need { programs: &["pebble"], package: "pebble" },
-    Need { programs: &["etcdctl"], package: "etcd-client" },
-    Need { programs: &["strace"], package: "strace" },
-    Need { programs: &["openssl"], package: "openssl" },
-    Need { programs: &["xz"], package: "xz-utils" },
-    Need { programs: &["etcd"], package: "etcd-server" },
-    Need { programs: &CHROMIUM_NAMES, package: "chromium" },
-    Need { programs: &FIREFOX_NAMES, package: "firefox-esr" },
-];
 
 /// The target of the browser client's core.
 const WASM_TARGET: &str = "wasm32-unknown-unknown";
 
-/// Installs what is missing where it may (apt as root); else an error that says what to install.
+/// Installs what is missing if this runs as root. Otherwise an error says what to install.
 pub(crate) fn for_tests() -> Result<(), String> {
-    for_build()?;
-    let missing: Vec<&str> = NEEDS
-        .iter()
-        .filter(|need| !need.programs.iter().any(|program| is_there(program)))
-        .map(|need| need.package)
-        .collect();
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let by_hand = format!("apt-get install --no-install-recommends {}", missing.join(" "));
-    if !is_there("apt-get") {
-        return Err(format!("missing: {}. On Debian and Ubuntu: {by_hand}", missing.join(", ")));
-    }
-    if !is_root() {
-        return Err(format!("missing: {}. Install it: sudo {by_hand}", missing.join(", ")));
-    }
-    println!("installing {}", missing.join(", "));
-    let apt = || {
-        let mut command = Command::new("apt-get");
-        command.env("DEBIAN_FRONTEND", "noninteractive").stdin(Stdio::null());
-        command
-    };
-    run(apt().args(["update", "--quiet"]))?;
-    run(apt().args(["install", "--yes", "--quiet", "--no-install-recommends"]).args(missing))
+    prerequisites(if is_root() { &["test", "--install"] } else { &["test"] })
 }
 
-/// Rust's wasm target (rustup adds it) and Node.js (an error says what to do).
+/// Rust's wasm target (rustup adds it), a C compiler and Node.js (an error says what to do).
 pub(crate) fn for_build() -> Result<(), String> {
-    for program in ["node", "npm"] {
-        if !is_there(program) {
-            return Err(format!("{program} is missing: install Node.js 20 or newer, with npm"));
-        }
-    }
-    if !is_there("make") {
-        return Err("make is missing: on Debian and Ubuntu, apt-get install make".to_owned());
-    }
+    prerequisites(&["build"])
+}
+
+/// The list is in `xtask/prerequisites`, so that it can be used before anything is compiled.
+fn prerequisites(arguments: &[&str]) -> Result<(), String> {
+    run(Command::new("bash").arg(repository().join("xtask/prerequisites")).args(arguments))
+        .map_err(|_| "prerequisites are missing: see the list above".to_owned())?;
     if is_there("rustup") {
         let targets = Command::new("rustup")
             .args(["target", "list", "--installed"])

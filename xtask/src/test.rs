@@ -73,7 +73,11 @@ pub(crate) fn test(arguments: &TestArguments) -> Result<(), String> {
             continue;
         }
         let passed = steps.run(label(name), about(name), || work(name, arguments));
-        if !passed && matches!(name, Name::Install | Name::Page | Name::Node) {
+        // Better now than after half an hour of building.
+        if !passed && name == Name::Install {
+            break;
+        }
+        if !passed && matches!(name, Name::Page | Name::Node) {
             broken = Some(label(name));
         }
     }
