@@ -40,7 +40,7 @@ pub struct ClusterStatus {
     pub moves_left_ms: u64,
     /// Copies that each object is to have; 0: there is no layout yet.
     pub replication: u32,
-    /// What all nodes support: 1 for the first release, 2 with stored headers.
+    /// What all nodes support: 1 for the first release, 2 with stored headers, 3 with usage counters.
     pub feature_level: u32,
     /// Why the registry refuses writes, if it does.
     pub registry_alarm: Option<String>,

@@ -10,6 +10,7 @@ pub(crate) use files::OWN_FILE;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::NodeId;
 use tokio::time::{sleep, timeout};
 
@@ -174,4 +175,15 @@ fn random(env: &Env) -> u64 {
     let mut bytes = [0; 8];
     env.ambient.random(&mut bytes);
     u64::from_be_bytes(bytes)
+}
+
+/// Errors if a later version has raised the folder's feature level beyond this one's.
+pub(crate) async fn check_level(env: &Env) -> Result<(), String> {
+    let (level, supported) = (on_disk(env, stored_level).await, FeatureLevel::SUPPORTED);
+    if level <= supported {
+        return Ok(());
+    }
+    Err(format!(
+        "the data folder is at feature level {level}, and this software supports only {supported}: upgrade it"
+    ))
 }

@@ -139,7 +139,7 @@ impl SettingsEditor<'_> {
         let issuer = StoredIssuer { url, audience, jwks_url, public_key, secret, algorithms };
         issuer.check()?;
         if let Some(fetch) = self.fetch {
-            issuer.load_keys(fetch).await.map_err(invalid)?;
+            issuer.check_keys(fetch).await?;
         }
         self.change("set issuer", &name, &request.request_id, &|document| {
             if let Some((other, _)) =

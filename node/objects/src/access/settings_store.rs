@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::access::data_key::DataKey;
 use crate::access::invalid;
 use crate::access::settings::{Document, Snapshot};
+use crate::access::settings_level::check_level;
 use crate::request::{Put, check_head, new_object, object_of};
 use crate::writer::Writer;
 
@@ -206,7 +207,9 @@ impl SettingsStore {
     }
 
     fn put_of(&self, document: &Document, version: Option<Version>) -> Result<Put, Error> {
-        let mut body = serde_json::to_vec(document).expect("it is text and numbers");
+        let document = serde_json::to_value(document).expect("it is text and numbers");
+        check_level(&document, self.writer.backend.feature_level())?;
+        let mut body = document.to_string().into_bytes();
         if let Some(key) = &self.data_key {
             body = key.seal(body, &*self.writer.ambient);
         }

@@ -23,9 +23,12 @@ use super::error::StoreError;
 use super::memtable::Entry;
 
 /// The newest format of a data folder that this version opens.
-pub const FORMAT_NEWEST: u32 = FORMAT;
+pub const FORMAT_NEWEST: u32 = FORMAT_LEVEL_CHECKED;
 /// The format that a data folder is made in, or brought to when it is opened. `docs/storage.md` lists them all.
 pub const FORMAT: u32 = 7;
+/// The same at feature level 3 and above. The release with format 7 does not look whether it supports a folder's level, so
+/// this number keeps it out.
+pub(super) const FORMAT_LEVEL_CHECKED: u32 = 8;
 /// The first one in which redb's blocks have checksums.
 pub(super) const FORMAT_SUMMED: u32 = 2;
 
@@ -145,10 +148,9 @@ struct Size {
     size: u64,
 }
 
-/// The bytes of its body that an unchecked head's value does not hold itself.
-pub(super) fn says_bytes_elsewhere(value: &[u8]) -> u64 {
-    let record = value.get(RECORD_AT..).filter(|_| !says_body(value, Place::Inside));
-    record.and_then(|record| SizeOnly::decode(record).ok()?.object).map_or(0, |object| object.size)
+/// The size of the object in an unchecked head's value. `None`: it is a tombstone.
+pub(super) fn says_size(value: &[u8]) -> Option<u64> {
+    Some(SizeOnly::decode(value.get(RECORD_AT..)?).ok()?.object?.size)
 }
 
 /// The upload that an entry's record names.

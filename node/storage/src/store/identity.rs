@@ -12,7 +12,7 @@ use holdfast_core::ids::NodeId;
 use node_env::Disk;
 
 use super::error::OpenError;
-use super::format::FORMAT_NEWEST;
+use super::format::{FORMAT_LEVEL_CHECKED, FORMAT_NEWEST};
 use super::sums::flip_back;
 
 /// Names the node and the cluster that a data folder belongs to.
@@ -120,7 +120,10 @@ pub fn stored_level(disk: &dyn Disk) -> FeatureLevel {
 /// Records a higher feature level in an open folder.
 pub fn raise_level(disk: &dyn Disk, level: FeatureLevel) -> io::Result<()> {
     match Identity::read(disk).map_err(io::Error::other)? {
-        Some(identity) if level > identity.level => Identity { level, ..identity }.write(disk),
+        Some(identity) if level > identity.level => {
+            let format = if level >= FeatureLevel::USAGE { FORMAT_LEVEL_CHECKED } else { identity.format };
+            Identity { format, level, ..identity }.write(disk)
+        }
         _ => Ok(()),
     }
 }

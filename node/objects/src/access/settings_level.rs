@@ -1,0 +1,105 @@
+//! Keeps the settings readable for every member during an upgrade.
+//!
+//! A node that meets an unknown setting refuses every bucket, because the setting may be a restriction. The names that the
+//! release `e7ac530` knows are frozen here, so any other one waits for feature level 3 without further code.
+
+use holdfast_core::error::Error;
+use holdfast_core::feature_level::FeatureLevel;
+use serde_json::Value;
+
+use crate::access::invalid;
+
+const OF_DOCUMENT: &[&str] = &["buckets", "keys", "issuers", "requests"];
+const OF_STORED_BUCKET: &[&str] = &["region", "attributes", "config", "created_unix_ms"];
+const OF_KEY: &[&str] = &["name", "role", "bucket", "prefix", "verbs", "created_unix_ms"];
+const OF_ISSUER: &[&str] = &["url", "audience", "jwks_url", "public_key", "secret", "algorithms"];
+const OF_CONFIG: &[&str] = &[
+    "public_read",
+    "public-read",
+    "cors_origins",
+    "cors-origins",
+    "max_size",
+    "max-size",
+    "types",
+    "quota",
+    "allow",
+];
+const OF_RULE: &[&str] =
+    &["prefix", "verbs", "anonymous", "issuer", "claims", "max_size", "max-size", "types", "quota"];
+const VERBS: &[&str] = &["read", "list", "create", "replace", "delete"];
+
+/// Errors if a member at this level might not understand the document, as it would be stored.
+pub(crate) fn check_level(document: &Value, level: FeatureLevel) -> Result<(), Error> {
+    if level >= FeatureLevel::USAGE {
+        return Ok(());
+    }
+    known_at_level_2(document).map_err(|name| {
+        invalid(format!(
+            "{name:?} needs feature level {}, and the cluster is at {level}: upgrade every node first",
+            FeatureLevel::USAGE
+        ))
+    })
+}
+
+/// Errors with the first name that is not.
+fn known_at_level_2(document: &Value) -> Result<(), String> {
+    let entries = |name: &str| document[name].as_object().into_iter().flat_map(|entries| entries.values());
+    known(document, OF_DOCUMENT)?;
+    entries("keys").try_for_each(|key| known(key, OF_KEY))?;
+    entries("issuers").try_for_each(|issuer| known(issuer, OF_ISSUER))?;
+    for bucket in entries("buckets") {
+        known(bucket, OF_STORED_BUCKET)?;
+        let text = bucket["config"].as_str().unwrap_or_default().trim_start_matches('\u{feff}');
+        let config: Value = serde_json::from_str(text).or_else(|_| toml::from_str(text)).unwrap_or_default();
+        known(&config, OF_CONFIG)?;
+        config["allow"].as_array().into_iter().flatten().try_for_each(|rule| known(rule, OF_RULE))?;
+    }
+    Ok(())
+}
+
+fn known(table: &Value, names: &[&str]) -> Result<(), String> {
+    let fields = table.as_object().into_iter().flat_map(|fields| fields.keys()).map(|name| (&**name, names));
+    let verbs =
+        table["verbs"].as_array().into_iter().flatten().filter_map(Value::as_str).map(|verb| (verb, VERBS));
+    fields
+        .chain(verbs)
+        .find(|(name, known)| !known.contains(name))
+        .map_or(Ok(()), |(name, _)| Err(name.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const RULE: &str =
+        "[[allow]]\nprefix = 'a/'\nverbs = ['read']\nmax-size = 1\nclaims = { any.name = 1 }\n";
+
+    fn with_config(config: &str) -> Value {
+        json!({ "buckets": { "b": { "config": config, "created_unix_ms": 1 } } })
+    }
+
+    #[test]
+    fn the_released_settings_pass_at_every_level() {
+        for config in [&format!("\u{feff}quota = '1G'\n{RULE}"), r#"{"public_read": true}"#, ""] {
+            assert_eq!(check_level(&with_config(config), FeatureLevel::FIRST), Ok(()));
+        }
+    }
+
+    #[test]
+    fn any_other_name_waits_for_level_3() {
+        for (document, name) in [
+            (with_config("trash = '30d'"), "trash"),
+            (with_config(&format!("{RULE}owner = true")), "owner"),
+            (with_config(r#"{"allow": [{"prefix": "", "verbs": ["purge"]}]}"#), "purge"),
+            (json!({ "keys": { "k": { "verbs": ["read", "history"] } } }), "history"),
+            (json!({ "issuers": { "i": { "leeway": 1 } } }), "leeway"),
+            (json!({ "hooks": {} }), "hooks"),
+        ] {
+            let message = check_level(&document, FeatureLevel::HEADERS).unwrap_err().message;
+            assert!(message.starts_with(&format!("{name:?} needs feature level 3")), "{message}");
+            assert_eq!(check_level(&document, FeatureLevel::USAGE), Ok(()));
+        }
+    }
+}
