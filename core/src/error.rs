@@ -127,22 +127,39 @@ pub struct Error {
     /// answer is based on. `None`: nothing was ever written to the key, or it was deleted long ago. Always `None` with
     /// other codes. Boxed: errors are returned by value everywhere.
     pub tombstone: Option<Box<Version>>,
+    /// Of [`Code::QuotaExceeded`]: the quota that refused the write. Older nodes do not tell.
+    pub quota: Option<Box<QuotaUse>>,
+}
+
+/// A quota, and how much of it is used.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub struct QuotaUse {
+    /// In bytes.
+    pub limit: u64,
+    /// In bytes, without the refused write.
+    pub used: u64,
 }
 
 impl Error {
     /// With a fixed sentence.
     pub const fn new(code: Code, message: &'static str) -> Self {
-        Self { code, message: Cow::Borrowed(message), tombstone: None }
+        Self { code, message: Cow::Borrowed(message), tombstone: None, quota: None }
     }
 
     /// With a sentence made at run time.
     pub const fn owned(code: Code, message: String) -> Self {
-        Self { code, message: Cow::Owned(message), tombstone: None }
+        Self { code, message: Cow::Owned(message), tombstone: None, quota: None }
     }
 
     /// The refusal of a key without an object; `tombstone` as in the field.
     pub fn not_found(tombstone: Option<Version>) -> Self {
         Self::new(Code::NotFound, "there is no such object").with_tombstone(tombstone)
+    }
+
+    /// The same, refused by this quota.
+    pub fn with_quota(self, limit: u64, used: u64) -> Self {
+        Self { quota: Some(Box::new(QuotaUse { limit, used })), ..self }
     }
 
     /// The same, based on this tombstone.
@@ -161,6 +178,6 @@ impl core::error::Error for Error {}
 
 impl From<Invalid> for Error {
     fn from(invalid: Invalid) -> Self {
-        Self { code: Code::Invalid, message: invalid.0, tombstone: None }
+        Self { code: Code::Invalid, message: invalid.0, tombstone: None, quota: None }
     }
 }

@@ -9,6 +9,7 @@
 extern crate alloc;
 
 pub mod access;
+pub mod admission;
 pub mod background;
 pub mod body_prefix;
 pub mod byte_range;
@@ -30,4 +31,5 @@ pub mod register;
 pub mod sometimes;
 pub mod term;
 pub mod upload;
+pub mod usage;
 pub mod watch;

@@ -93,6 +93,8 @@ struct Place {
 #[derive(Clone, Debug, Default)]
 pub struct Arrived {
     places: BTreeMap<u64, Place>,
+    /// The sum of their lengths.
+    bytes: u64,
     /// Once it is settled: no chunk is written any more.
     size: Option<u64>,
 }
@@ -102,7 +104,7 @@ impl Arrived {
     pub fn whole(size: u64, chunks: impl IntoIterator<Item = (u64, Chunk)>) -> Self {
         let place = |chunk| Place { chunk, writers: 0, is_written: true, is_found: false };
         let places = chunks.into_iter().map(|(index, chunk)| (index, place(chunk))).collect();
-        Self { places, size: Some(size) }
+        Self { bytes: sum_of(&places), places, size: Some(size) }
     }
 
     /// A chunk comes in. Each [`ChunkRule::Write`] is followed by one [`Self::on_written`].
@@ -111,11 +113,15 @@ impl Arrived {
             return ChunkRule::Beyond;
         }
         let new = Place { chunk, writers: 0, is_written: false, is_found: false };
-        let place = self.places.entry(index).or_insert(new);
+        let place = self.places.entry(index).or_insert_with(|| {
+            self.bytes += chunk.len;
+            new
+        });
         if place.chunk != chunk {
             if !place.is_found || self.size.is_some() {
                 return ChunkRule::Other;
             }
+            self.bytes = self.bytes - place.chunk.len + chunk.len;
             *place = new;
         }
         if place.is_written {
@@ -131,13 +137,15 @@ impl Arrived {
         place.writers -= 1;
         place.is_written |= is_written;
         if !place.is_written && place.writers == 0 {
+            self.bytes -= place.chunk.len;
             self.places.remove(&index);
         }
     }
 
     /// A chunk was found on the disk after a start: perhaps one, perhaps what else the file's end may hold.
     pub fn on_found(&mut self, index: u64, chunk: Chunk) {
-        self.places.insert(index, Place { chunk, writers: 0, is_written: true, is_found: true });
+        let old = self.places.insert(index, Place { chunk, writers: 0, is_written: true, is_found: true });
+        self.bytes = self.bytes - old.map_or(0, |old| old.chunk.len) + chunk.len;
     }
 
     /// One of the chunks that are here.
@@ -150,6 +158,11 @@ impl Arrived {
         self.places.iter().filter(|(_, place)| place.is_written).map(|(&index, place)| (index, place.chunk))
     }
 
+    /// The bytes of the chunks that are here or being written.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Settles the size: from now on no other chunk comes in. The chunks' hashes, when all are here.
     pub fn settle(&mut self, size: u64) -> Result<Vec<Hash>, Incomplete> {
         let tree = HashTree::new(size);
@@ -158,6 +171,7 @@ impl Arrived {
             index < tree.chunks() && chunk.len == bytes.end - bytes.start
         };
         self.places.retain(|&index, place| !place.is_found || fits(index, &place.chunk));
+        self.bytes = sum_of(&self.places);
         let (mut next, mut missing, mut hashes) = (0, Vec::new(), Vec::new());
         for (index, chunk) in self.chunks() {
             if !fits(index, &chunk) {
@@ -184,4 +198,8 @@ impl Arrived {
     pub fn unsettle(&mut self) {
         self.size = None;
     }
+}
+
+fn sum_of(places: &BTreeMap<u64, Place>) -> u64 {
+    places.values().map(|place| place.chunk.len).sum()
 }

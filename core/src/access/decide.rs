@@ -145,7 +145,7 @@ impl Limits {
     }
 }
 
-fn is_of_type(given: &str, allowed: &str) -> bool {
+pub(super) fn is_of_type(given: &str, allowed: &str) -> bool {
     let essence = given.split(';').next().unwrap_or_default().trim();
     let is_same = match allowed.strip_suffix("/*") {
         Some(family) => essence.split_once('/').is_some_and(|(given, _)| given.eq_ignore_ascii_case(family)),

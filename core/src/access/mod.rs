@@ -1,6 +1,7 @@
 //! Who may do what with an object. Rules are allow-only data, and [`decide()`] is a pure function of them, the caller and
 //! the request. Verifying tokens and counting usage are the node's work.
 
+mod allowance;
 mod decide;
 mod pattern;
 mod rate;
@@ -10,6 +11,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+pub use allowance::{Allowance, allowance};
 pub use decide::{Denial, Miss, Permit, decide, restrict};
 pub use pattern::Pattern;
 pub use rate::TokenBucket;

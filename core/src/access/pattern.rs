@@ -24,6 +24,11 @@ impl Pattern {
         !self.placeholders.is_empty()
     }
 
+    /// The names of its placeholders.
+    pub fn claims(&self) -> impl Iterator<Item = &String> {
+        self.placeholders.iter().map(|(claim, _)| claim)
+    }
+
     /// The length of the expansion that `key` starts with, if there is one.
     pub fn matches(&self, key: &str, claims: &Claims) -> Option<usize> {
         let mut rest = key.strip_prefix(&self.head)?;

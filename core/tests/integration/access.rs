@@ -136,3 +136,29 @@ fn a_type_is_judged_as_a_browser_reads_it() {
             .any(may)
     );
 }
+
+#[test]
+fn an_allowance_has_the_widest_limits_of_the_rules_within_those_of_the_bucket() {
+    let limits = |max_size, types: &[&str], quota| Limits {
+        max_size: Some(max_size),
+        types: types.iter().map(|name| (*name).into()).collect(),
+        quota: Some(quota),
+    };
+    let rules = vec![
+        Rule { limits: limits(10, &["image/*"], 100), ..rule("{sub}/", &[Verb::Create]) },
+        Rule {
+            limits: limits(50, &["video/mp4", "text/html"], 200),
+            ..rule("{sub}/", &[Verb::Replace, Verb::Create])
+        },
+        rule("", &[Verb::List]),
+    ];
+    let policy = BucketPolicy { limits: limits(40, &["image/png", "video/*"], 900), ..policy(rules) };
+    let of = |caller: &Caller, prefix| {
+        let found = holdfast_core::access::allowance(&policy, caller, "b", prefix);
+        (found.quotas, found.max_size, found.types.join(" "))
+    };
+    let ann = user("default", "ann");
+    assert_eq!(of(&ann, "ann/2026/"), (vec![(200, 4), (900, 0)], Some(40), "image/png video/mp4".into()));
+    assert_eq!(of(&ann, "bob/"), (vec![], None, String::new()));
+    assert_eq!(of(&Caller::Admin, "ann/"), (vec![(900, 0)], Some(40), "image/png video/*".into()));
+}

@@ -14,4 +14,5 @@ mod ranges;
 mod records;
 mod register;
 mod upload;
+mod usage;
 mod versions;

@@ -46,6 +46,19 @@ fn chunks_come_in_any_order() {
 }
 
 #[test]
+fn short_chunks_count_as_what_they_are() {
+    let mut arrived = Arrived::default();
+    arrived.on_found(0, chunk(9, 100));
+    for index in 0..10 {
+        take(&mut arrived, index, chunk(1, 1));
+    }
+    assert_eq!(arrived.on_chunk(10, whole(1)), ChunkRule::Write);
+    assert_eq!(arrived.bytes(), 10 + CHUNK_BYTES);
+    arrived.on_written(10, false);
+    assert_eq!(arrived.bytes(), 10);
+}
+
+#[test]
 fn a_size_must_fit_the_chunks() {
     let mut arrived = Arrived::default();
     take(&mut arrived, 0, whole(0));
