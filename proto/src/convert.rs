@@ -192,6 +192,9 @@ impl From<&Error> for v1::ErrorDetail {
             Code::StaleOpId(floor) => detail.op_id_floor = id_bytes(floor.to_bytes()),
             _ => {}
         }
+        if let Some(quota) = &error.quota {
+            (detail.limit, detail.used) = (quota.limit, Some(quota.used));
+        }
         detail.tombstone_version =
             error.tombstone.as_ref().map(|version| version.to_text()).unwrap_or_default();
         detail
@@ -225,6 +228,10 @@ impl TryFrom<v1::ErrorDetail> for Error {
             _ => return Err(Invalid::new("an error code that this version does not know")),
         };
         let tombstone = optional_version(&detail.tombstone_version)?;
-        Ok(Self::owned(code, detail.message).with_tombstone(tombstone))
+        let error = Self::owned(code, detail.message).with_tombstone(tombstone);
+        Ok(match detail.used {
+            Some(used) => error.with_quota(detail.limit, used),
+            None => error,
+        })
     }
 }
