@@ -25,5 +25,6 @@ mod store_no_room;
 mod store_ranges;
 mod store_rules;
 mod store_slow_disk;
+mod store_usage;
 mod store_without_new_files;
 mod uploads;

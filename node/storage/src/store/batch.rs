@@ -58,6 +58,8 @@ pub(super) struct Batch<'a> {
     promises: BTreeMap<Partition, Term>,
     purges: BTreeMap<Partition, Purge>,
     tallies: BTreeMap<Partition, Tally>,
+    /// For the usage counters: each key whose object changes its size, with the old and the new one.
+    resized: Vec<(Vec<u8>, Partition, [Option<u64>; 2])>,
     records: BTreeMap<Vec<u8>, Change>,
     outcomes: Vec<Outcome>,
     /// Uploads whose records were replaced.
@@ -80,6 +82,7 @@ impl<'a> Batch<'a> {
             promises: BTreeMap::new(),
             purges: BTreeMap::new(),
             tallies: BTreeMap::new(),
+            resized: Vec::new(),
             records: BTreeMap::new(),
             outcomes: Vec::new(),
             unnamed: Vec::new(),
@@ -368,6 +371,10 @@ impl<'a> Batch<'a> {
         let mut tally = self.tally(partition);
         tally.replace(&self.shared.digest_key, key, before, after);
         self.tallies.insert(partition, tally);
+        let sizes = [before, after].map(|counted| counted?.size);
+        if sizes[0] != sizes[1] {
+            self.resized.push((key.to_vec(), partition, sizes));
+        }
     }
 
     fn store(
@@ -418,6 +425,7 @@ impl<'a> Batch<'a> {
             promises,
             purges,
             tallies,
+            resized,
             records,
             outcomes,
             unnamed,
@@ -444,6 +452,11 @@ impl<'a> Batch<'a> {
             for (partition, tally) in tallies {
                 published.tallies[partition.index()] = tally;
             }
+            let mut counters = shared.usage.counters.lock();
+            for (key, partition, [old, new]) in resized {
+                counters.on_change(&key, partition, old, new);
+            }
+            drop(counters);
             // Keys keep their own allocations: searching keys that lie between bodies would miss the CPU's cache.
             for (key, change) in records {
                 let held = match change {

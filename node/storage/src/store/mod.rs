@@ -18,6 +18,7 @@ mod body_damage;
 mod change;
 mod checkpoint;
 mod compactor;
+mod counter_scan;
 mod error;
 mod fact;
 mod format;

@@ -271,7 +271,7 @@ pub(super) fn check_seen(shared: &Shared, from: u64) -> Result<Option<u64>, Stor
 
 /// A replica does not tell what it holds of a range from which something of the partitions (`None`: of any) may be
 /// missing. `lost`: from before the look.
-fn check_lost(
+pub(super) fn check_lost(
     lost: Option<&Lost>,
     partitions: Option<&PartitionSet>,
     start: &[u8],
@@ -374,7 +374,7 @@ fn with_forgotten(
 }
 
 /// The smallest byte string after all that begin with `prefix`. `None`: there is none.
-fn after_prefix(mut prefix: Vec<u8>) -> Option<Vec<u8>> {
+pub(super) fn after_prefix(mut prefix: Vec<u8>) -> Option<Vec<u8>> {
     while let Some(last) = prefix.pop() {
         if last < u8::MAX {
             prefix.push(last + 1);

@@ -21,6 +21,7 @@ use node_env::{Disk, Env};
 
 use super::bodies::{Bodies, Source};
 use super::compactor::Space;
+use super::counter_scan::UsageCounters;
 use super::error::StoreError;
 use super::format;
 use super::location::Location;
@@ -116,6 +117,7 @@ pub(super) struct Shared {
     pub(super) published: RwLock<Published>,
     pub(super) counters: Counters,
     pub(super) unnamed: Unnamed,
+    pub(super) usage: UsageCounters,
     pub(super) expected: Expected,
     pub(super) room: watch::Sender<Room>,
     /// Bytes that were given back within redb's file and not taken again.
@@ -176,6 +178,7 @@ impl Shared {
                 ..Counters::default()
             },
             unnamed: Unnamed::default(),
+            usage: UsageCounters::default(),
             expected: Expected::default(),
             room: watch::Sender::new(Room::Enough),
             given_back: AtomicU64::new(given_back),

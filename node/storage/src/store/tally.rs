@@ -26,13 +26,17 @@ pub(super) struct Tally {
 pub(super) struct Counted {
     ballot: Ballot,
     amount: Amount,
+    /// Of its object.
+    pub(super) size: Option<u64>,
 }
 
 impl Counted {
     /// By a head's value, which is not checked here. `None`: it is too short to be one.
     pub(super) fn of(key: &[u8], head: &[u8]) -> Option<Self> {
-        let bytes = ((key.len() + head.len()) as u64).saturating_add(format::says_bytes_elsewhere(head));
-        Some(Self { ballot: format::says_ballot(head)?, amount: Amount::record(bytes) })
+        let size = format::says_size(head);
+        let elsewhere = size.filter(|_| !format::says_body(head, format::Place::Inside));
+        let bytes = ((key.len() + head.len()) as u64).saturating_add(elsewhere.unwrap_or(0));
+        Some(Self { ballot: format::says_ballot(head)?, amount: Amount::record(bytes), size })
     }
 
     pub(super) fn ballot(self) -> Ballot {

@@ -60,6 +60,11 @@ impl Contents {
         self.arrived.chunks().count()
     }
 
+    /// See [`Arrived::bytes`].
+    pub(super) fn bytes(&self) -> u64 {
+        self.arrived.bytes()
+    }
+
     /// See [`Arrived::settle`]. Zeros count: what they make together must be compared with the object's hash.
     pub(super) fn settle(&mut self, size: u64) -> Result<Vec<Hash>, Incomplete> {
         self.arrived.settle(size)

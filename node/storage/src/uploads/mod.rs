@@ -328,6 +328,11 @@ impl Uploads {
         self.opened(id).is_some_and(|upload| upload.found.is_none() && !upload.sealed.initialized())
     }
 
+    /// The bytes that have arrived of an upload whose file is open.
+    pub fn arrived_bytes(&self, id: UploadId) -> Option<u64> {
+        Some(self.opened(id)?.contents.lock().bytes())
+    }
+
     fn opened(&self, id: UploadId) -> Option<Arc<Upload>> {
         self.coming.lock().get(&id)?.get().cloned()
     }
