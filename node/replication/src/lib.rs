@@ -20,6 +20,7 @@ mod quorum_reader;
 mod read_repair;
 mod reports;
 mod router;
+mod usage;
 
 use std::io;
 use std::sync::Arc;
@@ -56,6 +57,7 @@ pub use proposer::{Leadership, Proposer};
 pub use quorum_reader::{Found, QuorumReader};
 pub use reports::{PeerReports, in_ms};
 pub use router::Router;
+pub use usage::{UPLOADS_LISTED_MAX, UsageReader, largest_uploads};
 
 /// Records and chunks under repair at a time.
 const REPAIRS_MAX: usize = 64;
@@ -68,6 +70,7 @@ pub struct Replication {
     pub router: Arc<Router>,
     pub reader: Arc<QuorumReader>,
     pub lister: Arc<Lister>,
+    pub usage: Arc<UsageReader>,
     pub replicator: BlobReplicator,
     pub changes: Arc<ChangeFeed>,
     pub blobs: Arc<LocalBlobs>,
@@ -96,8 +99,7 @@ impl Replication {
         let reports = Arc::new(PeerReports::new(cluster()));
         let pacer = Arc::new(CopyPacer::new(cluster().me, reports.clone(), Pace::new(copy_rate)));
 
-        let blobs =
-            Arc::new(LocalBlobs::new(Uploads::open(env)?, store(), env.ambient.clone(), upload_expiry));
+        let blobs = Arc::new(LocalBlobs::new(Uploads::open(env)?, store(), env.clone(), upload_expiry));
         let fetcher = Arc::new(ChunkFetcher { cluster: cluster(), wrong_chunks: wrong_chunks.clone() });
         let sealer = Arc::new(Sealer {
             cluster: cluster(),
@@ -156,6 +158,7 @@ impl Replication {
         });
         let lister =
             Arc::new(Lister { cluster: cluster(), store: store(), reader: reader.clone(), audit: audit() });
+        let usage = Arc::new(UsageReader { cluster: cluster(), store: store(), blobs: blobs.clone() });
         let peer_service = Arc::new(PeerService {
             cluster: cluster(),
             store: store(),
@@ -164,6 +167,7 @@ impl Replication {
             router: router.clone(),
             reader: reader.clone(),
             lister: lister.clone(),
+            usage: usage.clone(),
             server,
         });
 
@@ -181,6 +185,7 @@ impl Replication {
             router,
             reader,
             lister,
+            usage,
             replicator,
             changes,
             blobs,

@@ -22,6 +22,7 @@ use crate::lister::Lister;
 use crate::proposer::Proposer;
 use crate::quorum_reader::QuorumReader;
 use crate::router::{Done, Operation, Router};
+use crate::usage::UsageReader;
 
 /// Longest time a passed-on operation may take, whatever its asker says.
 const FORWARD_TIMEOUT_MAX: Duration = Duration::from_secs(60);
@@ -35,6 +36,7 @@ pub struct PeerService {
     pub(crate) router: Arc<Router>,
     pub(crate) reader: Arc<QuorumReader>,
     pub(crate) lister: Arc<Lister>,
+    pub(crate) usage: Arc<UsageReader>,
     pub(crate) server: Arc<BlobServer>,
 }
 
@@ -75,6 +77,10 @@ impl PeerService {
             Ask::ListRanges(list) => self.store.aside_for_long(move |store| {
                 reply(or_error(list_ranges(store, &list).map(Reply::ListRanges)));
             }),
+            Ask::CountUsage(_) | Ask::ListUploads(_) => {
+                let usage = self.usage.clone();
+                tasks::spawn(async move { reply(usage.answer(&request).await) });
+            }
             Ask::Layout(theirs) => {
                 let cluster = self.cluster.clone();
                 tasks::spawn(async move { reply(Reply::Layout(cluster.on_layout_told(theirs).await)) });

@@ -80,6 +80,7 @@ pub struct Engine {
     readiness: Arc<Readiness>,
     ambient: Arc<dyn Ambient>,
     operations: Arc<Semaphore>,
+    listed_pages: Counter,
     _connected: Arc<Connected>,
 }
 
@@ -132,6 +133,7 @@ impl Engine {
             maintenance,
             readiness,
             ambient: env.ambient,
+            listed_pages: Counter::default(),
             operations: Arc::new(Semaphore::new(OPERATIONS_MAX)),
         })
     }
@@ -209,6 +211,7 @@ impl Engine {
     /// One page of a listing.
     pub async fn list(&self, query: Query, deadline: Instant) -> Result<Listing, Error> {
         let _admitted = self.admit()?;
+        self.listed_pages.inc();
         self.replication.lister.list(query, deadline).await
     }
 
@@ -261,6 +264,11 @@ impl Engine {
     /// Counts the chunks that arrived with a wrong hash, from clients and from other nodes.
     pub fn wrong_chunks(&self) -> Counter {
         self.replication.wrong_chunks.clone()
+    }
+
+    /// Counts the pages of listings, for clients and for the node's own work.
+    pub fn listed_pages(&self) -> Counter {
+        self.listed_pages.clone()
     }
 
     /// The replicas of a name's partition, preferred leader first.

@@ -5,13 +5,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use holdfast_core::error::Error;
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
 use node_objects::{Deleted, LargeBody, Mutation, NewChunk, NewObject, Operations, OutcomeAnswer, Proved};
-use node_replication::ChangeFeed;
+use node_replication::{ChangeFeed, UsageReader};
 use tokio::time::Instant;
 
 use crate::engine::Engine;
@@ -116,6 +117,14 @@ impl Operations for Engine {
 
     fn changes(&self) -> Option<Arc<ChangeFeed>> {
         Some(self.replication.changes.clone())
+    }
+
+    fn feature_level(&self) -> FeatureLevel {
+        self.cluster.peers.identity.gate.level()
+    }
+
+    fn usage(&self) -> Option<Arc<UsageReader>> {
+        (self.feature_level() >= FeatureLevel::USAGE).then(|| self.replication.usage.clone())
     }
 
     fn life(&self) -> u64 {

@@ -10,22 +10,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::error::Error;
-use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use holdfast_core::sometimes;
-use node_env::Ambient;
 use node_env::pulse::Pulse;
+use node_env::{Env, checked_file, on_disk};
 use node_storage::LargeBody;
 use node_storage::store::{Store, StoreError};
 use node_storage::uploads::{Footer, UploadError, Uploads};
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
-use tokio::time::Instant;
 
 use crate::blobs::LOOK_AGAIN;
+use crate::blobs::unnamed::{OWNERS_BYTES_MAX, Owned, Unnamed, parse_owners};
 
-/// Bytes that a record has named stay so long after anybody read them: whoever reads a large object comes again for
-/// each chunk.
-const READERS_FOR: Duration = Duration::from_secs(30);
+/// Keeps the owners of unfinished uploads over a restart. Without it they are only not counted.
+const OWNERS_FILE: &str = "upload-owners";
 /// The file of an upload that nobody goes on with is closed after this time.
 const IDLE_FOR: Duration = Duration::from_secs(600);
 /// The same for a small one where many are open: clients that have vanished must not keep others out.
@@ -41,40 +40,21 @@ const CLAIMS_KEPT: usize = 64;
 pub struct LocalBlobs {
     pub(super) files: Uploads,
     store: Store,
-    ambient: Arc<dyn Ambient>,
+    env: Env,
     /// How long an upload that nobody goes on with is kept.
     expiry: Duration,
-    /// [`READERS_FOR`], or less where uploads are kept shorter.
-    readers_for: Duration,
-    /// Those that no record here names.
-    unnamed: Mutex<BTreeMap<UploadId, Unnamed>>,
-
+    pub(super) unnamed: Mutex<Unnamed>,
     /// Ticks while there are some.
     pulse: Arc<Pulse>,
     /// See [`Self::claim_of`].
     claims: Mutex<BTreeMap<UploadId, Arc<RwLock<()>>>>,
 }
 
-#[derive(Clone, Copy)]
-struct Unnamed {
-    goes_at: Instant,
-    used_at: Instant,
-}
-
 impl LocalBlobs {
-    pub(crate) fn new(files: Uploads, store: Store, ambient: Arc<dyn Ambient>, expiry: Duration) -> Self {
+    pub(crate) fn new(files: Uploads, store: Store, env: Env, expiry: Duration) -> Self {
         let pulse = Arc::new(Pulse::new(SWEEP_EVERY.min(expiry)));
-        let readers_for = READERS_FOR.min(expiry);
-        Self {
-            files,
-            expiry,
-            readers_for,
-            unnamed: Mutex::default(),
-            store,
-            ambient,
-            pulse,
-            claims: Mutex::default(),
-        }
+        let unnamed = Mutex::new(Unnamed::new(expiry));
+        Self { files, expiry, unnamed, store, env, pulse, claims: Mutex::default() }
     }
 
     /// Held by whoever seals, names, mends or removes an upload; shared by those who write its chunks.
@@ -92,56 +72,49 @@ impl LocalBlobs {
         self.claims.lock().get(&id).is_some_and(|claim| Arc::strong_count(claim) > 2)
     }
 
-    /// No record names it, and somebody goes on with it now: it stays for so long from now.
-    fn keep_for(&self, id: UploadId, time: Duration) {
-        let now = Instant::now();
-        self.unnamed.lock().insert(id, Unnamed { goes_at: now + time, used_at: now });
-        self.pulse.start();
-    }
-
     /// Somebody goes on with one that comes in. Of what is not here nothing is written down: anybody may ask for any.
-    pub(crate) fn on_used(&self, id: UploadId) {
-        if self.files.is_coming(id) || self.unnamed.lock().contains_key(&id) {
-            self.keep_for(id, self.expiry);
+    pub(crate) fn on_used(&self, id: UploadId, name: Option<&ObjectName>) {
+        let (is_coming, bytes) = (self.files.is_coming(id), self.files.arrived_bytes(id));
+        let mut unnamed = self.unnamed.lock();
+        if is_coming || unnamed.contains(id) {
+            unnamed.on_used(id, name, bytes);
+            self.pulse.start();
         }
     }
 
-    /// If it is to go, then so soon.
-    pub(crate) fn hurry(&self, id: UploadId, time: Duration) {
-        if let Some(unnamed) = self.unnamed.lock().get_mut(&id) {
-            unnamed.goes_at = unnamed.goes_at.min(Instant::now() + time);
+    /// The unfinished uploads under a prefix, each with the time since its last use.
+    pub(crate) async fn unfinished(
+        &self,
+        bucket: &BucketName,
+        prefix: &str,
+    ) -> Vec<(UploadId, Owned, Duration)> {
+        let listed = self.unnamed.lock().under(bucket, prefix);
+        let mut unfinished = Vec::new();
+        for (id, owned, idle) in listed {
+            // Its record is stored a moment before it leaves the table, and the two must not both count.
+            let is_object = self.files.is_coming(id)
+                && !self.files.is_unsealed(id)
+                && self.body_of(&owned.name).await.ok().flatten().is_some_and(|body| body.upload == id);
+            unfinished.extend((!is_object).then_some((id, owned, idle)));
         }
-    }
-
-    /// Somebody reads it: if it is to go, then later.
-    pub(crate) fn on_read(&self, id: UploadId) {
-        if let Some(unnamed) = self.unnamed.lock().get_mut(&id) {
-            unnamed.goes_at = unnamed.goes_at.max(Instant::now() + self.readers_for);
-        }
+        unfinished
     }
 
     /// A record names it now.
     fn release(&self, id: UploadId) {
-        self.unnamed.lock().remove(&id);
+        self.unnamed.lock().remove(id);
         self.files.on_named(id);
-    }
-
-    /// Whether it is still to go now. Whoever uses it from here on writes down anew that it is to go.
-    fn take_due(&self, id: UploadId) -> bool {
-        let mut unnamed = self.unnamed.lock();
-        let is_due = unnamed.get(&id).is_some_and(|unnamed| Instant::now() >= unnamed.goes_at);
-        is_due && unnamed.remove(&id).is_some()
     }
 
     /// Those that are to go now. Closes what is idle.
     fn due(&self) -> Vec<UploadId> {
-        let (now, unnamed) = (Instant::now(), self.unnamed.lock());
+        let mut unnamed = self.unnamed.lock();
         let is_idle =
             |id, idle| idle >= IDLE_FOR || idle >= IDLE_IN_THE_WAY_FOR && self.files.is_in_the_way(id);
-        for (id, _) in unnamed.iter().filter(|(id, unnamed)| is_idle(**id, now - unnamed.used_at)) {
-            self.files.close(*id);
+        for (id, _) in unnamed.idle().filter(|(id, idle)| is_idle(*id, *idle)) {
+            self.files.close(id);
         }
-        unnamed.iter().filter(|(_, unnamed)| now >= unnamed.goes_at).map(|(id, _)| *id).collect()
+        unnamed.due()
     }
 
     /// The bytes that the own replica's record of an object names.
@@ -152,11 +125,25 @@ impl LocalBlobs {
 
     /// Removes the bytes that nobody needs.
     pub(crate) async fn sweep(self: Arc<Self>) {
-        self.find_unnamed(true).await;
+        // A killed process leaves the owners of its last sweep.
+        let read =
+            on_disk(&self.env, |disk| checked_file::read(disk, OWNERS_FILE, 2 * OWNERS_BYTES_MAX as u64));
+        let mut stored = read.await.ok().flatten().unwrap_or_default();
+        self.find(Some(parse_owners(&stored))).await;
         loop {
             self.pulse.tick().await;
             for id in self.due() {
                 self.remove_unnamed(id).await;
+            }
+            let owners = self.unnamed.lock().owners_text();
+            if owners != stored {
+                let written = on_disk(&self.env, |disk| {
+                    checked_file::write(disk, OWNERS_FILE, &owners).map(|()| owners)
+                });
+                match written.await {
+                    Ok(owners) => stored = owners,
+                    Err(error) => tracing::debug!(%error, "cannot store the owners of unfinished uploads"),
+                }
             }
             if !self.unnamed.lock().is_empty() {
                 self.pulse.start();
@@ -177,7 +164,7 @@ impl LocalBlobs {
         self.release(body.upload);
         if !self.names(body).await {
             sometimes!("a record with an upload comes to a replica that has a newer one");
-            self.keep_for(body.upload, self.readers_for);
+            self.on_unnamed(vec![body.upload]);
         }
     }
 
@@ -189,7 +176,8 @@ impl LocalBlobs {
     /// The next uploads that no record names any more.
     fn on_unnamed(&self, ids: Vec<UploadId>) {
         for id in ids {
-            self.keep_for(id, self.readers_for);
+            self.unnamed.lock().on_replaced(id);
+            self.pulse.start();
         }
     }
 
@@ -205,6 +193,11 @@ impl LocalBlobs {
     /// whose records were replaced. Unless `is_start` their time begins now: records may have been given up a moment
     /// ago, and an operator may still want those bytes.
     pub async fn find_unnamed(&self, is_start: bool) {
+        self.find(is_start.then(BTreeMap::new)).await;
+    }
+
+    /// `owners`: those that were stored, at a start.
+    async fn find(&self, mut owners: Option<BTreeMap<UploadId, Owned>>) {
         let all = match self.files.all().await {
             Ok(all) => all,
             Err(error) => return drop(self.judged(error)),
@@ -212,9 +205,8 @@ impl LocalBlobs {
         for (id, footer) in all {
             if !self.is_named(id, footer.as_ref()).await {
                 sometimes!("a node finds an upload that its last life has left");
-                let left = if is_start { self.time_left(id).await } else { self.expiry };
-                let now = Instant::now();
-                self.unnamed.lock().entry(id).or_insert(Unnamed { goes_at: now + left, used_at: now });
+                let left = if owners.is_some() { self.time_left(id).await } else { self.expiry };
+                self.unnamed.lock().on_found(id, owners.as_mut().and_then(|owners| owners.remove(&id)), left);
                 self.pulse.start();
             }
         }
@@ -223,7 +215,7 @@ impl LocalBlobs {
     /// How long an upload stays that was found at a start. Its time runs on over starts: a node that is started every night would
     /// keep it for ever. But whoever goes on with it may have waited for this node, and clocks may be wrong.
     async fn time_left(&self, id: UploadId) -> Duration {
-        let (expiry, now) = (self.expiry, self.ambient.unix_ms());
+        let (expiry, now) = (self.expiry, self.env.ambient.unix_ms());
         let written = self.files.written_unix_ms(id).await.unwrap_or(now);
         expiry.saturating_sub(Duration::from_millis(now.saturating_sub(written))).max(expiry / FOUND_FOR_PART)
     }
@@ -250,7 +242,7 @@ impl LocalBlobs {
     async fn remove_unnamed(&self, id: UploadId) {
         // Whoever has it will use it: it is looked at again.
         let Ok(_claim) = self.claim_of(id).try_write_owned() else { return };
-        if !self.take_due(id) {
+        if !self.unnamed.lock().take_due(id) {
             return;
         }
         let footer = match self.files.footer(id).await {
@@ -270,7 +262,7 @@ impl LocalBlobs {
     fn remove_later(&self, id: UploadId, error: UploadError) {
         // No file can be opened now, or the disk is busy with a bad sector each time.
         let pause = if error == UploadError::Overloaded { SWEEP_EVERY } else { LOOK_AGAIN };
-        self.keep_for(id, pause);
+        self.unnamed.lock().end_after(id, pause);
         drop(self.judged(error));
     }
 }

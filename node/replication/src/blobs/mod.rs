@@ -10,6 +10,7 @@ pub(crate) mod repair;
 pub(crate) mod replicator;
 pub(crate) mod sealer;
 pub(crate) mod server;
+pub(crate) mod unnamed;
 
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ use tokio::sync::oneshot;
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// It doubles each time, up to this.
 pub(crate) const RETRY_PAUSE_MAX: Duration = Duration::from_millis(320);
+/// A sealed upload that has ended stays so long after its last use: a record that names it may be on its way.
+pub(crate) const SEALED_FOR: Duration = Duration::from_secs(120);
 /// Where nobody else has it, it may be readable here later. A disk can be busy for a minute with a bad sector.
 pub(crate) const LOOK_AGAIN: Duration = Duration::from_secs(600);
 

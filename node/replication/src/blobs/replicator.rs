@@ -84,7 +84,8 @@ impl BlobReplicator {
         deadline: Instant,
     ) -> Result<Vec<Range<u64>>, Error> {
         let upload = upload.to_bytes().to_vec().into();
-        let ask = Ask::ListChunks(v1::ListChunksRequest { upload, ..v1::ListChunksRequest::default() });
+        let (bucket, key) = (name.bucket.to_string(), name.key.to_string());
+        let ask = Ask::ListChunks(v1::ListChunksRequest { bucket, key, upload });
         // What two of three have, no two of them need show: all are heard, if they answer soon.
         let replies = self.ask_replicas(&name, &ask, LIST_PATIENCE, deadline).await?;
         let held = replies.into_iter().filter_map(|(node, reply)| {

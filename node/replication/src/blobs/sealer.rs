@@ -85,7 +85,7 @@ impl Sealer {
 
     /// Makes an upload durable. What is missing comes from others.
     pub(crate) async fn seal(&self, body: &LargeBody, fetching: Fetching) -> Result<(), UploadError> {
-        self.blobs.on_used(body.upload);
+        self.blobs.on_used(body.upload, Some(&body.name));
         let sealed = loop {
             let sealed = self.blobs.files.seal(body).await;
             let missing = match &sealed {
@@ -101,7 +101,7 @@ impl Sealer {
                 Err(error) => break Err(error),
             }
         };
-        self.blobs.on_used(body.upload);
+        self.blobs.on_used(body.upload, Some(&body.name));
         sealed
     }
 
@@ -130,7 +130,7 @@ impl Sealer {
             let fetched =
                 self.fetcher.fetch_chunk(body, index, needs_proof, patience.saturating_sub(waited)).await;
             // All of them may take hours: whoever looks for idle files must not close this one.
-            self.blobs.on_used(body.upload);
+            self.blobs.on_used(body.upload, Some(&body.name));
             let Some(chunk) = fetched else {
                 let missing = UploadError::Incomplete(Incomplete::Missing(ranges(iter::once(index))));
                 return if is_doubtful { Ok(false) } else { Err(missing) };
@@ -139,7 +139,7 @@ impl Sealer {
                 self.pacer.count(chunk.bytes.len());
             }
             let written = self.blobs.files.write(body.upload, index, chunk.bytes, None).await;
-            self.blobs.on_used(body.upload);
+            self.blobs.on_used(body.upload, Some(&body.name));
             written?;
             self.uncache_unless_home(&body.name, body.upload, index);
             Ok(true)

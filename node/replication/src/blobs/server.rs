@@ -18,14 +18,13 @@ use node_storage::store::Store;
 use node_storage::uploads::UploadError;
 use node_storage::{LargeBody, Proved};
 
+use crate::blobs::SEALED_FOR;
 use crate::blobs::aborted::Aborted;
 use crate::blobs::fetcher::ChunkFetcher;
 use crate::blobs::local::LocalBlobs;
 use crate::blobs::repair::BlobRepair;
 use crate::blobs::sealer::{Fetching, Sealer};
 
-/// A sealed upload that its client gives up stays so long: the record that names it may be on its way.
-const SEALED_FOR: Duration = Duration::from_secs(120);
 /// What no record names yet its client can send again.
 const UNNAMED_PATIENCE: Duration = Duration::from_millis(500);
 
@@ -91,16 +90,18 @@ impl BlobServer {
             sometimes!("a chunk comes to a node whose disk is nearly full");
             return Err(UploadError::DiskFull.into());
         }
-        self.blobs.on_used(id);
+        // Older nodes do not say whose chunk it is.
+        let name = ObjectName::new(&asked.bucket, &asked.key).ok();
+        self.blobs.on_used(id, name.as_ref());
         let hash = self.blobs.files.write(id, asked.index, asked.body, expected).await;
-        self.blobs.on_used(id);
+        self.blobs.on_used(id, name.as_ref());
         self.hurry_if_aborted(id);
         if matches!(hash, Err(UploadError::Corrupt(_))) {
             self.fetcher.wrong_chunks.inc();
         }
         let hash = hash.map_err(|error| self.blobs.judged(error))?;
-        // Who has no topology reads where it has written. Older nodes do not say whose chunk it is.
-        if let (Asker::Peer, Ok(name)) = (asker, ObjectName::new(&asked.bucket, &asked.key)) {
+        // Who has no topology reads where it has written.
+        if let (Asker::Peer, Some(name)) = (asker, name) {
             self.sealer.uncache_unless_home(&name, id, asked.index);
         }
         Ok(Reply::WriteChunk(v1::WriteChunkResponse { hash: hash.to_vec().into() }))
@@ -110,14 +111,17 @@ impl BlobServer {
         let id = UploadId::from_slice(&asked.upload)?;
         let _claim = self.blobs.claim_of(id).read_owned().await;
         self.aborted.on_listed(id);
+        let has_ended = self.blobs.unnamed.lock().has_ended(id);
         let chunks = match self.blobs.size_of_object(id).await {
             Some(size) => iter::once(0..HashTree::new(size).chunks()).collect(),
+            // Its file is about to go.
+            None if has_ended => Vec::new(),
             None => match self.blobs.files.chunks(id).await {
                 Err(UploadError::Absent) => Vec::new(),
                 chunks => {
                     let chunks = chunks.map_err(|error| self.blobs.judged(error))?;
                     // Whoever asks goes on with it: what it counts on stays.
-                    self.blobs.on_used(id);
+                    self.blobs.on_used(id, ObjectName::new(&asked.bucket, &asked.key).ok().as_ref());
                     ranges(chunks.into_iter().map(|(index, _)| index))
                 }
             },
@@ -164,7 +168,7 @@ impl BlobServer {
     /// What comes late for an upload that was aborted is not refused: it may be of another try under the same id.
     fn hurry_if_aborted(&self, id: UploadId) {
         if self.aborted.contains(id) {
-            self.blobs.hurry(id, SEALED_FOR);
+            self.blobs.unnamed.lock().hurry(id, SEALED_FOR);
         }
     }
 
@@ -173,15 +177,16 @@ impl BlobServer {
         let _claim = self.blobs.claim_of(id).write_owned().await;
         self.aborted.on_aborted(id);
         match self.blobs.files.footer(id).await {
-            Err(UploadError::Absent) => {}
+            Err(UploadError::Absent) => self.blobs.unnamed.lock().remove(id),
             Ok(None) => {
                 sometimes!("a client gives up an upload that is not sealed");
                 self.blobs.files.remove(id).await.map_err(|error| self.blobs.judged(error))?;
+                self.blobs.unnamed.lock().remove(id);
             }
             // Its record may be on its way. It takes the place of none that comes in until then.
             Ok(Some(_)) => {
                 sometimes!("a client gives up an upload that is sealed");
-                self.blobs.hurry(id, SEALED_FOR);
+                self.blobs.unnamed.lock().on_aborted(id);
                 self.blobs.files.close(id);
             }
             Err(error) => return Err(self.blobs.judged(error)),
@@ -200,7 +205,7 @@ impl BlobServer {
                 return Err(UploadError::Absent.into());
             }
         }
-        self.blobs.on_read(body.upload);
+        self.blobs.unnamed.lock().on_read(body.upload);
         let chunk = match self.blobs.files.read(&body, asked.index).await {
             Ok(chunk) => return Ok(Reply::ReadChunk(chunk_to_wire(chunk))),
             Err(error @ (UploadError::Absent | UploadError::Damaged(_))) if self.blobs.names(&body).await => {
