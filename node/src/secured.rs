@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use node_env::{Env, Listener};
+use node_frontend::http::ClientPort;
 use node_objects::AccessOptions;
 use node_tls::{Acme, Certificates, Outbound, PeerTls};
 
@@ -57,12 +58,13 @@ impl Secured {
     /// The client port behind its connection limit and TLS.
     pub(crate) fn client_port(
         &self,
+        port: &ClientPort,
         mut listener: Box<dyn Listener>,
         settings: &Settings,
     ) -> Box<dyn Listener> {
         let security = &settings.security;
         if security.is_enforced {
-            listener = security.trusted_proxies.limit_connections(listener, security.address_connections);
+            listener = port.limit_connections(listener, security.address_connections);
         }
         if security.client_tls.is_some() { self.certificates.clone().secure(listener) } else { listener }
     }

@@ -9,16 +9,18 @@ use node_env::Ambient;
 
 use crate::access::data_key::DataKey;
 use crate::access::issuer::{KeyCache, StoredIssuer};
-use crate::access::jwt::{Verified, verify_jwt};
-use crate::access::limiter::Admission;
+use crate::access::jwt::{Verified, claims_bytes, verify_jwt};
 use crate::access::link::{LINK_PREFIX, LinkToken};
 use crate::access::settings::Snapshot;
 use crate::access::settings_store::SettingsStore;
 use crate::access::{AccessOptions, unauthenticated};
+use crate::admission::limiter::Admission;
 use crate::principal::Identity;
 
-/// The longest token.
-pub const TOKEN_BYTES_MAX: usize = 8192;
+/// The longest token. Entra ID's largest, with 200 groups, has about 15 kB.
+pub const TOKEN_BYTES_MAX: usize = 24 << 10;
+/// Of claims that take more memory, only those are kept that a rule uses. Nested names multiply a token's bytes.
+const CLAIMS_BYTES_MAX: usize = 16 << 10;
 const KEY_PREFIX: &str = "hfk_";
 /// A verified token is trusted for this long, unless it expires or the settings change.
 const VERIFIED_FOR_MS: u64 = 60_000;
@@ -59,11 +61,12 @@ impl Authenticator {
     }
 
     /// Errors with `Unauthenticated` and the cause, or with `Unavailable` if the settings or the issuer are.
-    /// `admit` is asked before a JWT is verified, which costs CPU and may wait for the issuer.
-    pub(crate) async fn identify(
+    /// `admit` is asked before a JWT is verified, which costs CPU and may wait for the issuer. It is told the user's id
+    /// if the token was valid before.
+    pub(crate) async fn identify<A: Future<Output = Result<Admission, Error>>>(
         &self,
         token: &str,
-        admit: impl FnOnce() -> Result<Admission, Error>,
+        admit: impl FnOnce(Option<u128>) -> A,
     ) -> Result<Arc<Identity>, Error> {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(unauthenticated(format!("the token is longer than {TOKEN_BYTES_MAX} bytes")));
@@ -84,16 +87,16 @@ impl Authenticator {
             }
         };
         let now = self.ambient.unix_ms();
-        if let Some((identity, _)) = settings.verified.get(hash.as_bytes()).filter(|(_, until)| now < *until)
-        {
-            return Ok(identity);
-        }
+        let known = match settings.verified.get(hash.as_bytes()) {
+            Some((identity, until)) if now < until => return Ok(identity),
+            known => known.map(|(identity, _)| identity.id),
+        };
         let (identity, expires) = if token.starts_with(KEY_PREFIX) {
             (self.access_key(token, &settings)?, u64::MAX)
         } else if token.starts_with(LINK_PREFIX) {
             self.link(token, now)?
         } else {
-            let _admission = admit()?;
+            let _admission = admit(known).await?;
             Box::pin(self.user(token, &settings, now)).await?
         };
         self.check_authority(&identity, &settings)?;
@@ -172,10 +175,13 @@ impl Authenticator {
             )));
         }
         let keys = self.issuer_keys.keys(issuer, kid.as_ref()).await?;
-        for (_, key) in keys.iter().filter(|(id, _)| id.is_none() || kid.is_none() || *id == kid) {
-            if let Some(Verified { subject, claims, expires_unix_ms }) =
-                verify_jwt(token, algorithm, key, issuer, now)?
+        for key in keys.iter().filter(|key| key.has_id(kid.as_ref()) && key.allows(algorithm)) {
+            if let Some(Verified { subject, mut claims, expires_unix_ms }) =
+                verify_jwt(token, algorithm, &key.key, issuer, now)?
             {
+                if claims_bytes(&claims) > CLAIMS_BYTES_MAX {
+                    claims.retain(|name, _| settings.uses_claim(name));
+                }
                 let user = Caller::User { issuer: name.clone(), claims };
                 return Ok((
                     Identity::new(
@@ -187,6 +193,6 @@ impl Authenticator {
                 ));
             }
         }
-        Err(unauthenticated("the token's signature matches no key of its issuer"))
+        Err(unauthenticated(format!("the token's signature matches no key of its issuer for {algorithm:?}")))
     }
 }

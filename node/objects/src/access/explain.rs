@@ -1,5 +1,7 @@
 //! Says why a request would be allowed or denied.
 
+use std::future::ready;
+
 use holdfast_core::access::{Action, Caller, Claims, DEFAULT_ISSUER, Miss, Permit, Rule, Verb, decide};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
@@ -10,7 +12,7 @@ use crate::access::authenticator::TOKEN_BYTES_MAX;
 use crate::access::authorizer::{Authorizer, refusal};
 use crate::access::bucket_config::parse_bucket_config;
 use crate::access::invalid;
-use crate::access::jwt::flatten_claims;
+use crate::access::jwt::user_claims;
 
 pub(crate) async fn explain(
     authorizer: &Authorizer,
@@ -65,7 +67,7 @@ async fn caller_of(authorizer: &Authorizer, request: &v1::ExplainRequest) -> Res
             .authenticator
             .as_ref()
             .ok_or_else(|| invalid("an open cluster verifies no tokens: give claims"))?;
-        return Ok(authenticator.identify(&request.token, || Ok(None)).await?.caller.clone());
+        return Ok(authenticator.identify(&request.token, |_| ready(Ok(None))).await?.caller.clone());
     }
     if request.claims.is_empty() {
         return Ok(Caller::Anonymous);
@@ -73,9 +75,10 @@ async fn caller_of(authorizer: &Authorizer, request: &v1::ExplainRequest) -> Res
     let claims = Some(&request.claims)
         .filter(|claims| claims.len() <= TOKEN_BYTES_MAX)
         .and_then(|claims| serde_json::from_str(claims).ok());
-    let claims = claims.ok_or_else(|| invalid("claims must be a JSON object of at most 8192 bytes"))?;
+    let claims = claims
+        .ok_or_else(|| invalid(format!("claims must be a JSON object of at most {TOKEN_BYTES_MAX} bytes")))?;
     let issuer = if request.issuer.is_empty() { DEFAULT_ISSUER } else { &request.issuer };
-    Ok(Caller::User { issuer: issuer.to_owned(), claims: flatten_claims(claims) })
+    Ok(Caller::User { issuer: issuer.to_owned(), claims: user_claims(claims) })
 }
 
 fn verdict(rule: &Rule, caller: &Caller, action: &Action<'_>) -> String {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::error::{Code, Error};
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
 use node_env::tasks;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,8 @@ const KEYS_FRESH_FOR: Duration = Duration::from_secs(300);
 const FETCH_EVERY: Duration = Duration::from_secs(2);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 const KEYS_MAX: usize = 32;
+/// The RSA moduli that ring verifies with: 2048 to 8192 bits.
+const RSA_BYTES: std::ops::RangeInclusive<usize> = 256..=1024;
 const SECRET_BYTES_MIN: usize = 32;
 const FIELD_BYTES_MAX: usize = 16 << 10;
 
@@ -37,8 +39,28 @@ pub(crate) struct StoredIssuer {
     pub(crate) algorithms: Vec<String>,
 }
 
-/// Keys, each with its `kid` if it has one.
-pub(crate) type KeySet = Arc<[(Option<String>, DecodingKey)]>;
+/// An issuer's keys.
+pub(crate) type KeySet = Arc<[IssuerKey]>;
+
+/// A key that verifies tokens.
+pub(crate) struct IssuerKey {
+    pub(crate) key: DecodingKey,
+    /// Its `kid`.
+    id: Option<String>,
+    /// The only one that its JWK permits.
+    algorithm: Option<Algorithm>,
+}
+
+impl IssuerKey {
+    pub(crate) fn has_id(&self, kid: Option<&String>) -> bool {
+        self.id.is_none() || kid.is_none() || self.id.as_ref() == kid
+    }
+
+    pub(crate) fn allows(&self, algorithm: Algorithm) -> bool {
+        self.algorithm.is_none_or(|own| own == algorithm)
+            && self.key.family().algorithms().contains(&algorithm)
+    }
+}
 
 impl StoredIssuer {
     /// Errors if no token could be verified with it.
@@ -90,13 +112,32 @@ impl StoredIssuer {
                 .or_else(|_| DecodingKey::from_ed_pem(pem)),
         };
         Some(
-            key.map(|key| [(None, key)].into())
+            key.map(|key| [IssuerKey { key, id: None, algorithm: None }].into())
                 .map_err(|_| "the public key is not an RSA, EC or Ed25519 key in PEM".to_owned()),
         )
     }
 
+    /// Errors unless its keys can be loaded now, and one of them could verify a token.
+    pub(crate) async fn check_keys(&self, fetch: &Fetch) -> Result<(), Error> {
+        let keys = self.load_keys(fetch).await.map_err(invalid)?;
+        let is_usable = |key: &IssuerKey| {
+            key.key
+                .family()
+                .algorithms()
+                .iter()
+                .any(|algorithm| key.allows(*algorithm) && self.allows(*algorithm))
+        };
+        match keys.iter().any(is_usable) {
+            true => Ok(()),
+            false => Err(invalid(
+                "the issuer has no usable signing key: one is needed of RSA with 2048 to 8192 bits, P-256, P-384 or \
+                 Ed25519, for an allowed algorithm",
+            )),
+        }
+    }
+
     /// Its keys as they are now.
-    pub(crate) async fn load_keys(&self, fetch: &Fetch) -> Result<KeySet, String> {
+    async fn load_keys(&self, fetch: &Fetch) -> Result<KeySet, String> {
         if let Some(keys) = self.own_keys() {
             return keys;
         }
@@ -143,17 +184,26 @@ fn check_fetchable(url: &str) -> Result<(), String> {
     }
 }
 
-/// Skips encryption keys, symmetric keys and key types that are not supported.
+/// Skips the keys that cannot verify a token here. A well-formed set may have none left: the issuer has withdrawn them.
 pub(crate) fn parse_key_set(json: &[u8]) -> Result<KeySet, String> {
     let set: Value = serde_json::from_slice(json).map_err(|_| "the key set is not JSON")?;
-    let parse = |jwk: &Value| {
-        let key = DecodingKey::from_jwk(&serde_json::from_value(jwk.clone()).ok()?).ok()?;
-        (jwk["use"] != "enc" && key.family() != AlgorithmFamily::Hmac)
-            .then(|| (jwk["kid"].as_str().map(str::to_owned), key))
+    let keys = set["keys"].as_array().ok_or("the key set has no list named keys")?;
+    Ok(keys.iter().filter_map(parse_key).take(KEYS_MAX).collect())
+}
+
+fn parse_key(jwk: &Value) -> Option<IssuerKey> {
+    let key = DecodingKey::from_jwk(&serde_json::from_value(jwk.clone()).ok()?).ok()?;
+    let is_supported = match key.kind() {
+        DecodingKeyKind::RsaModulusExponent { n, .. } => {
+            RSA_BYTES.contains(&n.strip_prefix(&[0]).unwrap_or(n).len())
+        }
+        _ => jwk["crv"].as_str().is_some_and(|curve| ["P-256", "P-384", "Ed25519"].contains(&curve)),
     };
-    let keys: KeySet =
-        set["keys"].as_array().into_iter().flatten().filter_map(parse).take(KEYS_MAX).collect();
-    if keys.is_empty() { Err("the key set has no usable signing key".to_owned()) } else { Ok(keys) }
+    let verifies =
+        jwk["key_ops"].as_array().is_none_or(|operations| operations.iter().any(|name| name == "verify"));
+    let algorithm = jwk["alg"].as_str().map(str::parse).transpose().ok()?;
+    (is_supported && verifies && jwk["use"] != "enc" && key.family() != AlgorithmFamily::Hmac)
+        .then(|| IssuerKey { key, id: jwk["kid"].as_str().map(str::to_owned), algorithm })
 }
 
 /// The fetched keys of all issuers.
@@ -185,9 +235,7 @@ impl KeyCache {
         }
         let cell =
             self.by_urls.lock().entry((issuer.url.clone(), issuer.jwks_url.clone())).or_default().clone();
-        let has_key = |fetched: &Fetched| {
-            fetched.keys.iter().any(|(id, _)| id.is_none() || kid.is_none() || id.as_ref() == kid)
-        };
+        let has_key = |fetched: &Fetched| fetched.keys.iter().any(|key| key.has_id(kid));
         let known = cell.borrow().clone();
         if has_key(&known) && known.tried_at.is_some_and(|at| at.elapsed() < KEYS_FRESH_FOR) {
             return Ok(known.keys);

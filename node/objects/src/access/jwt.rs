@@ -70,12 +70,27 @@ pub(crate) fn verify_jwt(
         claims.get("sub").and_then(Value::as_str).filter(|sub| (1..=SUBJECT_BYTES_MAX).contains(&sub.len()));
     let subject =
         subject.ok_or_else(|| unauthenticated("the token's claim sub must have 1 to 255 bytes"))?.to_owned();
-    let mut claims = flatten_claims(claims);
-    // OAuth lists scopes in one text.
+    Ok(Some(Verified { subject, claims: user_claims(claims), expires_unix_ms }))
+}
+
+/// A token's claims as rules see them.
+pub(crate) fn user_claims(object: Map<String, Value>) -> Claims {
+    let mut claims = flatten_claims(object);
+    // OAuth lists scopes in one text. Entra ID and Okta call them `scp`, and rules for the whole text still match.
+    for (name, keeps_text) in [("scope", false), ("scp", true)] {
+        if let Some(scopes) = claims.get_mut(name) {
+            let text = scopes.join(" ");
+            scopes.retain(|scope| keeps_text && scope.contains(' '));
+            scopes.extend(text.split(' ').map(str::to_owned));
+        }
+    }
     claims
-        .entry("scope".to_owned())
-        .and_modify(|scopes| *scopes = scopes.join(" ").split(' ').map(str::to_owned).collect());
-    Ok(Some(Verified { subject, claims, expires_unix_ms }))
+}
+
+/// About the memory that they take.
+pub(crate) fn claims_bytes(claims: &Claims) -> usize {
+    let text = |text: &String| text.len() + 2 * size_of::<String>();
+    claims.iter().map(|(name, values)| 2 * text(name) + values.iter().map(text).sum::<usize>()).sum()
 }
 
 /// See [`Claims`].

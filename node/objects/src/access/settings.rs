@@ -1,12 +1,13 @@
 //! The cluster's buckets, access keys and issuers: their stored form, and the form that requests are checked against.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use holdfast_core::access::{BucketPolicy, Caller, Verb};
 use holdfast_core::error::{Error, Invalid};
 use holdfast_core::ids::BucketName;
 use holdfast_core::term::Version;
+use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
 
@@ -15,8 +16,9 @@ use crate::access::invalid;
 use crate::access::issuer::StoredIssuer;
 use crate::principal::Identity;
 
-/// Verified tokens that a node remembers.
-const VERIFIED_MAX: usize = 10_000;
+/// The memory for verified tokens, which holds about this many ordinary ones.
+const VERIFIED_BYTES_MAX: usize = 32 << 20;
+const VERIFIED_TOKENS: usize = 10_000;
 
 /// Stored as JSON. An unknown field may be a restriction, so a node that meets one refuses to serve.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -92,24 +94,44 @@ pub(crate) struct Snapshot {
     pub(crate) document: Document,
     policies: BTreeMap<String, BucketPolicy>,
     unconfigured: BucketPolicy,
+    used_claims: BTreeSet<String>,
     /// By the token's hash, each with the Unix milliseconds until which it need not be verified again.
-    pub(crate) verified: Cache<[u8; 32], (Arc<Identity>, u64)>,
+    pub(crate) verified: Cache<[u8; 32], (Arc<Identity>, u64), ByBytes>,
+}
+
+/// Weighs a verified token by its memory: users can edit some of their claims.
+#[derive(Clone)]
+pub(crate) struct ByBytes;
+
+impl Weighter<[u8; 32], (Arc<Identity>, u64)> for ByBytes {
+    fn weight(&self, _: &[u8; 32], (identity, _): &(Arc<Identity>, u64)) -> u64 {
+        identity.bytes() as u64
+    }
 }
 
 impl Snapshot {
     pub(crate) fn new(version: Option<Version>, document: Document) -> Result<Self, Error> {
-        let policies = document
+        let policies: BTreeMap<_, _> = document
             .buckets
             .iter()
             .map(|(name, bucket)| Ok((name.clone(), parse_bucket_config(&bucket.config)?)))
             .collect::<Result<_, Error>>()?;
+        let rules = policies.values().flat_map(|policy| &policy.rules);
+        let used_claims =
+            rules.flat_map(|rule| rule.claims.keys().chain(rule.prefix.claims())).cloned().collect();
         Ok(Self {
+            used_claims,
             version,
             document,
             policies,
             unconfigured: BucketPolicy::default(),
-            verified: super::new_cache(VERIFIED_MAX),
+            verified: super::weighed_cache(VERIFIED_TOKENS, VERIFIED_BYTES_MAX, ByBytes),
         })
+    }
+
+    /// Whether any rule of any bucket looks at this claim.
+    pub(crate) fn uses_claim(&self, name: &str) -> bool {
+        self.used_claims.contains(name)
     }
 
     pub(crate) fn policy(&self, bucket: &str) -> &BucketPolicy {

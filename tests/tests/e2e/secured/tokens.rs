@@ -51,7 +51,7 @@ fn a_bad_token_is_refused_with_its_cause() {
             (with(json!({ "aud": 1 })), "aud"),
             (with(json!({ "iss": "other" })), "issuer"),
             (with(json!({ "sub": "" })), "claim sub"),
-            (with(json!({ "big": "x".repeat(7000) })), "longer than 8192"),
+            (with(json!({ "big": "x".repeat(19_000) })), "longer than 24576"),
             (format!("hfk_root_{}", "0".repeat(64)), "access key"),
         ] {
             assert_refused(&bed, &token, 401, cause);
@@ -92,8 +92,84 @@ fn an_app_signs_with_its_own_key() {
     });
 }
 
-/// Serves discovery and these keys at every path, or 503 while there are none.
-fn publish(keys: Arc<Mutex<Vec<Value>>>) -> String {
+#[test]
+fn entra_ids_tokens_are_understood() {
+    play(async {
+        let rule = |prefix, claims| {
+            format!("[[allow]]\nprefix = '{prefix}'\nverbs = ['read']\nclaims = {{ {claims} }}\n")
+        };
+        let rules =
+            [rule("{groups}/", "scp = 'b'"), rule("whole/", "scp = 'a b'"), rule("other/", "scp = 'c'")];
+        let bed = Bed::start(1, &rules.concat(), &[]).await;
+        let groups: Vec<_> = (0..200).map(|number| format!("{number:036}")).collect();
+        let token = signed("HS256", APP_SECRET, &json!({ "scp": "a b", "groups": groups }));
+        assert!(token.len() > 10_000);
+        let status = |folder: &str| bed.ask(&token, "GET", &format!("/o/b/{folder}/x"), &[], b"").status;
+        assert_eq!([&groups[199], "whole", "other"].map(status), [404, 404, 403]);
+        let head = client(bed.cluster.urls(), &token).head("b", "whole/x").await;
+        assert_eq!(code(head), Some(Code::NotFound), "over HTTP/2");
+    });
+}
+
+#[test]
+fn tokens_with_large_claims_leave_little_in_memory() {
+    play(async {
+        let bed = Bed::start(1, OWN_FOLDER, &[]).await;
+        let resident_kib = || {
+            let status =
+                std::fs::read_to_string(format!("/proc/{}/status", bed.cluster.nodes[0].id())).unwrap();
+            let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
+            line.trim_end_matches("kB").trim().parse::<u64>().unwrap()
+        };
+        let members: serde_json::Map<_, _> = (0..740).map(|number| (number.to_string(), 1.into())).collect();
+        let before = resident_kib();
+        for number in 0..500 {
+            let token = signed("HS256", APP_SECRET, &json!({ "jti": number, "n".repeat(240): members }));
+            assert_eq!(bed.ask(&token, "GET", LISTING, &[], b"").status, 200);
+        }
+        assert!(resident_kib() < before + (64 << 10), "{before} KiB, then {}", resident_kib());
+    });
+}
+
+#[test]
+fn a_key_verifies_only_what_its_jwk_allows() {
+    play(async {
+        let bed = Bed::start(1, OWN_FOLDER, &[]).await;
+        let (jwk, _, token) = new_key("RS256", "app");
+        let set = async |changes: Value, algorithms: &[&str]| {
+            let mut key = jwk.clone();
+            key.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+            let (public_key, algorithms) = (
+                json!({ "keys": [key] }).to_string(),
+                algorithms.iter().map(|name| (*name).into()).collect(),
+            );
+            let issuer = Issuer {
+                url: "app".into(),
+                audience: "holdfast".into(),
+                public_key,
+                algorithms,
+                ..Issuer::default()
+            };
+            bed.admin.set_issuer(issuer).await.map_err(|error| error.message().to_owned())
+        };
+        let p521 = json!({ "kty": "EC", "crv": "P-521", "x": "AA", "y": "AA" });
+        for unusable in [json!({ "n": "AQAB" }), json!({ "use": "enc" }), json!({ "alg": "RSA-OAEP" }), p521]
+        {
+            assert!(
+                set(unusable.clone(), &[]).await.unwrap_err().contains("no usable signing key"),
+                "{unusable}"
+            );
+        }
+        assert!(set(json!({}), &["ES256"]).await.unwrap_err().contains("no usable signing key"));
+        set(json!({ "alg": "PS256" }), &[]).await.unwrap();
+        assert_refused(&bed, &token, 401, "no key of its issuer for RS256");
+        set(json!({ "alg": "RS256" }), &[]).await.unwrap();
+        assert_eq!(bed.ask(&token, "GET", LISTING, &[], b"").status, 200);
+    });
+}
+
+/// Serves discovery and these keys at every path, or 503 for `None`.
+fn publish(keys: Arc<Mutex<Option<Vec<Value>>>>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let issuer = url.clone();
@@ -102,7 +178,7 @@ fn publish(keys: Arc<Mutex<Vec<Value>>>) -> String {
             BufReader::new(&connection).lines().map_while(Result::ok).find(String::is_empty);
             let keys = keys.lock().unwrap();
             let body = json!({ "issuer": issuer, "jwks_uri": issuer, "keys": *keys });
-            drop(write!(connection, "HTTP/1.0 {} -\r\n\r\n{body}", if keys.is_empty() { 503 } else { 200 }));
+            drop(write!(connection, "HTTP/1.0 {} -\r\n\r\n{body}", if keys.is_none() { 503 } else { 200 }));
         }
     });
     url
@@ -119,7 +195,7 @@ fn keys_rotate_and_outlast_an_unreachable_issuer() {
             .map(|algorithm| new_key(algorithm, &url));
         let (old, new) = all.split_at(2);
         let offer = |offered: &[(Value, String, String)]| {
-            *keys.lock().unwrap() = offered.iter().map(|key| key.0.clone()).collect();
+            *keys.lock().unwrap() = Some(offered.iter().map(|key| key.0.clone()).collect());
         };
         let status = |token| bed.ask(token, "GET", LISTING, &[], b"").status;
         offer(old);
@@ -128,10 +204,15 @@ fn keys_rotate_and_outlast_an_unreachable_issuer() {
         offer(new);
         assert_eq!(status(&new[0].2), 200);
         assert_refused(&bed, &old[1].2, 401, "no key");
-        offer(&[]);
+        *keys.lock().unwrap() = None;
         assert_refused(&bed, &old[1].2, 503, "issuer is unreachable");
-        for (jwk, _, token) in new {
+        let (withdrawn, kept) = new.split_last().unwrap();
+        for (jwk, _, token) in kept {
             assert_eq!(status(token), 200, "{}", jwk["kid"]);
         }
+        // The unknown key has the set fetched now, and not in five minutes.
+        offer(&[]);
+        assert_refused(&bed, &old[1].2, 401, "no key");
+        assert_refused(&bed, &withdrawn.2, 401, "no key");
     });
 }
