@@ -11,7 +11,9 @@ use crate::access::authorizer::Authorizer;
 use crate::access::editor::SettingsEditor;
 use crate::access::{AccessOptions, Fetch};
 use crate::context::RequestContext;
+use crate::multipart::UnfinishedUploads;
 use crate::object_api::ObjectApi;
+use crate::usage::bucket_totals::{BucketTotals, BucketUsage};
 use crate::writer::Writer;
 
 /// The only way from a front end to the cluster's state.
@@ -20,6 +22,8 @@ pub struct AdminApi {
     authorizer: Arc<Authorizer>,
     fetch: Option<Fetch>,
     warning: String,
+    bucket_totals: Arc<BucketTotals>,
+    uploads: UnfinishedUploads,
     /// A scrub is polled under one id, and logged once.
     last_scrub: AtomicU64,
 }
@@ -32,6 +36,11 @@ impl AdminApi {
             authorizer: objects.authorizer.clone(),
             fetch: access.map(|access| access.fetch.clone()),
             warning: access.and_then(|access| access.warning.clone()).unwrap_or_default(),
+            bucket_totals: Arc::new(BucketTotals::new(
+                objects.writer.backend.clone(),
+                objects.authorizer.clone(),
+            )),
+            uploads: UnfinishedUploads::new(objects.writer.clone()),
             last_scrub: AtomicU64::new(0),
         }
     }
@@ -57,6 +66,36 @@ impl AdminApi {
             access_warning: self.warning.clone(),
             ..self.writer.backend.status(with_places).await
         })
+    }
+
+    /// The usage of each bucket, as far as it is known within a moment.
+    pub async fn bucket_usage(&self, context: &RequestContext) -> Result<Vec<BucketUsage>, Error> {
+        self.check(context, &Caller::Monitor)?;
+        Ok(self.bucket_totals.latest().await)
+    }
+
+    /// The largest unfinished uploads under a prefix.
+    pub async fn list_uploads(
+        &self,
+        context: &RequestContext,
+        request: v1::ListUploadsRequest,
+    ) -> Result<v1::ListUploadsResponse, Error> {
+        self.check(context, &Caller::Admin)?;
+        self.uploads.list(request, context.deadline).await
+    }
+
+    /// Frees an unfinished upload, whoever began it.
+    pub async fn abort_upload(
+        &self,
+        context: &RequestContext,
+        upload: v1::UnfinishedUpload,
+    ) -> Result<(), Error> {
+        self.check(context, &Caller::Admin)?;
+        self.uploads.abort(&upload, context.deadline).await?;
+        context
+            .principal
+            .log_action("abort upload", &format!("{}/{} {}", upload.bucket, upload.key, upload.id));
+        Ok(())
     }
 
     /// Starts the scrub with this id, or reports its progress.

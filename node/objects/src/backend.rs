@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use holdfast_core::error::Error;
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
-use node_replication::ChangeFeed;
+use node_replication::{ChangeFeed, UsageReader};
 use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
@@ -59,5 +60,7 @@ backend! {
     fn check_headers(headers: &BTreeMap<String, String>) -> Result<(), Error>;
     fn ready() -> Result<(), Error>;
     fn life() -> u64;
+    fn feature_level() -> FeatureLevel;
+    fn usage() -> Option<Arc<UsageReader>>;
     fn changes() -> Option<Arc<ChangeFeed>>;
 }

@@ -16,12 +16,13 @@ use node_storage::LargeBody;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-use crate::access::authorizer::{Authorizer, Intent, Quota};
+use crate::access::authorizer::{Authorizer, Intent};
 use crate::access::open_uploads::OpenUploads;
 use crate::context::{DEADLINE_DEFAULT, RequestContext};
 use crate::request::Head;
 use crate::request::{Put, object_of, op_id};
 use crate::stream_writer::StreamedPut;
+use crate::usage::quota::{Growth, Step};
 use crate::writer::Writer;
 
 /// Chunks that a node copies at a time, of all objects; more wait for their turn.
@@ -88,7 +89,7 @@ impl Copier {
             }
         };
         let copy = CopyObject { from_version: Some(version), ..copy };
-        let record = self.copy(&copy, context).await?;
+        let record = self.copy(&copy, true, context).await?;
         // Its condition makes it the same however often it comes, so it needs no op id of the client's.
         match self
             .writer
@@ -104,7 +105,13 @@ impl Copier {
         }
     }
 
-    pub(crate) async fn copy(&self, copy: &CopyObject, context: &RequestContext) -> Result<Record, Error> {
+    /// `is_moved`: the source is deleted next, so only the net change counts towards a quota.
+    pub(crate) async fn copy(
+        &self,
+        copy: &CopyObject,
+        is_moved: bool,
+        context: &RequestContext,
+    ) -> Result<Record, Error> {
         let deadline = context.deadline;
         let source = match self.source(copy, deadline).await {
             Ok(source) => source,
@@ -117,19 +124,26 @@ impl Copier {
             size: object.size,
             content_type: Some(&object.content_type),
         };
-        let permit = match self.authorizer.check_write(context, intent, Quota::Reserve).await {
+        let body = LargeBody::of(&copy.from, object);
+        let body =
+            body.map(|body| (body, context.principal.own_upload(self.upload_id(copy, source.version))));
+        let growth = Growth {
+            upload: body.as_ref().map(|(_, upload)| *upload).filter(|_| copy.retry),
+            moved: is_moved.then_some(&copy.from),
+            ..Step::Body.into()
+        };
+        let permit = match self.authorizer.check_write(context, intent, Some(growth)).await {
             Ok(permit) => permit,
             Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
         };
         let (condition, account) = (permit.condition, self.authorizer.account(&context.principal));
-        let upload = match LargeBody::of(&copy.from, object) {
+        let upload = match body {
             None => None,
-            Some(body) => {
+            Some((body, upload)) => {
                 // A retry has to fence the tries before it.
                 if !copy.retry {
                     self.writer.check_condition(&copy.to, condition, deadline).await?;
                 }
-                let upload = context.principal.own_upload(self.upload_id(copy, source.version));
                 if let Some(account) = account {
                     self.open_uploads.on_chunk(account, &copy.to, upload, deadline).await?;
                 }
@@ -146,7 +160,9 @@ impl Copier {
             condition,
             object: new_object(object, upload),
         };
-        let written = self.writer.put(put, deadline).await.map_err(|error| match error.code {
+        let writer = self.writer.clone();
+        let written = permit.during(async move { writer.put(put, deadline).await }).await;
+        let written = written.map_err(|error| match error.code {
             // What a replica lacks of the bytes is copied once more.
             Code::Invalid | Code::ChecksumMismatch if upload.is_some() => not_yet(&error.message),
             _ => error,
@@ -155,7 +171,6 @@ impl Copier {
             self.give_up_after(copy, upload, error).await;
         }
         let written = written?;
-        permit.commit();
         if let Some((account, (upload, _))) = account.zip(upload) {
             self.open_uploads.on_ended(account, upload).await;
         }
@@ -193,7 +208,7 @@ impl Copier {
             let (old, condition) = (object_of(&record)?, Condition::IfVersion(record.version));
             let Head { content_type, metadata, headers } = head;
             let intent = Intent { name: &name, condition, size: old.size, content_type: Some(&content_type) };
-            self.authorizer.check_write(context, intent, Quota::Ignore).await?;
+            self.authorizer.check_write(context, intent, None).await?;
             let object = NewObject {
                 content_type,
                 metadata,

@@ -3,6 +3,7 @@
 
 mod access;
 mod admin_api;
+mod admission;
 mod backend;
 mod buckets;
 mod byte_count;
@@ -16,6 +17,7 @@ mod page_token;
 mod principal;
 mod request;
 mod stream_writer;
+mod usage;
 mod watch;
 mod writer;
 
@@ -25,9 +27,10 @@ pub use access::data_key::DataKey;
 pub use access::editor::SettingsEditor;
 #[cfg(fuzzing)]
 pub use access::fuzz;
-pub use access::limiter::Admission;
 pub use access::{AccessOptions, Fetch, UserLimits};
 pub use admin_api::AdminApi;
+pub use admission::limiter::Admission;
+pub use admission::{Budget, Budgets, Charge, Transit};
 pub use buckets::Buckets;
 pub use byte_count::ByteCount;
 pub use context::{DEADLINE_DEFAULT, DEADLINE_MAX, RequestContext};
@@ -44,4 +47,5 @@ pub use request::{
     object_infos, object_of, object_too_large, op_id, range_from_wire,
 };
 pub use stream_writer::{NewBody, StreamedPut, Trailer};
+pub use usage::bucket_totals::BucketUsage;
 pub use watch::Watches;

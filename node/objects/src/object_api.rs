@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use futures_util::TryStreamExt as _;
 use holdfast_core::access::Verb;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
@@ -18,9 +17,10 @@ use node_replication::{Deleted, NewChunk, OutcomeAnswer};
 use node_storage::{LargeBody, Proved};
 
 use crate::access::AccessOptions;
-use crate::access::authorizer::{Authorizer, Intent, Quota};
-use crate::access::limiter::{Admission, Limiter};
+use crate::access::authorizer::{Authorizer, Intent};
 use crate::access::open_uploads::OpenUploads;
+use crate::admission::Budgets;
+use crate::admission::limiter::{Admission, Limiter};
 use crate::backend::Backend;
 use crate::buckets::Buckets;
 use crate::context::RequestContext;
@@ -30,6 +30,7 @@ use crate::operations::Operations;
 use crate::principal::Principal;
 use crate::request::Put;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
+use crate::usage::quota::{Growth, Step};
 use crate::watch::Watches;
 use crate::writer::Writer;
 
@@ -44,6 +45,7 @@ pub struct ObjectApi {
     streams: Arc<StreamWriter>,
     multipart: Multipart,
     watches: Arc<Watches>,
+    budgets: Budgets,
     limiter: Limiter,
     open_uploads: Arc<OpenUploads>,
 }
@@ -61,12 +63,14 @@ impl ObjectApi {
         let limits = access.map(|access| access.limits).unwrap_or_default();
         let open_uploads = Arc::new(OpenUploads::new(backend.clone(), limits.uploads));
         let streams = Arc::new(StreamWriter::new(writer.clone()));
+        let budgets = Budgets::new(authorizer.is_enforced);
         Self {
             copier: Copier::new(writer.clone(), authorizer.clone(), open_uploads.clone()),
             multipart: Multipart::new(writer.clone(), authorizer.clone(), streams.clone()),
             streams,
-            limiter: Limiter::new(limits),
-            watches: Arc::new(Watches::new(writer.clone(), authorizer.clone())),
+            limiter: Limiter::new(limits, budgets.queue.clone()),
+            watches: Arc::new(Watches::new(writer.clone(), authorizer.clone(), budgets.watches.clone())),
+            budgets,
             open_uploads,
             backend,
             authorizer,
@@ -74,29 +78,59 @@ impl ObjectApi {
         }
     }
 
-    /// Authenticates a request, and charges it to its caller as `slots` requests in flight. Where access is not enforced,
-    /// a token that is not valid may be meant for a proxy, and is ignored.
+    /// Authenticates a request, and charges it to its caller as `slots` requests in flight, for which it may wait. Where
+    /// access is not enforced, a token that is not valid may be meant for a proxy, and is ignored. A principal that is
+    /// authenticated gets its identity even if it is then refused.
     pub async fn admit(
         &self,
-        mut principal: Principal,
+        principal: &mut Principal,
         token: Option<&str>,
         slots: u32,
-    ) -> Result<(Principal, Admission), Error> {
+    ) -> Result<Admission, Error> {
         let mut refused = None;
         if let Some((authenticator, token)) = self.authorizer.authenticator.as_ref().zip(token) {
             // Until its signature is verified a JWT has no user, so the work is charged to a second account of the address.
-            let address = self.authorizer.account(&principal);
-            let admit = || address.map_or(Ok(None), |address| self.limiter.admit(!address, 1, 1));
+            let sender = &*principal;
+            let admit = |user: Option<u128>| async move {
+                let Some(address) = self.authorizer.account(sender) else { return Ok(None) };
+                self.limiter.admit(sender, !user.unwrap_or(address), 1).await
+            };
             match authenticator.identify(token, admit).await {
-                Ok(identity) => principal.identity = Some(identity),
+                Ok(identity) => {
+                    let left_ms = identity.expires_unix_ms.saturating_sub(self.writer.ambient.unix_ms());
+                    principal.expire_in(std::time::Duration::from_millis(left_ms));
+                    principal.identity = Some(identity);
+                }
                 Err(error) => refused = Some(error).filter(|_| self.authorizer.is_enforced),
             }
         }
-        let admission = self.charge(&principal, 1, slots)?;
-        match refused {
-            Some(error) => Err(self.authorizer.logged(&principal, error)),
-            None => Ok((principal, admission)),
-        }
+        let admission = match (self.authorizer.account(principal), refused) {
+            (None, None) => Ok(None),
+            (Some(account), None) => self.limiter.admit(principal, account, slots).await,
+            (account, Some(error)) => {
+                account.map_or(Ok(()), |account| self.limiter.charge(principal, account, 1)).and(Err(error))
+            }
+        };
+        admission.map_err(|error| self.authorizer.logged(principal, error))
+    }
+
+    /// The memory budgets, which front ends charge their requests to.
+    pub fn budgets(&self) -> &Budgets {
+        &self.budgets
+    }
+
+    /// Logs a request or a connection that the front end has refused for its limits.
+    pub fn log_overload(&self, principal: &Principal, reason: String) -> Error {
+        self.authorizer.logged(principal, Error::owned(Code::Overloaded, reason))
+    }
+
+    /// The usage of a prefix, and the limits on the caller's writes there.
+    pub async fn usage(
+        &self,
+        context: &RequestContext,
+        request: v1::UsageRequest,
+    ) -> Result<v1::UsageResponse, Error> {
+        crate::usage::usage(&self.authorizer, context, request).await
     }
 
     /// The secret that S3 requests with this access key id are signed with: the key's token. Where access is not enforced,
@@ -131,7 +165,9 @@ impl ObjectApi {
 
     /// Charges the items of a batch to its caller's rate.
     pub fn admit_batch(&self, context: &RequestContext, items: usize) -> Result<(), Error> {
-        self.charge(&context.principal, items as u32, 0).map(drop)
+        let Some(account) = self.authorizer.account(&context.principal) else { return Ok(()) };
+        let charged = self.limiter.charge(&context.principal, account, items as u32);
+        charged.map_err(|error| self.authorizer.logged(&context.principal, error))
     }
 
     /// The whole object, linearizable. Errors with `NotFound` when there is none.
@@ -174,17 +210,18 @@ impl ObjectApi {
             size: size.unwrap_or(put.object.body.len() as u64),
             content_type: Some(&put.object.content_type),
         };
-        let permit = match self.authorizer.check_write(context, intent, Quota::Reserve).await {
+        let step = if upload.is_some() { Step::Commit } else { Step::Body };
+        let permit = match self.authorizer.check_write(context, intent, Some(step.into())).await {
             Ok(permit) => permit,
             Err(refusal) => {
                 return Box::pin(self.settle(context, &put.name, put.op.filter(|_| put.retry), refusal))
                     .await;
             }
         };
-        self.writer.check_op_id(&put.name, put.op, context.deadline).await?;
+        self.check_op_id(context, &put.name, put.op).await?;
         put.condition = permit.condition;
-        let record = self.writer.put_uploaded(put, context.deadline).await?;
-        permit.commit();
+        let (writer, deadline) = (self.writer.clone(), context.deadline);
+        let record = permit.during(Box::pin(async move { writer.put_uploaded(put, deadline).await })).await?;
         if let Some((account, upload)) = self.authorizer.account(&context.principal).zip(upload) {
             self.open_uploads.on_ended(account, upload).await;
         }
@@ -208,16 +245,13 @@ impl ObjectApi {
         };
         let (name, content_type, retried) =
             (put.name.clone(), put.head.content_type.clone(), put.op.filter(|_| put.retry));
-        let mut intent =
+        let intent =
             Intent { name: &name, condition: put.condition, size: 0, content_type: Some(&content_type) };
-        self.authorizer.check_write(context, intent, Quota::Ignore).await?;
-        self.writer.check_op_id(&name, put.op, context.renewed().deadline).await?;
-        let first = intent;
-        let pieces = pieces.and_then(move |piece| {
-            intent.size += piece.len() as u64;
-            async move { self.authorizer.check_write(context, intent, Quota::Check).await.map(|_| piece) }
-        });
-        let admit = |size| self.authorizer.check_write(context, Intent { size, ..first }, Quota::Reserve);
+        self.authorizer.check_write(context, intent, None).await?;
+        self.check_op_id(&context.renewed(), &name, put.op).await?;
+        let admit = |size, growth| async move {
+            self.authorizer.check_write(&context.renewed(), Intent { size, ..intent }, Some(growth)).await
+        };
         match self.streams.put(put, pieces, trailer, admit).await {
             Err(refusal) => self.settle(&context.renewed(), &name, retried, refusal).await,
             stored => stored,
@@ -229,7 +263,7 @@ impl ObjectApi {
     pub async fn replace_head(&self, context: &RequestContext, put: StreamedPut) -> Result<Record, Error> {
         self.check(context, &put.name, &[Verb::Read]).await?;
         self.check(context, &put.name, &[Verb::Replace]).await?;
-        self.writer.check_op_id(&put.name, put.op, context.deadline).await?;
+        self.check_op_id(context, &put.name, put.op).await?;
         self.copier.replace_head(put, context).await
     }
 
@@ -247,9 +281,9 @@ impl ObjectApi {
             content_type: Some(&put.head.content_type),
         };
         // An earlier attempt may have met the size limit or used the quota up. Only the put finds that out.
-        let (intent, quota) =
-            if put.retry { (Intent { size: 0, ..intent }, Quota::Ignore) } else { (intent, Quota::Check) };
-        self.authorizer.check_write(context, intent, quota).await.map(drop)
+        let intent = if put.retry { Intent { size: 0, ..intent } } else { intent };
+        let growth = (!put.retry).then(|| Step::Announce.into());
+        self.authorizer.check_write(context, intent, growth).await.map(drop)
     }
 
     /// Errors if `condition` fails now, to spare the client an upload. The put checks again.
@@ -261,7 +295,7 @@ impl ObjectApi {
     ) -> Result<(), Error> {
         let permit = self
             .authorizer
-            .check_write(context, Intent { name, condition, size: 0, content_type: None }, Quota::Ignore)
+            .check_write(context, Intent { name, condition, size: 0, content_type: None }, None)
             .await?;
         self.writer.check_condition(name, permit.condition, context.deadline).await
     }
@@ -276,14 +310,14 @@ impl ObjectApi {
         retry: bool,
     ) -> Result<Deleted, Error> {
         self.check(context, &name, &[Verb::Delete]).await?;
-        self.writer.check_op_id(&name, op, context.deadline).await?;
+        self.check_op_id(context, &name, op).await?;
         self.writer.delete(name, op, condition, retry, context.deadline).await
     }
 
     /// Copies an object within its bucket.
     pub async fn copy(&self, context: &RequestContext, copy: CopyObject) -> Result<Record, Error> {
         self.check_copy(context, &copy).await?;
-        self.copier.copy(&copy, context).await
+        self.copier.copy(&copy, false, context).await
     }
 
     /// Copies an object, then deletes the version that was copied.
@@ -301,7 +335,7 @@ impl ObjectApi {
         op: OpId,
     ) -> Result<OutcomeAnswer, Error> {
         self.check(context, &name, &[Verb::Create, Verb::Replace, Verb::Delete]).await?;
-        self.writer.check_op_id(&name, Some(op), context.deadline).await?;
+        self.check_op_id(context, &name, Some(op)).await?;
         self.backend.outcome(name, op, context.deadline).await
     }
 
@@ -313,19 +347,17 @@ impl ObjectApi {
         upload: UploadId,
         chunk: NewChunk,
     ) -> Result<Hash, Error> {
-        let size = chunk.index.saturating_mul(CHUNK_BYTES).saturating_add(chunk.bytes.len() as u64);
-        self.authorizer
-            .check_write(
-                context,
-                Intent { name: &name, condition: Condition::Always, size, content_type: None },
-                Quota::Check,
-            )
-            .await?;
-        let upload = context.principal.own_upload(upload);
+        let (index, bytes, upload) =
+            (chunk.index, chunk.bytes.len() as u64, context.principal.own_upload(upload));
+        let size = index.saturating_mul(CHUNK_BYTES).saturating_add(bytes);
+        let intent = Intent { name: &name, condition: Condition::Always, size, content_type: None };
+        let growth = Growth { upload: Some(upload), ..Step::Chunk { index, bytes }.into() };
+        let permit = self.authorizer.check_write(context, intent, Some(growth)).await?;
         if let Some(account) = self.authorizer.account(&context.principal) {
             self.open_uploads.on_chunk(account, &name, upload, context.deadline).await?;
         }
-        self.backend.write_chunk(name, upload, chunk, context.deadline).await
+        let (backend, deadline) = (self.backend.clone(), context.deadline);
+        permit.during(async move { backend.write_chunk(name, upload, chunk, deadline).await }).await
     }
 
     /// The chunks of an upload that a majority has.
@@ -392,7 +424,7 @@ impl ObjectApi {
     async fn check_copy(&self, context: &RequestContext, copy: &CopyObject) -> Result<(), Error> {
         self.check(context, &copy.from, &[Verb::Read]).await?;
         self.check(context, &copy.to, WRITES).await?;
-        self.writer.check_op_id(&copy.to, copy.op, context.deadline).await
+        self.check_op_id(context, &copy.to, copy.op).await
     }
 
     /// Clients take a refusal by size or quota as final. If a retry meets one, an earlier attempt must be found or fenced.
@@ -411,11 +443,13 @@ impl ObjectApi {
         self.writer.written(name, version, context.deadline).await
     }
 
-    fn charge(&self, principal: &Principal, operations: u32, slots: u32) -> Result<Admission, Error> {
-        let admitted = self
-            .authorizer
-            .account(principal)
-            .map_or(Ok(None), |account| self.limiter.admit(account, operations, slots));
-        admitted.map_err(|error| self.authorizer.logged(principal, error))
+    async fn check_op_id(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        op: Option<OpId>,
+    ) -> Result<(), Error> {
+        let is_user = self.authorizer.account(&context.principal).is_some();
+        self.writer.check_op_id(name, op, is_user, context.deadline).await
     }
 }

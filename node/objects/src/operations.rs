@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use futures_util::future::ready;
 use holdfast_core::error::Error;
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
-use node_replication::ChangeFeed;
+use node_replication::{ChangeFeed, UsageReader};
 use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
@@ -123,6 +124,16 @@ pub trait Operations: Clone + Send + Sync + 'static {
 
     /// The source of hints for watches. `None`: this backend cannot be watched.
     fn changes(&self) -> Option<Arc<ChangeFeed>> {
+        None
+    }
+
+    /// The cluster's feature level.
+    fn feature_level(&self) -> FeatureLevel {
+        FeatureLevel::SUPPORTED
+    }
+
+    /// The usage counters. `None`: there are none, and prefixes are counted by listing them.
+    fn usage(&self) -> Option<Arc<UsageReader>> {
         None
     }
 

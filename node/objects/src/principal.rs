@@ -2,11 +2,15 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_core::access::Caller;
+use holdfast_core::admission::Account;
 use holdfast_core::ids::UploadId;
 
 use crate::access::AUDIT;
+use crate::access::jwt::claims_bytes;
+use crate::admission::Transit;
 
 /// Who makes a request, and from where. Only [`crate::ObjectApi::admit`] makes one that is not anonymous.
 #[derive(Clone, Debug, Default)]
@@ -14,6 +18,19 @@ pub struct Principal {
     pub(crate) identity: Option<Arc<Identity>>,
     pub(crate) address: Option<IpAddr>,
     pub(crate) origin: Option<Arc<str>>,
+    pub(crate) transit: Transit,
+    standing: Standing,
+}
+
+/// What an AWS signature says of a caller.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Standing {
+    #[default]
+    Plain,
+    /// It is in the request's headers: the caller has the key's secret, or is refused before its body is read.
+    Signed,
+    /// It is in a URL or a form, which anybody may hold.
+    Presigned,
 }
 
 /// What a verified token stands for.
@@ -34,12 +51,46 @@ impl Identity {
     pub(crate) fn new(caller: Caller, label: String, authority: String) -> Self {
         Self { caller, id: hash128(&[label.as_bytes()]), label, authority, expires_unix_ms: u64::MAX }
     }
+
+    /// About the memory that it takes.
+    pub(crate) fn bytes(&self) -> usize {
+        let rights = match &self.caller {
+            Caller::User { claims, .. } => claims_bytes(claims),
+            Caller::Link(link) => link.key.len() + 16 * link.rules.as_ref().map_or(0, Vec::len),
+            Caller::Key { prefix, .. } => prefix.len(),
+            Caller::Anonymous | Caller::Monitor | Caller::Admin => 0,
+        };
+        size_of::<Self>() + 256 + self.label.len() + rights
+    }
 }
 
 impl Principal {
     /// A caller without credentials, at this address, from a page of this origin.
     pub fn anonymous(address: Option<IpAddr>, origin: Option<&str>) -> Self {
-        Self { identity: None, address, origin: origin.map(Arc::from) }
+        Self { address, origin: origin.map(Arc::from), ..Self::default() }
+    }
+
+    /// The same, for a request that may wait for its shares.
+    pub fn in_transit(self, transit: Transit) -> Self {
+        Self { transit, ..self }
+    }
+
+    /// The same, with a credential that expires after `time`.
+    pub fn expiring_in(mut self, time: Duration) -> Self {
+        self.expire_in(time);
+        self
+    }
+
+    pub(crate) fn expire_in(&mut self, time: Duration) {
+        // No wait is that long, and `Instant` has a limit.
+        if time < Duration::from_secs(86_400) {
+            self.transit.expires_at = Some(tokio::time::Instant::now() + time);
+        }
+    }
+
+    /// The same, for a request with an AWS signature. `is_presigned`: that is in its URL or form.
+    pub fn signed(self, is_presigned: bool) -> Self {
+        Self { standing: if is_presigned { Standing::Presigned } else { Standing::Signed }, ..self }
     }
 
     /// Whether it sent a valid token. Shared caches must not keep what it is told.
@@ -55,13 +106,28 @@ impl Principal {
         self.identity.as_ref().map_or("anonymous", |identity| &identity.label)
     }
 
-    /// What its usage is charged to; `None` for an access key. Anybody may hold a signed URL, so that counts by address.
-    pub(crate) fn account(&self) -> Option<u128> {
+    /// What its usage is charged to; `None` for an access key. Anybody may hold a signed URL, so that counts by its signer
+    /// and the holder's address: an office does not share one account, and no holder uses up the signer's.
+    pub fn account(&self) -> Option<u128> {
         match self.caller() {
             Caller::User { .. } => self.identity.as_ref().map(|identity| identity.id),
-            Caller::Anonymous | Caller::Link(_) => Some(self.address.map_or(0, network_of)),
+            Caller::Anonymous | Caller::Link(_) => Some(self.at_address()),
             Caller::Key { .. } | Caller::Monitor | Caller::Admin => None,
         }
+    }
+
+    /// Its account in the memory budgets.
+    pub(crate) fn share(&self, is_enforced: bool) -> Account {
+        match (self.standing, self.account()) {
+            _ if !is_enforced => Account::Trusted(self.address.map_or(0, network_of)),
+            (Standing::Presigned, _) => Account::Limited(self.at_address()),
+            (Standing::Plain, Some(account)) => Account::Limited(account),
+            _ => Account::Trusted(self.identity.as_ref().map_or(0, |identity| identity.id)),
+        }
+    }
+
+    fn at_address(&self) -> u128 {
+        self.identity.as_ref().map_or(0, |identity| identity.id) ^ self.address.map_or(0, network_of)
     }
 
     /// The stored id of this caller's upload. Other writers of the key may guess `upload`, and still reach another one.

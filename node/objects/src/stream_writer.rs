@@ -17,11 +17,12 @@ use node_env::tasks;
 use node_replication::NewChunk;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::access::authorizer::WritePermit;
 use crate::context::{DEADLINE_DEFAULT, DEADLINE_MAX};
 use crate::request::{Head, Put, Uploaded, damaged_body, new_object, new_upload, object_too_large};
+use crate::usage::quota::{Growth, Step};
 use crate::writer::Writer;
 
 /// Chunks of one stream that are being written at a time.
@@ -33,6 +34,8 @@ const WRITES_BEHIND: usize = 16;
 const CHUNK_PATIENCE: Duration = Duration::from_secs(300);
 /// Before a chunk that was refused at once is tried again.
 const CHUNK_PAUSE: Duration = Duration::from_secs(1);
+/// A refusal waits this long for the abort of its upload.
+const ABORT_WAIT_MAX: Duration = Duration::from_secs(1);
 /// A slow disk makes so many bytes durable in a millisecond: what the client library counts on too.
 const SEALED_BYTES_PER_MS: u64 = 8 << 10;
 
@@ -94,18 +97,48 @@ impl StreamWriter {
         Self { writer, behind: Semaphore::new(WRITES_BEHIND) }
     }
 
-    /// See [`crate::ObjectApi::put_body`]. `admit` judges the final size.
-    pub(crate) async fn put<A: Future<Output = Result<WritePermit, Error>>>(
+    /// See [`crate::ObjectApi::put_body`]. `admit` judges each chunk and then the commit, given the size so far. What has
+    /// come of a body that breaks off is given up.
+    pub(crate) async fn put<A: Future<Output = Result<WritePermit, Error>> + Send>(
         &self,
         put: StreamedPut,
         pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
         trailer: impl FnOnce() -> Trailer,
-        admit: impl FnOnce(u64) -> A,
+        admit: impl Fn(u64, Growth<'static>) -> A + Sync,
+    ) -> Result<Record, Error> {
+        let (writer, id) = (&self.writer, self.writer.fresh_upload_id());
+        let mut upload = Unnamed { writer: writer.clone(), upload: Some((put.name.clone(), id)) };
+        let outcome = self.put_upload(put, id, pieces, trailer, admit).await;
+        let name = upload.upload.take().expect("it was set above").0;
+        // Before the answer, so that the client's next write does not meet these bytes in its quota.
+        if outcome.as_ref().is_err_and(|error| error.code != Code::OutcomeUnknown) {
+            let writer = writer.clone();
+            drop(timeout(ABORT_WAIT_MAX, tasks::spawn(async move { writer.give_up(&name, id).await })).await);
+        }
+        outcome
+    }
+
+    async fn put_upload<A: Future<Output = Result<WritePermit, Error>> + Send>(
+        &self,
+        put: StreamedPut,
+        upload: UploadId,
+        pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
+        trailer: impl FnOnce() -> Trailer,
+        admit: impl Fn(u64, Growth<'static>) -> A + Sync,
     ) -> Result<Record, Error> {
         let (StreamedPut { name, op, retry, mut head, .. }, writer) = (put, &self.writer);
-        let (uploaded, upload) = match (self.upload(&name, pieces).await, op) {
+        let admit_chunk = |index, bytes| {
+            admit(
+                index * CHUNK_BYTES + bytes,
+                Growth { upload: Some(upload), ..Step::Chunk { index, bytes }.into() },
+            )
+        };
+        let uploaded = match (self.write_chunks(&name, upload, pieces, &[], admit_chunk).await, op) {
             (Err(refusal), Some(op)) if retry && refusal.code == Code::DiskFull => {
-                return writer.written_before(&name, op, refusal, Instant::now() + DEADLINE_DEFAULT).await;
+                let record =
+                    writer.written_before(&name, op, refusal, Instant::now() + DEADLINE_DEFAULT).await?;
+                writer.give_up_if_spare(&name, upload, &record).await;
+                return Ok(record);
             }
             (uploaded, _) => uploaded?,
         };
@@ -114,39 +147,23 @@ impl StreamWriter {
         if trailer.hash.is_some_and(|expected| expected != uploaded.hash) {
             return Err(damaged_body());
         }
-        let permit = admit(uploaded.size).await?;
-        let condition = permit.condition;
-        let object = new_upload(head, uploaded);
-        let time = seal_timeout(uploaded.size);
-        let outcome =
-            writer.put_uploaded(Put { name, op, retry, condition, object }, Instant::now() + time).await;
-        if outcome.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {
-            permit.commit();
-            upload.keep();
-        }
-        outcome
+        let permit = admit(uploaded.size, Step::Commit.into()).await?;
+        let (writer, deadline) = (writer.clone(), Instant::now() + seal_timeout(uploaded.size));
+        let put = Put { name, op, retry, condition: permit.condition, object: new_upload(head, uploaded) };
+        permit.during(async move { writer.put_uploaded(put, deadline).await }).await
     }
 
-    /// Takes in a body of more than one chunk. Each piece is 1 MiB, but for the last. What has come of one that breaks
-    /// off is given up.
-    async fn upload(
-        &self,
-        name: &ObjectName,
-        pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
-    ) -> Result<(Uploaded, Unnamed), Error> {
-        let upload = self.writer.fresh_upload_id();
-        let unnamed = Unnamed { writer: self.writer.clone(), upload: Some((name.clone(), upload)) };
-        Ok((self.write_chunks(name, upload, pieces, &[]).await?, unnamed))
-    }
-
-    /// Writes the chunks of an upload. Those that are `present` are only hashed.
-    pub(crate) async fn write_chunks(
+    /// Writes the chunks of an upload. Each piece is 1 MiB, but for the last. Those that are `present` are only hashed;
+    /// `admit` judges the others by their index and length.
+    pub(crate) async fn write_chunks<A: Future<Output = Result<WritePermit, Error>> + Send>(
         &self,
         name: &ObjectName,
         upload: UploadId,
         pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
         present: &[std::ops::Range<u64>],
+        admit: impl Fn(u64, u64) -> A + Sync,
     ) -> Result<Uploaded, Error> {
+        let admit = &admit;
         let write = |(index, bytes): (u64, Result<Bytes, Error>)| async move {
             let bytes = bytes?;
             if index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
@@ -157,7 +174,12 @@ impl StreamWriter {
                 return Ok((len, ChunkHasher::new(index).update(&bytes).finish(false)));
             }
             let chunk = NewChunk { index, bytes, hash: None };
-            Ok((len, self.write_chunk(name, upload, chunk).await?))
+            let write = || async {
+                let _permit = admit(index, len).await?;
+                let deadline = Instant::now() + DEADLINE_MAX;
+                self.writer.backend.write_chunk(name.clone(), upload, chunk.clone(), deadline).await
+            };
+            Ok((len, with_retries(write).await?))
         };
         let numbered = pieces.enumerate().map(|(index, bytes)| (index as u64, bytes));
         let written = write_behind(numbered.map(write), &self.behind).try_collect().await;
@@ -168,18 +190,17 @@ impl StreamWriter {
         let hash = *tree.last().expect("a tree has a root");
         Ok(Uploaded { upload, size, hash })
     }
+}
 
-    /// Again and again, while only time is wanting.
-    async fn write_chunk(&self, name: &ObjectName, upload: UploadId, chunk: NewChunk) -> Result<Hash, Error> {
-        let until = Instant::now() + CHUNK_PATIENCE;
-        loop {
-            let deadline = until.min(Instant::now() + DEADLINE_MAX);
-            match self.writer.backend.write_chunk(name.clone(), upload, chunk.clone(), deadline).await {
-                Err(error) if error.code.is_transient() && Instant::now() + CHUNK_PAUSE < until => {}
-                written => return written,
-            }
-            sleep(CHUNK_PAUSE).await;
+/// Again and again, while only time is wanting.
+async fn with_retries<F: Future<Output = Result<Hash, Error>>>(write: impl Fn() -> F) -> Result<Hash, Error> {
+    let until = Instant::now() + CHUNK_PATIENCE;
+    loop {
+        match write().await {
+            Err(error) if error.code.is_transient() && Instant::now() + CHUNK_PAUSE < until => {}
+            written => return written,
         }
+        sleep(CHUNK_PAUSE).await;
     }
 }
 
@@ -187,13 +208,6 @@ impl StreamWriter {
 struct Unnamed {
     writer: Writer,
     upload: Option<(ObjectName, UploadId)>,
-}
-
-impl Unnamed {
-    /// It has become an object, perhaps.
-    fn keep(mut self) {
-        self.upload = None;
-    }
 }
 
 impl Drop for Unnamed {

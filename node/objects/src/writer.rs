@@ -23,6 +23,9 @@ const OWN_OP_ATTEMPTS_MAX: u32 = 8;
 /// How far an op id may be ahead of the node's clock. A key's history refuses ids below those it has seen, so without a
 /// bound a few ids at the end of time would close the key.
 const OP_ID_AHEAD_MS_MAX: u64 = 366 * 86_400_000;
+/// The same for users and anonymous callers. A tombstone expires by its newest op id, so theirs could stay for a year.
+/// A client follows the node's clock once its own is a day ahead, and may be another day ahead of that.
+const USER_OP_ID_AHEAD_MS_MAX: u64 = 49 * 3_600_000;
 /// Beyond that, how far it may be ahead of what its key refuses already.
 const OP_ID_STEP_MS_MAX: u64 = 10_000;
 /// 2020. A node whose clock is earlier has not set it, and cannot judge.
@@ -54,20 +57,22 @@ impl Writer {
         &self,
         name: &ObjectName,
         op: Option<OpId>,
+        is_user: bool,
         deadline: Instant,
     ) -> Result<(), Error> {
         let now = self.ambient.unix_ms();
-        let Some(op) = op.filter(|op| now >= CLOCK_UNIX_MS_MIN && op.unix_ms() > now + OP_ID_AHEAD_MS_MAX)
-        else {
+        let ahead_ms_max = if is_user { USER_OP_ID_AHEAD_MS_MAX } else { OP_ID_AHEAD_MS_MAX };
+        let Some(op) = op.filter(|op| now >= CLOCK_UNIX_MS_MIN && op.unix_ms() > now + ahead_ms_max) else {
             return Ok(());
         };
         let floor = self.floor_of(name, deadline).await?;
         if op.unix_ms() <= floor.unix_ms() + OP_ID_STEP_MS_MAX {
             return Ok(());
         }
-        Err(Error::new(
+        let ahead = if is_user { "two days" } else { "a year" };
+        Err(Error::owned(
             Code::StaleOpId(floor),
-            "the op id is more than a year ahead of the node's clock: check both clocks",
+            format!("the op id is more than {ahead} ahead of the node's clock: check both clocks"),
         ))
     }
 

@@ -1,21 +1,23 @@
 //! Checks each call against the current settings, and logs denials.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use holdfast_core::access::{Action, Caller, Denial, TokenBucket, Verb, decide, restrict};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
+use node_env::tasks;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::access::authenticator::Authenticator;
-use crate::access::quota::{Quotas, Reservation};
 use crate::access::settings::Snapshot;
 use crate::access::settings_store::{SYSTEM_BUCKET, SettingsStore};
 use crate::access::{AUDIT, AccessOptions, invalid};
 use crate::context::RequestContext;
 use crate::principal::Principal;
+use crate::usage::quota::{Growth, Quotas, Reservation};
 use crate::writer::Writer;
 
 /// Denials that one node logs per second.
@@ -30,15 +32,7 @@ pub(crate) struct Intent<'a> {
     pub(crate) content_type: Option<&'a str>,
 }
 
-/// What a write's check does about quotas.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Quota {
-    Ignore,
-    Check,
-    Reserve,
-}
-
-/// An allowed write.
+/// An allowed write. It holds its room in the quotas until it is dropped.
 pub(crate) struct WritePermit {
     /// It must be made under this condition.
     pub(crate) condition: Condition,
@@ -51,9 +45,23 @@ impl WritePermit {
         Self { condition: Condition::Always, reservations: Vec::new() }
     }
 
-    /// The object was written, and counts towards its quotas.
-    pub(crate) fn commit(self) {
-        self.reservations.into_iter().for_each(Reservation::commit);
+    pub(crate) fn has_quota(&self) -> bool {
+        !self.reservations.is_empty()
+    }
+
+    /// Keeps the room until the write has ended, also if its caller hangs up: the write goes on then.
+    pub(crate) async fn during<T: Send + 'static>(
+        self,
+        write: impl Future<Output = Result<T, Error>> + Send + 'static,
+    ) -> Result<T, Error> {
+        if !self.has_quota() {
+            return write.await;
+        }
+        let written = tasks::spawn(async move {
+            let _permit = self;
+            write.await
+        });
+        written.await.unwrap_or(Err(Error::new(Code::OutcomeUnknown, "the node is stopping")))
     }
 }
 
@@ -64,7 +72,7 @@ pub(crate) struct Authorizer {
     pub(crate) authenticator: Option<Authenticator>,
     /// Off for a bare backend, which is then never asked for settings on behalf of an object.
     follows_settings: bool,
-    quotas: Quotas,
+    pub(crate) quotas: Quotas,
     log_rate: Mutex<TokenBucket>,
     started: Instant,
 }
@@ -116,12 +124,12 @@ impl Authorizer {
             .map_err(|denial| self.refuse(context, &action, denial))
     }
 
-    /// Errors unless the caller may make this write.
+    /// Errors unless the caller may make this write. Without `growth` the quotas are not asked.
     pub(crate) async fn check_write(
         &self,
         context: &RequestContext,
         intent: Intent<'_>,
-        quota: Quota,
+        growth: Option<Growth<'_>>,
     ) -> Result<WritePermit, Error> {
         let Intent { name: ObjectName { bucket, key }, condition, size, content_type } = intent;
         let settings = self.settings_for(&context.principal, bucket).await?;
@@ -140,27 +148,24 @@ impl Authorizer {
         let (condition, [first, second]) =
             restrict(condition, create, replace).map_err(|denial| self.refuse(context, &action, denial))?;
         let mut permit = WritePermit { condition, reservations: Vec::new() };
-        if quota == Quota::Ignore {
-            return Ok(permit);
-        }
-        for (limit, prefix) in [
-            first.quota,
-            second.quota.filter(|_| second.quota != first.quota),
-            policy.limits.quota.map(|limit| (limit, 0)),
-        ]
-        .into_iter()
-        .flatten()
-        {
-            let fits = self.quotas.check(
-                bucket,
-                action.key.get(..prefix).unwrap_or_default(),
-                limit,
-                size,
-                quota == Quota::Reserve,
-            );
-            permit
-                .reservations
-                .extend(Box::pin(fits).await.map_err(|error| self.logged(&context.principal, error))?);
+        let Some(growth) = growth else { return Ok(permit) };
+        // The longest prefix first, so that no two writes wait for each other; and of each prefix the lowest limit.
+        let mut quotas: Vec<_> = [first.quota, second.quota, policy.limits.quota.map(|limit| (limit, 0))]
+            .into_iter()
+            .flatten()
+            .collect();
+        quotas.sort_unstable_by_key(|(limit, prefix)| (Reverse(*prefix), *limit));
+        quotas.dedup_by_key(|(_, prefix)| *prefix);
+        for (limit, prefix) in quotas {
+            let quota = (action.key.get(..prefix).unwrap_or_default(), limit);
+            let admitted = self.quotas.admit(quota, Intent { condition, ..intent }, growth, context.deadline);
+            let reservation = Box::pin(admitted).await.map_err(|error| match error.code {
+                Code::QuotaExceeded => self.logged(&context.principal, error),
+                // Nothing was written.
+                Code::Timeout => Error { code: Code::Unavailable, ..error },
+                _ => error,
+            });
+            permit.reservations.push(reservation?);
         }
         Ok(permit)
     }

@@ -11,19 +11,21 @@ pub(crate) mod explain;
 pub mod fuzz;
 pub(crate) mod issuer;
 pub(crate) mod jwt;
-pub(crate) mod limiter;
 pub(crate) mod link;
 pub(crate) mod open_uploads;
-pub(crate) mod quota;
 pub(crate) mod settings;
+pub(crate) mod settings_level;
 pub(crate) mod settings_store;
 pub(crate) mod signer;
 
+use std::hash::Hash;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use holdfast_core::error::{Code, Error};
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
 
 use crate::access::data_key::DataKey;
 
@@ -74,16 +76,25 @@ pub(crate) fn invalid(why: impl Into<String>) -> Error {
     Error::owned(Code::Invalid, why.into())
 }
 
+/// A cache of `capacity` entries.
+pub(crate) fn new_cache<K: Eq + Hash, V: Clone>(capacity: usize) -> Cache<K, V> {
+    weighed_cache(capacity, capacity, quick_cache::UnitWeighter)
+}
+
 /// With one shard: the default asks the operating system for its CPUs, which the simulator forbids.
-fn new_cache<K: Eq + std::hash::Hash, V: Clone>(capacity: usize) -> quick_cache::sync::Cache<K, V> {
+fn weighed_cache<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
+    entries: usize,
+    weight_max: usize,
+    weighter: W,
+) -> Cache<K, V, W> {
     let options = quick_cache::OptionsBuilder::new()
         .shards(1)
-        .estimated_items_capacity(capacity)
-        .weight_capacity(capacity as u64)
+        .estimated_items_capacity(entries)
+        .weight_capacity(weight_max as u64)
         .build();
-    quick_cache::sync::Cache::with_options(
+    Cache::with_options(
         options.expect("both capacities are set"),
-        quick_cache::UnitWeighter,
+        weighter,
         quick_cache::DefaultHashBuilder::default(),
         quick_cache::sync::DefaultLifecycle::default(),
     )

@@ -5,7 +5,7 @@
 
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::BoxStream;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, TryStreamExt as _, future, stream};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{Hash, HashTree};
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::Completion;
 use super::ledger::{Ledger, MultipartUpload, Slot, State, no_such_upload, soon};
+use crate::access::authorizer::WritePermit;
 use crate::access::invalid;
 use crate::request::{Put, new_object, new_upload, object_of};
 use crate::stream_writer::{StreamWriter, seal_timeout};
@@ -124,7 +125,9 @@ impl Completer<'_> {
             return new_object(head, chunks.try_next().await?.unwrap_or_default(), None);
         }
         let present = self.ledger.writer.backend.uploaded(upload.name.clone(), copy, soon()).await?;
-        Ok(new_upload(head, self.streams.write_chunks(&upload.name, copy, chunks, &present).await?))
+        // The completion was admitted as a whole.
+        let admit = |_, _| future::ok(WritePermit::internal());
+        Ok(new_upload(head, self.streams.write_chunks(&upload.name, copy, chunks, &present, admit).await?))
     }
 
     fn read_parts(&self) -> BoxStream<'_, Result<Bytes, Error>> {

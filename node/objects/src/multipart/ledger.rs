@@ -338,6 +338,11 @@ impl Ledger {
     }
 }
 
+/// The bucket and prefix under which the parts of a bucket's uploads are stored.
+pub(crate) fn parts_of_bucket(bucket: &BucketName) -> (BucketName, String) {
+    (BucketName::new(SYSTEM_BUCKET).expect("it is a valid name"), format!("{PARTS}{bucket}:"))
+}
+
 pub(super) fn no_such_upload() -> Error {
     Error::new(Code::NotFound, "there is no such upload: it was completed or aborted, or has expired")
 }

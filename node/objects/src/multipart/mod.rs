@@ -6,6 +6,7 @@
 mod completer;
 mod ledger;
 mod sweeper;
+mod unfinished;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,16 +19,19 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use holdfast_core::record::{Object, Record};
 
-use crate::access::authorizer::{Authorizer, Intent, Quota, WritePermit};
+use crate::access::authorizer::{Authorizer, Intent, WritePermit};
 use crate::access::invalid;
 use crate::context::RequestContext;
 use crate::request::{Head, object_too_large};
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
+use crate::usage::quota::{Growth, Step};
 use crate::writer::Writer;
 use completer::Completer;
-use ledger::{Ledger, Slot, no_such_upload};
+use ledger::{Ledger, Slot, no_such_upload, soon};
 
+pub(crate) use ledger::parts_of_bucket;
 pub use ledger::{MultipartUpload, OpenUpload};
+pub(crate) use unfinished::UnfinishedUploads;
 
 /// The highest part number, as in S3.
 pub const PARTS_MAX: u32 = 10_000;
@@ -65,7 +69,7 @@ impl Multipart {
         head: Head,
     ) -> Result<UploadId, Error> {
         self.check(context, name).await?;
-        self.check_write(context, name, &head, (Condition::Always, 0), Quota::Check).await?;
+        self.check_write(context, name, &head, (Condition::Always, 0), Some(Step::Announce.into())).await?;
         self.ledger.create(name, head).await
     }
 
@@ -106,23 +110,30 @@ impl Multipart {
         if !(1..=PARTS_MAX).contains(&number) {
             return Err(invalid("a part number is from 1 to 10000"));
         }
-        let check = |size| {
-            self.check_write(context, &upload.name, upload.head(), (Condition::Always, size), Quota::Check)
+        let part = &upload.slot.part(number);
+        let admit = |size, growth: Growth<'static>| async move {
+            // A stored part takes the place of its chunks.
+            if growth.step == Step::Commit {
+                return Ok(WritePermit::internal());
+            }
+            let growth = Some(Growth { part: Some(part), ..growth });
+            self.check_write(
+                &context.renewed(),
+                &upload.name,
+                upload.head(),
+                (Condition::Always, size),
+                growth,
+            )
+            .await
         };
-        let put = StreamedPut::new(upload.slot.part(number), Condition::Always, Head::default());
+        let put = StreamedPut::new(part.clone(), Condition::Always, Head::default());
         let record = match body {
             NewBody::Whole(body) => {
-                check(body.len() as u64).await?;
-                self.ledger.writer.put(put.with_body(body, trailer())?, context.renewed().deadline).await?
+                let permit = admit(body.len() as u64, Step::Body.into()).await?;
+                let (put, writer) = (put.with_body(body, trailer())?, self.ledger.writer.clone());
+                permit.during(async move { writer.put(put, soon()).await }).await?
             }
-            NewBody::Chunks(chunks) => {
-                let mut size = 0;
-                let chunks = chunks.and_then(move |chunk| {
-                    size += chunk.len() as u64;
-                    async move { check(size).await.map(|_| chunk) }
-                });
-                self.streams.put(put, chunks, trailer, |_| future::ok(WritePermit::internal())).await?
-            }
+            NewBody::Chunks(chunks) => self.streams.put(put, chunks, trailer, admit).await?,
         };
         if self.ledger.has_ended(&upload.slot).await? {
             self.ledger.delete_parts_soon(&upload.slot);
@@ -144,9 +155,16 @@ impl Multipart {
             return Err(object_too_large());
         }
         // An earlier attempt has passed the quota, and its object may count already.
-        let quota = if upload.is_open() { Quota::Reserve } else { Quota::Ignore };
-        let permit =
-            self.check_write(context, &upload.name, upload.head(), (completion.condition, size), quota).await;
+        let growth = upload.is_open().then(|| Step::Commit.into());
+        let permit = self
+            .check_write(
+                &context.renewed(),
+                &upload.name,
+                upload.head(),
+                (completion.condition, size),
+                growth,
+            )
+            .await;
         if permit.is_err() {
             self.before_refusal(upload).await?;
         }
@@ -160,7 +178,10 @@ impl Multipart {
             condition: permit.condition,
         };
         completer.run().await?;
-        permit.commit();
+        if permit.has_quota() {
+            // They are being deleted anyway. The client's next write must not meet them in its quota.
+            drop(self.ledger.delete_parts(&upload.slot).await);
+        }
         Ok(())
     }
 
@@ -180,7 +201,11 @@ impl Multipart {
         name: &ObjectName,
         id: UploadId,
     ) -> Result<(), Error> {
-        self.ledger.abort(self.open(context, name, id).await?).await
+        let upload = self.open(context, name, id).await?;
+        let slot = upload.slot.clone();
+        self.ledger.abort(upload).await?;
+        drop(self.ledger.delete_parts(&slot).await);
+        Ok(())
     }
 
     /// Calls `visit` for each unfinished upload under a prefix, in no useful order.
@@ -219,7 +244,7 @@ impl Multipart {
         self.authorizer.check(context, &name.bucket, name.key.as_str(), &[Verb::Create, Verb::Replace]).await
     }
 
-    /// Parts count towards no quota or user limit, so they are not for the public.
+    /// Parts count towards no user limit, so they are not for the public.
     fn check_has_key(&self, context: &RequestContext) -> Result<(), Error> {
         match self.authorizer.account(&context.principal) {
             None => Ok(()),
@@ -236,9 +261,9 @@ impl Multipart {
         name: &ObjectName,
         head: &Head,
         (condition, size): (Condition, u64),
-        quota: Quota,
+        growth: Option<Growth<'_>>,
     ) -> Result<WritePermit, Error> {
         let intent = Intent { name, condition, size, content_type: Some(&head.content_type) };
-        self.authorizer.check_write(context, intent, quota).await
+        self.authorizer.check_write(context, intent, growth).await
     }
 }

@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::access::authorizer::Authorizer;
 use crate::access::{invalid, unauthenticated};
+use crate::admission::Budget;
 use crate::context::RequestContext;
 use crate::writer::Writer;
 use reader::Reader;
@@ -31,13 +32,15 @@ pub struct Watches {
     writer: Writer,
     authorizer: Arc<Authorizer>,
     reader: Reader,
+    budget: Budget,
     streams: Arc<Semaphore>,
     is_stopping: SetOnce<()>,
 }
 
 impl Watches {
-    pub(crate) fn new(writer: Writer, authorizer: Arc<Authorizer>) -> Self {
+    pub(crate) fn new(writer: Writer, authorizer: Arc<Authorizer>, budget: Budget) -> Self {
         Self {
+            budget,
             reader: Reader::new(writer.backend.clone()),
             writer,
             authorizer,

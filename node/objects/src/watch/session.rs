@@ -10,15 +10,21 @@ use holdfast_core::listing::Query;
 use holdfast_core::watch::{Due, Entry};
 use holdfast_proto::v1::{self, WatchResponse};
 use node_replication::Subscription;
+use prost::Message as _;
 use tokio::sync::mpsc::Sender;
 use tokio::time::{sleep, timeout};
 
 use super::{HEARTBEAT_EVERY, Watches};
+use crate::admission::Charge;
 use crate::context::RequestContext;
 use crate::request::list_query;
 
 /// A client that stops reading leaves a few messages in memory, so they are smaller than a listing's pages.
 const PAGE_ENTRIES: u32 = 256;
+/// The largest entry: a key, its type, metadata and headers.
+const ENTRY_BYTES_MAX: usize = 5 << 10;
+/// A stream waits this long for its caller's other streams to be read. Those that stall end sooner.
+const MEMORY_WAIT_MAX: Duration = Duration::from_secs(300);
 /// The replicas' hints of one write arrive within this time, and then cost one read.
 const COALESCE_FOR: Duration = Duration::from_millis(3);
 /// Without a quorum for this long, the client is sent to another node.
@@ -30,6 +36,8 @@ pub(super) struct Session {
     watches: Arc<Watches>,
     context: RequestContext,
     subscription: Subscription,
+    /// Of the message that is being read, or that the client has not taken yet.
+    charge: Arc<Charge>,
     /// In the order of the subscription's.
     scopes: Vec<Scope>,
 }
@@ -71,7 +79,8 @@ impl Session {
             .backend
             .changes()
             .ok_or(Error::new(Code::Invalid, "this node cannot be watched"))?;
-        let session = Self { subscription: feed.subscribe(queries), watches, context, scopes };
+        let charge = watches.budget.charge(&context.principal);
+        let session = Self { subscription: feed.subscribe(queries), charge, watches, context, scopes };
         if !session.scopes.is_empty() {
             session.check_covered().await?;
         }
@@ -92,7 +101,9 @@ impl Session {
                     .reserve()
                     .await
                     .map_err(|_| Error::new(Code::Unavailable, "the client has gone"))?;
+                self.charge.trim(0);
                 if let Some(message) = Box::pin(self.next_message(index, &mut has_paused)).await? {
+                    self.charge.trim(message.encoded_len());
                     slot.send(Box::new(Ok(message)));
                     is_idle = false;
                 }
@@ -119,13 +130,16 @@ impl Session {
         if scope.is_refused {
             return Ok(None);
         }
+        let reserve = |entries: usize| self.charge.reserve_within(entries * ENTRY_BYTES_MAX, MEMORY_WAIT_MAX);
         let mut message = None;
         if let Some(page) = scope.next_page.take() {
+            reserve(PAGE_ENTRIES as usize).await?;
             message = Some(reader.page(&page, &mut scope.next_page).await?);
         } else if let Some(due) = self.subscription.take(index, scope.last_read.as_ref()) {
             message = Some(match due {
                 Due::Entries(entries) => {
                     scope.last_read = entries.last().cloned();
+                    reserve(entries.len()).await?;
                     reader.entries(query.bucket(), entries).await?
                 }
                 Due::Listing => {
@@ -135,6 +149,7 @@ impl Session {
                         self.watches.writer.ambient.random(&mut random);
                         sleep(Duration::from_millis(u64::from_le_bytes(random) % RELIST_SPREAD_MS)).await;
                     }
+                    reserve(PAGE_ENTRIES as usize).await?;
                     WatchResponse { listing: true, ..reader.page(query, &mut scope.next_page).await? }
                 }
             });

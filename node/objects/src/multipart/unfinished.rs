@@ -1,0 +1,85 @@
+//! An operator's view of unfinished uploads: the chunked ones on the replicas, and the multipart ones in the ledger.
+
+use futures_util::{StreamExt as _, TryStreamExt as _, future};
+use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::ids::{BucketName, ObjectName, UploadId};
+use holdfast_core::listing::Query;
+use holdfast_proto::v1;
+use node_replication::{UPLOADS_LISTED_MAX, largest_uploads};
+use tokio::time::Instant;
+
+use super::ledger::{Ledger, OpenUpload, Slot};
+use crate::access::authorizer::check_not_reserved;
+use crate::access::invalid;
+use crate::writer::Writer;
+
+/// Multipart uploads whose parts are listed at a time.
+const LISTINGS: usize = 16;
+
+/// Lists and aborts them, for a caller that was checked.
+pub(crate) struct UnfinishedUploads {
+    ledger: Ledger,
+}
+
+impl UnfinishedUploads {
+    pub(crate) fn new(writer: Writer) -> Self {
+        Self { ledger: Ledger { writer } }
+    }
+
+    /// Of more multipart uploads than one answer holds, it measures the oldest.
+    pub(crate) async fn list(
+        &self,
+        request: v1::ListUploadsRequest,
+        deadline: Instant,
+    ) -> Result<v1::ListUploadsResponse, Error> {
+        let (bucket, prefix) = (&BucketName::new(&request.bucket)?, request.prefix.clone());
+        check_not_reserved(bucket)?;
+        Query::new(bucket.clone(), &prefix, None, None, 1)?;
+        let reader = self.ledger.writer.backend.usage().ok_or_else(|| {
+            invalid(format!(
+                "listing uploads needs feature level {}: upgrade every node first",
+                FeatureLevel::USAGE
+            ))
+        })?;
+        let multipart = self
+            .ledger
+            .open_uploads(bucket)
+            .try_filter(|upload| future::ready(upload.key.starts_with(&prefix)))
+            .take(UPLOADS_LISTED_MAX + 1)
+            .map_ok(|upload| self.measure(bucket, upload))
+            .try_buffered(LISTINGS)
+            .boxed();
+        let (mut uploads, chunked): (Vec<_>, _) =
+            future::try_join(multipart.try_collect(), reader.uploads(request, deadline)).await?;
+        uploads.extend(chunked.uploads);
+        Ok(largest_uploads(uploads, chunked.truncated))
+    }
+
+    pub(crate) async fn abort(&self, upload: &v1::UnfinishedUpload, deadline: Instant) -> Result<(), Error> {
+        let (name, id): (_, UploadId) = (ObjectName::new(&upload.bucket, &upload.key)?, upload.id.parse()?);
+        check_not_reserved(&name.bucket)?;
+        if !upload.multipart {
+            return self.ledger.writer.backend.abort(name, id, deadline).await;
+        }
+        match async { self.ledger.abort(self.ledger.load_for(&name, id).await?).await }.await {
+            Ok(()) => self.ledger.delete_parts(&Slot::new(&name.bucket, id)).await,
+            Err(error) if error.code == Code::NotFound => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn measure(&self, bucket: &BucketName, upload: OpenUpload) -> Result<v1::UnfinishedUpload, Error> {
+        let parts = self.ledger.parts(&Slot::new(bucket, upload.id)).await?;
+        let used_unix_ms =
+            parts.values().map(|part| part.modified_unix_ms).fold(upload.created_unix_ms, u64::max);
+        Ok(v1::UnfinishedUpload {
+            bucket: bucket.to_string(),
+            key: upload.key,
+            id: upload.id.to_string(),
+            bytes: parts.values().map(|part| part.size).sum(),
+            idle_ms: self.ledger.writer.ambient.unix_ms().saturating_sub(used_unix_ms),
+            multipart: true,
+        })
+    }
+}

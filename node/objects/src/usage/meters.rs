@@ -1,0 +1,223 @@
+//! Keeps a [`Meter`] for each prefix that was used lately, and refreshes its totals on demand.
+//!
+//! One refresh of a prefix runs at a time, and serves all requests that arrived before it began. Below feature level 3 it
+//! lists the prefix, and misses unfinished uploads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{OptionFuture, join};
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::BucketName;
+use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
+use holdfast_core::usage::{Meter, Usage};
+use node_env::tasks;
+use quick_cache::sync::Cache;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::access::new_cache;
+use crate::backend::Backend;
+use crate::context::DEADLINE_DEFAULT;
+use crate::multipart::parts_of_bucket;
+
+/// Totals in use are refreshed in the background at this age, and not used at five times that.
+const REFRESH_AFTER: Duration = Duration::from_secs(2);
+const USABLE_FOR: Duration = Duration::from_secs(10);
+/// A listing rests this many times as long as it took.
+const REST_FACTOR: u32 = 20;
+/// One attempt to read the counters, and the pause after one that failed.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const PREFIXES_MAX: usize = 10_000;
+
+/// The meters of one node.
+pub(crate) struct Meters {
+    backend: Arc<dyn Backend>,
+    cells: Cache<Scope, Cell>,
+}
+
+/// What one meter counts.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Scope {
+    bucket: BucketName,
+    prefix: String,
+    /// The parts of multipart uploads are stored by bucket, so they can only be added as a whole.
+    pub(crate) has_parts: bool,
+}
+
+/// One prefix's meter. Its receivers learn of each refresh, and of each write that ends.
+#[derive(Clone)]
+pub(crate) struct Cell {
+    scope: Arc<Scope>,
+    pub(crate) state: watch::Sender<State>,
+}
+
+#[derive(Default)]
+pub(crate) struct State {
+    pub(crate) meter: Meter,
+    /// Of the meter's totals.
+    counted: Option<Counted>,
+    /// The refreshes that have begun, and ended. `ended <= begun <= ended + 1`.
+    begun: u64,
+    ended: u64,
+    /// Why the latest one failed.
+    error: Option<Error>,
+}
+
+#[derive(Clone, Copy)]
+struct Counted {
+    at: Instant,
+    /// How long the listing took, if it was one.
+    listed_in: Option<Duration>,
+    /// No replica of some partition has answered.
+    is_partial: bool,
+}
+
+impl Scope {
+    pub(crate) fn new(bucket: &BucketName, prefix: &str) -> Self {
+        Self { bucket: bucket.clone(), prefix: prefix.to_owned(), has_parts: prefix.is_empty() }
+    }
+}
+
+impl Cell {
+    /// Its totals come from a slow listing, which is not to be repeated yet.
+    fn is_resting(&self) -> bool {
+        self.state.borrow().counted.is_some_and(|Counted { at, listed_in, .. }| {
+            listed_in.is_some_and(|took| took >= ATTEMPT_TIMEOUT && at.elapsed() < REST_FACTOR * took)
+        })
+    }
+}
+
+impl Meters {
+    pub(crate) fn new(backend: Arc<dyn Backend>) -> Self {
+        Self { backend, cells: new_cache(PREFIXES_MAX) }
+    }
+
+    pub(crate) fn cell(&self, scope: &Scope) -> Cell {
+        let new = || Ok::<_, Error>(Cell { scope: Arc::new(scope.clone()), state: watch::Sender::default() });
+        self.cells.get_or_insert_with(scope, new).expect("making one does not fail")
+    }
+
+    /// The usage now, for display. A slow listing is not repeated for that.
+    pub(crate) async fn total(&self, scope: Scope, deadline: Instant) -> Result<Usage, Error> {
+        let cell = self.cell(&scope);
+        if !cell.is_resting() {
+            self.refresh(&cell, deadline).await?;
+        }
+        let state = cell.state.borrow();
+        if state.counted.is_some_and(|counted| counted.is_partial) {
+            return Err(Error::new(
+                Code::Unavailable,
+                "the usage is unknown: some partitions have no reachable replica",
+            ));
+        }
+        Ok(state.meter.totals())
+    }
+
+    /// Whether the totals are recent enough to admit this node's share. Keeps them so.
+    pub(crate) fn is_recent(&self, cell: &Cell) -> bool {
+        let Some(Counted { at, listed_in, .. }) = cell.state.borrow().counted else { return false };
+        let age = at.elapsed();
+        let is_recent = age < USABLE_FOR || listed_in.is_some() && self.backend.usage().is_none();
+        if is_recent && age >= REFRESH_AFTER.max(REST_FACTOR * listed_in.unwrap_or_default()) {
+            self.begin_refresh(cell);
+        }
+        is_recent
+    }
+
+    /// Like [`Self::refresh`], but does not wait for a slow listing. Answers whether the totals are fresh.
+    pub(crate) async fn refresh_for_write(&self, cell: &Cell, deadline: Instant) -> Result<bool, Error> {
+        if self.backend.usage().is_some() {
+            return self.refresh(cell, deadline).await.map(|()| true);
+        }
+        let deadline = deadline.min(Instant::now() + ATTEMPT_TIMEOUT);
+        Ok(!cell.is_resting() && self.refresh(cell, deadline).await.is_ok())
+    }
+
+    /// Returns once the meter has totals that were requested after this call.
+    async fn refresh(&self, cell: &Cell, deadline: Instant) -> Result<(), Error> {
+        let mut changes = cell.state.subscribe();
+        let mut wanted = changes.borrow().begun + 1;
+        let mut failure =
+            Error::new(Code::Unavailable, "the usage of this prefix is still being counted: retry");
+        loop {
+            let running = self.begin_refresh(cell).min(wanted);
+            let ended = match timeout_at(deadline, changes.wait_for(|state| state.ended >= running)).await {
+                Ok(Ok(state)) => (state.ended >= wanted).then(|| (state.begun, state.error.clone())),
+                _ => return Err(failure),
+            };
+            match ended {
+                None => {}
+                Some((_, None)) => return Ok(()),
+                Some((begun, Some(error))) if error.code.is_transient() => {
+                    (wanted, failure) = (begun + 1, error);
+                    sleep(RETRY_PAUSE).await;
+                }
+                Some((_, Some(error))) => return Err(error),
+            }
+        }
+    }
+
+    /// Unless one is running. Answers the number of the running one.
+    fn begin_refresh(&self, cell: &Cell) -> u64 {
+        let (mut running, mut included) = (0, None);
+        cell.state.send_if_modified(|state| {
+            if state.begun == state.ended {
+                (state.begun, included) = (state.begun + 1, Some(state.meter.ended()));
+            }
+            running = state.begun;
+            false
+        });
+        if let Some(included) = included {
+            let (backend, cell) = (self.backend.clone(), cell.clone());
+            tasks::spawn(async move {
+                let counted = count(&*backend, &cell.scope).await;
+                cell.state.send_modify(|state| {
+                    (state.ended, state.error) = (state.begun, counted.as_ref().err().cloned());
+                    if let Ok((usage, nodes, counted)) = counted {
+                        state.meter.on_totals(usage, included, nodes);
+                        state.counted = Some(counted);
+                    }
+                });
+            });
+        }
+        running
+    }
+}
+
+/// Also answers among how many nodes the remaining quota is shared.
+async fn count(backend: &dyn Backend, scope: &Scope) -> Result<(Usage, usize, Counted), Error> {
+    let began = Instant::now();
+    let Some(reader) = backend.usage() else {
+        let usage = list(backend, scope).await?;
+        // Shares would take many more listings.
+        return Ok((
+            usage,
+            1,
+            Counted { at: Instant::now(), listed_in: Some(began.elapsed()), is_partial: false },
+        ));
+    };
+    let deadline = began + ATTEMPT_TIMEOUT;
+    let parts = scope.has_parts.then(|| parts_of_bucket(&scope.bucket));
+    let parts = parts.as_ref().map(|(bucket, prefix)| reader.total(bucket, prefix, deadline));
+    let (own, parts) =
+        join(reader.total(&scope.bucket, &scope.prefix, deadline), OptionFuture::from(parts)).await;
+    let ((own, nodes), (parts, _)) = (own?, parts.transpose()?.unwrap_or_default());
+    let counted =
+        Counted { at: Instant::now(), listed_in: None, is_partial: own.missing + parts.missing > 0 };
+    Ok((own.usage + Usage::of_uploads(parts.usage.charged_bytes()), nodes, counted))
+}
+
+async fn list(backend: &dyn Backend, scope: &Scope) -> Result<Usage, Error> {
+    let (mut usage, mut after) = (Usage::default(), None);
+    loop {
+        let query = Query::new(scope.bucket.clone(), &scope.prefix, None, after.as_deref(), LIST_LIMIT_MAX)?;
+        let page = backend.list(query, Instant::now() + DEADLINE_DEFAULT).await?;
+        usage = page.objects.iter().fold(usage, |sum, (_, _, object)| sum + Usage::of_object(object.size));
+        after = page.next_after;
+        if after.is_none() {
+            return Ok(usage);
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! Admits a write under a quota. The decisions are [`holdfast_core::usage::Meter`]'s.
+//!
+//! Far from the limit this costs a cache lookup. Near it a write waits for fresh totals, and only if it does not fit as a
+//! whole does it read what it replaces.
+
+use std::sync::Arc;
+
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::CHUNK_BYTES;
+use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::sometimes;
+use holdfast_core::usage::{Demand, Meter, OBJECT_BYTES_MIN, Stage, Verdict};
+use tokio::time::{Instant, timeout_at};
+
+use super::meters::{Cell, Meters, Scope};
+use crate::access::authorizer::Intent;
+use crate::backend::Backend;
+
+/// The quotas of one node.
+pub(crate) struct Quotas {
+    backend: Arc<dyn Backend>,
+    pub(crate) meters: Meters,
+}
+
+/// What a write adds to the usage. The size in its [`Intent`] is that of its object or part, as far as it is known.
+#[derive(Clone, Copy)]
+pub(crate) struct Growth<'a> {
+    pub(crate) step: Step,
+    /// The upload that may have some of its bytes already.
+    pub(crate) upload: Option<UploadId>,
+    /// Where it is stored, if it is a part of a multipart upload.
+    pub(crate) part: Option<&'a ObjectName>,
+    /// The source of a rename.
+    pub(crate) moved: Option<&'a ObjectName>,
+}
+
+/// Which step of a write is admitted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// None: the caller asks before it sends the body.
+    Announce,
+    /// All bytes at once.
+    Body,
+    Chunk {
+        index: u64,
+        bytes: u64,
+    },
+    /// Its upload, or its parts, become the object.
+    Commit,
+}
+
+/// Room for one write in flight. After it is dropped the write still counts, until totals include it.
+pub(crate) struct Reservation {
+    cell: Cell,
+    bytes: u64,
+}
+
+impl From<Step> for Growth<'_> {
+    fn from(step: Step) -> Self {
+        Self { step, upload: None, part: None, moved: None }
+    }
+}
+
+impl Quotas {
+    pub(crate) fn new(backend: Arc<dyn Backend>) -> Self {
+        Self { meters: Meters::new(backend.clone()), backend }
+    }
+
+    /// Errors unless the write fits under `prefix`.
+    pub(crate) async fn admit(
+        &self,
+        (prefix, limit): (&str, u64),
+        intent: Intent<'_>,
+        growth: Growth<'_>,
+        deadline: Instant,
+    ) -> Result<Reservation, Error> {
+        let mut scope = Scope::new(&intent.name.bucket, prefix);
+        scope.has_parts |= growth.part.is_some();
+        let (cell, size) = (self.meters.cell(&scope), intent.size.max(OBJECT_BYTES_MIN));
+        let bytes = match growth.step {
+            Step::Announce => 0,
+            Step::Chunk { bytes, .. } => bytes,
+            Step::Body | Step::Commit => size,
+        };
+        if self.meters.is_recent(&cell)
+            && let Some(reservation) =
+                Reservation::new(&cell, bytes, |meter| meter.is_within_share(limit, bytes, size))
+        {
+            return Ok(reservation);
+        }
+        Box::pin(self.admit_afresh(&cell, (prefix, limit), (intent, growth), bytes, deadline)).await
+    }
+
+    async fn admit_afresh(
+        &self,
+        cell: &Cell,
+        (prefix, limit): (&str, u64),
+        (intent, growth): (Intent<'_>, Growth<'_>),
+        bytes: u64,
+        deadline: Instant,
+    ) -> Result<Reservation, Error> {
+        let stage = match growth.step {
+            _ if growth.part.is_some() => Stage::Upload,
+            Step::Chunk { .. } => Stage::Upload,
+            Step::Announce | Step::Body => Stage::Put,
+            Step::Commit => Stage::Commit,
+        };
+        let size = intent.size.max(OBJECT_BYTES_MIN);
+        let adds = if growth.step == Step::Announce { intent.size } else { bytes };
+        let gross = Demand { stage, size, adds, replaces: 0, moves: 0 };
+        let decide = |demand: Demand| {
+            let mut verdict = Verdict::Refuse;
+            // An upload takes its space beside the object that it will replace.
+            let freed = if stage == Stage::Upload { 0 } else { demand.replaces };
+            let reservation = Reservation::new(cell, bytes.saturating_sub(freed), |meter| {
+                verdict = meter.judge(limit, demand);
+                verdict == Verdict::Admit || verdict == Verdict::Wait && growth.step == Step::Announce
+            });
+            reservation.ok_or(verdict)
+        };
+        loop {
+            let is_fresh = self.meters.refresh_for_write(cell, deadline).await?;
+            if let Ok(reservation) = decide(gross) {
+                return Ok(reservation);
+            }
+            let mut net = self.net(gross, prefix, intent, growth, deadline).await?;
+            if cell.state.borrow().meter.judge(limit, net) == Verdict::Refuse {
+                net.adds = net.adds.saturating_sub(self.held_bytes(intent, growth, deadline).await?);
+            }
+            match decide(net) {
+                Ok(reservation) => return Ok(reservation),
+                Err(Verdict::Refuse) => return Err(refusal(cell, intent.name, (prefix, limit), size)),
+                Err(_) => sometimes!("a write waits for others that may fill its quota"),
+            }
+            let mut changes = cell.state.subscribe();
+            let ended = changes
+                .wait_for(|state| state.meter.ended() > 0 || state.meter.judge(limit, net) != Verdict::Wait);
+            if !is_fresh || timeout_at(deadline, ended).await.is_err() {
+                return Err(Error::new(Code::Overloaded, "writes in flight may fill this quota: retry"));
+            }
+        }
+    }
+
+    /// With what the write replaces.
+    async fn net(
+        &self,
+        gross: Demand,
+        prefix: &str,
+        intent: Intent<'_>,
+        growth: Growth<'_>,
+        deadline: Instant,
+    ) -> Result<Demand, Error> {
+        let (mut net, replaced) = (gross, (intent.condition != Condition::IfAbsent).then_some(intent.name));
+        for name in replaced.into_iter().chain(growth.part) {
+            net.replaces += self.charged_bytes(name, deadline).await?;
+        }
+        if growth.moved.is_some_and(|from| from.key.as_str().starts_with(prefix)) {
+            net.moves = gross.size;
+        }
+        Ok(net)
+    }
+
+    /// What an earlier attempt has brought of the write's bytes, and the totals include.
+    async fn held_bytes(
+        &self,
+        intent: Intent<'_>,
+        growth: Growth<'_>,
+        deadline: Instant,
+    ) -> Result<u64, Error> {
+        let Some(upload) = growth.upload else { return Ok(0) };
+        let held =
+            self.backend.uploaded(growth.part.unwrap_or(intent.name).clone(), upload, deadline).await?;
+        let chunks = match growth.step {
+            Step::Chunk { index, .. } => u64::from(held.iter().any(|range| range.contains(&index))),
+            _ => held.iter().map(|range| range.end - range.start).sum(),
+        };
+        Ok(chunks * CHUNK_BYTES)
+    }
+
+    async fn charged_bytes(&self, name: &ObjectName, deadline: Instant) -> Result<u64, Error> {
+        match self.backend.head(name.clone(), deadline).await {
+            Ok(record) => Ok(record.object().map_or(0, |object| object.size.max(OBJECT_BYTES_MIN))),
+            Err(error) if error.code == Code::NotFound => Ok(0),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl Reservation {
+    fn new(cell: &Cell, bytes: u64, admits: impl FnOnce(&Meter) -> bool) -> Option<Self> {
+        let mut is_admitted = false;
+        cell.state.send_if_modified(|state| {
+            is_admitted = admits(&state.meter);
+            state.meter.on_admitted(if is_admitted { bytes } else { 0 });
+            false
+        });
+        is_admitted.then(|| Self { cell: cell.clone(), bytes })
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.cell.state.send_modify(|state| state.meter.on_ended(self.bytes));
+    }
+}
+
+fn refusal(cell: &Cell, name: &ObjectName, (prefix, limit): (&str, u64), size: u64) -> Error {
+    let usage = cell.state.borrow().meter.totals();
+    let used = usage.charged_bytes();
+    let unfinished = match usage.upload_bytes {
+        0 => String::new(),
+        bytes => format!(", {bytes} of them by unfinished uploads"),
+    };
+    let message = format!(
+        "an object of {size} bytes would exceed the quota of {limit} bytes for {}/{prefix}: {used} are used{unfinished}",
+        name.bucket
+    );
+    Error::owned(Code::QuotaExceeded, message).with_quota(limit, used)
+}
