@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::claim::{Claim, check_predecessor, keep_gate};
+use crate::claim::{Claim, check_level, check_predecessor, keep_gate};
 use crate::config::{ClientTls, Settings};
 use crate::engine::{Engine, EngineParts};
 use crate::env::{Env, Listener, tasks};
@@ -160,6 +160,7 @@ async fn serve_once(
     // Only now: a port or a folder that is in use is the better explanation.
     let mut claim = match async {
         predecessor?;
+        check_level(peer_env).await?;
         Claim::begin(peer_env, &registry, me, holder).await
     }
     .await
@@ -320,9 +321,7 @@ impl Running {
         settings: &Settings,
         secured: Secured,
     ) -> Self {
-        let clients = secured.client_port(clients, settings);
         let mut workers = Workers::default();
-        secured.renewal.into_iter().for_each(|worker| workers.spawn(worker));
         let (stop_clients, stop_peers) = (CancellationToken::new(), CancellationToken::new());
         let metrics = Metrics::new();
         metrics.register_store(store.clone());
@@ -330,6 +329,8 @@ impl Running {
         metrics.register(|registry| registry.register("node", "This node's id", info));
         let help = "Received chunks that did not match their hash";
         metrics.register(|registry| registry.register("wrong_chunks", help, engine.wrong_chunks()));
+        let help = "Pages of listings that this node has merged, for clients and for itself";
+        metrics.register(|registry| registry.register("listed_pages", help, engine.listed_pages()));
         let extra = health::services(engine.readiness(), stop_clients.clone());
         let checked = store.clone();
         let store_check: StoreCheck = Arc::new(move || match checked.failed() {
@@ -347,6 +348,8 @@ impl Running {
         let options = (settings.security.trusted_proxies.clone(), settings.security.s3.clone());
         let port =
             ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra, options);
+        let clients = secured.client_port(&port, clients, settings);
+        secured.renewal.into_iter().for_each(|worker| workers.spawn(worker));
         let calls = port.clone();
         env.net.offer(
             &settings.client_listen,

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::BoxIo;
 
 /// What has gone over a connection.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Moved {
     /// Bytes read.
     pub received: AtomicUsize,

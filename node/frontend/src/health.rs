@@ -12,8 +12,9 @@ use tonic_health::server::HealthReporter;
 use node_env::tasks;
 
 /// The empty name stands for the whole server.
-const SERVICES: [&str; 8] = [
+const SERVICES: [&str; 9] = [
     "",
+    "holdfast.v1.Usage",
     "holdfast.v1.Metadata",
     "holdfast.v1.Watch",
     "holdfast.v1.Access",

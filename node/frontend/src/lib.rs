@@ -3,6 +3,7 @@
 
 pub mod health;
 pub mod http;
+mod limit_metrics;
 pub mod metrics;
 pub mod page;
 pub mod service;

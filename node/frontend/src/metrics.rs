@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 
 use holdfast_proto::v1;
+use node_objects::{BucketUsage, Budgets};
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
@@ -16,6 +17,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
+
+use crate::limit_metrics::LimitCollector;
 
 /// Upper bounds of the latency histogram, in seconds: from a memory hit to the default deadline.
 const LATENCY_BOUNDS_S: [f64; 16] =
@@ -141,6 +144,8 @@ struct Inner {
     bytes_out: Counter,
     cluster: ClusterGauges,
     report: ReportCollector,
+    limits: LimitCollector,
+    connections_refused: Counter,
 }
 
 /// One method's metrics, looked up once.
@@ -194,6 +199,10 @@ impl Metrics {
         cluster.register(&mut registry);
         let report = ReportCollector::default();
         registry.register_collector(Box::new(report.clone()));
+        let (limits, connections_refused) = (LimitCollector::default(), Counter::default());
+        registry.register_collector(Box::new(limits.clone()));
+        let help = "Connections refused because their caller or address had too many";
+        registry.register("connections_refused", help, connections_refused.clone());
         let registry = Mutex::new(registry);
         let inner = Inner {
             registry,
@@ -205,6 +214,8 @@ impl Metrics {
             bytes_out,
             cluster,
             report,
+            limits,
+            connections_refused,
         };
         Self { inner: Arc::new(inner) }
     }
@@ -227,6 +238,19 @@ impl Metrics {
     /// Adds what the store has done and holds.
     pub fn register_store(&self, store: impl Collector) {
         self.inner.registry.lock().register_collector(Box::new(store));
+    }
+
+    pub(crate) fn register_budgets(&self, budgets: Budgets) {
+        *self.inner.limits.budgets.lock() = Some(budgets);
+    }
+
+    /// For the next [`Self::encode`].
+    pub(crate) fn set_buckets(&self, buckets: Vec<BucketUsage>) {
+        *self.inner.limits.buckets.lock() = buckets;
+    }
+
+    pub(crate) fn connections_refused(&self) -> Counter {
+        self.inner.connections_refused.clone()
     }
 
     /// Counts bytes of bodies that came in.

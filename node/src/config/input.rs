@@ -239,7 +239,8 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_USER_UPLOADS", value_name = "COUNT", help_heading = "Security")]
     pub user_uploads: Option<u32>,
 
-    /// Connections of one address to this node, while access is enforced [default: 256]
+    /// Connections of one user or anonymous address to this node, while access is enforced. An address may open four
+    /// times as many with any tokens [default: 256]
     #[arg(long, env = "HOLDFAST_ADDRESS_CONNECTIONS", value_name = "COUNT", help_heading = "Security")]
     pub address_connections: Option<u32>,
 

@@ -9,6 +9,11 @@ use tokio::net::TcpListener;
 
 use crate::{BoxIo, Listener, Net};
 
+/// What the kernel queues of a connection beyond the data in flight. By default it takes megabytes, and accepts more only
+/// when a third has left: a slow reader would look stalled for minutes.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 512 << 10;
+
 /// The machine's network.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealNet;
@@ -42,6 +47,9 @@ impl Listener for RealListener {
         Box::pin(async move {
             let (stream, peer) = self.0.accept().await?;
             stream.set_nodelay(true)?;
+            // Only a hint: some sandboxes lack the option.
+            #[cfg(target_os = "linux")]
+            drop(socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX));
             Ok((Box::new(stream) as BoxIo, peer.to_string()))
         })
     }

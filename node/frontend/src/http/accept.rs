@@ -2,50 +2,41 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_core::sometimes;
 use http::{Request, Response};
 use hyper::body::Incoming;
-use hyper::service::{Service, service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper::service::Service;
+use hyper_util::rt::TokioTimer;
 use hyper_util::server::conn::auto::Builder;
-use node_env::counted::{Counted, Moved};
-use node_env::{BoxIo, Listener, tasks};
+use node_env::{Listener, tasks};
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 
-use super::body::{Charge, MESSAGE_BYTES_MAX};
-use super::leaving::{Leaving, Waiting};
+use super::body::MESSAGE_BYTES_MAX;
+use super::connection::serve_one;
 use crate::http::caller::Remote;
 use crate::metrics::Metrics;
 
 /// Connections at a time, where the network allows so many; more wait in the operating system's queue.
 pub const CONNECTIONS_MAX: usize = 8192;
-/// A connection that has not sent a request line's worth of bytes by then is closed.
-const FIRST_BYTES_WITHIN: Duration = Duration::from_secs(10);
-/// Shortest beginning that tells HTTP/1.1 from HTTP/2: the latter's preface.
-const FIRST_BYTES: usize = 24;
-/// A connection is looked at this often: of each answer the client must have taken something from one look to the next.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// Where so much has moved since the last look, others still use the connection: a proxy's carries many clients. Pings
-/// are less.
-const IN_USE_BYTES: usize = 16 << 10;
 /// HTTP/1.1: time for a request's headers, which is also how long a connection may stay idle.
 const HEADER_TIME_MAX: Duration = Duration::from_secs(75);
 /// HTTP/1.1 headers in all. hyper's own bound is larger than any client needs.
-const HEADER_BYTES_MAX: usize = 64 << 10;
-/// HTTP/2: a peer that does not answer a ping within this time is gone.
+pub(super) const HEADER_BYTES_MAX: usize = 64 << 10;
+/// HTTP/2: a silent peer is pinged this often, so that one which is gone [shows](super::stall).
 const PING_EVERY: Duration = Duration::from_secs(20);
+/// hyper must not judge that: on a slow link a ping waits behind megabytes of responses.
+const PING_TIMEOUT: Duration = Duration::from_secs(86_400);
 /// HTTP/2 requests at a time on one connection.
 const STREAMS_MAX: u32 = 1024;
 /// HTTP/2 flow control: one largest body in flight per request, some of them per connection. A put that waits
 /// for its disks holds a whole window.
-const STREAM_WINDOW_BYTES: u32 = MESSAGE_BYTES_MAX as u32;
+pub(super) const STREAM_WINDOW_BYTES: u32 = MESSAGE_BYTES_MAX as u32;
 /// Twice the default: half the work for a large body.
 const FRAME_BYTES: u32 = 32 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
@@ -124,80 +115,10 @@ fn builder() -> Builder<tasks::Executor> {
         .max_header_list_size(HEADER_BYTES_MAX as u32)
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_EVERY)
-        .keep_alive_timeout(PING_EVERY)
+        .keep_alive_timeout(PING_TIMEOUT)
         .max_concurrent_streams(STREAMS_MAX)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES);
     builder
-}
-
-/// One connection, to its end.
-async fn serve_one<S>(
-    builder: &Builder<tasks::Executor>,
-    io: BoxIo,
-    remote: Remote,
-    service: S,
-    stop: CancellationToken,
-) where
-    S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible> + Send + 'static,
-    S::Future: Send + 'static,
-{
-    let (moved, waiting) = (Arc::new(Moved::default()), Waiting::default());
-    let io = TokioIo::new(Counted { inner: io, moved: moved.clone() });
-    let answers = waiting.clone();
-    let service = service_fn(move |mut request: Request<Incoming>| {
-        request.extensions_mut().insert(remote);
-        let (answering, waiting) = (service.call(request), answers.clone());
-        async move {
-            let mut response = answering.await?;
-            let charge = response.extensions_mut().remove::<Arc<Charge>>();
-            Ok::<_, Infallible>(response.map(|body| Body::new(Leaving::new(body, &waiting, charge))))
-        }
-    });
-    let connection = builder.serve_connection(io, service);
-    tokio::pin!(connection);
-    let look = sleep(FIRST_BYTES_WITHIN);
-    tokio::pin!(look);
-    let (mut stopping, mut silent, mut leaving, mut blocked_at, mut moved_before) =
-        (false, true, false, None, 0);
-    loop {
-        tokio::select! {
-            ended = connection.as_mut() => {
-                if let Err(error) = ended {
-                    // Clients go away all the time: worth a line only to one who looks for it.
-                    tracing::debug!(error, "a client connection ended with an error");
-                }
-                return;
-            }
-            () = &mut look => {
-                if silent && moved.received.load(Ordering::Relaxed) < FIRST_BYTES {
-                    return;
-                }
-                silent = false;
-                let sent = moved.sent.load(Ordering::Relaxed);
-                let moved_now = sent.wrapping_add(moved.received.load(Ordering::Relaxed));
-                let is_in_use = moved_now.wrapping_sub(moved_before) >= IN_USE_BYTES;
-                moved_before = moved_now;
-                let blocked = moved.is_blocked.load(Ordering::Relaxed).then_some(sent);
-                let is_stuck = waiting.look() || (blocked.is_some() && blocked == blocked_at);
-                blocked_at = blocked;
-                if is_stuck && leaving && !is_in_use {
-                    tracing::debug!("closing a connection: the client is not reading its response");
-                    return;
-                }
-                if is_stuck {
-                    // What else is under way on it may end, and nothing new begins.
-                    leaving = true;
-                    connection.as_mut().graceful_shutdown();
-                }
-                look.as_mut().reset(Instant::now() + LOOK_EVERY);
-            }
-            () = stop.cancelled(), if !stopping => {
-                sometimes!("a node stops while a client is connected");
-                stopping = true;
-                connection.as_mut().graceful_shutdown();
-            }
-        }
-    }
 }

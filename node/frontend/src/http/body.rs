@@ -3,7 +3,7 @@
 use std::error::Error as StdError;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
 use crate::service::{MANY_BODY_BYTES_MAX, to_status};
 use node_env::tasks;
+use node_objects::Charge;
 
 /// Largest message with one body: the body, and room for names, metadata and framing.
 pub const MESSAGE_BYTES_MAX: usize = BODY_BYTES_MAX + (64 << 10);
@@ -32,103 +33,9 @@ pub(super) const BEHIND_MAX: Duration = Duration::from_secs(30);
 /// Slower than any line that somebody would use it over: who sends less holds memory that others need.
 const BYTES_PER_S_MIN: u64 = 4 << 10;
 /// What a piece of a body takes beside its bytes: bodies may come byte by byte.
-const PIECE_BYTES: usize = 64;
-
-/// Bytes that the port holds at a time, over all connections: so many of reads and their answers, as many of large
-/// objects' chunks on their way out, and of all other requests. Beyond it requests of that sort are refused as
-/// overload: without a bound, many clients could take all memory, each within its own limits. Who reads slowly does not
-/// keep others from writing, and who watches films does not keep them from reading what is small.
-const HELD_BYTES_MAX: usize = 512 << 20;
-
-/// Counts the bytes that all requests of a sort hold.
-#[derive(Clone, Default)]
-pub(super) struct Budget(Arc<AtomicUsize>);
-
-impl Budget {
-    /// For one request, which must keep it until its answer has left.
-    pub(super) fn charge(&self) -> Arc<Charge> {
-        Arc::new(Charge { all: self.0.clone(), own: AtomicUsize::new(0) })
-    }
-
-    /// What all hold now.
-    pub(super) fn held_bytes(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
-    }
-}
-
-/// What one request holds; given back when dropped.
-pub(super) struct Charge {
-    all: Arc<AtomicUsize>,
-    own: AtomicUsize,
-}
-
-impl Charge {
-    /// Refuses a request that brings nothing, when there is no room for its answer.
-    pub(super) fn admit(&self) -> Result<(), Error> {
-        self.add(0)
-    }
-
-    /// Counts so much as long as the request lasts. Refused where there is no room for it.
-    pub(super) fn add(&self, bytes: usize) -> Result<(), Error> {
-        self.own.fetch_add(bytes, Ordering::Relaxed);
-        let before = self.all.fetch_add(bytes, Ordering::Relaxed);
-        if before.saturating_add(bytes) > HELD_BYTES_MAX {
-            return Err(Error::new(
-                Code::Overloaded,
-                "the node's memory budget for requests and responses is exhausted: retry later",
-            ));
-        }
-        Ok(())
-    }
-
-    /// Counts a part of an answer as long as anybody has it: one answer may bring more than all may hold at a time. It
-    /// is not refused any more; the next request is.
-    pub(super) fn hold(self: &Arc<Self>, bytes: Bytes) -> Bytes {
-        self.own.fetch_add(bytes.len(), Ordering::Relaxed);
-        self.all.fetch_add(bytes.len(), Ordering::Relaxed);
-        Bytes::from_owner(Held { counted: bytes.len(), bytes, charge: self.clone() })
-    }
-
-    /// Counts a piece of a request as long as anybody has it. Also returns all that the request holds.
-    pub(super) fn take_piece(self: &Arc<Self>, bytes: Bytes) -> Result<(Bytes, usize), Error> {
-        let held = Held { counted: bytes.len() + PIECE_BYTES, bytes, charge: self.clone() };
-        self.add(held.counted)?;
-        Ok((Bytes::from_owner(held), self.own.load(Ordering::Relaxed)))
-    }
-
-    /// Counts the body of an answer that is being made. Refused where there is no room for it: many requests may have
-    /// been let in before any of them had brought anything.
-    pub(super) fn take_in(self: &Arc<Self>, body: Bytes) -> Result<Bytes, Error> {
-        let body = self.hold(body);
-        self.admit().map(|()| body)
-    }
-}
-
-/// A part of an answer.
-struct Held {
-    counted: usize,
-    bytes: Bytes,
-    charge: Arc<Charge>,
-}
-
-impl AsRef<[u8]> for Held {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        self.charge.own.fetch_sub(self.counted, Ordering::Relaxed);
-        self.charge.all.fetch_sub(self.counted, Ordering::Relaxed);
-    }
-}
-
-impl Drop for Charge {
-    fn drop(&mut self) {
-        self.all.fetch_sub(*self.own.get_mut(), Ordering::Relaxed);
-    }
-}
+pub(super) const PIECE_BYTES: usize = 64;
+/// A body that is discarded in the background takes this much of its caller's part of the queue.
+const DRAIN_STATE_BYTES: usize = 8 << 10;
 
 /// Any error of a body.
 pub(super) type BodyError = Box<dyn StdError + Send + Sync>;
@@ -145,45 +52,46 @@ where
     inner: Option<B>,
     began: Instant,
     received: u64,
-    /// False for the decoded form of a body that has its own guard.
-    is_timed: bool,
-    slow: Option<Pin<Box<Sleep>>>,
-    /// `None`: whoever reads it has set memory aside.
+    /// What its connection had received when it began.
+    line_received: usize,
+    /// Since when nothing is at hand, and the timer for that.
+    slow: Option<(Instant, Pin<Box<Sleep>>)>,
+    /// Its request's. `None` for the decoded form of a body that has its own guard: that is neither timed nor drained.
     charge: Option<Arc<Charge>>,
+    /// The most that it may have, all of which counts towards the charge. `None`: its reader has set memory aside.
+    limit: Option<usize>,
 }
 
 impl<B> Guarded<B>
 where
     B: Body<Data = Bytes> + Unpin + Send + 'static,
 {
-    pub(super) fn new(inner: B, charge: &Arc<Charge>) -> Self {
-        Self {
-            charge: Some(charge.clone()),
-            inner: Some(inner),
-            began: Instant::now(),
-            received: 0,
-            is_timed: true,
-            slow: None,
-        }
+    /// Counts towards `charge`, and errors beyond `limit` bytes.
+    pub(super) fn new(inner: B, limit: usize, charge: &Arc<Charge>) -> Self {
+        let mut body = Self::uncounted(inner, charge);
+        body.limit = Some(limit);
+        body
     }
 
     /// For one who has set memory aside for what it reads.
-    pub(super) fn uncounted(inner: B) -> Self {
-        Self {
-            charge: None,
-            inner: Some(inner),
-            began: Instant::now(),
-            received: 0,
-            is_timed: true,
-            slow: None,
-        }
+    pub(super) fn uncounted(inner: B, charge: &Arc<Charge>) -> Self {
+        let mut body = Self::untimed(inner);
+        body.charge = Some(charge.clone());
+        body.line_received = body.received_on_line().unwrap_or(0);
+        body
     }
 
     /// Neither timed nor drained.
     pub(super) fn untimed(inner: B) -> Self {
-        let mut body = Self::uncounted(inner);
-        body.is_timed = false;
-        body
+        Self {
+            inner: Some(inner),
+            began: Instant::now(),
+            received: 0,
+            line_received: 0,
+            slow: None,
+            charge: None,
+            limit: None,
+        }
     }
 
     /// Drops the rest without reading it.
@@ -195,6 +103,27 @@ where
     pub(super) fn on_rest(&mut self, rested: Duration) {
         self.began += rested;
     }
+
+    /// Since it began. `None`: it has the connection to itself.
+    fn received_on_line(&self) -> Option<usize> {
+        let line = self.charge.as_ref()?.transit().line.as_ref()?;
+        Some(line.received.load(Ordering::Relaxed).wrapping_sub(self.line_received))
+    }
+
+    /// When it is given up, if nothing more comes. The requests of one connection share its rate.
+    fn limit_at(&self, silent_since: Instant) -> Instant {
+        let received = self.received.max(self.received_on_line().unwrap_or(0) as u64);
+        (self.began + Duration::from_secs(received / BYTES_PER_S_MIN)).min(silent_since) + BEHIND_MAX
+    }
+
+    fn count(&mut self, bytes: usize) -> Result<(), Error> {
+        self.received += bytes as u64;
+        match self.limit.zip(self.charge.as_ref()) {
+            Some((limit, _)) if self.received > limit as u64 => Err(too_large(limit)),
+            Some((_, charge)) => charge.add(bytes + PIECE_BYTES),
+            None => Ok(()),
+        }
+    }
 }
 
 impl<B> Drop for Guarded<B>
@@ -203,8 +132,14 @@ where
 {
     fn drop(&mut self) {
         let Some(rest) = self.inner.take().filter(|inner| !inner.is_end_stream()) else { return };
-        if self.is_timed && Handle::try_current().is_ok() {
-            tasks::spawn(drain(rest, 0));
+        // Without a place its stream is reset.
+        if let Some(Ok(place)) = self.charge.as_ref().map(|charge| charge.place(DRAIN_STATE_BYTES))
+            && Handle::try_current().is_ok()
+        {
+            tasks::spawn(async move {
+                drain(rest, 0).await;
+                drop(place);
+            });
         }
     }
 }
@@ -227,11 +162,7 @@ where
             this.slow = None;
             match &frame {
                 Some(Ok(frame)) => {
-                    let bytes = frame.data_ref().map_or(0, Bytes::len);
-                    this.received += bytes as u64;
-                    if let Some(charge) = &this.charge
-                        && let Err(error) = charge.add(bytes + PIECE_BYTES)
-                    {
+                    if let Err(error) = this.count(frame.data_ref().map_or(0, Bytes::len)) {
                         return Poll::Ready(Some(Err(Refused::boxed(error))));
                     }
                 }
@@ -239,14 +170,19 @@ where
             }
             return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
         }
-        if !this.is_timed {
+        if this.charge.is_none() {
             return Poll::Pending;
         }
-        let until = || this.began + BEHIND_MAX + Duration::from_secs(this.received / BYTES_PER_S_MIN);
-        // Made when nothing is at hand: so long a silence is too long, however much came before.
-        let limit = || until().min(Instant::now() + BEHIND_MAX);
-        let slow = this.slow.get_or_insert_with(|| Box::pin(sleep_until(limit())));
-        ready!(slow.as_mut().poll(cx));
+        loop {
+            let since = this.slow.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+            let limit = this.limit_at(since);
+            let (_, slow) = this.slow.get_or_insert_with(|| (since, Box::pin(sleep_until(limit))));
+            ready!(slow.as_mut().poll(cx));
+            if limit <= slow.deadline() {
+                break;
+            }
+            slow.as_mut().reset(limit);
+        }
         this.inner = None;
         Poll::Ready(Some(Err(Refused::boxed(stalled()))))
     }
@@ -277,6 +213,13 @@ impl Refused {
     }
 }
 
+pub(super) fn too_large(limit: usize) -> Error {
+    Error::owned(
+        Code::TooLarge(limit as u64),
+        format!("the request is over the limit of {limit} bytes: send less at once"),
+    )
+}
+
 pub(super) fn stalled() -> Error {
     Error::new(
         Code::Timeout,
@@ -303,7 +246,7 @@ where
     if body.size_hint().lower() > DRAIN_BYTES_MAX {
         return Err(Unread::TooLargeToDrain);
     }
-    let mut body = Guarded::new(body, charge);
+    let mut body = Guarded::uncounted(body, charge);
     let mut pieces = Vec::new();
     let mut left = limit;
     while let Some(frame) = body.frame().await {
@@ -318,6 +261,7 @@ where
             }
         }
         if !data.is_empty() {
+            charge.add(data.len() + PIECE_BYTES).map_err(Unread::Broken)?;
             pieces.push(data);
         }
     }
@@ -396,15 +340,26 @@ impl<B: Body<Data = Bytes, Error: Into<BodyError>> + Unpin> Body for ToItsEnd<B>
 
 #[cfg(test)]
 mod tests {
-    use futures_util::stream;
+    use futures_util::{StreamExt as _, stream};
     use http_body_util::{Full, StreamBody};
+    use node_objects::{Budget, Principal};
 
     use super::*;
+
+    const BUDGET_BYTES: usize = 64 << 20;
+
+    fn budget() -> Budget {
+        Budget::new("test", BUDGET_BYTES, false)
+    }
+
+    fn charge(budget: &Budget) -> Arc<Charge> {
+        budget.charge(&Principal::default())
+    }
 
     #[tokio::test]
     async fn over_the_limit_is_drained() {
         let body = Full::new(Bytes::from(vec![1; 100]));
-        let charge = Budget::default().charge();
+        let charge = charge(&budget());
         assert_eq!(
             read_pieces(body.clone(), 100, &charge).await.ok().map(|pieces| pieces.concat().len()),
             Some(100)
@@ -412,39 +367,52 @@ mod tests {
         assert!(matches!(read_pieces(body, 99, &charge).await, Err(Unread::TooLarge)));
     }
 
-    /// Many may have been let in before any of them had brought anything.
-    #[test]
-    fn answers_beyond_what_all_may_hold_are_refused() {
-        let (budget, body) = (Budget::default(), Bytes::from(vec![0; HELD_BYTES_MAX / 4]));
-        let charges: Vec<_> = (0..5).map(|_| budget.charge()).collect();
-        charges.iter().for_each(|charge| charge.admit().unwrap());
-        let take_in = |at: usize| charges[at].take_in(body.clone());
-        let held: Vec<_> = (0..4).map(|at| take_in(at).unwrap()).collect();
-        assert_eq!(take_in(4).unwrap_err().code, Code::Overloaded);
-        drop(held);
-        assert_eq!(take_in(4).unwrap(), body);
+    #[tokio::test]
+    async fn a_stream_of_messages_ends_at_the_limit_of_one() {
+        let endless = stream::repeat_with(|| Ok::<_, BodyError>(Frame::data(Bytes::from(vec![1; 100]))));
+        let budget = budget();
+        let mut body = Guarded::new(StreamBody::new(endless), 250, &charge(&budget));
+        assert!(body.frame().await.unwrap().is_ok() && body.frame().await.unwrap().is_ok());
+        assert_eq!(broken(&body.frame().await.unwrap().unwrap_err()).code, Code::TooLarge(250));
+        body.abandon();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn bodies_on_one_slow_connection_share_its_rate() {
+        let line = Arc::new(node_env::counted::Moved::default());
+        let transit = node_objects::Transit { line: Some(line.clone()), ..Default::default() };
+        let drops = stream::iter(0..100).then(move |_| {
+            let line = line.clone();
+            async move {
+                tokio::time::sleep(Duration::from_secs(10)).await;
+                line.received.fetch_add(100_000, Ordering::Relaxed);
+                Ok::<_, BodyError>(Frame::data(Bytes::from(vec![1; 1000])))
+            }
+        });
+        let charge = budget().charge(&Principal::default().in_transit(transit));
+        let read = read_pieces(StreamBody::new(Box::pin(drops)), 100_000, &charge).await;
+        assert_eq!(read.ok().map(|pieces| pieces.len()), Some(100));
     }
 
     #[tokio::test]
     async fn all_requests_together_are_bounded() {
-        let budget = Budget::default();
-        let others = budget.charge();
-        others.add(HELD_BYTES_MAX - 50).unwrap();
+        let budget = budget();
+        let others = charge(&budget);
+        others.add(BUDGET_BYTES - 50).unwrap();
         let body = Full::new(Bytes::from(vec![1; 100]));
-        let Err(Unread::Broken(error)) = read_pieces(body.clone(), 100, &budget.charge()).await else {
+        let Err(Unread::Broken(error)) = read_pieces(body.clone(), 100, &charge(&budget)).await else {
             panic!("it must be refused");
         };
         assert_eq!(error.code, Code::Overloaded);
         drop(others);
-        assert!(read_pieces(body, 100, &budget.charge()).await.is_ok());
-        assert_eq!(budget.0.load(Ordering::Relaxed), 0);
+        assert!(read_pieces(body, 100, &charge(&budget)).await.is_ok());
+        assert_eq!(budget.held_bytes(), 0);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_stalled_body_is_given_up() {
         let never = stream::pending::<Result<Frame<Bytes>, BodyError>>();
-        let Err(Unread::Broken(error)) =
-            read_pieces(StreamBody::new(never), 10, &Budget::default().charge()).await
+        let Err(Unread::Broken(error)) = read_pieces(StreamBody::new(never), 10, &charge(&budget())).await
         else {
             panic!("it must be given up");
         };
@@ -454,9 +422,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn so_is_one_that_stalls_after_much_has_come() {
         let much = stream::iter([Ok::<_, BodyError>(Frame::data(Bytes::from(vec![1; 1 << 20])))]);
-        let stalls = futures_util::StreamExt::chain(much, stream::pending());
-        let (budget, began) = (Budget::default(), Instant::now());
-        let read = read_pieces(StreamBody::new(stalls), 2 << 20, &budget.charge()).await;
+        let stalls = much.chain(stream::pending());
+        let (budget, began) = (budget(), Instant::now());
+        let read = read_pieces(StreamBody::new(stalls), 2 << 20, &charge(&budget)).await;
         assert!(matches!(read, Err(Unread::Broken(_))) && began.elapsed() < Duration::from_secs(60));
     }
 
@@ -466,9 +434,9 @@ mod tests {
             tokio::time::sleep(Duration::from_secs(29)).await;
             Some((Ok::<_, BodyError>(Frame::data(Bytes::from_static(b"x"))), ()))
         });
-        let (budget, began) = (Budget::default(), Instant::now());
+        let (budget, began) = (budget(), Instant::now());
         let body = StreamBody::new(Box::pin(drops));
-        assert!(matches!(read_pieces(body, 100, &budget.charge()).await, Err(Unread::Broken(_))));
+        assert!(matches!(read_pieces(body, 100, &charge(&budget)).await, Err(Unread::Broken(_))));
         assert!(began.elapsed() < Duration::from_secs(60));
     }
 
@@ -476,10 +444,10 @@ mod tests {
     async fn small_pieces_count_as_what_they_take() {
         let pieces =
             stream::iter((0..100).map(|_| Ok::<_, BodyError>(Frame::data(Bytes::from_static(b"x")))));
-        let budget = Budget::default();
-        let charge = budget.charge();
+        let budget = budget();
+        let charge = charge(&budget);
         let read = read_pieces(StreamBody::new(pieces), 100, &charge).await;
         assert_eq!(read.ok().map(|pieces| pieces.len()), Some(100));
-        assert_eq!(budget.0.load(Ordering::Relaxed), 100 * (1 + PIECE_BYTES));
+        assert_eq!(budget.held_bytes(), 100 * (1 + PIECE_BYTES));
     }
 }

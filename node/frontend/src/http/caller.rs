@@ -1,19 +1,15 @@
-//! Who sends a request, as far as HTTP tells: its address, origin and token. And the limit on connections per address.
+//! Who sends a request, as far as HTTP tells: its address, origin and token.
 
-use std::collections::BTreeMap;
-use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
 use http::Request;
 use http::header::{AUTHORIZATION, ORIGIN};
 use ipnet::IpNet;
-use node_env::{BoxIo, Listener};
-use node_objects::{Principal, network_of};
-use tokio_util::io::InspectReader;
+use node_env::Listener;
+use node_objects::Principal;
 
-use crate::http::accept::CONNECTIONS_MAX;
+use super::connection_limit::{Limited, Seats};
+use super::transit::transit_of;
 
 /// The other end of a request's connection, among its extensions.
 #[derive(Clone, Copy)]
@@ -41,12 +37,12 @@ impl TrustedProxies {
         texts.iter().map(|text| parse(text.trim())).collect::<Result<_, _>>().map(Self)
     }
 
-    fn has(&self, address: IpAddr) -> bool {
+    pub(super) fn has(&self, address: IpAddr) -> bool {
         self.0.iter().any(|range| range.contains(&address))
     }
 
     /// The caller before authentication. Its address is the last hop that is no trusted proxy: earlier ones can be forged.
-    pub(super) fn sender<B>(&self, request: &Request<B>) -> Principal {
+    pub(super) fn sender<B: http_body::Body>(&self, request: &Request<B>) -> Principal {
         let lines = request.headers().get_all("x-forwarded-for").into_iter().rev();
         let mut hops = lines
             .flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b','))
@@ -61,11 +57,14 @@ impl TrustedProxies {
             address,
             request.headers().get(ORIGIN).map(|origin| origin.to_str().unwrap_or("null")),
         )
+        .in_transit(transit_of(request))
     }
 
     /// Closes the connections of an address beyond `max`, as soon as they are accepted.
     pub fn limit_connections(&self, listener: Box<dyn Listener>, max: u32) -> Box<dyn Listener> {
-        Box::new(Limited { listener, max: max as usize, proxies: self.clone(), open: BTreeMap::new() })
+        let on_refused =
+            |address| tracing::debug!(%address, "connection refused: the address is at its connection limit");
+        Box::new(Limited { listener, addresses: Seats::new(max), proxies: self.clone(), on_refused })
     }
 }
 
@@ -78,42 +77,4 @@ pub(super) fn token_of<B>(request: &Request<B>) -> Option<&str> {
         let (scheme, token) = request.headers().get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
         scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
     })
-}
-
-struct Limited {
-    listener: Box<dyn Listener>,
-    max: usize,
-    proxies: TrustedProxies,
-    /// Each connection holds a reference.
-    open: BTreeMap<u128, Arc<()>>,
-}
-
-impl Listener for Limited {
-    fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxIo, String)>> {
-        Box::pin(async move {
-            loop {
-                let (io, from) = self.listener.accept().await?;
-                let Some(address) = Remote::parse(&from).0.filter(|address| !self.proxies.has(*address))
-                else {
-                    return Ok((io, from));
-                };
-                if self.open.len() >= 2 * CONNECTIONS_MAX {
-                    self.open.retain(|_, connections| Arc::strong_count(connections) > 1);
-                }
-                let connections = self.open.entry(network_of(address)).or_default();
-                if Arc::strong_count(connections) <= self.max {
-                    let counted = connections.clone();
-                    let io = InspectReader::new(io, move |_| {
-                        let _as_long_as_the_connection = &counted;
-                    });
-                    return Ok((Box::new(io) as BoxIo, from));
-                }
-                tracing::debug!(%address, "connection refused: the address is at its connection limit");
-            }
-        })
-    }
-
-    fn local_address(&self) -> io::Result<String> {
-        self.listener.local_address()
-    }
 }

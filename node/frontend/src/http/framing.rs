@@ -12,9 +12,10 @@ use http::header::{EXPECT, TRANSFER_ENCODING};
 use http::{HeaderMap, Request, Version, request};
 use http_body::Frame;
 use http_body_util::{BodyStream, StreamBody};
+use node_objects::Charge;
 use tonic::body::Body;
 
-use crate::http::body::{Charge, Guarded, read_pieces};
+use crate::http::body::{Guarded, read_pieces};
 
 /// Whether the body has a transfer coding besides `chunked`. hyper would pass it on undecoded.
 pub(super) fn has_unknown_coding(headers: &HeaderMap) -> bool {
@@ -43,6 +44,6 @@ pub(super) async fn discard(parts: &request::Parts, body: Body, charge: &Arc<Cha
     if parts.version < Version::HTTP_2 {
         let _ = read_pieces(body, 0, charge).await;
     } else {
-        drop(Guarded::new(body, charge));
+        drop(Guarded::uncounted(body, charge));
     }
 }

@@ -5,7 +5,7 @@
 //! and what is still on its way is read and thrown away.
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -13,13 +13,14 @@ use holdfast_core::error::{Code, Error};
 use http::header::{ACCEPT, ALLOW, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use http_body::Frame;
-use http_body_util::StreamBody;
+use http_body_util::{BodyExt as _, StreamBody};
+use node_objects::Charge;
 use tonic::Status;
 use tonic::body::Body;
 use tonic_web::GrpcWebLayer;
 use tower::{Layer as _, Service, ServiceExt as _};
 
-use super::body::{Charge, Guarded, Unread, read_pieces};
+use super::body::{Guarded, Unread, read_pieces, too_large};
 use super::framing::{expects_continue, with_body_prefix};
 use super::reply;
 use crate::service::{AnswerRoom, to_status};
@@ -105,15 +106,22 @@ where
         Err(response) => return response,
     };
     let room = charge.clone();
-    request.extensions_mut().insert(AnswerRoom::new(move |body| room.take_in(body)));
-    let result = match dialect {
-        Dialect::Native => service.oneshot(request).await,
-        Dialect::Web | Dialect::WebText => GrpcWebLayer::new().layer(service).oneshot(request).await,
-    };
-    match result {
-        Ok(response) => retype(response, dialect, limit),
-        Err(never) => match never {},
+    request.extensions_mut().insert(AnswerRoom::new(move |body| room.take_in(body, 0)));
+    if dialect == Dialect::Native {
+        let Ok(response) = service.oneshot(request).await;
+        return retype(response, dialect, limit);
     }
+    // tonic-web turns a body's error into text, and so would lose its code.
+    let cause = Arc::new(OnceLock::new());
+    let noted = cause.clone();
+    let request = request.map(|body| {
+        body.map_err(move |status| {
+            noted.get_or_init(|| status.clone());
+            status
+        })
+    });
+    let Ok(response) = GrpcWebLayer::new().layer(service).oneshot(request).await;
+    retype(cause.get().map_or(response, |status| refuse_with(dialect, status.clone())), dialect, limit)
 }
 
 /// Checks the size, and on HTTP/1.1 reads the request to its end.
@@ -135,7 +143,7 @@ async fn admit(
         }
         let announced =
             request.headers().get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
-        let request = request.map(|body| Guarded::new(body, charge));
+        let request = request.map(|body| Guarded::new(body, limit_on_wire, charge));
         if announced.is_some_and(|bytes: u64| bytes > limit_on_wire as u64) {
             return Err(refuse(dialect, &too_large(limit)));
         }
@@ -157,16 +165,13 @@ async fn admit(
     }
 }
 
-pub(super) fn too_large(limit: usize) -> Error {
-    Error::owned(
-        Code::TooLarge(limit as u64),
-        format!("the request is over the limit of {limit} bytes: send less at once"),
-    )
-}
-
 /// An error in gRPC's form: headers only.
 pub(super) fn refuse(dialect: Dialect, error: &Error) -> Response<Body> {
-    let mut response = to_status(error).into_http();
+    refuse_with(dialect, to_status(error))
+}
+
+fn refuse_with(dialect: Dialect, status: Status) -> Response<Body> {
+    let mut response = status.into_http();
     response.headers_mut().insert(CONTENT_TYPE, dialect.content_type());
     response
 }

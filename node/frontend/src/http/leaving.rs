@@ -10,11 +10,11 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
+use node_objects::Charge;
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::body::Charge;
 use super::line_speed::{LineSpeed, PIECE_BYTES};
 
 /// How many answers of a connection wait for their client, by the look at which they began to (see [`Self::look`]).
@@ -150,8 +150,8 @@ impl http_body::Body for Leaving {
 mod tests {
     use futures_util::stream;
     use http_body_util::{BodyExt as _, StreamBody};
+    use node_objects::{Budget, Principal};
 
-    use super::super::body::Budget;
     use super::*;
 
     /// One `GET` of a large object had all other reads refused until it had ended.
@@ -159,14 +159,14 @@ mod tests {
     async fn of_a_long_answer_only_what_has_not_left_counts() {
         let piece = Bytes::from(vec![7; 1 << 20]);
         let pieces = stream::iter((0..1_000).map(move |_| Ok::<_, Status>(Frame::data(piece.clone()))));
-        let budget = Budget::default();
+        let budget = Budget::new("test", 8 << 20, false);
         let body = Body::new(StreamBody::new(pieces));
-        let mut answer = Leaving::new(body, &Waiting::default(), Some(budget.charge()));
+        let mut answer = Leaving::new(body, &Waiting::default(), Some(budget.charge(&Principal::default())));
         let mut left = 0;
         while let Some(frame) = answer.frame().await {
             left += frame.unwrap().into_data().unwrap().len();
         }
         assert_eq!(left, 1_000 << 20);
-        assert!(budget.charge().admit().is_ok(), "its request has not ended, and holds nothing");
+        assert_eq!(budget.held_bytes(), 0, "its request has not ended, and holds nothing");
     }
 }

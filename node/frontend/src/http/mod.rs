@@ -8,6 +8,8 @@ mod body;
 mod caller;
 mod code_label;
 mod conditional;
+mod connection;
+mod connection_limit;
 mod content_md5;
 mod framing;
 #[cfg(fuzzing)]
@@ -15,6 +17,7 @@ pub mod fuzz;
 mod grpc;
 mod leaving;
 mod line_speed;
+mod linger;
 mod listing;
 mod object_path;
 mod pieces;
@@ -25,8 +28,10 @@ mod read;
 mod reply;
 mod route;
 mod s3;
+mod stall;
 mod streamed_put;
 mod streams;
+mod transit;
 mod write;
 
 pub use accept::CONNECTIONS_MAX;

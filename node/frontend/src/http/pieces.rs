@@ -9,63 +9,51 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, stream};
-use holdfast_core::error::{Code, Error};
+use holdfast_core::error::Error;
 use http_body::Body;
 use http_body_util::BodyExt as _;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout};
+use node_objects::{Budget, Charge, ObjectApi, Principal};
+use tokio::time::Instant;
 
 use super::body::{BodyError, Guarded, broken};
 
-/// Bytes of such bodies that are held at a time. As many as of all other requests.
-const ROOM_BYTES: usize = 512 << 20;
-/// As many more for those that announce one piece at most: large and silent ones do not keep them out.
-const SMALL_ROOM_BYTES: usize = 64 << 20;
 /// About the most that a connection hands over at a time: by so much the reading goes beyond a piece.
 pub(super) const FRAME_BYTES: usize = 64 << 10;
-/// A body that has not begun waits so long for room: its client can soon go elsewhere.
-const BEGIN_WITHIN: Duration = Duration::from_secs(10);
-/// One that has begun: as long as its pieces may take to be written, which is what the others wait for.
+/// A body that has begun waits for room as long as its pieces may take to be written, which is what the others wait for.
 const GO_ON_WITHIN: Duration = Duration::from_secs(300);
 
-/// The memory for them. Cheap to clone.
+/// The memory for the pieces of one request. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Room {
-    all: Arc<Semaphore>,
-    small: Arc<Semaphore>,
-}
-
-impl Default for Room {
-    fn default() -> Self {
-        Self::new(ROOM_BYTES, SMALL_ROOM_BYTES)
-    }
+    all: Budget,
+    /// For bodies that announce one piece at most: large and silent ones do not keep them out.
+    small: Budget,
+    principal: Principal,
 }
 
 impl Room {
-    fn new(all: usize, small: usize) -> Self {
-        Self { all: Arc::new(Semaphore::new(all)), small: Arc::new(Semaphore::new(small)) }
+    pub(super) fn of(api: &ObjectApi, principal: &Principal) -> Self {
+        let budgets = api.budgets();
+        Self {
+            all: budgets.uploads.clone(),
+            small: budgets.small_uploads.clone(),
+            principal: principal.clone(),
+        }
     }
 
-    /// Each in its turn: who wants much is not passed by those who want little. Small bodies wait among themselves,
-    /// where there is not room for all.
-    async fn take(
-        &self,
-        bytes: usize,
-        is_small: bool,
-        within: Duration,
-    ) -> Result<OwnedSemaphorePermit, Error> {
-        let bytes = u32::try_from(bytes).expect("a piece is short");
-        if is_small && let Ok(taken) = self.all.clone().try_acquire_many_owned(bytes) {
-            return Ok(taken);
+    async fn take(&self, bytes: usize, is_small: bool, has_begun: bool) -> Result<Arc<Charge>, Error> {
+        let mut taken = self.all.charge(&self.principal);
+        if !taken.try_reserve(bytes) {
+            if is_small {
+                taken = self.small.charge(&self.principal);
+            }
+            if has_begun {
+                taken.reserve_within(bytes, GO_ON_WITHIN).await?;
+            } else {
+                taken.reserve(bytes).await?;
+            }
         }
-        let room = if is_small { &self.small } else { &self.all };
-        match timeout(within, room.clone().acquire_many_owned(bytes)).await {
-            Ok(taken) => Ok(taken.expect("nobody closes it")),
-            Err(_) => Err(Error::new(
-                Code::Overloaded,
-                "the node's memory budget for uploads is exhausted: retry later",
-            )),
-        }
+        Ok(taken)
     }
 }
 
@@ -73,7 +61,7 @@ impl Room {
 pub(super) struct Piece {
     pub(super) bytes: Bytes,
     pub(super) is_last: bool,
-    _room: OwnedSemaphorePermit,
+    _room: Arc<Charge>,
 }
 
 impl Piece {
@@ -99,7 +87,7 @@ where
     B: Body<Data = Bytes> + Unpin + Send + 'static,
     B::Error: Into<BodyError>,
 {
-    pieces_of(Guarded::uncounted(body), size, room)
+    pieces_of(Guarded::uncounted(body, &room.all.charge(&room.principal)), size, room)
 }
 
 /// As [`in_pieces`], of a body that is guarded already.
@@ -113,12 +101,12 @@ where
     B::Error: Into<BodyError>,
 {
     let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= size as u64);
-    let state = (body, BytesMut::new(), room.clone(), BEGIN_WITHIN, Instant::now());
+    let state = (body, BytesMut::new(), room.clone(), false, Instant::now());
     stream::try_unfold(Some(state), move |state| async move {
-        let Some((mut body, mut rest, room, within, left_at)) = state else { return Ok(None) };
+        let Some((mut body, mut rest, room, has_begun, left_at)) = state else { return Ok(None) };
         let to_come = body.size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
         let wanted = to_come.map_or(size, |bytes| size.min(rest.len() + bytes));
-        let taken = room.take(wanted, is_small, within).await?;
+        let taken = room.take(wanted, is_small, has_begun).await?;
         body.on_rest(left_at.elapsed());
         // At once: a buffer that doubles ends twice as large as its room, and leaves as much again to the allocator.
         // A body of unknown length may be a few bytes, unless it has filled a piece before.
@@ -138,18 +126,27 @@ where
         let tail = BytesMut::from(&rest[size..]);
         rest.truncate(size);
         let piece = Piece { bytes: rest.freeze(), is_last: false, _room: taken };
-        Ok(Some((piece, Some((body, tail, room, GO_ON_WITHIN, Instant::now())))))
+        Ok(Some((piece, Some((body, tail, room, true, Instant::now())))))
     })
 }
 
 #[cfg(test)]
 mod tests {
     use futures_util::{StreamExt as _, TryStreamExt as _, future};
+    use holdfast_core::error::Code;
     use http_body::Frame;
     use http_body_util::{Full, StreamBody};
     use tokio::time::sleep;
 
     use super::*;
+
+    impl Room {
+        fn new(all: usize, small: usize) -> Self {
+            let transit = node_objects::Transit { wait_max: Duration::from_secs(10), ..Default::default() };
+            let [all, small] = [all, small].map(|bytes| Budget::new("test", bytes, false));
+            Self { all, small, principal: Principal::default().in_transit(transit) }
+        }
+    }
 
     #[tokio::test]
     async fn a_body_of_any_length_comes_in_pieces_of_one_size() {
@@ -162,7 +159,7 @@ mod tests {
             assert!(pieces.iter().rev().map(|piece| piece.is_last).eq((0..expected.len()).map(|at| at == 0)));
             assert!(pieces.iter().flat_map(|piece| &piece.bytes).copied().eq(0..len));
         }
-        assert_eq!(room.all.available_permits(), 100);
+        assert_eq!(room.all.held_bytes(), 0);
     }
 
     #[tokio::test]
@@ -177,7 +174,7 @@ mod tests {
     /// Many at a time, each with several pieces on their way to slow disks, and room for a few pieces only.
     #[tokio::test(start_paused = true)]
     async fn bodies_that_have_begun_wait_for_each_other() {
-        let (room, pieces) = (Room::new(60, 0), 20);
+        let (room, pieces) = (Room::new(70, 0), 20);
         let put = || async {
             let write = |piece: Result<Piece, Error>| async {
                 let bytes = piece?.into_bytes();
@@ -189,23 +186,26 @@ mod tests {
         };
         let written = future::join_all((0..50).map(|_| put())).await;
         assert!(written.into_iter().all(|lens| lens.is_ok_and(|lens| lens == vec![10; pieces])));
-        assert_eq!(room.all.available_permits(), 60);
+        assert_eq!(room.all.held_bytes(), 0);
     }
 
     #[tokio::test(start_paused = true)]
     async fn one_that_finds_no_room_is_refused_before_it_begins() {
-        let (room, body) = (Room::new(10, 0), Full::new(Bytes::from_static(b"much more")));
-        let others = room.take(8, false, Duration::ZERO).await.unwrap();
+        let (room, body) = (Room::new(11, 0), Full::new(Bytes::from_static(b"much more")));
+        let others = room.take(8, false, false).await.unwrap();
         let refused = in_pieces(body.clone(), 8, &room).try_collect::<Vec<_>>().await;
         assert_eq!(refused.err().map(|error| error.code), Some(Code::Overloaded));
         drop(others);
-        assert!(in_pieces(body, 8, &room).try_collect::<Vec<_>>().await.is_ok());
+        assert_eq!(
+            in_pieces(body, 8, &room).map_ok(|piece| piece.bytes.len()).try_collect().await,
+            Ok(vec![8, 1])
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn small_ones_do_not_wait_for_large_ones() {
         let (room, body) = (Room::new(10, 4), Full::new(Bytes::from_static(b"four")));
-        let _large = room.take(10, false, Duration::ZERO).await.unwrap();
+        let _large = room.take(10, false, false).await.unwrap();
         let began = Instant::now();
         let first = in_pieces(body.clone(), 10, &room).try_collect::<Vec<_>>().await.unwrap();
         assert_eq!((first.len(), began.elapsed()), (1, Duration::ZERO));
@@ -221,7 +221,7 @@ mod tests {
             Ok::<_, BodyError>(Frame::data(Bytes::from(vec![byte; 10])))
         };
         let body = StreamBody::new(Box::pin(stream::iter(0..5).then(late)));
-        let mut pieces = Box::pin(in_pieces(body, 10, &Room::new(20, 0)));
+        let mut pieces = Box::pin(in_pieces(body, 10, &Room::new(40, 0)));
         let mut got = 0;
         while let Some(piece) = pieces.try_next().await.unwrap() {
             got += piece.bytes.len();

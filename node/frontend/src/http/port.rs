@@ -2,11 +2,12 @@
 
 use std::convert::Infallible;
 use std::marker::PhantomData;
-use std::sync::Arc;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, try_join};
 use holdfast_core::error::{Code, Error};
 use holdfast_proto::v1::access_server::AccessServer;
 use holdfast_proto::v1::chunks_server::ChunksServer;
@@ -14,14 +15,15 @@ use holdfast_proto::v1::cluster_server::ClusterServer;
 use holdfast_proto::v1::metadata_server::MetadataServer;
 use holdfast_proto::v1::objects_server::ObjectsServer;
 use holdfast_proto::v1::streams_server::StreamsServer;
+use holdfast_proto::v1::usage_server::UsageServer;
 use holdfast_proto::v1::watch_server::WatchServer;
 use http::header::{ACCEPT_RANGES, ALLOW, CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderName, ORIGIN};
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use node_env::Ambient;
-use node_objects::{AdminApi, Admission, ObjectApi, Operations};
+use node_env::{Ambient, Listener};
+use node_objects::{AdminApi, Admission, Budget, Budgets, Charge, ObjectApi, Operations, Principal};
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
@@ -30,11 +32,12 @@ use tower::{Layer as _, Service, ServiceExt};
 use tower_http::cors::{AllowHeaders, AllowMethods, Any, Cors, CorsLayer, ExposeHeaders};
 
 use super::body::until_sent;
-use super::body::{Budget, Charge, MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, ToItsEnd};
+use super::body::{MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, ToItsEnd};
 use super::code_label::code_label;
+use super::connection_limit::{ACCOUNTS_PER_ADDRESS, ConnectionLimit, Limited, Seats};
 use super::framing::has_unknown_coding;
 use super::object_path::Target;
-use super::pieces::Room;
+use super::read::{LISTING_BYTES, OBJECT_BYTES};
 use super::route::{Route, Rpc, route};
 use super::s3::{S3Options, S3Port};
 use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
@@ -44,7 +47,7 @@ use crate::http::framing::discard;
 use crate::metrics::{MethodMetrics, Metrics};
 use crate::page;
 use crate::service::{
-    AccessService, ClusterService, ObjectsService, WatchService, context_of, with_chunk_body,
+    AccessService, ClusterService, ObjectsService, UsageService, WatchService, context_of, with_chunk_body,
 };
 
 /// Browsers ask again after this time whether they may call (Chromium's own bound).
@@ -106,22 +109,11 @@ impl ClientPort {
     ) -> Self {
         let objects = ObjectsService::over(api.clone(), ambient.clone(), metrics.clone());
         let server = ObjectsServer::new(objects.clone()).max_encoding_message_size(usize::MAX);
-        let (puts, large_answers) = (Room::default(), Budget::default());
-        let streams = StreamsService {
-            api: api.clone(),
-            metrics: metrics.clone(),
-            room: puts.clone(),
-            messages: Budget::default(),
-            answers: large_answers.clone(),
-        };
+        let streams = StreamsService { api: api.clone(), metrics: metrics.clone() };
+        let connections = Arc::<OnceLock<_>>::default();
+        metrics.register_budgets(api.budgets().clone());
         let parts = Parts {
-            s3: S3Port::new(
-                api.clone(),
-                ambient.clone(),
-                metrics.clone(),
-                (puts.clone(), large_answers.clone()),
-                &s3,
-            ),
+            s3: S3Port::new(api.clone(), ambient.clone(), metrics.clone(), connections.clone(), &s3),
             streams: StreamsServer::new(streams).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX),
             one: server.clone().max_decoding_message_size(MESSAGE_BYTES_MAX),
             many: server.max_decoding_message_size(MANY_MESSAGE_BYTES_MAX),
@@ -140,6 +132,7 @@ impl ClientPort {
                     AccessServer::new(AccessService { api: api.clone(), admin: admin.clone() })
                         .max_decoding_message_size(MESSAGE_BYTES_MAX),
                 )
+                .add_service(UsageServer::new(UsageService { api: api.clone(), admin: admin.clone() }))
                 .prepare(),
             proxies,
             rpcs: Rpc::ALL.map(|(_, name)| metrics.method(name)),
@@ -150,11 +143,7 @@ impl ClientPort {
             admin,
             ambient,
             metrics,
-            answers: Budget::default(),
-            large_answers,
-            requests: Budget::default(),
-            watches: Budget::default(),
-            puts,
+            connections,
             store_check,
         };
         let sorter = Sorter { parts: Arc::new(parts) };
@@ -177,6 +166,22 @@ impl<O> hyper::service::Service<Request<Incoming>> for ClientPort<O> {
 }
 
 impl<O> ClientPort<O> {
+    /// Limits each account to `max` connections, and each address on `listener` to four times that. Only the first call
+    /// sets the accounts' limit.
+    pub fn limit_connections(&self, listener: Box<dyn Listener>, max: u32) -> Box<dyn Listener> {
+        let parts = &self.sorter.parts;
+        let limit = parts.connections.get_or_init(|| {
+            let (proxies, refused) = (parts.proxies.clone(), parts.metrics.connections_refused());
+            Arc::new(ConnectionLimit { accounts: Seats::new(max), proxies, api: parts.api.clone(), refused })
+        });
+        let (limit, max) = (limit.clone(), max.saturating_mul(ACCOUNTS_PER_ADDRESS));
+        let on_refused = move |address: IpAddr| {
+            let reason = format!("this address is over its limit of {max} connections");
+            limit.refuse(&Principal::anonymous(Some(address), None), reason);
+        };
+        Box::new(Limited { listener, addresses: Seats::new(max), proxies: parts.proxies.clone(), on_refused })
+    }
+
     /// Answers one request.
     pub fn answer(&self, request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
         if self.sorter.parts.s3.takes(&request) {
@@ -244,14 +249,8 @@ struct Parts {
     admin: Arc<AdminApi>,
     ambient: Arc<dyn Ambient>,
     metrics: Metrics,
-    /// What is held of reads, of those of large objects, and of everything else.
-    answers: Budget,
-    large_answers: Budget,
-    requests: Budget,
-    /// Apart, so that watchers who do not read keep nobody else out.
-    watches: Budget,
-    /// For the bodies of plain PUTs.
-    puts: Room,
+    /// Empty: connections are not limited.
+    connections: Arc<OnceLock<Arc<ConnectionLimit>>>,
     rpcs: [MethodMetrics; Rpc::ALL.len()],
     other_grpc: MethodMetrics,
     /// Probes, metrics and the console's files.
@@ -286,17 +285,9 @@ impl Parts {
         let began = Instant::now();
         let in_flight = self.metrics.begin_request();
         let route = route(request.uri().path());
-        let budget = match &route {
-            Route::Objects(Rpc::ReadChunk | Rpc::GetStream) => &self.large_answers,
-            Route::Objects(Rpc::Watch) => &self.watches,
-            Route::Objects(rpc) if rpc.is_read() => &self.answers,
-            Route::Plain if request.method() == Method::GET => &self.answers,
-            _ => &self.requests,
-        };
-        let charge = budget.charge();
         let request_id = request.headers().get(REQUEST_ID).cloned();
         let is_head = request.method() == Method::HEAD;
-        let admitted = self.admit(route, &mut request).await;
+        let (charge, admitted) = self.admit(route, &mut request).await;
         let (mut response, method) = match route {
             _ if let Err(refusal) = &admitted => {
                 let (parts, body) = request.into_parts();
@@ -355,24 +346,45 @@ impl Parts {
         if is_head {
             return without_body(response);
         }
-        // That of a large object has one already.
-        response.extensions_mut().get_or_insert(charge);
+        // A plain read has said what it holds. A stream keeps its chunks' room, and all else counts as it leaves.
+        if response.extensions().get::<Arc<Charge>>().is_none() {
+            if route != Route::Objects(Rpc::GetStream) || code != "OK" {
+                charge.trim(response.body().size_hint().lower() as usize);
+            }
+            response.extensions_mut().insert(charge);
+        }
         until_sent(response, admitted.ok().flatten())
     }
 
-    /// Authenticates a request before its body is read, and puts its principal among its extensions.
-    async fn admit(&self, route: Route, request: &mut Request<Body>) -> Result<Admission, Error> {
+    /// Authenticates a request before its body is read, puts its principal among its extensions, and waits for its shares.
+    /// A refused request has a charge too, for its body and its response.
+    async fn admit(
+        &self,
+        route: Route,
+        request: &mut Request<Body>,
+    ) -> (Arc<Charge>, Result<Admission, Error>) {
+        let (budgets, mut principal) = (self.api.budgets(), self.proxies.sender(request));
         let slots = match route {
-            Route::Health | Route::Ready => return Ok(None),
+            Route::Health | Route::Ready => return (budgets.requests.charge(&principal), Ok(None)),
             Route::Objects(rpc) if rpc.is_many() => BATCH_SLOTS,
             _ => 1,
         };
         // A client with an expired token still needs the topology.
         let is_public = route == Route::Page || request.uri().path() == "/holdfast.v1.Cluster/Topology";
-        let (sender, token) = (self.proxies.sender(request), token_of(request).filter(|_| !is_public));
-        let (principal, admission) = self.api.admit(sender, token, slots).await?;
+        let token = token_of(request).filter(|_| !is_public);
+        let admission = match self.api.admit(&mut principal, token, slots).await {
+            Ok(admission) => admission,
+            Err(refusal) => return (budgets.requests.charge(&principal), Err(refusal)),
+        };
+        let (budget, bytes) = needs(budgets, route, request);
+        let charge = budget.charge(&principal);
+        let limit = self.connections.get().filter(|_| !is_public);
+        let mut admitted = limit.map_or(Ok(()), |limit| limit.admit(request.extensions(), &principal));
         request.extensions_mut().insert(principal);
-        Ok(admission)
+        if admitted.is_ok() && bytes > 0 {
+            admitted = charge.reserve(bytes).await;
+        }
+        (charge, admitted.map(|()| admission))
     }
 
     /// `/o/…`.
@@ -385,23 +397,17 @@ impl Parts {
                 return reply::error(&error);
             }
         };
-        if parts.method == Method::GET
-            && let Err(error) = charge.admit()
-        {
-            return reply::error(&error);
-        }
         let context = &context_of(&parts.extensions);
         let result = match (&parts.method, target) {
             (&Method::GET, Target::Object(name)) => {
-                let read =
-                    read::read(&self.api, context, name, &parts, false, charge, &self.large_answers).await;
+                let read = read::read(&self.api, context, name, &parts, false, charge).await;
                 read.map(|response| response.map(|body| counted(body, self.metrics.clone())))
             }
             (&Method::HEAD, Target::Object(name)) => {
-                read::read(&self.api, context, name, &parts, true, charge, &self.large_answers).await
+                read::read(&self.api, context, name, &parts, true, charge).await
             }
             (&Method::PUT, Target::Object(name)) => {
-                write::put(&self.api, context, name, &parts, body, (&self.puts, charge), &self.metrics).await
+                write::put(&self.api, context, name, &parts, body, charge, &self.metrics).await
             }
             (&Method::DELETE, Target::Object(name)) => write::delete(&self.api, context, name, &parts).await,
             (&Method::GET | &Method::HEAD, Target::Bucket(bucket)) => {
@@ -434,8 +440,11 @@ impl Parts {
             Route::Ready => probes::probe(self.admin.ready()),
             Route::Metrics => {
                 let context = context_of(request.extensions());
-                match self.admin.status(&context, false).await {
-                    Ok(status) => probes::metrics(&self.metrics, &status),
+                match try_join(self.admin.status(&context, false), self.admin.bucket_usage(&context)).await {
+                    Ok((status, buckets)) => {
+                        self.metrics.set_buckets(buckets);
+                        probes::metrics(&self.metrics, &status)
+                    }
                     Err(error) => reply::error(&error),
                 }
             }
@@ -455,6 +464,23 @@ impl Parts {
             tracing::warn!(request_id = id, code, "a request failed");
         }
         response.headers_mut().insert(REQUEST_ID, id);
+    }
+}
+
+/// The budget that a request is charged to, and what it sets aside there before it reads anything.
+fn needs<'a>(budgets: &'a Budgets, route: Route, request: &Request<Body>) -> (&'a Budget, usize) {
+    match route {
+        Route::Objects(Rpc::Get) => (&budgets.reads, OBJECT_BYTES),
+        Route::Objects(Rpc::List | Rpc::GetMany) => (&budgets.reads, LISTING_BYTES),
+        Route::Objects(Rpc::ReadChunk) => (&budgets.large_reads, OBJECT_BYTES),
+        // A chunk is read while another one leaves.
+        Route::Objects(Rpc::GetStream) => (&budgets.large_reads, 2 * OBJECT_BYTES),
+        Route::Objects(Rpc::Watch) => (&budgets.watches, 0),
+        Route::Plain if request.method() == Method::GET => {
+            let has_key = request.uri().path().splitn(4, '/').nth(3).is_some_and(|key| !key.is_empty());
+            (&budgets.reads, if has_key { OBJECT_BYTES } else { LISTING_BYTES })
+        }
+        _ => (&budgets.requests, 0),
     }
 }
 

@@ -13,7 +13,7 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
 use holdfast_core::headers::STORED_HEADERS;
 use holdfast_core::ids::{ObjectKey, ObjectName};
-use holdfast_core::record::{Object, Record};
+use holdfast_core::record::{BODY_BYTES_MAX, Object, Record};
 use http::header::{
     ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE,
     CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, EXPIRES, HeaderName, IF_MATCH, IF_MODIFIED_SINCE,
@@ -22,11 +22,10 @@ use http::header::{
 use http::{HeaderMap, HeaderValue, Response, StatusCode, request};
 use http_body::Frame;
 use http_body_util::{Full, StreamBody};
-use node_objects::{LargeBody, ObjectApi, Proved, RequestContext, object_of};
+use node_objects::{Budget, Charge, LargeBody, ObjectApi, Proved, RequestContext, object_of};
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 use tonic::body::Body;
 
-use super::body::{Budget, Charge};
 use super::conditional::{Tags, is_modified_since};
 use super::range::{Multipart, content_range, parse_ranges, wanted};
 use super::reply;
@@ -35,7 +34,11 @@ use crate::service::slice_body;
 
 /// A chunk of a large object is read while the one before is sent, unless all such answers hold more than this. So
 /// many keep the disk busy as it is, and each that is taken slowly would hold twice the memory.
-const READ_AHEAD_BYTES_MAX: usize = 16 << 20;
+const READ_AHEAD_BYTES_MAX: usize = 32 << 20;
+/// What a request sets aside before it reads an object, which may be in its record.
+pub(super) const OBJECT_BYTES: usize = BODY_BYTES_MAX + (64 << 10);
+/// The same before it reads a page of 1,000 of the largest heads.
+pub(super) const LISTING_BYTES: usize = 5 << 20;
 /// Prefix of the headers that carry metadata; values are UTF-8, percent-encoded where HTTP would not carry them.
 pub(super) const METADATA_PREFIX: &str = "x-holdfast-meta-";
 /// BLAKE3 of the whole body, in hex.
@@ -51,8 +54,7 @@ const PDF: &str = "application/pdf";
 /// What a metadata value's header cannot carry as it is; `%` because it marks the rest.
 const METADATA_ENCODED: &AsciiSet = &CONTROLS.add(b'%');
 
-/// Answers `GET` or `HEAD` of `name`. `charge`: what this request may hold. `chunks`: what all may hold of large objects.
-/// Each that is being read holds a chunk, however slowly it is taken.
+/// Answers `GET` or `HEAD` of `name`. For a `GET`, `charge` has [`OBJECT_BYTES`] reserved.
 pub(super) async fn read(
     api: &Arc<ObjectApi>,
     context: &RequestContext,
@@ -60,7 +62,6 @@ pub(super) async fn read(
     parts: &request::Parts,
     head: bool,
     charge: &Arc<Charge>,
-    chunks: &Budget,
 ) -> Result<Response<Body>, Error> {
     let if_match = Tags::parse(&parts.headers, &IF_MATCH)?;
     let if_none_match = Tags::parse(&parts.headers, &IF_NONE_MATCH)?;
@@ -96,25 +97,11 @@ pub(super) async fn read(
     // A multipart answer as a whole is not in the object's encoding.
     let spans = spans.filter(|spans| spans.len() == 1 || !object.headers.contains_key("content-encoding"));
     let ranges = wanted(spans.as_deref(), object.size)?;
-    // What is in the record counts as it is taken from there, and not once more while it leaves.
-    let leaving = if object.upload.is_some() { chunks.charge() } else { Budget::default().charge() };
-    if !head {
-        let all = ranges
-            .as_deref()
-            .map_or(object.size, |ranges| ranges.iter().map(|one| one.end - one.start).sum());
-        // Of a large one a chunk is read ahead, while another one leaves.
-        let ahead = if object.upload.is_some() { all.min(CHUNK_BYTES) } else { 0 };
-        leaving.add(usize::try_from(ahead).expect("a chunk is short"))?;
-    }
-    let (api, charge) = (api.clone(), Arc::clone(charge));
-    let source = Source {
-        api,
-        context: context.clone(),
-        name: name.clone(),
-        object: object.clone(),
-        charge,
-        chunks: chunks.clone(),
-    };
+    let all =
+        ranges.as_deref().map_or(object.size, |ranges| ranges.iter().map(|one| one.end - one.start).sum());
+    let leaving = charge_for(api, context, charge, object, if head { 0 } else { all }).await?;
+    let source =
+        Source { api: api.clone(), context: context.clone(), name: name.clone(), object: object.clone() };
     let mut response = match ranges.as_deref() {
         _ if head => sized(Body::empty(), object.size),
         None => sized(source.body(0..object.size)?, object.size),
@@ -123,7 +110,7 @@ pub(super) async fn read(
             response.headers_mut().insert(CONTENT_RANGE, ascii(content_range(range, object.size)));
             response
         }
-        Some(ranges) => source.multipart(ranges)?,
+        Some(ranges) => source.multipart(ranges),
     };
     if ranges.is_some() {
         *response.status_mut() = StatusCode::PARTIAL_CONTENT;
@@ -133,6 +120,25 @@ pub(super) async fn read(
     keep_private(response.headers_mut(), context);
     response.extensions_mut().insert(leaving);
     Ok(response)
+}
+
+/// What a response holds while it sends `bytes` of an object: a small one's whole body, which `charge` has reserved, or two
+/// chunks of a large one. One leaves while the next is read.
+pub(super) async fn charge_for(
+    api: &ObjectApi,
+    context: &RequestContext,
+    charge: &Arc<Charge>,
+    object: &Object,
+    bytes: u64,
+) -> Result<Arc<Charge>, Error> {
+    charge.trim(object.body.as_ref().map_or(0, Bytes::len));
+    if object.upload.is_none() || bytes == 0 {
+        return Ok(charge.clone());
+    }
+    let chunks = api.budgets().large_reads.charge(&context.principal);
+    // A whole chunk is read for any part of it.
+    chunks.reserve(bytes.clamp(CHUNK_BYTES, 2 * CHUNK_BYTES) as usize).await?;
+    Ok(chunks)
 }
 
 /// The spans that `Range` asks for, unless `If-Range` names another version.
@@ -151,10 +157,6 @@ struct Source {
     context: RequestContext,
     name: ObjectName,
     object: Object,
-    /// Of a body that is in the record.
-    charge: Arc<Charge>,
-    /// What all answers hold of large objects.
-    chunks: Budget,
 }
 
 type Pieces = BoxStream<'static, Result<Bytes, Error>>;
@@ -164,10 +166,7 @@ impl Source {
     fn body(&self, bytes: Range<u64>) -> Result<Body, Error> {
         Ok(match self.object.upload {
             Some(_) => streamed(self.bytes(bytes)),
-            None => {
-                let bytes = slice_body(self.object.body.as_ref(), bytes)?;
-                Body::new(Full::new(self.charge.take_in(bytes)?))
-            }
+            None => Body::new(Full::new(slice_body(self.object.body.as_ref(), bytes)?)),
         })
     }
 
@@ -176,15 +175,10 @@ impl Source {
         let Some(body) = LargeBody::of(&self.name, &self.object) else {
             return stream::iter([slice_body(self.object.body.as_ref(), bytes)]).boxed();
         };
-        read_chunks(self.api.clone(), self.context.clone(), body, bytes, self.chunks.clone())
-            .map_ok(|chunk| chunk.bytes)
-            .boxed()
+        read_chunks(self.api.clone(), self.context.clone(), body, bytes).map_ok(|chunk| chunk.bytes).boxed()
     }
 
-    fn multipart(mut self, ranges: &[Range<u64>]) -> Result<Response<Body>, Error> {
-        if let Some(body) = &mut self.object.body {
-            *body = self.charge.take_in(std::mem::take(body))?;
-        }
+    fn multipart(self, ranges: &[Range<u64>]) -> Response<Body> {
         let texts =
             Multipart::new(ranges, self.object.size, &self.object.content_type, &hex(&self.object.hash));
         let length = texts.text_bytes() + ranges.iter().map(|range| range.end - range.start).sum::<u64>();
@@ -194,20 +188,18 @@ impl Source {
         let pieces = parts.flat_map(move |(head, range)| text(head).chain(self.bytes(range)));
         let mut response = sized(streamed(pieces.chain(text(texts.tail)).boxed()), length);
         response.headers_mut().insert(CONTENT_TYPE, content_type);
-        Ok(response)
+        response
     }
 }
 
-/// Some bytes of a large object, a chunk at a time, each verified. One that the range cuts has no proof. `all`: what all
-/// answers hold of large objects.
+/// Some bytes of a large object, a chunk at a time, each verified. One that the range cuts has no proof.
 pub(super) fn read_chunks(
     api: Arc<ObjectApi>,
     context: RequestContext,
     body: LargeBody,
     bytes: Range<u64>,
-    all: Budget,
 ) -> impl Stream<Item = Result<Proved, Error>> + Send + 'static {
-    let (shape, body) = (body.shape(), Arc::new(body));
+    let (all, shape, body) = (api.budgets().large_reads.clone(), body.shape(), Arc::new(body));
     let chunks = shape.chunks_with(bytes.clone());
     let read = move |index| {
         let (api, context, body, bytes) = (api.clone(), context.clone(), body.clone(), bytes.clone());
@@ -294,9 +286,13 @@ fn cache_control(object: &Object, is_pinned: bool) -> Option<HeaderValue> {
 
 /// Keeps an answer that needed a token out of shared caches, whatever the object's own header says.
 fn keep_private(headers: &mut HeaderMap, context: &RequestContext) {
-    if !context.principal.is_authenticated() {
-        return;
+    if context.principal.is_authenticated() {
+        make_private(headers);
     }
+}
+
+/// Makes `Cache-Control` private, and keeps what else it says to the browser's own cache.
+pub(super) fn make_private(headers: &mut HeaderMap) {
     let given = headers
         .get(CACHE_CONTROL)
         .and_then(|value| value.to_str().ok())
@@ -310,7 +306,7 @@ fn keep_private(headers: &mut HeaderMap, context: &RequestContext) {
     let directives: Vec<_> =
         ["private"].into_iter().chain(given.split(',').map(str::trim).filter(is_kept)).collect();
     headers.insert(CACHE_CONTROL, ascii(directives.join(", ")));
-    headers.append(http::header::VARY, HeaderValue::from_static("authorization"));
+    headers.insert(http::header::VARY, HeaderValue::from_static("authorization"));
     // A link in the object must not pass its signed URL on.
     headers.insert(http::header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
 }
@@ -385,12 +381,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_chunk_is_read_ahead_only_while_little_is_held() {
-        let (all, begun) = (Budget::default(), std::cell::Cell::new(0));
+        let (all, begun) = (Budget::new("test", 2 * READ_AHEAD_BYTES_MAX, false), std::cell::Cell::new(0));
         let reads = (0..9).inspect(|_| begun.set(begun.get() + 1)).map(std::future::ready);
         let mut chunks = Box::pin(read_ahead(reads, all.clone()));
         let mut next = async || (chunks.next().await.unwrap(), begun.get());
         assert_eq!([next().await, next().await], [(0, 2), (1, 3)]);
-        let others = all.charge();
+        let others = all.charge(&node_objects::Principal::default());
         others.add(READ_AHEAD_BYTES_MAX + 1).unwrap();
         assert_eq!([next().await, next().await], [(2, 3), (3, 4)]);
         drop(others);

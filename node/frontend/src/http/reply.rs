@@ -40,6 +40,9 @@ pub(super) fn error(error: &Error) -> Response<Body> {
         Code::TooLarge(limit) => json["limit"] = (*limit).into(),
         _ => {}
     }
+    if let Some(quota) = &error.quota {
+        (json["limit"], json["used"]) = (quota.limit.into(), quota.used.into());
+    }
     if let Some(version) = &error.tombstone {
         json["tombstone_version"] = version.to_text().into();
     }

@@ -69,11 +69,6 @@ impl Rpc {
         (Self::Unknown, "unknown"),
     ];
 
-    /// Whether its answers are large, and its messages small.
-    pub(super) fn is_read(self) -> bool {
-        matches!(self, Self::Get | Self::GetMany | Self::List | Self::ReadChunk)
-    }
-
     /// Whether it is of `Chunks`.
     pub(super) fn is_of_chunks(self) -> bool {
         Self::ALL[self as usize].1.starts_with("Chunks/")

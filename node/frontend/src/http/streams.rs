@@ -24,8 +24,7 @@ use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::body::{BEHIND_MAX, Budget, MESSAGE_BYTES_MAX, Refused, stalled};
-use super::grpc::too_large;
+use super::body::{BEHIND_MAX, MESSAGE_BYTES_MAX, Refused, stalled, too_large};
 use super::pieces::{FRAME_BYTES, Room, in_pieces};
 use super::read::read_chunks;
 use super::streamed_put::store_pieces;
@@ -43,12 +42,6 @@ const OUT_OF_ORDER: Invalid =
 pub(super) struct StreamsService {
     pub(super) api: Arc<ObjectApi>,
     pub(super) metrics: Metrics,
-    /// For the pieces of puts.
-    pub(super) room: Room,
-    /// For the messages that the pieces are made of.
-    pub(super) messages: Budget,
-    /// What all answers hold of large objects.
-    pub(super) answers: Budget,
 }
 
 impl StreamsService {
@@ -58,8 +51,8 @@ impl StreamsService {
         mut messages: Streaming<v1::PutStreamRequest>,
     ) -> Result<v1::PutResponse, Error> {
         // tonic gathers each message before anybody can count it, and HTTP/2 a window of them.
-        let charge = self.messages.charge();
-        charge.add(MESSAGE_BYTES_MAX)?;
+        let charge = self.api.budgets().streams.charge(&context.principal);
+        charge.reserve(MESSAGE_BYTES_MAX).await?;
         let Part::Begin(begin) = timeout(BEHIND_MAX, next(&mut messages)).await.map_err(|_| stalled())??
         else {
             return Err(OUT_OF_ORDER.into());
@@ -71,7 +64,7 @@ impl StreamsService {
         let body =
             body_of(messages, hash.clone()).inspect_ok(move |bytes| metrics.count_bytes_in(bytes.len()));
         let body = StreamBody::new(Box::pin(body.map_ok(Frame::data).map_err(Refused::boxed)));
-        let mut pieces = Box::pin(in_pieces(body, BODY_BYTES_MAX, &self.room));
+        let mut pieces = Box::pin(in_pieces(body, BODY_BYTES_MAX, &Room::of(&self.api, &context.principal)));
         let first = pieces.try_next().await?;
         // A retry has to fence the tries before it.
         if !put.retry && first.as_ref().is_some_and(|first| !first.is_last) {
@@ -88,9 +81,6 @@ impl StreamsService {
     ) -> Result<impl Stream<Item = Result<v1::GetStreamResponse, Error>> + use<>, Error> {
         let name = ObjectName::new(&request.bucket, &request.key)?;
         let (range, if_version) = (range_from_wire(request.range)?, optional_version(&request.if_version)?);
-        // A chunk that is read while another one leaves, which counts by itself.
-        let charge = self.answers.charge();
-        charge.add(BODY_BYTES_MAX)?;
         let record = self.api.get(&context, name.clone()).await?;
         let object = object_of(&record)?;
         if if_version.is_some_and(|version| version != record.version) {
@@ -101,7 +91,7 @@ impl StreamsService {
         let (info, mut offset) = (Some(object_info(&name.key, record.version, object)), bytes.start);
         let head = v1::GetStreamResponse { info, offset, ..v1::GetStreamResponse::default() };
         let chunks = match LargeBody::of(&name, object) {
-            Some(body) => read_chunks(self.api.clone(), context, body, bytes, self.answers.clone()).boxed(),
+            Some(body) => read_chunks(self.api.clone(), context, body, bytes).boxed(),
             None if bytes.is_empty() => stream::empty().boxed(),
             None => {
                 let bytes = slice_body(object.body.as_ref(), bytes)?;
@@ -110,7 +100,6 @@ impl StreamsService {
         };
         let metrics = self.metrics.clone();
         let messages = chunks.map_ok(move |Proved { bytes: body, proof }| {
-            let _as_long_as_the_stream = &charge;
             metrics.count_bytes_out(body.len());
             let message = v1::GetStreamResponse { info: None, offset, proof: proof.concat().into(), body };
             offset += message.body.len() as u64;

@@ -13,7 +13,7 @@ use holdfast_core::record::{BODY_BYTES_MAX, Record};
 use holdfast_core::upload::OBJECT_BYTES_MAX;
 use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, request};
-use node_objects::{ObjectApi, RequestContext, StreamedPut, check_head, object_too_large};
+use node_objects::{Charge, ObjectApi, RequestContext, StreamedPut, check_head, object_too_large};
 use percent_encoding::{CONTROLS, percent_decode, percent_encode};
 use tonic::body::Body;
 
@@ -25,7 +25,6 @@ use super::read::{HASH, METADATA_PREFIX, hex};
 use super::reply;
 use super::reply::ascii;
 use super::streamed_put::store_pieces;
-use crate::http::body::Charge;
 use crate::http::framing::discard;
 use crate::metrics::Metrics;
 
@@ -39,7 +38,7 @@ pub(super) async fn put(
     name: ObjectName,
     parts: &request::Parts,
     body: Body,
-    (room, charge): (&Room, &Arc<Charge>),
+    charge: &Arc<Charge>,
     metrics: &Metrics,
 ) -> Result<Response<Body>, Error> {
     let mut checked = check(&parts.headers, name);
@@ -77,7 +76,7 @@ pub(super) async fn put(
             return Err(refusal);
         }
     }
-    let pieces = in_pieces(body, BODY_BYTES_MAX, room);
+    let pieces = in_pieces(body, BODY_BYTES_MAX, &Room::of(api, &context.principal));
     let mut pieces = Box::pin(pieces.inspect_ok(|piece| metrics.count_bytes_in(piece.bytes.len())));
     let first = pieces.try_next().await?;
     let (put, hash, mut md5) = checked?;

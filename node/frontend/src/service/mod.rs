@@ -13,6 +13,7 @@ mod many;
 mod metadata;
 mod objects;
 mod status;
+mod usage;
 mod watch;
 
 pub use cluster::ClusterService;
@@ -29,4 +30,5 @@ pub(crate) use access::AccessService;
 pub(crate) use answer_room::AnswerRoom;
 pub(crate) use chunk_body::with_chunk_body;
 pub(crate) use objects::{context_of, slice_body};
+pub(crate) use usage::UsageService;
 pub(crate) use watch::WatchService;

@@ -6,18 +6,21 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::StreamExt as _;
 use futures_util::future::{BoxFuture, join_all};
+use futures_util::stream::FuturesUnordered;
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use node::env::{BoxIo, Listener};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex, split};
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::service_port::bed::serve;
+use crate::service_port::bed::{Bed, request, serve};
 use crate::service_port::memory::{LATE_KEY, Memory};
 
 const OBJECT_BYTES: usize = 1 << 20;
@@ -163,33 +166,72 @@ async fn nor_does_a_slow_reader_miss_what_was_read_ahead() {
     assert_eq!(got, 2 * OBJECT_BYTES);
 }
 
-/// They are let in before any of them has brought anything.
+/// Each reader of a large object holds two chunks, so their budget has room for 192 of one caller's.
 #[tokio::test(start_paused = true)]
-async fn so_many_readers_at_once_are_not_all_let_in() {
-    let mut sender = http2(1).await;
-    let path = format!("/o/b/{LATE_KEY}");
-    ask(&mut sender, "PUT", &path, vec![1; 2 * OBJECT_BYTES]).await;
-    let answers = join_all((0..900).map(|_| {
-        let (mut sender, path) = (sender.clone(), path.clone());
-        async move { ask(&mut sender, "GET", &path, Vec::new()).await }
-    }));
-    let refused = answers.await.iter().filter(|answer| answer.status() == 429).count();
-    assert!((300..900).contains(&refused), "{refused}");
-}
-
-/// Each of them holds a chunk.
-#[tokio::test(start_paused = true)]
-async fn many_slow_readers_of_large_objects_leave_small_ones_to_others() {
+async fn readers_beyond_the_budget_wait_and_leave_small_objects_to_others() {
     let mut sender = http2(1).await;
     ask(&mut sender, "PUT", "/o/b/film", vec![1; 2 * OBJECT_BYTES]).await;
     ask(&mut sender, "PUT", "/o/b/small", vec![1; 5]).await;
-    let mut unread = Vec::new();
-    for _ in 0..600 {
-        unread.push(ask(&mut sender, "GET", "/o/b/film", Vec::new()).await);
+    let read = |_| {
+        let mut sender = sender.clone();
+        async move { ask(&mut sender, "GET", "/o/b/film", Vec::new()).await }
+    };
+    let (mut readers, mut served): (FuturesUnordered<_>, _) = ((0..600).map(read).collect(), Vec::new());
+    while let Ok(Some(response)) = timeout(Duration::from_secs(1), readers.next()).await {
+        served.push(response);
     }
-    assert_eq!(unread[0].status(), 200);
-    assert_eq!(unread[599].status(), 429);
+    assert_eq!(served.len(), 192);
     assert_eq!(ask(&mut sender, "GET", "/o/b/small", Vec::new()).await.status(), 200);
+    drop(served);
+    assert!(readers.all(async |response| response.status() == 200).await);
+}
+
+/// The link buffers a minute of data, so a ping waits that long, and so does each response for its turn.
+#[tokio::test(start_paused = true)]
+async fn responses_that_share_a_slow_link_all_arrive() {
+    let ((near, mut relay), (far, server)) = (duplex(64 << 10), duplex(6 << 20));
+    serve(Box::new(Once(Some(server))), &Memory::default(), CancellationToken::new(), LONG);
+    tokio::spawn(async move {
+        let ((mut down, mut to_node), (mut up, mut to_client)) = (split(far), split(&mut relay));
+        let shaped = async {
+            let mut segment = vec![0; 10_000];
+            while let read @ 1.. = down.read(&mut segment).await? {
+                to_client.write_all(&segment[..read]).await?;
+                sleep(Duration::from_millis(100)).await;
+            }
+            io::Result::Ok(())
+        };
+        tokio::join!(shaped, tokio::io::copy(&mut up, &mut to_node))
+    });
+    let mut builder = http2::Builder::new(TokioExecutor::new());
+    builder.initial_stream_window_size(6 << 20).initial_connection_window_size(15 << 20);
+    let (mut sender, connection) = builder.handshake(TokioIo::new(near)).await.unwrap();
+    tokio::spawn(connection);
+    ask(&mut sender, "PUT", "/o/b/k", vec![1; OBJECT_BYTES]).await;
+    let read = |_| {
+        let mut sender = sender.clone();
+        async move {
+            ask(&mut sender, "GET", "/o/b/k", Vec::new()).await.collect().await.unwrap().to_bytes().len()
+        }
+    };
+    assert_eq!(join_all((0..24).map(read)).await, [OBJECT_BYTES; 24]);
+    assert_eq!(ask(&mut sender, "HEAD", "/o/b/k", Vec::new()).await.status(), 200, "no GOAWAY has come");
+}
+
+/// A closed socket would answer the late bytes with a reset, which discards what the client has not read.
+#[tokio::test]
+async fn closing_a_connection_discards_nothing_that_was_sent() {
+    let bed = Bed::start().await;
+    bed.http(request("PUT", "/o/b/k").body(Full::from(vec![1; 300_000])).unwrap()).await;
+    let mut client = TcpStream::connect(&bed.address).await.unwrap();
+    client.write_all(b"GET /o/b/k HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n").await.unwrap();
+    let (mut got, mut piece) = (0, vec![0; 20_000]);
+    while let read @ 1.. = client.read(&mut piece).await.unwrap() {
+        got += read;
+        sleep(Duration::from_millis(20)).await;
+        client.write_all(b"\r\n").await.unwrap();
+    }
+    assert!(got > 300_000, "{got}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,14 +8,13 @@ use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::record::{Object, Record, State};
 use holdfast_core::term::Version;
 use http::HeaderMap;
-use node_objects::{Buckets, ObjectApi, RequestContext};
+use node_objects::{Buckets, Charge, ObjectApi, RequestContext};
 use s3s::{S3, S3Request, S3Response, S3Result, TrailingHeaders, dto, s3_error};
 
 use super::error::OrS3 as _;
 use super::intake::Intake;
 use super::{buckets, complete, copy, cors, delete, get, list, multipart, put, tags};
-use crate::http::body::Budget;
-use crate::http::pieces::Room;
+use crate::http::read::{LISTING_BYTES, OBJECT_BYTES};
 use crate::metrics::Metrics;
 use crate::service::context_of;
 
@@ -24,9 +23,6 @@ use crate::service::context_of;
 pub(super) struct Backend {
     pub(super) api: Arc<ObjectApi>,
     pub(super) metrics: Metrics,
-    /// The memory for bodies that come in, and for those that go out.
-    pub(super) room: Room,
-    pub(super) answers: Budget,
     pub(super) allows_sigv2: bool,
     pub(super) is_https: bool,
 }
@@ -40,6 +36,8 @@ pub(super) struct Call {
     pub(super) trailers: Option<TrailingHeaders>,
     pub(super) intake: Intake,
     pub(super) is_signed: bool,
+    /// For what it reads.
+    pub(super) charge: Arc<Charge>,
     /// Added to a successful response.
     pub(super) response_headers: HeaderMap,
     pub(super) response_extensions: http::Extensions,
@@ -51,7 +49,9 @@ macro_rules! calls {
         impl S3 for Backend {
             $(async fn $call(&self, request: S3Request<dto::$input>) -> S3Result<S3Response<dto::$output>> {
                 let (mut call, input) = Call::new(self, request)?;
+                call.reserve(stringify!($call)).await?;
                 let output = $module::$call(&mut call, input).await?;
+                call.settle();
                 Ok(S3Response { output, status: None, headers: call.response_headers, extensions: call.response_extensions })
             })*
         }
@@ -113,12 +113,11 @@ impl Call {
         {
             return Err(super::signature::sigv2_refused());
         }
-        if request.method == http::Method::GET {
-            backend.answers.charge().admit().or_s3()?;
-        }
+        let context = context_of(&request.extensions);
         let call = Self {
             backend: backend.clone(),
-            context: context_of(&request.extensions),
+            charge: backend.api.budgets().reads.charge(&context.principal),
+            context,
             intake: Intake::of(&request.extensions),
             uri: request.uri,
             headers: request.headers,
@@ -128,6 +127,26 @@ impl Call {
             response_extensions: http::Extensions::new(),
         };
         Ok((call, request.input))
+    }
+
+    /// Waits for the memory that this call's response may take.
+    async fn reserve(&mut self, call: &str) -> S3Result {
+        let bytes = match call {
+            "get_object" => OBJECT_BYTES,
+            _ if call.starts_with("list_") => LISTING_BYTES,
+            _ => return Ok(()),
+        };
+        self.charge.reserve(bytes).await.or_s3()?;
+        self.context = self.context.renewed();
+        Ok(())
+    }
+
+    /// Unless the call has said what its response holds, that counts as it leaves.
+    fn settle(&mut self) {
+        self.response_extensions.get_or_insert_with(|| {
+            self.charge.trim(0);
+            self.charge.clone()
+        });
     }
 
     pub(super) fn api(&self) -> &ObjectApi {

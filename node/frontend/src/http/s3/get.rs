@@ -5,7 +5,6 @@ use std::ops::Range as Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::error::Error;
-use holdfast_core::hash_tree::CHUNK_BYTES;
 use holdfast_core::headers::STORED_HEADERS;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Object;
@@ -23,7 +22,7 @@ use super::error::OrS3 as _;
 use super::list::page_size;
 use super::{conditions, parameters, tags, text};
 use crate::http::range::content_range;
-use crate::http::read::{HASH, hex, read_chunks};
+use crate::http::read::{HASH, charge_for, hex, make_private, read_chunks};
 use crate::http::reply::ascii;
 use crate::service::slice_body;
 
@@ -31,8 +30,9 @@ pub(super) async fn get_object(call: &mut Call, input: GetObjectInput) -> S3Resu
     let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
     let (_, object) = call.read(&name, true).await?;
     let range = describe(call, &object, input.range, input.part_number)?;
-    let charge = call.backend.answers.charge();
-    charge.add(object.size.min(CHUNK_BYTES) as usize).or_s3()?;
+    let charge = charge_for(call.api(), &call.context, &call.charge, &object, range.end - range.start)
+        .await
+        .or_s3()?;
     call.response_extensions.insert(charge);
     let metrics = call.backend.metrics.clone();
     let pieces =
@@ -133,15 +133,9 @@ pub(super) fn bytes_of(
 ) -> BoxStream<'static, Result<bytes::Bytes, Error>> {
     match LargeBody::of(name, object) {
         _ if range.is_empty() => stream::empty().boxed(),
-        Some(body) => read_chunks(
-            call.backend.api.clone(),
-            call.context.clone(),
-            body,
-            range,
-            call.backend.answers.clone(),
-        )
-        .map_ok(|chunk| chunk.bytes)
-        .boxed(),
+        Some(body) => read_chunks(call.backend.api.clone(), call.context.clone(), body, range)
+            .map_ok(|chunk| chunk.bytes)
+            .boxed(),
         None => stream::iter([slice_body(object.body.as_ref(), range)]).boxed(),
     }
 }
@@ -233,8 +227,11 @@ fn representation(call: &Call, object: &Object) -> S3Result<HeaderMap> {
             );
         }
     }
-    // Tools copy Cache-Control, so it stays as stored. These keep a private answer and a presigned URL from others.
-    if call.is_signed {
+    // Tools copy Cache-Control, so it stays as stored where an Authorization header keeps shared caches out. A cache would
+    // serve a presigned URL beyond its expiry and its key's revocation.
+    if call.is_signed && !call.headers.contains_key(http::header::AUTHORIZATION) {
+        make_private(&mut headers);
+    } else if call.is_signed {
         headers.insert(http::header::VARY, HeaderValue::from_static("authorization"));
         headers.insert(http::header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use holdfast_core::error::{Code, Error};
 use http::{Extensions, request};
 use http_body::{Frame, SizeHint};
+use node_objects::Charge;
 use parking_lot::Mutex;
 use s3s::{S3Error, S3Result, s3_error};
 use tonic::body::Body;
@@ -17,7 +18,7 @@ use super::checksum::Digests;
 use super::error::OrS3 as _;
 use super::form::Form;
 use super::is_form;
-use crate::http::body::{Charge, Guarded, broken};
+use crate::http::body::{Guarded, PIECE_BYTES, broken};
 use crate::http::framing::expects_continue;
 
 /// An XML body. 10,000 parts with checksums take about half of it.
@@ -38,6 +39,8 @@ struct State {
     document: Option<Document>,
     form: Option<Form>,
     form_charge: Option<Arc<Charge>>,
+    /// Takes the place of the body's own, once the caller is known.
+    caller_charge: Option<Arc<Charge>>,
     failure: Option<S3Error>,
 }
 
@@ -50,25 +53,30 @@ struct Document {
 
 struct Incoming {
     body: Guarded<Body>,
-
     charge: Arc<Charge>,
     intake: Intake,
 }
 
 impl Intake {
-    pub(super) fn new(parts: &request::Parts, body: Body, charge: Arc<Charge>) -> (Self, s3s::Body) {
+    /// What the parser buffers of `body` counts towards `charge`.
+    pub(super) fn new(parts: &request::Parts, body: Guarded<Body>, charge: Arc<Charge>) -> (Self, s3s::Body) {
         let form = is_form(&parts.method, &parts.headers).then(Form::default);
         let intake = Self(Arc::new(Mutex::new(State {
             awaits_continue: expects_continue(&parts.headers),
             form,
             ..State::default()
         })));
-        let body = Incoming { body: Guarded::uncounted(body), charge, intake: intake.clone() };
+        let body = Incoming { body, charge, intake: intake.clone() };
         (intake, s3s::Body::http_body_unsync(body))
     }
 
     pub(super) fn of(extensions: &Extensions) -> Self {
         extensions.get().cloned().expect("the port adds it to every request")
+    }
+
+    /// What is read of the body from now on counts towards `charge`.
+    pub(super) fn charge_to(&self, charge: Arc<Charge>) {
+        self.0.lock().caller_charge = Some(charge);
     }
 
     /// The body is XML, and must have these digests.
@@ -163,8 +171,9 @@ impl Incoming {
             state.form_charge.get_or_insert_with(|| self.charge.clone()).add(data.len()).or_s3()?;
             return form.push(&data).map(|()| None);
         }
-        let (data, held) = self.charge.take_piece(data).or_s3()?;
-        if held > HELD_BYTES_MAX {
+        let charge = state.caller_charge.as_ref().unwrap_or(&self.charge);
+        let data = charge.take_in(data, PIECE_BYTES).or_s3()?;
+        if charge.used_bytes() > HELD_BYTES_MAX {
             return Err(s3_error!(EntityTooLarge, "one chunk of an aws-chunked body has at most 64 MiB"));
         }
         Ok(Some(data))

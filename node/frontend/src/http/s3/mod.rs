@@ -25,12 +25,13 @@ mod tags;
 mod unsupported;
 
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
-use http::header::{CONNECTION, CONTENT_TYPE};
+use http::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, request};
 use node_env::Ambient;
 use node_objects::{Admission, ObjectApi, Principal, RequestContext};
@@ -39,8 +40,8 @@ use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{HttpResponse, S3Result, s3_error};
 use tonic::body::Body;
 
-use super::body::{Budget, until_sent};
-use super::pieces::Room;
+use super::body::{Guarded, until_sent};
+use super::connection_limit::ConnectionLimit;
 use super::read::sandbox;
 use super::reply::ascii;
 use crate::metrics::{MethodMetrics, Metrics};
@@ -72,9 +73,7 @@ pub(super) struct S3Port {
     method: MethodMetrics,
     requests: S3Service,
     forms: S3Service,
-    /// For the bodies that s3s buffers. Anybody can fill the first.
-    unsigned: Budget,
-    signed: Budget,
+    connections: Arc<OnceLock<Arc<ConnectionLimit>>>,
 }
 
 impl S3Port {
@@ -82,18 +81,12 @@ impl S3Port {
         api: Arc<ObjectApi>,
         ambient: Arc<dyn Ambient>,
         metrics: Metrics,
-        (room, answers): (Room, Budget),
+        connections: Arc<OnceLock<Arc<ConnectionLimit>>>,
         options: &S3Options,
     ) -> Self {
         let addressing = Addressing::new(&options.domains);
-        let backend = Backend {
-            api,
-            metrics,
-            room,
-            answers,
-            allows_sigv2: options.allows_sigv2,
-            is_https: options.is_https,
-        };
+        let backend =
+            Backend { api, metrics, allows_sigv2: options.allows_sigv2, is_https: options.is_https };
         let service = |skew_s| {
             let mut config = S3Config::default();
             config.xml_max_body_size = DOCUMENT_BYTES_MAX;
@@ -119,8 +112,7 @@ impl S3Port {
             ambient,
             requests,
             forms,
-            unsigned: Budget::default(),
-            signed: Budget::default(),
+            connections,
         }
     }
 
@@ -134,8 +126,18 @@ impl S3Port {
         let (began, _in_flight) = (tokio::time::Instant::now(), self.backend.metrics.begin_request());
         let (parts, body) = request.into_parts();
         let (is_head, is_http1) = (parts.method == Method::HEAD, parts.version < Version::HTTP_2);
-        let budget = if is_signed(&parts.uri, &parts.headers) { &self.signed } else { &self.unsigned };
-        let (intake, body) = Intake::new(&parts, body, budget.charge());
+        let budgets = self.backend.api.budgets();
+        // Anybody can send a wrong signature, so what a refusal costs is charged to the address.
+        let of_refusal = budgets.requests.charge(&sender);
+        let body = Guarded::uncounted(body, &of_refusal);
+        let sender = match is_signed(&parts.uri, &parts.headers) || is_form(&parts.method, &parts.headers) {
+            true => sender.signed(!parts.headers.contains_key(AUTHORIZATION)),
+            false => sender,
+        };
+        let lifetime = signature::lifetime(&parts.uri, self.ambient.unix_ms() / 1000);
+        let sender = sender.expiring_in(lifetime.unwrap_or(Duration::MAX));
+        let (intake, body) = Intake::new(&parts, body, budgets.s3.charge(&sender));
+        let charge = budgets.reads.charge(&sender);
         let mut id = [0; 8];
         self.ambient.random(&mut id);
         let id = hex::encode_upper(id);
@@ -175,7 +177,8 @@ impl S3Port {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         self.method.answered(super::code_label::code_label(&response), began.elapsed().as_secs_f64());
-        response.extensions_mut().get_or_insert_with(|| self.backend.answers.charge());
+        let charge = if response.status().is_success() { charge } else { of_refusal };
+        response.extensions_mut().get_or_insert(charge);
         if is_head { response.map(|_| Body::empty()) } else { until_sent(response, admission) }
     }
 
@@ -211,7 +214,8 @@ impl S3Port {
         let is_buffered =
             parts.method == Method::POST || parts.method == Method::PUT && parts.uri.query().is_some();
         let slots = if is_buffered { BUFFERED_SLOTS } else { 1 };
-        Ok(self.backend.api.admit(sender.clone(), None, slots).await.or_s3()?.1)
+        self.connections.get().map_or(Ok(()), |limit| limit.admit(&parts.extensions, sender)).or_s3()?;
+        self.backend.api.admit(&mut sender.clone(), None, slots).await.or_s3()
     }
 }
 

@@ -22,7 +22,7 @@ use super::checksum::{Digests, payload_mismatch};
 use super::error::OrS3 as _;
 use super::intake::Intake;
 use crate::http::body::Guarded;
-use crate::http::pieces::pieces_of;
+use crate::http::pieces::{Room, pieces_of};
 use crate::http::streamed_put::new_body;
 
 /// What a payload becomes.
@@ -85,7 +85,9 @@ impl Payload {
             }
         }
         // The intake times the client. Here nothing arrives until a whole aws-chunk has.
-        let mut pieces = pieces_of(Guarded::untimed(self), BODY_BYTES_MAX, &call.backend.room).boxed();
+        let mut pieces =
+            pieces_of(Guarded::untimed(self), BODY_BYTES_MAX, &Room::of(api, &call.context.principal))
+                .boxed();
         let mut first = pieces.try_next().await.or_s3()?;
         let body = new_body(&mut first, pieces);
         let trailer = || Trailer {

@@ -8,6 +8,7 @@ use holdfast_core::record::{METADATA_BYTES_MAX, Object};
 use node_objects::{Head, StreamedPut, check_head, object_of};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use s3s::dto::*;
+use s3s::post_policy::PostPolicyCondition;
 use s3s::{S3Result, s3_error};
 
 use super::attributes::{checksum, etag};
@@ -72,6 +73,7 @@ pub(super) async fn post_object(call: &mut Call, input: PostObjectInput) -> S3Re
     {
         return Err(s3_error!(InvalidArgument, "success_action_redirect must be an absolute URL"));
     }
+    check_type_list(&input)?;
     call.intake
         .form_fields()
         .iter()
@@ -95,6 +97,23 @@ pub(super) async fn post_object(call: &mut Call, input: PostObjectInput) -> S3Re
         etag
     };
     Ok(PostObjectOutput { e_tag: Some(etag), ..Default::default() })
+}
+
+/// Browsers take the last type of a list, so `starts-with` must hold of each, as on AWS. s3s checks only the first.
+fn check_type_list(input: &PostObjectInput) -> S3Result {
+    let types = || input.content_type.as_deref().unwrap_or_default().split(',').skip(1).map(str::trim);
+    for condition in input.policy.iter().flat_map(|policy| &policy.conditions) {
+        if let PostPolicyCondition::StartsWith { field, prefix } = condition
+            && field == "content-type"
+            && !types().all(|listed| listed.starts_with(prefix))
+        {
+            return Err(s3_error!(
+                AccessDenied,
+                "the policy requires each type in Content-Type to start with {prefix:?}"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Changes an object's head by compare-and-swap.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, Uri, request};
@@ -47,6 +47,16 @@ pub(super) fn is_signed(uri: &Uri, headers: &HeaderMap) -> bool {
         || has("Signature") && has("AWSAccessKeyId")
 }
 
+/// The longest that a presigned URL can still last.
+pub(super) fn lifetime(uri: &Uri, now_unix_s: u64) -> Option<Duration> {
+    let seconds = parameters(uri).filter_map(|(name, value)| match &*name {
+        "X-Amz-Expires" => value.parse().ok(),
+        "Expires" => value.parse().ok().map(|at: u64| at.saturating_sub(now_unix_s)),
+        _ => None,
+    });
+    seconds.min().map(Duration::from_secs)
+}
+
 /// Runs before s3s sees a request.
 pub(super) fn guard(parts: &mut request::Parts, allows_sigv2: bool, now_unix_s: u64) -> S3Result {
     let parameter = |wanted| parameters(&parts.uri).find(|(name, _)| name == wanted).map(|(_, value)| value);
@@ -72,6 +82,13 @@ pub(super) fn guard(parts: &mut request::Parts, allows_sigv2: bool, now_unix_s: 
         let [_, rest] = value.split("SignedHeaders=").collect::<Vec<_>>()[..] else {
             return Err(s3_error!(AuthorizationHeaderMalformed));
         };
+        // For the service `sts`, s3s reads the body before it verifies the signature.
+        if value.contains("/sts/aws4_request") {
+            return Err(s3_error!(
+                AuthorizationHeaderMalformed,
+                "the credential's service must be s3: STS is not supported"
+            ));
+        }
         check_signed(headers, rest.split(',').next().unwrap_or_default())?;
     } else if text(headers, "x-amz-content-sha256").is_some_and(|value| value.starts_with("STREAMING")) {
         // s3s would store the chunk framing.
@@ -180,10 +197,11 @@ impl S3Access for Gatekeeper {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result {
         let mut principal = request.extensions_mut().remove::<Principal>().unwrap_or_default();
         if let Some(credentials) = request.credentials() {
-            principal = self.0.admit(principal, Some(credentials.secret_key.expose()), 0).await.or_s3()?.0;
+            self.0.admit(&mut principal, Some(credentials.secret_key.expose()), 0).await.or_s3()?;
         }
-        request.extensions_mut().insert(principal);
         let intake = Intake::of(request.extensions_mut());
+        intake.charge_to(self.0.budgets().s3.charge(&principal));
+        request.extensions_mut().insert(principal);
         let (operation, headers) = (request.s3_op().name(), request.headers());
         unsupported::check(operation, request.uri(), headers)?;
         if !matches!(operation, "PutObject" | "UploadPart" | "PostObject") {
