@@ -67,6 +67,7 @@ pub(crate) fn of_status(details: &[u8]) -> Option<Fault> {
 /// The error of an encoded ErrorDetail.
 pub(crate) fn of_detail(detail: &[u8]) -> Result<Fault, Stop> {
     let (mut name, mut message, mut version, mut floor, mut limit) = ("", "", "", &[][..], 0);
+    let mut used = None;
     walk(detail, |field| {
         match field.number {
             1 => name = field.text()?,
@@ -74,6 +75,7 @@ pub(crate) fn of_detail(detail: &[u8]) -> Result<Fault, Stop> {
             3 => version = field.text()?,
             4 => floor = field.bytes()?,
             5 => limit = field.number()?,
+            7 => used = Some(field.number()?),
             _ => {}
         }
         Ok::<(), Stop>(())
@@ -85,6 +87,9 @@ pub(crate) fn of_detail(detail: &[u8]) -> Result<Fault, Stop> {
         Code::ConditionFailed(_) if version.is_empty() => json.json("currentVersion", "null").finish(),
         Code::ConditionFailed(_) => json.string("currentVersion", version).finish(),
         Code::TooLarge(_) | Code::Range(_) => json.number("limit", limit).finish(),
+        Code::QuotaExceeded if let Some(used) = used => {
+            json.number("limit", limit).number("used", used).finish()
+        }
         Code::StaleOpId(_) => json.string("floor", &hex(floor)).finish(),
         _ => json.finish(),
     }))
@@ -141,6 +146,13 @@ mod tests {
             ErrorDetail { code: "too-large".into(), message: "m".into(), limit: 7, ..Default::default() };
         let fault = of_status(&status(&detail)).unwrap();
         assert_eq!(fault.0, r#"{"code":"too-large","message":"m","limit":7}"#);
+    }
+
+    #[test]
+    fn a_quota_tells_its_limit_and_use() {
+        let detail = ErrorDetail::from(&Error::new(Code::QuotaExceeded, "m").with_quota(7, 0));
+        let fault = of_status(&status(&detail)).unwrap();
+        assert_eq!(fault.0, r#"{"code":"quota-exceeded","message":"m","limit":7,"used":0}"#);
     }
 
     #[test]

@@ -6,16 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_core::access::Verb;
-use holdfast_core::client::Answer;
 use holdfast_core::error::Code;
 use holdfast_proto::v1;
 use holdfast_proto::v1::access_client::AccessClient;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::client::Client;
-use crate::drive::{Attempt, Call, drive};
 use crate::error::Error;
-use crate::wire;
+use crate::keyless::call;
 
 pub use holdfast_proto::v1::{
     AccessKey, Bucket, CreateKeyResponse as NewKey, ExplainRequest, ExplainResponse as Explanation, Issuer,
@@ -47,28 +45,10 @@ pub struct SignedUrl {
     pub expires_unix_ms: u64,
 }
 
-/// One RPC, retried as a read is: a change's request id makes it idempotent.
-macro_rules! call {
-    ($client:expr, $rpc:ident, $message:expr, $work_ms:expr) => {{
-        let message = $message;
-        let send = move |attempt: Attempt| {
-            let request = attempt.request(Clone::clone(&message));
-            async move {
-                match AccessClient::new(attempt.node.channel).$rpc(request).await {
-                    Ok(answer) => wire::answered(Answer::Ok, answer.into_inner()),
-                    Err(status) => wire::failed(&status),
-                }
-            }
-        };
-        let call = Call { work_ms: $work_ms, ..Call::read(None, $client.timeout_or(None)) };
-        drive($client, call, send).await.result
-    }};
-}
-
 impl Client {
     /// The buckets that were created or hold an object, by name.
     pub async fn buckets(&self) -> Result<Vec<Bucket>, Error> {
-        Ok(call!(self, list_buckets, v1::ListBucketsRequest {}, CHANGE_WORK_MS)?.buckets)
+        Ok(call!(self, AccessClient, list_buckets, v1::ListBucketsRequest {}, CHANGE_WORK_MS)?.buckets)
     }
 
     /// Creates a bucket with settings and rules in TOML or JSON, which may be empty. Errors with `ConditionFailed` if it
@@ -84,44 +64,44 @@ impl Client {
 
     /// Deletes an empty bucket.
     pub async fn delete_bucket(&self, name: &str) -> Result<(), Error> {
-        changed(call!(self, delete_bucket, self.deletion(name), CHANGE_WORK_MS)).map(drop)
+        changed(call!(self, AccessClient, delete_bucket, self.deletion(name), CHANGE_WORK_MS)).map(drop)
     }
 
     /// Creates an access key. Its token is not shown again.
     pub async fn create_key(&self, key: AccessKey) -> Result<NewKey, Error> {
         let request = v1::CreateKeyRequest { request_id: self.request_id(), key: Some(key) };
-        changed(call!(self, create_key, request, CHANGE_WORK_MS))
+        changed(call!(self, AccessClient, create_key, request, CHANGE_WORK_MS))
     }
 
     /// The access keys.
     pub async fn keys(&self) -> Result<Vec<AccessKey>, Error> {
-        Ok(call!(self, list_keys, v1::ListKeysRequest {}, 0)?.keys)
+        Ok(call!(self, AccessClient, list_keys, v1::ListKeysRequest {}, 0)?.keys)
     }
 
     /// Revokes an access key, and the URLs that it has signed.
     pub async fn revoke_key(&self, id: &str) -> Result<(), Error> {
-        changed(call!(self, revoke_key, self.deletion(id), CHANGE_WORK_MS)).map(drop)
+        changed(call!(self, AccessClient, revoke_key, self.deletion(id), CHANGE_WORK_MS)).map(drop)
     }
 
     /// Adds or replaces an issuer of users' tokens.
     pub async fn set_issuer(&self, issuer: Issuer) -> Result<(), Error> {
         let request = v1::PutIssuerRequest { request_id: self.request_id(), issuer: Some(issuer) };
-        changed(call!(self, put_issuer, request, CHANGE_WORK_MS)).map(drop)
+        changed(call!(self, AccessClient, put_issuer, request, CHANGE_WORK_MS)).map(drop)
     }
 
     /// The issuers, without their secrets.
     pub async fn issuers(&self) -> Result<Vec<Issuer>, Error> {
-        Ok(call!(self, list_issuers, v1::ListIssuersRequest {}, 0)?.issuers)
+        Ok(call!(self, AccessClient, list_issuers, v1::ListIssuersRequest {}, 0)?.issuers)
     }
 
     /// Removes an issuer.
     pub async fn delete_issuer(&self, name: &str) -> Result<(), Error> {
-        changed(call!(self, delete_issuer, self.deletion(name), CHANGE_WORK_MS)).map(drop)
+        changed(call!(self, AccessClient, delete_issuer, self.deletion(name), CHANGE_WORK_MS)).map(drop)
     }
 
     /// Why a request would be allowed or denied.
     pub async fn explain(&self, request: ExplainRequest) -> Result<Explanation, Error> {
-        call!(self, explain, request, 0)
+        call!(self, AccessClient, explain, request, 0)
     }
 
     /// A URL for one object, within this client's own rights.
@@ -138,7 +118,7 @@ impl Client {
             expires_in_s: options.expires_in.map_or(0, |time| time.as_secs()),
             max_size: options.max_size.unwrap_or(0),
         };
-        let v1::SignResponse { token, expires_unix_ms } = call!(self, sign, request, 0)?;
+        let v1::SignResponse { token, expires_unix_ms } = call!(self, AccessClient, sign, request, 0)?;
         let query = if token.is_empty() { "" } else { "?token=" };
         let url =
             format!("{}/o/{bucket}/{}{query}{token}", self.home(), utf8_percent_encode(key, ENCODED_IN_PATH));
@@ -152,7 +132,7 @@ impl Client {
             config: config.to_owned(),
             create_only,
         };
-        changed(call!(self, put_bucket, request, CHANGE_WORK_MS)).map(drop)
+        changed(call!(self, AccessClient, put_bucket, request, CHANGE_WORK_MS)).map(drop)
     }
 
     fn deletion(&self, name: &str) -> v1::DeleteByName {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use holdfast_core::client::Failure;
-use holdfast_core::error::{Code, Error as CoreError, Invalid};
+use holdfast_core::error::{Code, Error as CoreError, Invalid, QuotaUse};
 use holdfast_core::ids::OpId;
 use holdfast_core::term::Version;
 
@@ -45,6 +45,11 @@ impl Error {
             Code::ConditionFailed(Some(version)) => Some(*version),
             _ => self.0.error.tombstone.as_deref().copied(),
         }
+    }
+
+    /// The quota that refused the write, for [`Code::QuotaExceeded`]. Nodes before 0.2.0 do not tell.
+    pub fn quota(&self) -> Option<QuotaUse> {
+        self.0.error.quota.as_deref().copied()
     }
 
     /// Whether there was no such object.
@@ -91,7 +96,7 @@ impl Error {
             Some(last) => Cow::Owned(format!("{what} (last: {})", last.message())),
             None => Cow::Borrowed(what),
         };
-        CoreError { code: failure.code(), message, tombstone: None }.into()
+        CoreError { code: failure.code(), message, tombstone: None, quota: None }.into()
     }
 }
 

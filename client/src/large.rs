@@ -9,7 +9,6 @@ use bytes::{Bytes, BytesMut};
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::client::{Answer, Kind, Transfer};
-use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error as CoreError};
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::{ObjectName, UploadId};
@@ -93,6 +92,19 @@ impl Client {
         source: impl AsyncRead + Send + Unpin,
         options: PutOptions,
     ) -> Result<ObjectInfo, Error> {
+        self.put_sized(bucket, key, source, 0, options).await
+    }
+
+    /// As [`Client::put_from`], for a source that is expected to have `size` bytes. One that is too large for its rule or
+    /// quota is refused before any of it is sent.
+    pub async fn put_sized(
+        &self,
+        bucket: &str,
+        key: &str,
+        source: impl AsyncRead + Send + Unpin,
+        size: u64,
+        options: PutOptions,
+    ) -> Result<ObjectInfo, Error> {
         let name = ObjectName::new(bucket, key)?;
         let mut rest = Box::pin(chunks_of(source));
         let first = rest.try_next().await?.unwrap_or_default();
@@ -103,7 +115,7 @@ impl Client {
             .await
             .map_err(|error| put::unsent(error, options.op_id))?;
         let begun = stream::iter([Ok(first), Ok(second)]);
-        self.put_chunks(&name, begun.chain(rest), options, None).await
+        self.put_chunks(&name, begun.chain(rest), size, options, None).await
     }
 
     /// Reads an object of any size, or a part of it, piece by piece. Where a node dies or sends a wrong byte, another
@@ -201,11 +213,12 @@ impl Client {
         drive(self, call, send).await.result
     }
 
-    /// Writes a large object. Chunks that an earlier try has brought are only hashed.
+    /// Writes a large object. Chunks that an earlier try has brought are only hashed. `size`: 0 if it is not known.
     pub(crate) async fn put_chunks(
         &self,
         name: &ObjectName,
         chunks: impl Stream<Item = Result<Bytes, Error>>,
+        size: u64,
         options: PutOptions,
         op: Option<PutOp>,
     ) -> Result<ObjectInfo, Error> {
@@ -226,9 +239,6 @@ impl Client {
             true => error.in_doubt().with_op_id(Some(op.op_id)),
             false => error,
         };
-        if !op.doubtful {
-            self.check_first(name, options.condition, &options.content_type).await?;
-        }
         let (upload, there) = match options.upload_id {
             Some(upload) => (upload, self.uploaded(name, upload).await.map_err(judged)?),
             None => {
@@ -237,6 +247,10 @@ impl Client {
                 (UploadId(u128::from_be_bytes(random)), BTreeSet::new())
             }
         };
+        if !op.doubtful {
+            // What an earlier try has brought counts towards the quota already.
+            self.check_first(name, &options, if there.is_empty() { size } else { 0 }, timeout).await?;
+        }
         let mut unnamed = Unnamed {
             client: self.clone(),
             upload: options.upload_id.is_none().then(|| (name.clone(), upload)),
@@ -262,12 +276,12 @@ impl Client {
             Err(error) => Err(judged(error)),
         };
         unnamed.upload = None;
-        // What may have happened keeps its bytes, and what is to be gone on with. But what fills the disks does not
+        // What may have happened keeps its bytes, and what is to be gone on with. But what fills the disks or a quota does not
         // stay there, and of a file that was changed since, what came before would be refused for ever.
         if let Err(error) = &stored
             && *error.code() != Code::OutcomeUnknown
             && (options.upload_id.is_none()
-                || *error.code() == Code::DiskFull
+                || matches!(error.code(), Code::DiskFull | Code::QuotaExceeded | Code::TooLarge(_))
                 || all_came && !error.code().retryable())
         {
             self.abort(name, upload).await;
@@ -275,21 +289,21 @@ impl Client {
         stored
     }
 
-    /// A condition that is false now is told before gigabytes are sent. What decides is the one at the end.
+    /// A condition, type, size or quota that refuses the put now is told before gigabytes are sent. What decides is the
+    /// check at the end.
     async fn check_first(
         &self,
         name: &ObjectName,
-        condition: Condition,
-        content_type: &str,
+        options: &PutOptions,
+        size: u64,
+        timeout: Timeout,
     ) -> Result<(), Error> {
-        if condition == Condition::Always {
-            return Ok(());
-        }
         let message = v1::BeginRequest {
             bucket: name.bucket.as_str().to_owned(),
             key: name.key.as_str().to_owned(),
-            condition: condition_to_wire(condition),
-            content_type: content_type.to_owned(),
+            condition: condition_to_wire(options.condition),
+            content_type: options.content_type.clone(),
+            size,
             ..v1::BeginRequest::default()
         };
         let send = move |mut attempt: Attempt| {
@@ -301,7 +315,7 @@ impl Client {
                 }
             }
         };
-        drive(self, Call::read(Some(name.partition()), self.timeout_or(None)), send).await.result
+        drive(self, Call::read(Some(name.partition()), timeout), send).await.result
     }
 
     async fn write_chunk(

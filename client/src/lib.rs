@@ -62,6 +62,7 @@ mod error;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod get;
+mod keyless;
 mod large;
 mod layout;
 mod list;
@@ -79,6 +80,7 @@ pub mod tasks;
 mod tcp;
 mod topology;
 mod trust;
+mod usage;
 mod watch;
 mod wire;
 
@@ -96,7 +98,7 @@ pub use holdfast_core::access::Verb;
 pub use holdfast_core::byte_range::ByteRange as Range;
 pub use holdfast_core::client::Policy;
 pub use holdfast_core::condition::Condition;
-pub use holdfast_core::error::Code;
+pub use holdfast_core::error::{Code, QuotaUse};
 pub use holdfast_core::ids::{NodeId, OpId, UploadId};
 pub use holdfast_core::term::Version;
 pub use large::Reading;
@@ -111,5 +113,6 @@ pub use status::{ClusterStatus, NodeReport, NodeStatus, PartitionCounts};
 #[cfg(feature = "tcp")]
 pub use tcp::Tcp;
 pub use trust::Trust;
+pub use usage::{Quota, UnfinishedUpload, UnfinishedUploads, Usage};
 pub use watch::{Change, WatchOptions, Watcher};
 pub use wire::detail as node_error;

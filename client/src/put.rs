@@ -96,7 +96,14 @@ impl Client {
             let starts = (0..body.len()).step_by(BODY_BYTES_MAX);
             let chunks = starts.map(|start| Ok(body.slice(start..body.len().min(start + BODY_BYTES_MAX))));
             // Boxed: few puts need its room.
-            return Box::pin(self.put_chunks(&name, stream::iter(chunks), options, Some(op))).await;
+            return Box::pin(self.put_chunks(
+                &name,
+                stream::iter(chunks),
+                body.len() as u64,
+                options,
+                Some(op),
+            ))
+            .await;
         }
         let call = Call {
             kind: Kind::Mutation,

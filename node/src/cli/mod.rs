@@ -15,6 +15,7 @@ use holdfast::{Client, ClientOptions};
 mod bucket;
 mod cluster;
 mod cp;
+mod du;
 mod explain;
 mod failure;
 mod get;
@@ -33,6 +34,7 @@ mod sign;
 mod stat;
 mod target;
 mod unchanged;
+mod upload;
 mod watch;
 
 pub(crate) use output::quoted;
@@ -67,6 +69,11 @@ pub enum ClientCommand {
     /// Prints each object's size, time and key. Keys are grouped at slashes, like folders.
     #[command(after_help = EXIT_CODES)]
     Ls(ls::Ls),
+    /// Show how much a bucket or prefix holds, and rank its folders
+    ///
+    /// Also prints the quotas that apply to your writes there.
+    #[command(after_help = EXIT_CODES)]
+    Du(du::Du),
     /// List all keys under a prefix, then print their changes until interrupted
     ///
     /// It reconnects by itself, and reads --token-file again when the token expires. Quick changes may be coalesced.
@@ -99,6 +106,9 @@ pub enum ClientCommand {
     /// Create, list, configure and delete buckets
     #[command(subcommand)]
     Bucket(bucket::BucketCommand),
+    /// List and abort unfinished uploads
+    #[command(subcommand)]
+    Upload(upload::UploadCommand),
     /// Create, list and revoke access keys for servers and operators
     #[command(subcommand)]
     Key(key::KeyCommand),
@@ -261,6 +271,8 @@ pub async fn run(command: ClientCommand) -> ExitCode {
         ClientCommand::Put(put) => put.run().await,
         ClientCommand::Get(get) => get.run().await,
         ClientCommand::Ls(ls) => ls.run().await,
+        ClientCommand::Du(du) => du.run().await,
+        ClientCommand::Upload(upload) => upload.run().await,
         ClientCommand::Watch(watch) => watch.run().await,
         ClientCommand::Rm(rm) => rm.run().await,
         ClientCommand::Cp(copy) => copy.run(false).await,

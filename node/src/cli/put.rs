@@ -118,7 +118,7 @@ impl Put {
         let upload_id = meta.is_file().then(|| upload_id(target, path, &meta));
         let options = PutOptions { upload_id, ..fresh.clone() };
         let source = progress.reading(&mut file);
-        let mut stored = client.put_from(target.bucket(), target.key(), source, options).await;
+        let mut stored = client.put_sized(target.bucket(), target.key(), source, meta.len(), options).await;
         if let Err(error) = &stored
             && !file.has_changed
             && upload_id.is_some()

@@ -1,0 +1,24 @@
+//! Calls that are about no key, and so go to any node.
+
+/// One RPC of a generated client, retried as a read is: it must be idempotent. `$work_ms`: how long a node may be silent.
+macro_rules! call {
+    ($client:expr, $service:ident, $rpc:ident, $message:expr, $work_ms:expr) => {{
+        use $crate::drive::{Attempt, Call, drive};
+        let message = $message;
+        let send = move |attempt: Attempt| {
+            let request = attempt.request(Clone::clone(&message));
+            async move {
+                match $service::new(attempt.node.channel).$rpc(request).await {
+                    Ok(answer) => {
+                        $crate::wire::answered(holdfast_core::client::Answer::Ok, answer.into_inner())
+                    }
+                    Err(status) => $crate::wire::failed(&status),
+                }
+            }
+        };
+        let call = Call { work_ms: $work_ms, ..Call::read(None, $client.timeout_or(None)) };
+        drive($client, call, send).await.result
+    }};
+}
+
+pub(crate) use call;
