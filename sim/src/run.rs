@@ -5,6 +5,7 @@
 //! what clients saw is checked.
 
 mod outcome;
+mod usage;
 
 use std::panic::{self, AssertUnwindSafe};
 use std::time::Duration;
@@ -164,6 +165,7 @@ impl<'p> Run<'p> {
         self.at_rest()?;
         self.replicas_are_equal()?;
         self.gives_space_back()?;
+        usage::check(&mut self.world, self.plan)?;
         self.scrub_ends()?;
         self.check()
     }

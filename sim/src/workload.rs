@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 
-use crate::client::SimClient;
+use crate::client::{BUCKET, SimClient};
 use crate::disk::KEYS_BEGIN;
 use crate::plan::{Plan, TIME_MS};
 use crate::played::{self, Begun, plays};
@@ -105,6 +105,8 @@ pub enum Verb {
     List,
     /// List what begins as the key does: it, and perhaps others.
     ListSome,
+    /// Ask for the usage of the bucket or of such a prefix, so that its counters run through the faults that follow.
+    Usage,
 }
 
 /// On what condition.
@@ -149,6 +151,11 @@ impl Storm {
 /// The name of a key.
 pub fn key_name(number: usize) -> String {
     format!("{KEYS_BEGIN}{number}")
+}
+
+/// A prefix of this key, and perhaps of others.
+pub(crate) fn some_prefix(key: &str) -> &str {
+    &key[..key.len().min(KEYS_BEGIN.len() + 1)]
 }
 
 /// All keys of a plan.
@@ -229,6 +236,7 @@ pub(crate) fn random_ops(plan: &Plan, is_contended: bool, random: &Random) -> Ve
             let verb = match verb {
                 Verb::PutHttp if is_streamed => Verb::PutStream,
                 Verb::GetHttp if is_streamed => Verb::GetStream,
+                Verb::ListSome if random.fork(&format!("usage at {at_ms}")).one_in(2) => Verb::Usage,
                 verb => verb,
             };
             ops.push(PlannedOp { verb, bytes, ..op });
@@ -403,7 +411,11 @@ impl Program {
                 None
             }
             Verb::ListSome => {
-                let _ = client.list(&key[..key.len().min(KEYS_BEGIN.len() + 1)], &self.keys).await;
+                let _ = client.list(some_prefix(key), &self.keys).await;
+                None
+            }
+            Verb::Usage => {
+                let _ = client.raw().usage(BUCKET, random("usage").pick(&["", some_prefix(key)])).await;
                 None
             }
         };

@@ -162,7 +162,7 @@ fn keep_clients(plan: &mut Plan, clients: usize) {
 fn simplify(op: &mut PlannedOp) {
     match op.verb {
         Verb::PutMany | Verb::Copy => op.verb = Verb::Put,
-        Verb::GetMany | Verb::List | Verb::ListSome => op.verb = Verb::Get,
+        Verb::GetMany | Verb::List | Verb::ListSome | Verb::Usage => op.verb = Verb::Get,
         _ => op.bytes = 0,
     }
 }

@@ -26,6 +26,7 @@ mod moves;
 mod multipart_completes_once;
 mod nodes_serve_without_the_registry;
 mod operators_at_once;
+mod quotas_hold;
 mod registry_contract;
 mod registry_faults;
 mod registry_on_any_network;
