@@ -31,6 +31,7 @@ mod large_by_command_line;
 mod large_by_streams;
 mod large_in_browser;
 mod large_objects;
+mod limits;
 mod load;
 mod many_calls;
 mod most_copies_lost;

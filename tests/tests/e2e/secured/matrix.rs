@@ -53,6 +53,8 @@ fn entry(rpc: &str, op: holdfast::OpId) -> (&'static [Who], Vec<Vec<u8>>) {
         | "Access/PutIssuer"
         | "Access/ListIssuers"
         | "Access/DeleteIssuer"
+        | "Usage/ListUploads"
+        | "Usage/AbortUpload"
         | "Access/Explain" => return (ADMINS, vec![Vec::new()]),
         "Streams/Put" => {
             let parts = [Part::Begin(about!(PutRequest)), Part::End(Default::default())];
@@ -74,6 +76,7 @@ fn entry(rpc: &str, op: holdfast::OpId) -> (&'static [Who], Vec<Vec<u8>>) {
             v1::ListRequest { bucket: "b".into(), prefix: "users/alice/".into(), ..Default::default() }
                 .encode_to_vec()
         }
+        "Usage/Get" => v1::UsageRequest { bucket: "b".into(), prefix: "users/alice/".into() }.encode_to_vec(),
         "Watch/Watch" => {
             let scopes = vec![v1::ListRequest {
                 bucket: "b".into(),

@@ -2,6 +2,7 @@
 
 mod abuse;
 mod matrix;
+mod quotas;
 mod rolling;
 mod rules;
 mod tls;
@@ -91,24 +92,47 @@ impl Bed {
             .unwrap()
     }
 
+    /// The value of a metric on one node, by its name after `holdfast_`, with its labels.
+    fn metric(&self, node: usize, name: &str) -> Option<u64> {
+        let (url, bearer) =
+            (self.cluster.nodes[node].url() + "/metrics", format!("Bearer {}", self.files.read("admin.key")));
+        let text = http::request("GET", &url, &[("authorization", &bearer)], b"", PATIENCE).unwrap().text();
+        text.lines().find_map(|line| line.strip_prefix(&format!("holdfast_{name} "))?.parse().ok())
+    }
+
     /// An empty token is none.
     fn ask(&self, token: &str, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
+        self.ask_at(0, token, (method, path), headers, body)
+    }
+
+    fn ask_at(
+        &self,
+        node: usize,
+        token: &str,
+        (method, path): (&str, &str),
+        headers: &[(&str, &str)],
+        body: &[u8],
+    ) -> Answer {
         let bearer = format!("Bearer {token}");
         let mut headers = headers.to_vec();
         headers.extend((!token.is_empty()).then_some(("authorization", &*bearer)));
-        http::request(method, &(self.cluster.nodes[0].url() + path), &headers, body, PATIENCE).unwrap()
+        http::request(method, &(self.cluster.nodes[node].url() + path), &headers, body, PATIENCE).unwrap()
     }
 
     /// Calls over grpc-web. The first message of the answer, or the gRPC status.
     fn rpc(&self, token: &str, method: &str, messages: &[Vec<u8>]) -> Result<Vec<u8>, u16> {
+        self.rpc_at(0, token, method, messages)
+    }
+
+    fn rpc_at(&self, node: usize, token: &str, method: &str, messages: &[Vec<u8>]) -> Result<Vec<u8>, u16> {
         let body: Vec<u8> = messages
             .iter()
             .flat_map(|message| [&[0], &(message.len() as u32).to_be_bytes()[..], message].concat())
             .collect();
-        let answer = self.ask(
+        let answer = self.ask_at(
+            node,
             token,
-            "POST",
-            &format!("/holdfast.v1.{method}"),
+            ("POST", &format!("/holdfast.v1.{method}")),
             &[("content-type", "application/grpc-web+proto")],
             &body,
         );
