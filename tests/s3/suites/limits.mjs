@@ -49,13 +49,13 @@ export async function suite(t, cluster) {
     assert.equal((await s3.headObject({ Bucket, Key: "cached" })).CacheControl, CacheControl, "tools copy it");
   });
 
-  await t.test("starts-with holds of each type in a list", async () => {
+  await t.test("a list of types does not get around starts-with", async () => {
     const name = { Bucket, Key: "form" };
     const { url, fields } = await createPresignedPost(s3, { ...name, Conditions: [["starts-with", "$Content-Type", "image/"]] });
     const post = (type) => postForm({ url, fields: { ...fields, "Content-Type": type } }, "meow");
     await answers(post("image/png,text/html"), "403 AccessDenied");
     await assertAbsent(s3, name);
-    for (const type of ["image/png", "image/png, image/gif"]) await answers(post(type), "204");
+    for (const type of ["image/png", "image/webp;codecs=vp8,vp9"]) await answers(post(type), "204");
   });
 
   await t.test("a signature for STS is refused before its body is sent", async () => {

@@ -8,7 +8,6 @@ use holdfast_core::record::{METADATA_BYTES_MAX, Object};
 use node_objects::{Head, StreamedPut, check_head, object_of};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use s3s::dto::*;
-use s3s::post_policy::PostPolicyCondition;
 use s3s::{S3Result, s3_error};
 
 use super::attributes::{checksum, etag};
@@ -73,7 +72,7 @@ pub(super) async fn post_object(call: &mut Call, input: PostObjectInput) -> S3Re
     {
         return Err(s3_error!(InvalidArgument, "success_action_redirect must be an absolute URL"));
     }
-    check_type_list(&input)?;
+    check_one_type(input.content_type.as_deref().unwrap_or_default())?;
     call.intake
         .form_fields()
         .iter()
@@ -99,21 +98,15 @@ pub(super) async fn post_object(call: &mut Call, input: PostObjectInput) -> S3Re
     Ok(PostObjectOutput { e_tag: Some(etag), ..Default::default() })
 }
 
-/// Browsers take the last type of a list, so `starts-with` must hold of each, as on AWS. s3s checks only the first.
-fn check_type_list(input: &PostObjectInput) -> S3Result {
-    let types = || input.content_type.as_deref().unwrap_or_default().split(',').skip(1).map(str::trim);
-    for condition in input.policy.iter().flat_map(|policy| &policy.conditions) {
-        if let PostPolicyCondition::StartsWith { field, prefix } = condition
-            && field == "content-type"
-            && !types().all(|listed| listed.starts_with(prefix))
-        {
-            return Err(s3_error!(
-                AccessDenied,
-                "the policy requires each type in Content-Type to start with {prefix:?}"
-            ));
+/// Browsers take the last type of a list, and s3s checks a policy's `starts-with` only against the first. A comma in a
+/// parameter, as in `codecs=vp8,opus`, makes no list.
+fn check_one_type(content_type: &str) -> S3Result {
+    match content_type.split_once(',') {
+        Some((_, rest)) if rest.contains('/') => {
+            Err(s3_error!(AccessDenied, "a form's Content-Type must be one media type, not a list"))
         }
+        _ => Ok(()),
     }
-    Ok(())
 }
 
 /// Changes an object's head by compare-and-swap.
