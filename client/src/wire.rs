@@ -57,6 +57,10 @@ fn judge(status: &Status) -> (Answer, CoreError) {
         _ if message == crate::proxy::TOO_LARGE => {
             (Answer::Foreign, CoreError::owned(Code::TooLarge(0), message))
         }
+        tonic::Code::Unimplemented if message.is_empty() => {
+            let message = "the node does not know this call: upgrade it, or check the endpoint";
+            (Answer::Foreign, CoreError::new(Code::Invalid, message))
+        }
         // Said before anything is done. Nodes have more to say when they refuse something.
         tonic::Code::Unimplemented
         | tonic::Code::InvalidArgument
