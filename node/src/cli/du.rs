@@ -1,9 +1,10 @@
 //! `holdfast du`.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use clap::Args;
-use futures_util::{StreamExt as _, TryStreamExt as _, future};
+use futures_util::{StreamExt as _, TryStreamExt as _, future, stream};
 use holdfast::{Entry, ListOptions, Usage};
 use indicatif::HumanBytes;
 use serde_json::{Value, json};
@@ -43,6 +44,18 @@ impl Du {
             let folders = client.list(bucket.as_str(), options)?.entries().try_filter_map(|entry| {
                 future::ok(if let Entry::Prefix(folder) = entry { Some(folder) } else { None })
             });
+            // A listing lacks the folders that have only unfinished uploads. Only an administrator may ask for those.
+            let mut unlisted = BTreeSet::new();
+            if total.upload_bytes > 0
+                && let Ok(listed) = client.unfinished_uploads(bucket.as_str(), prefix).await
+            {
+                let folder_of =
+                    |key: &str| Some(key[..=prefix.len() + key.get(prefix.len()..)?.find('/')?].to_owned());
+                unlisted.extend(listed.uploads.iter().filter_map(|upload| folder_of(&upload.key)));
+            }
+            let first = stream::iter(unlisted.clone()).map(Ok);
+            let folders =
+                first.chain(folders.try_filter(move |folder| future::ready(!unlisted.contains(folder))));
             let measure =
                 |folder: String| async move { Ok((client.usage(bucket.as_str(), &folder).await?, folder)) };
             let mut measured = folders.map_ok(measure).try_buffered(FOLDERS_AT_ONCE).boxed();

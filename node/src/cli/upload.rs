@@ -20,7 +20,7 @@ pub enum UploadCommand {
     /// List the unfinished uploads of all callers, the largest first
     #[command(alias = "ls")]
     List(Uploads),
-    /// Abort unfinished uploads, free their space, and print them
+    /// Abort the unfinished uploads of a key or folder, free their space, and print them
     #[command(group(ArgGroup::new("which").required(true)))]
     Abort {
         #[command(flatten)]
@@ -56,8 +56,16 @@ impl UploadCommand {
         let (client, Scope { bucket, prefix }) = (uploads.connection.client()?, &uploads.scope);
         let mut listed = client.unfinished_uploads(bucket.as_str(), prefix).await?;
         if let Self::Abort { id, idle, .. } = self {
+            // As for `rm -r`, `users/al` does not cover `users/alice/`.
+            let is_below = |key: &str| {
+                key.strip_prefix(prefix.as_str()).is_some_and(|rest| {
+                    prefix.is_empty() || prefix.ends_with('/') || rest.is_empty() || rest.starts_with('/')
+                })
+            };
             listed.uploads.retain(|upload| {
-                id.is_none_or(|id| upload.id == id.to_string()) && idle.is_none_or(|idle| upload.idle >= idle)
+                is_below(&upload.key)
+                    && id.is_none_or(|id| upload.id == id.to_string())
+                    && idle.is_none_or(|idle| upload.idle >= idle)
             });
             if let (Some(id), true) = (id, listed.uploads.is_empty()) {
                 let message = format!("there is no unfinished upload {id} under {}", uploads.scope);

@@ -144,6 +144,12 @@ fn unfinished_uploads_count_over_restarts_until_an_operator_aborts_them() {
             serde_json::from_str(&cli(&bed, &["upload", "list", "b/users/", "--json"])).unwrap();
         assert_eq!(listed.as_array().unwrap().len(), 4);
         assert_eq!([&listed[0]["bytes"], &listed[0]["multipart"]], [&json!(MIB), &json!(false)]);
+        let du: Value = serde_json::from_str(&cli(&bed, &["du", "b/users/", "--json"])).unwrap();
+        assert_eq!(
+            [&du["folders"][0]["prefix"], &du["folders"][0]["upload_bytes"]],
+            [&json!(FOLDER), &json!(4 * MIB)]
+        );
+        assert_eq!(cli(&bed, &["upload", "abort", "b/users/al", "--all", "--json"]), "[]\n");
         assert_eq!(cli(&bed, &["upload", "abort", "b", "--idle", "1h", "--json"]), "[]\n");
         cli(&bed, &["upload", "abort", "b", "--id", listed[0]["id"].as_str().unwrap()]);
         assert_eq!(alice.usage("b", FOLDER).await.unwrap().upload_bytes, 3 << 20);
