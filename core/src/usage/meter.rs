@@ -105,6 +105,12 @@ impl Meter {
         }
     }
 
+    /// As it will be once so many bytes of unfinished uploads are gone.
+    pub fn without_uploads(mut self, bytes: u64) -> Self {
+        self.totals.upload_bytes = self.totals.upload_bytes.saturating_sub(bytes);
+        self
+    }
+
     /// A write was admitted.
     pub fn on_admitted(&mut self, bytes: u64) {
         self.reserved += bytes;

@@ -5,6 +5,7 @@
 
 mod counters;
 mod meter;
+mod rival;
 mod total;
 
 use alloc::collections::BTreeMap;
@@ -12,6 +13,7 @@ use core::ops::{Add, Sub};
 
 pub use counters::{Counters, Reading};
 pub use meter::{Demand, Meter, Stage, Verdict};
+pub use rival::{Claim, Rival};
 pub use total::Total;
 
 use crate::ids::Partition;

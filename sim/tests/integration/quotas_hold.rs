@@ -6,7 +6,8 @@ use holdfast::{Client, Code, PutOptions};
 use sim::disk::Latency;
 use sim::trace::Trace;
 use sim::{Random, SimClient, World, WorldOptions, isolate, scenario};
-use tokio::time::sleep;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::{sleep, timeout};
 
 const BUCKET: &str = "limited";
 const KIB: usize = 1 << 10;
@@ -81,6 +82,42 @@ scenario!(writes_at_once_fill_a_quota_exactly, WorldOptions::default(), |world| 
     let count = |result| stored.iter().filter(|stored| **stored == result).count();
     assert_eq!([count(Ok(())), count(Err(Code::QuotaExceeded))], [20, 10]);
 });
+
+scenario!(of_large_puts_at_once_those_that_fit_succeed, WorldOptions::default(), |world| {
+    with_quota(world, 10 * MIB);
+    let mut stored = world.call("c0", async |client| {
+        let n0 = &through(&client, "n0");
+        futures_util::future::join_all(["a", "b", "c", "d"].map(|key| put(n0, key, 6 * MIB))).await
+    });
+    stored.retain(|stored| *stored != Err(Code::QuotaExceeded));
+    assert_eq!(stored, [Ok(())]);
+});
+
+scenario!(
+    an_abandoned_upload_gives_way_to_a_write,
+    WorldOptions { upload_expiry: 3600 * SECOND, ..WorldOptions::default() },
+    |world| {
+        with_quota(world, 4 * MIB);
+        world.call("c0", async |client| {
+            let n0 = &through(&client, "n0");
+            let abandon = async |key| {
+                let (mut sender, body) = tokio::io::duplex(4 * MIB);
+                sender.write_all(&vec![1; 3 * MIB + 1]).await.unwrap();
+                let options = PutOptions { upload_id: Some(holdfast::UploadId(7)), ..PutOptions::default() };
+                assert!(timeout(2 * SECOND, n0.put_from(BUCKET, key, body, options)).await.is_err());
+                assert_eq!(n0.usage(BUCKET, "").await.unwrap().upload_bytes, 3 << 20);
+            };
+            abandon("a").await;
+            sleep(10 * SECOND).await;
+            assert_eq!(put(n0, "b", 2 * MIB).await, Err(Code::QuotaExceeded));
+            assert_eq!(put(n0, "a", 4 * MIB).await, Ok(()), "a new version of its key");
+            n0.delete(BUCKET, "a", Default::default()).await.unwrap();
+            abandon("c").await;
+        });
+        world.run_for(600 * SECOND);
+        assert_eq!(world.call("c0", async |client| put(client.raw(), "b", 2 * MIB).await), Ok(()));
+    }
+);
 
 #[test]
 fn under_faults() {

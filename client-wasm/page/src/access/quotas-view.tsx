@@ -21,7 +21,7 @@ const FOLDERS_STEP = 500;
 
 export function QuotasView() {
   return (
-    <BucketPage view="quotas" subtitle="Storage used, against the soft limits in the bucket's rules.">
+    <BucketPage view="quotas" subtitle="Storage used, against the quotas in the bucket's rules.">
       {(bucket) => <BucketUsage key={bucket.name} bucket={bucket} />}
     </BucketPage>
   );

@@ -145,7 +145,7 @@ impl Meters {
             let running = self.begin_refresh(cell).min(wanted);
             let ended = match timeout_at(deadline, changes.wait_for(|state| state.ended >= running)).await {
                 Ok(Ok(state)) => (state.ended >= wanted).then(|| (state.begun, state.error.clone())),
-                _ => return Err(failure),
+                _ => return Err(cell.state.borrow().error.clone().unwrap_or(failure)),
             };
             match ended {
                 None => {}

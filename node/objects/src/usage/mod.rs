@@ -3,6 +3,7 @@
 pub(crate) mod bucket_totals;
 pub(crate) mod meters;
 pub(crate) mod quota;
+mod rivals;
 
 use holdfast_core::access::{Verb, allowance};
 use holdfast_core::error::Error;

@@ -4,18 +4,25 @@
 //! whole does it read what it replaces.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::CHUNK_BYTES;
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::sometimes;
-use holdfast_core::usage::{Demand, Meter, OBJECT_BYTES_MIN, Stage, Verdict};
-use tokio::time::{Instant, timeout_at};
+use holdfast_core::usage::{Demand, Meter, OBJECT_BYTES_MIN, Stage, Usage, Verdict};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::meters::{Cell, Meters, Scope};
+use super::rivals::Rivals;
 use crate::access::authorizer::Intent;
 use crate::backend::Backend;
+
+/// How often a write looks again whether other uploads have given way, and the pause between. Then its client retries.
+const YIELD_LOOKS_MAX: u32 = 5;
+const YIELD_PAUSE: Duration = Duration::from_millis(100);
+const UNSURE_LOOKS_MAX: u32 = 3;
 
 /// The quotas of one node.
 pub(crate) struct Quotas {
@@ -56,6 +63,17 @@ pub(crate) struct Reservation {
     bytes: u64,
 }
 
+/// What the unfinished uploads mean for a write that does not fit.
+enum Room {
+    /// It is an announcement, and passes: its chunks will make room.
+    Granted,
+    /// Enough of them give way.
+    Coming,
+    /// The totals have bytes that the listing lacks. They are multipart parts, or were freed a moment ago.
+    Unsure(Error),
+    Refused(Error),
+}
+
 impl From<Step> for Growth<'_> {
     fn from(step: Step) -> Self {
         Self { step, upload: None, part: None, moved: None }
@@ -83,13 +101,14 @@ impl Quotas {
             Step::Chunk { bytes, .. } => bytes,
             Step::Body | Step::Commit => size,
         };
+        let adds = if growth.step == Step::Announce { intent.size } else { bytes };
         if self.meters.is_recent(&cell)
             && let Some(reservation) =
-                Reservation::new(&cell, bytes, |meter| meter.is_within_share(limit, bytes, size))
+                Reservation::new(&cell, bytes, |meter| meter.is_within_share(limit, adds, size))
         {
             return Ok(reservation);
         }
-        Box::pin(self.admit_afresh(&cell, (prefix, limit), (intent, growth), bytes, deadline)).await
+        Box::pin(self.admit_afresh(&cell, (prefix, limit), (intent, growth), adds, deadline)).await
     }
 
     async fn admit_afresh(
@@ -97,7 +116,7 @@ impl Quotas {
         cell: &Cell,
         (prefix, limit): (&str, u64),
         (intent, growth): (Intent<'_>, Growth<'_>),
-        bytes: u64,
+        adds: u64,
         deadline: Instant,
     ) -> Result<Reservation, Error> {
         let stage = match growth.step {
@@ -107,7 +126,7 @@ impl Quotas {
             Step::Commit => Stage::Commit,
         };
         let size = intent.size.max(OBJECT_BYTES_MIN);
-        let adds = if growth.step == Step::Announce { intent.size } else { bytes };
+        let bytes = if growth.step == Step::Announce { 0 } else { adds };
         let gross = Demand { stage, size, adds, replaces: 0, moves: 0 };
         let decide = |demand: Demand| {
             let mut verdict = Verdict::Refuse;
@@ -119,6 +138,7 @@ impl Quotas {
             });
             reservation.ok_or(verdict)
         };
+        let mut looks = 0;
         loop {
             let is_fresh = self.meters.refresh_for_write(cell, deadline).await?;
             if let Ok(reservation) = decide(gross) {
@@ -130,7 +150,22 @@ impl Quotas {
             }
             match decide(net) {
                 Ok(reservation) => return Ok(reservation),
-                Err(Verdict::Refuse) => return Err(refusal(cell, intent.name, (prefix, limit), size)),
+                Err(Verdict::Refuse) => {
+                    match self.make_room(cell, (prefix, limit), (intent.name, growth), net, deadline).await {
+                        Room::Granted => return Ok(Reservation { cell: cell.clone(), bytes: 0 }),
+                        Room::Coming => sleep(YIELD_PAUSE).await,
+                        Room::Unsure(_) if looks < UNSURE_LOOKS_MAX => {}
+                        Room::Unsure(refusal) | Room::Refused(refusal) => return Err(refusal),
+                    }
+                    looks += 1;
+                    if looks > YIELD_LOOKS_MAX {
+                        return Err(Error::new(
+                            Code::Overloaded,
+                            "other uploads fill this quota for now: retry",
+                        ));
+                    }
+                    continue;
+                }
                 Err(_) => sometimes!("a write waits for others that may fill its quota"),
             }
             let mut changes = cell.state.subscribe();
@@ -140,6 +175,38 @@ impl Quotas {
                 return Err(Error::new(Code::Overloaded, "writes in flight may fill this quota: retry"));
             }
         }
+    }
+
+    /// Aborts abandoned uploads, if that helps.
+    async fn make_room(
+        &self,
+        cell: &Cell,
+        (prefix, limit): (&str, u64),
+        (name, growth): (&ObjectName, Growth<'_>),
+        demand: Demand,
+        deadline: Instant,
+    ) -> Room {
+        let (meter, backend) = (cell.state.borrow().meter, &*self.backend);
+        let fits = |gone| meter.without_uploads(gone).judge(limit, demand) != Verdict::Refuse;
+        let rivals = match meter.totals().upload_bytes {
+            0 => Rivals::default(),
+            _ => Rivals::list(backend, (name, prefix), growth, deadline).await,
+        };
+        let is_announced = growth.step == Step::Announce;
+        let gone =
+            rivals.abandoned_bytes() + if is_announced { rivals.own_bytes } else { rivals.yielding_bytes };
+        if !fits(gone) {
+            let own_bytes = if is_announced { 0 } else { rivals.own_bytes };
+            let refusal = refusal(meter.without_uploads(own_bytes).totals(), name, (prefix, limit));
+            let unlisted = meter.totals().upload_bytes.saturating_sub(rivals.listed_bytes);
+            return if fits(gone + unlisted) { Room::Unsure(refusal) } else { Room::Refused(refusal) };
+        }
+        if is_announced {
+            return Room::Granted;
+        }
+        sometimes!("unfinished uploads give way to a write");
+        rivals.evict(backend, fits, deadline).await;
+        Room::Coming
     }
 
     /// With what the write replaces.
@@ -205,15 +272,14 @@ impl Drop for Reservation {
     }
 }
 
-fn refusal(cell: &Cell, name: &ObjectName, (prefix, limit): (&str, u64), size: u64) -> Error {
-    let usage = cell.state.borrow().meter.totals();
+fn refusal(usage: Usage, name: &ObjectName, (prefix, limit): (&str, u64)) -> Error {
     let used = usage.charged_bytes();
     let unfinished = match usage.upload_bytes {
         0 => String::new(),
         bytes => format!(", {bytes} of them by unfinished uploads"),
     };
     let message = format!(
-        "an object of {size} bytes would exceed the quota of {limit} bytes for {}/{prefix}: {used} are used{unfinished}",
+        "this write would exceed the quota of {limit} bytes for {}/{prefix}: {used} are used{unfinished}",
         name.bucket
     );
     Error::owned(Code::QuotaExceeded, message).with_quota(limit, used)
