@@ -1,5 +1,5 @@
 // Tests the S3 API with real clients against three secured nodes. Needs Python 3.10 with pip, rclone, nginx, Caddy,
-// Chromium and the built npm package. Installs the pinned SDKs when they are missing.
+// HAProxy, Chromium and the built npm package. Installs the pinned SDKs when they are missing.
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";

@@ -10,10 +10,11 @@ const SCRIPT = join(FOLDER, "boto3_client.py");
 export async function suite(t, cluster) {
   await t.test("over http", () => runScript(cluster));
   await t.test("over https", async (t) => runScript(await Cluster.start(t, cluster.binary, { tls: true })));
-  await t.test("the script passes ruff", async () => {
+  await t.test("the scripts pass ruff", async () => {
     const ruff = join(PYTHON_PACKAGES, "bin/ruff");
-    await cluster.run(ruff, "check", "--no-cache", SCRIPT);
-    await cluster.run(ruff, "format", "--no-cache", "--diff", SCRIPT);
+    const scripts = [SCRIPT, join(FOLDER, "boto3_proxy.py")];
+    await cluster.run(ruff, "check", "--no-cache", ...scripts);
+    await cluster.run(ruff, "format", "--no-cache", "--diff", ...scripts);
   });
 }
 
