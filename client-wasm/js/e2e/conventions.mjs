@@ -81,9 +81,11 @@ export const conventions = {
     same((await fetch(old)).status, 404, "a replaced version");
   },
 
-  "minified errors have their class names and the key": async ({ endpoints }) => {
+  "minified errors have their class names, the key and the request id": async ({ endpoints }) => {
     const error = await new holdfast.Store({ bucket: "e2e", endpoints }).get("no/such").catch((caught) => caught);
-    same(String(error), 'NotFoundError: there is no such object (key "no/such")', "the error");
+    // The page is on another origin, so this needs CORS to expose the header.
+    same(/^[0-9a-f]{16}$/.test(error.requestId), true, "it has a request id");
+    same(String(error), `NotFoundError: there is no such object (key "no/such") (request id ${error.requestId})`, "the error");
     for (const name of Object.keys(holdfast).filter((each) => each.endsWith("Error"))) {
       same([holdfast[name].name, new holdfast[name]({ code: "internal", message: "" }).name], [name, name], "a class");
     }

@@ -54,6 +54,7 @@ interface Member<T> extends BatchItem<T> {
 interface Answer<T> {
   readonly envelope: Envelope;
   readonly results: readonly ItemResult<T>[];
+  readonly requestId: string | undefined;
 }
 
 /** Filled with {@link add}, then run once. */
@@ -147,7 +148,7 @@ export class Batch<T> {
       mutation: this.#mutation,
       ...(this.#kind.download ? { downloadBytes: 0 } : { uploadBytes: this.#bytes }),
       encode: (core, envelope) => this.#encode(core, envelope),
-      read: (message, envelope) => this.#read(message, envelope),
+      read: (message, envelope, requestId) => this.#read(message, envelope, requestId),
       onNoEffect: () => {
         this.#attemptsWithoutEffect += 1;
       },
@@ -155,11 +156,11 @@ export class Batch<T> {
       inconclusive: ({ results }) => results.every((result) => "error" in result && result.error.code === "outcome-unknown"),
     };
     const sentAt = now();
-    const { envelope, results } = await authorizedCall(this.#client, operation, limits, ticket);
-    for (const [index, result] of results.entries()) {
-      const member = this.#attempts.get(envelope)?.[index];
+    const answer = await authorizedCall(this.#client, operation, limits, ticket);
+    for (const [index, result] of answer.results.entries()) {
+      const member = this.#attempts.get(answer.envelope)?.[index];
       if (member !== undefined && this.#members.has(member)) {
-        this.#onResult(member, result, envelope, now() - sentAt);
+        this.#onResult(member, result, answer, now() - sentAt);
       }
     }
   }
@@ -174,15 +175,15 @@ export class Batch<T> {
     return this.#kind.trailer ? [...parts, this.#kind.trailer(core)] : parts;
   }
 
-  #read(message: Uint8Array<ArrayBuffer>, envelope: Envelope): Answer<T> {
+  #read(message: Uint8Array<ArrayBuffer>, envelope: Envelope, requestId: string | undefined): Answer<T> {
     const results = this.#kind.read(message, envelope.url);
     if (results.length !== this.#attempts.get(envelope)?.length) {
       throw new NotAReplyError("the batch response has the wrong number of results");
     }
-    return { envelope, results };
+    return { envelope, results, requestId };
   }
 
-  #onResult(member: Member<T>, result: ItemResult<T>, { url, retry }: Envelope, tookMs: number): void {
+  #onResult(member: Member<T>, result: ItemResult<T>, { envelope: { url, retry }, requestId }: Answer<T>, tookMs: number): void {
     if ("value" in result) {
       this.#remove(member);
       member.resolve(result.value);
@@ -198,7 +199,7 @@ export class Batch<T> {
     // Alone, a call that was refused as anonymous asks for a token again.
     const mayRefresh = result.error.code === "unauthenticated" && this.#client.tokens !== undefined;
     if (verdict === "final" && !mayRefresh) {
-      this.#fail(member, errorOf(result.error, { endpoint: url, attempts }));
+      this.#fail(member, errorOf({ ...result.error, requestId }, { endpoint: url, attempts }));
     } else {
       this.#alone(member);
     }

@@ -37,6 +37,20 @@ test("a change is retried under its request id", async (context) => {
   assert.deepEqual(first, second);
 });
 
+test("an error that wraps a node's refusal names its request once", async (context) => {
+  const bed = await TestBed.start(context);
+  const store = await bed.warmStore();
+  bed.intercept = () => {
+    const response = refusal("forbidden");
+    response.headers.set("x-request-id", "r1");
+    return bed.requests.length === 1 ? Promise.reject(fetchError("ECONNRESET", "read")) : response;
+  };
+  for (const call of [() => store.buckets.delete("a"), () => store.delete("k")]) {
+    bed.requests.length = 0;
+    await assert.rejects(call(), { code: "outcome-unknown", requestId: "r1", message: /^(?!.*r1.*r1).* \(request id r1\)$/ });
+  }
+});
+
 test("a change's outcome is unknown only if a request may have been carried out", async (context) => {
   const bed = await TestBed.start(context);
   const { buckets } = await bed.warmStore();

@@ -83,8 +83,9 @@ async function change(client: Client, method: string, name: string, fields: read
     }, limits);
   } catch (cause) {
     if (attemptsInDoubt > 0 && cause instanceof StoreError && leavesDoubt(cause)) {
+      const { attempts, requestId } = cause;
       const message = `the change may or may not have taken effect: check buckets.list() (${cause.message})`;
-      throw errorOf({ code: "outcome-unknown", message }, { cause, attempts: cause.attempts, operation: hexOf(id) });
+      throw errorOf({ code: "outcome-unknown", message, requestId }, { cause, attempts, operation: hexOf(id) });
     }
     throw cause;
   }

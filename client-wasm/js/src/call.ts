@@ -4,7 +4,7 @@
  */
 
 import { onAnyAbort } from "./abort.js";
-import type { Reply } from "./channel.js";
+import { type Reply, requestIdOfRejection } from "./channel.js";
 import type { Client } from "./client.js";
 import { type Core, parse } from "./core-host.js";
 import { errorOf, type Fault, StoreError } from "./errors.js";
@@ -55,6 +55,8 @@ export class Call<T> {
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** Why the last attempt without a node's answer failed. */
   #problem: unknown;
+  /** Of the last response that had one. */
+  #requestId: string | undefined;
   /** When a node or a proxy last answered or refused. */
   #answeredAt = -Infinity;
   #ended = false;
@@ -183,6 +185,7 @@ export class Call<T> {
   /** Returns what to tell the core. */
   #onNoReply(attempt: Attempt<T>, error: unknown): string {
     this.#problem = error;
+    this.#requestId = requestIdOfRejection(error) ?? this.#requestId;
     if (error instanceof Refusal) {
       this.#answeredAt = now();
       attempt.result = { error: error.toError(attempt.envelope.url, this.#attempts.length) };
@@ -203,6 +206,7 @@ export class Call<T> {
     }
     const { read, unchanged, inconclusive, uploadBytes = 0, downloadBytes } = this.#operation;
     this.#answeredAt = now();
+    this.#requestId = ("fault" in reply ? reply.fault : reply).requestId ?? this.#requestId;
     attempt.movedBytes = downloadBytes !== undefined && "message" in reply ? reply.message.byteLength : uploadBytes;
     if ("fault" in reply) {
       const { fault } = reply;
@@ -214,7 +218,7 @@ export class Call<T> {
       return fault.floor === undefined ? fault.code : `${fault.code}:${fault.floor}`;
     }
     try {
-      const value = await read(reply.message, attempt.envelope);
+      const value = await read(reply.message, attempt.envelope, reply.requestId);
       attempt.result = { value };
       if (inconclusive?.(value) === true) {
         return "outcome-unknown";
@@ -245,7 +249,8 @@ export class Call<T> {
     const network = cause instanceof NotAReplyError || cause instanceof NoReplyError;
     const refused = cause instanceof Refusal;
     const code = network && (fault.code === "unavailable" || fault.code === "timeout") ? "network" : fault.code;
-    return errorOf({ code, message: network || refused ? `${fault.message} (${cause.message})` : fault.message }, {
+    const message = network || refused ? `${fault.message} (${cause.message})` : fault.message;
+    return errorOf({ code, message, requestId: this.#requestId }, {
       attempts: this.#attempts.length, cause, hint: network ? UNREACHABLE_HINT : undefined, status: refused ? cause.status : undefined,
     });
   }

@@ -6,7 +6,8 @@ import { isDowngrade } from "./endpoints.js";
 import type { Fault } from "./errors.js";
 import { CONTENT_TYPE, frame, NotAReplyError, parseReply } from "./grpc-web.js";
 import { grpcRefusal, httpRefusal, Refusal } from "./refusal.js";
-import { NoReplyError, type Transport, type TransportRequest } from "./transport.js";
+import { requestIdOf } from "./request-id.js";
+import { NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
 import type { StoreOptions } from "./types.js";
 
 /** The default `client_max_body_size` of nginx. */
@@ -25,8 +26,13 @@ export interface Request extends Omit<TransportRequest, "headers" | "body"> {
   readonly timeoutMs?: number;
 }
 
-/** A node's answer. */
-export type Reply = { readonly message: Uint8Array<ArrayBuffer> } | { readonly fault: Fault };
+/** A node's answer. A message has a request id if, for example, an item of its batch has failed. */
+export type Reply = { readonly message: Uint8Array<ArrayBuffer>; readonly requestId: string | undefined } | { readonly fault: Fault };
+
+/** The request id of the response for which {@link Channel.send} rejected with `error`. */
+export function requestIdOfRejection(error: unknown): string | undefined {
+  return error instanceof Refusal || error instanceof NotAReplyError ? error.requestId : undefined;
+}
 
 /** One per store. */
 export class Channel {
@@ -59,20 +65,32 @@ export class Channel {
       ...(prefix !== "" && { "x-holdfast-body-prefix": prefix }),
     };
     const response = await this.#transport.send({ ...request, url: `${url}/${path}`, headers, body });
+    const requestId = requestIdOf(response.header);
+    try {
+      return this.#read(url, response, requestId);
+    } catch (error) {
+      if (error instanceof Refusal || error instanceof NotAReplyError) {
+        error.requestId = requestId;
+      }
+      throw error;
+    }
+  }
+
+  #read(url: string, response: TransportReply, requestId: string | undefined): Reply {
     const refusal = httpRefusal(url, response.status);
     if (refusal !== undefined) {
       throw refusal;
     }
     const reply = parseReply(response);
     if (reply.status === 0 && reply.body !== undefined) {
-      return { message: reply.body };
+      return { message: reply.body, requestId };
     }
     const fault = this.#handle.use((core) => core.statusError(reply.details));
     if (fault === "") {
       throw grpcRefusal(url, reply.status, reply.message)
         ?? new NotAReplyError(`gRPC status ${reply.status} without Holdfast's error details: ${reply.message}`);
     }
-    return { fault: parse<Fault>(fault) };
+    return { fault: { ...parse<Fault>(fault), requestId } };
   }
 
   #prefixBytes(framedBytes: number): number {

@@ -1,6 +1,6 @@
 /** Fetches the topology whenever the core asks for it, and lets calls wait for the first one. */
 
-import type { Channel, Reply } from "./channel.js";
+import { type Channel, type Reply, requestIdOfRejection } from "./channel.js";
 import { type CoreHandle, parse } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { errorOf, type Fault, type StoreError } from "./errors.js";
@@ -104,7 +104,8 @@ export class Discovery {
     }
     const why = this.#problem instanceof Error ? ` (${this.#problem.message})` : "";
     const message = `no node could be reached at ${this.#handle.endpoints.join(", ")}${why}: nothing was changed`;
-    return asOutage(errorOf({ code: "network", message }, { hint: UNREACHABLE_HINT, cause: this.#problem }));
+    const requestId = requestIdOfRejection(this.#problem);
+    return asOutage(errorOf({ code: "network", message, requestId }, { hint: UNREACHABLE_HINT, cause: this.#problem }));
   }
 
   /** Never rejects. */

@@ -3,6 +3,8 @@
  * handles differently. "May have happened" (`outcome-unknown`) is never mixed with "did not happen" (all others).
  */
 
+import { withRequestId } from "./request-id.js";
+
 /** Every code that a {@link StoreError} can have. All but the last three are the node's own words too. */
 export type ErrorCode =
   | "not-found"
@@ -35,6 +37,8 @@ export interface Fault {
   readonly limit?: number;
   readonly used?: number;
   readonly floor?: string;
+  /** From the response's headers. */
+  readonly requestId?: string | undefined;
 }
 
 /** What is known about the operation that failed. */
@@ -70,11 +74,13 @@ export class StoreError extends Error {
   readonly hint: string | undefined;
   /** The HTTP status with which a proxy refused the request, such as 401 or 413. */
   readonly status: number | undefined;
+  /** Names the request in the log of the node that answered last. Undefined if no response had an id. */
+  readonly requestId: string | undefined;
 
   /** Made by the package only. */
   constructor(fault: Fault, context: ErrorContext = {}) {
     const message = context.key ? `${fault.message} (key ${JSON.stringify(context.key)})` : fault.message;
-    super(message, context.cause === undefined ? undefined : { cause: context.cause });
+    super(withRequestId(message, fault.requestId), context.cause === undefined ? undefined : { cause: context.cause });
     this.name = new.target.name;
     this.code = fault.code;
     this.retryable = RETRYABLE.includes(fault.code);
@@ -84,6 +90,7 @@ export class StoreError extends Error {
     this.operation = context.operation;
     this.hint = context.hint;
     this.status = context.status;
+    this.requestId = fault.requestId;
   }
 }
 

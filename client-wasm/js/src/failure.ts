@@ -43,9 +43,10 @@ export function attributed(error: unknown, key: string, mutation?: Mutation): un
   const fault: Fault = hidesDoubt
     ? { code: "outcome-unknown", message: `an earlier request may have taken effect, and ${sequel}` }
     : faultOf(error);
-  const { endpoint, attempts, hint, status } = error;
+  const { endpoint, attempts, hint, status, requestId } = error;
   const operation = mutation !== undefined && (attempts > 0 || mutation.doubtful) ? hexOf(mutation.op) : undefined;
-  const result = errorOf(fault, { key, operation, endpoint, attempts, hint, status, cause: hidesDoubt ? error : error.cause });
+  const cause = hidesDoubt ? error : error.cause;
+  const result = errorOf({ ...fault, requestId }, { key, operation, endpoint, attempts, hint, status, cause });
   return isOutage(error) ? asOutage(result) : result;
 }
 

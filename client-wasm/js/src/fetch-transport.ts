@@ -2,6 +2,7 @@
 
 import { concatenated, readInto } from "./buffers.js";
 import { isGrpcWeb, readMessages } from "./grpc-web.js";
+import { requestIdOf } from "./request-id.js";
 import { isOffline, NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
 
 /** Carries requests by fetch. */
@@ -26,7 +27,8 @@ export class FetchTransport implements Transport {
       const onReply = isGrpcWeb(response.headers.get("content-type")) ? request.onReply : undefined;
       const head = { status: response.status, header: (name: string) => response.headers.get(name) };
       if (onMessage !== undefined && onReply !== undefined && response.body !== null) {
-        return { ...head, body: await readMessages(response.body, onReply, onMessage) };
+        const requestId = requestIdOf(head.header);
+        return { ...head, body: await readMessages(response.body, onReply, (message) => onMessage(message, requestId)) };
       }
       const bytes = room !== undefined && response.body !== null
         ? await readInto(response.body, room(), onReply)

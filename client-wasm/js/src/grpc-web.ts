@@ -29,6 +29,8 @@ export interface GrpcReply {
 /** What came is not a gRPC reply: cut off, or from something that does not speak grpc-web. */
 export class NotAReplyError extends Error {
   override readonly name = "NotAReplyError";
+  /** Set by the channel, if the response had one. */
+  requestId: string | undefined;
 }
 
 /** Frames a message. Its first `prefixBytes(framed size)` bytes are returned as base64, the rest as the body. */

@@ -40,7 +40,7 @@ export interface Operation<T> {
   /** Provides memory for an answer that is known to fit. */
   readonly room?: (() => Uint8Array<ArrayBuffer>) | undefined;
   /** Reads the answer to the request that was encoded with `envelope`; may throw a StoreError. */
-  read(message: Uint8Array<ArrayBuffer>, envelope: Envelope): T | Promise<T>;
+  read(message: Uint8Array<ArrayBuffer>, envelope: Envelope, requestId: string | undefined): T | Promise<T>;
   /** Whether the answer says that nothing was changed. */
   unchanged?(value: T): boolean;
   /** Whether the answer leaves open what happened, so that the request is repeated. */

@@ -8,6 +8,8 @@ export class Refusal extends Error {
   readonly code: ErrorCode;
   /** The HTTP status, if one caused it. */
   readonly status: number | undefined;
+  /** Set by the channel, if the response had one. */
+  requestId: string | undefined;
 
   constructor(code: ErrorCode, message: string, details: { readonly status?: number; readonly cause?: unknown } = {}) {
     super(message, details);

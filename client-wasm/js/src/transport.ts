@@ -15,7 +15,7 @@ export interface TransportRequest {
   /** Called as pieces of a gRPC reply come. A proxy's error page is no progress. */
   readonly onReply?: () => void;
   /** Receives each message of a streaming reply, whose body then holds only the trailers. Not with `onUpload`. */
-  readonly onMessage?: (message: Uint8Array) => void;
+  readonly onMessage?: (message: Uint8Array, requestId: string | undefined) => void;
   /** Gives memory that the reply may be read into. What does not fit is cut off then. */
   readonly room?: (() => Uint8Array<ArrayBuffer>) | undefined;
 }

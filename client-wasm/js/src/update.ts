@@ -87,7 +87,8 @@ async function untilSwapped<T>(key: string, limits: Limits, attempt: () => Promi
     }
     const pauseMs = backoffMs(attempts - 1, BACKOFF_MS_MIN, BACKOFF_MS_MAX);
     if (now() + pauseMs >= limits.deadline) {
-      throw errorOf({ code: "timeout", message: "other writers kept changing the object: nothing was changed" }, { key, cause: result });
+      const message = "other writers kept changing the object: nothing was changed";
+      throw errorOf({ code: "timeout", message, requestId: result.requestId }, { key, cause: result });
     }
     await rest(pauseMs, limits);
   }

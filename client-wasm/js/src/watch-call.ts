@@ -58,14 +58,15 @@ export class WatchCall {
       clearTimeout(timer);
       timer = setTimeout(onSilence, SILENCE_MS_MAX);
     };
-    const onMessage = (bytes: Uint8Array): void => {
+    const onMessage = (bytes: Uint8Array, requestId: string | undefined): void => {
       signal.throwIfAborted();
-      this.#onMessage(bytes, url);
+      this.#onMessage(bytes, url, requestId);
     };
     onReply();
     const request = { url, path: "holdfast.v1.Watch/Watch", parts: [encode(scopes)], signal, onReply, onMessage };
     const reply = await unless(signal, this.#client.channel.send(request, token)).finally(() => clearTimeout(timer));
-    throw errorOf("fault" in reply ? reply.fault : { code: "network", message: "the stream ended" }, { endpoint: url });
+    const fault: Fault = "fault" in reply ? reply.fault : { code: "network", message: "the stream ended", requestId: reply.requestId };
+    throw errorOf(fault, { endpoint: url });
   }
 
   #add(view: WatchView): Field[] {
@@ -79,7 +80,7 @@ export class WatchCall {
     }
   }
 
-  #onMessage(bytes: Uint8Array, endpoint: string): void {
+  #onMessage(bytes: Uint8Array, endpoint: string, requestId: string | undefined): void {
     const { handle, discovery } = this.#client;
     // Failover needs the other nodes' addresses. Refreshing them on heartbeats would be most of an idle page's traffic.
     if (!this.isOpen || !discovery.isReady) {
@@ -102,7 +103,7 @@ export class WatchCall {
     } else if (detail !== undefined) {
       // The core reads an ErrorDetail only inside a google.rpc.Status.
       const status = encode([[3, encode([[2, detail]])]]);
-      const error = errorOf(parse<Fault>(handle.use((core) => core.statusError(status))), { endpoint });
+      const error = errorOf({ ...parse<Fault>(handle.use((core) => core.statusError(status))), requestId }, { endpoint });
       if (error.retryable) {
         this.#controller.abort(error);
       } else {

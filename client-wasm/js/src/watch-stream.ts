@@ -2,8 +2,9 @@
 
 import { unless } from "./abort.js";
 import { Caller } from "./caller.js";
+import { requestIdOfRejection } from "./channel.js";
 import type { Client } from "./client.js";
-import { errorOf, StoreError } from "./errors.js";
+import { errorOf, type Fault, StoreError } from "./errors.js";
 import { UNREACHABLE_HINT } from "./failure.js";
 import { backoffMs, limitsOf, now, sleep } from "./limits.js";
 import { Refusal } from "./refusal.js";
@@ -167,7 +168,6 @@ function storeErrorOf(cause: unknown, url: string): StoreError {
   if (cause instanceof Refusal) {
     return cause.toError(url, 1);
   }
-  return cause instanceof StoreError
-    ? cause
-    : errorOf({ code: "network", message: "the watch has no connection to a node" }, { cause, hint: UNREACHABLE_HINT });
+  const fault: Fault = { code: "network", message: "the watch has no connection to a node", requestId: requestIdOfRejection(cause) };
+  return cause instanceof StoreError ? cause : errorOf(fault, { cause, hint: UNREACHABLE_HINT });
 }

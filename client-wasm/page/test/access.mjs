@@ -48,7 +48,7 @@ test("access on a secured node", async (t) => {
   await tab.step("a wrong token is refused; the right one survives a reload", async () => {
     await page.goto(url);
     await signIn("wrong");
-    await page.getByRole("alert").waitFor();
+    await tab.sees(/\(request id [0-9a-f]{16}\)$/);
     await tab.review("sign-in");
     await signIn(token);
     await tab.sees("photos");
@@ -131,7 +131,7 @@ test("access on a secured node", async (t) => {
     await tab.field("Select a.txt").click();
     await tab.click("Delete");
     await tab.click("Delete");
-    await tab.sees("may not delete");
+    await tab.sees(/may not delete.*\(request id \w+\)$/);
     await admin.revokeKey(scoped.id);
     await tab.sees("expired or was revoked");
   });

@@ -64,7 +64,7 @@ export async function startNode(t, flags = [], folder = mkdtempSync(join(scratch
     if (child.exitCode !== null) throw new Error(`the node did not start:\n${log}`);
     return address() && (await fetch(`${address()}/readyz`)).ok;
   });
-  return { url: address(), kill };
+  return { url: address(), kill, log: () => log };
 }
 
 /** The console's URL, through a proxy if it is under a path or comes from dist/.

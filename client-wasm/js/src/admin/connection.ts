@@ -5,6 +5,7 @@ import type { ErrorCode } from "../errors.js";
 import { CONTENT_TYPE, frame, parseReply } from "../grpc-web.js";
 import { Message } from "../protobuf.js";
 import { grpcRefusal, httpRefusal } from "../refusal.js";
+import { requestIdOf } from "../request-id.js";
 import { ANONYMOUS, changeOfUser, userOf } from "../user.js";
 import { AdminError } from "./error.js";
 import { nested } from "./replies.js";
@@ -71,6 +72,7 @@ export class Connection {
         "outcome-unknown",
         `the change may or may not have taken effect (${failure?.message})`,
         failure,
+        failure?.requestId,
       );
     }
     throw failure;
@@ -86,7 +88,8 @@ export class Connection {
       const text = await response.text();
       if (response.ok) return text;
       const code = response.status === 401 ? "unauthenticated" : response.status === 403 ? "forbidden" : "unavailable";
-      throw new AdminError(code, `${url}/metrics answered with HTTP status ${response.status}`);
+      const requestId = requestIdOf((name) => response.headers.get(name));
+      throw new AdminError(code, `${url}/metrics answered with HTTP status ${response.status}`, undefined, requestId);
     });
   }
 
@@ -101,17 +104,21 @@ export class Connection {
       body: frame([request], () => 0).body,
     });
     const body = new Uint8Array(await response.arrayBuffer());
+    const header = (name: string) => response.headers.get(name);
+    const failure = (code: ErrorCode, message: string, kind = AdminError) =>
+      new kind(code, message, undefined, requestIdOf(header));
     const refusal = httpRefusal(url, response.status);
-    if (refusal !== undefined) throw new AdminError(refusal.code, refusal.message);
-    const reply = parseReply({ status: response.status, header: (name) => response.headers.get(name), body });
+    if (refusal !== undefined) throw failure(refusal.code, refusal.message);
+    const reply = parseReply({ status: response.status, header, body });
     if (reply.status === 0 && reply.body !== undefined) return new Message(reply.body);
     // google.rpc.Status.details, then google.protobuf.Any.value, which is an ErrorDetail.
     const detail = nested(nested(new Message(reply.details), 3), 2);
-    if (detail.text(1) !== "") throw new AdminError(detail.text(1) as ErrorCode, detail.text(2));
-    if (reply.status === PERMISSION_DENIED) throw new AdminError("forbidden", reply.message);
-    if (reply.status === UNIMPLEMENTED) throw new UnimplementedError("invalid", `the node is too old for ${url}: upgrade it`);
+    if (detail.text(1) !== "") throw failure(detail.text(1) as ErrorCode, detail.text(2));
+    if (reply.status === PERMISSION_DENIED) throw failure("forbidden", reply.message);
+    if (reply.status === UNIMPLEMENTED)
+      throw failure("invalid", `the node is too old for ${url}: upgrade it`, UnimplementedError);
     const code = grpcRefusal(url, reply.status, reply.message)?.code ?? "network";
-    throw new AdminError(code, `gRPC status ${reply.status}: ${reply.message}`);
+    throw failure(code, `gRPC status ${reply.status}: ${reply.message}`);
   }
 
   /** One request with the credentials and the timeout; a second one if a refused token can be refreshed. */

@@ -4,7 +4,7 @@ import { MutationCache, QueryCache, QueryClient } from "@tanstack/react-query";
 import { type Buckets, Store } from "holdfast";
 import { Admin, type Role } from "holdfast/admin";
 import { createContext, use } from "react";
-import { codeOf, isDenied } from "../ui/errors.js";
+import { codeOf, isDenied, reworded } from "../ui/errors.js";
 import { UploadQueue } from "../uploads/upload-queue.js";
 
 /** The page's own folder, which a proxy may serve under a path. */
@@ -33,7 +33,7 @@ export function useSession(): Session {
 }
 
 /** Rejects with `unauthenticated` if the cluster refuses the token, or needs one. */
-export async function openSession(token: string | undefined, onEnd: (reason?: string) => void): Promise<Session> {
+export async function openSession(token: string | undefined, onEnd: (reason?: Error) => void): Promise<Session> {
   const admin = new Admin({ endpoints: ENDPOINT, token });
   const uploads = new UploadQueue();
   const stores = new Map<string, Store>();
@@ -43,7 +43,7 @@ export async function openSession(token: string | undefined, onEnd: (reason?: st
     return found;
   };
   let hasEnded = false;
-  const end = (reason?: string): void => {
+  const end = (reason?: Error): void => {
     if (hasEnded) return;
     hasEnded = true;
     uploads.clear();
@@ -51,7 +51,7 @@ export async function openSession(token: string | undefined, onEnd: (reason?: st
     onEnd(reason);
   };
   const onError = (error: unknown): void => {
-    if (codeOf(error) === "unauthenticated") end("Your token has expired or was revoked. Sign in again.");
+    if (codeOf(error) === "unauthenticated") end(reworded("Your token has expired or was revoked. Sign in again.", error));
   };
   const queries = new QueryClient({
     queryCache: new QueryCache({ onError }),

@@ -14,9 +14,15 @@ export function messageOf(error: unknown): string {
   return sentence(error instanceof Error ? error.message : String(error));
 }
 
+/** Replaces an error's message, except for the request id. */
+export function reworded(message: string, cause: unknown): Error {
+  const requestId = cause instanceof StoreError || cause instanceof AdminError ? cause.requestId : undefined;
+  return new Error(requestId === undefined ? message : `${message} (request id ${requestId})`, { cause });
+}
+
 /** For `catch`: says what a failed condition means to the user. */
 export function onConflict(message: string): (cause: unknown) => never {
   return (cause) => {
-    throw codeOf(cause) === "condition-failed" ? new Error(message, { cause }) : cause;
+    throw codeOf(cause) === "condition-failed" ? reworded(message, cause) : cause;
   };
 }

@@ -1,7 +1,7 @@
 /** A session's uploads. They continue while the user changes views. An external store for React. */
 
 import type { Store, Upload } from "holdfast";
-import { codeOf } from "../ui/errors.js";
+import { codeOf, reworded } from "../ui/errors.js";
 
 /** Enough to fill the package's batches, without opening every file of a large folder at once. */
 const RUNNING_MAX = 32;
@@ -104,7 +104,7 @@ export class UploadQueue {
       this.#enter(transfer, "done");
     } catch (error) {
       const isTaken = codeOf(error) === "condition-failed";
-      transfer.error = isTaken ? "You do not have permission to replace this file." : error;
+      transfer.error = isTaken ? reworded("You do not have permission to replace this file.", error) : error;
       transfer.loaded = 0;
       this.#enter(transfer, isTaken && !transfer.replaces ? "exists" : "failed");
     }

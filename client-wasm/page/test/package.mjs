@@ -1,0 +1,58 @@
+// The package by itself against a real node, for what the console's views do not reach.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Admin, AdminError } from "../../js/dist/admin.js";
+import { Store, StoreError } from "../../js/dist/inline.js";
+import { initSecrets, startNode, until } from "./nodes.mjs";
+
+test("the package on a secured node", async (t) => {
+  const { flag, token } = initSecrets();
+  const node = await startNode(t, [flag]);
+  const options = { endpoints: node.url, bucket: "photos" };
+  const store = new Store({ ...options, token });
+  await store.put("taken", "x");
+
+  /** @param {unknown} error @param {string} method */
+  const assertLogged = async (error, method) => {
+    assert(error instanceof StoreError || error instanceof AdminError, `${method}: ${error}`);
+    const { message, requestId = "none" } = error;
+    assert.match(requestId, /^[0-9a-f]{16}$/, `${method}: ${message}`);
+    assert.deepEqual(message.split(` (request id ${requestId})`).slice(1), [""], message);
+    await until(() => node.log().includes(requestId));
+    assert.match(node.log(), new RegExp(`${requestId}.*method="${method}"`));
+  };
+
+  await t.test("an error names its request in the node's log", async () => {
+    const admin = new Admin({ endpoints: node.url });
+    const calls = {
+      "Objects/Get": () => store.get("absent"),
+      "Objects/Put": () => store.put("taken", "y", { ifNoneMatch: "*" }),
+      "Chunks/Begin": () => store.put("taken", new Uint8Array(2 << 20), { ifNoneMatch: "*" }),
+      "Access/PutBucket": () => store.buckets.configure("photos", "nonsense = 1"),
+      "Access/ListKeys": () => admin.listKeys(),
+      "Watch/Watch": () => new Store({ ...options, token: "wrong" }).watch()[Symbol.asyncIterator]().next(),
+      GET: () => admin.metrics(),
+    };
+    const failing = Object.entries(calls).map(async ([method, call]) =>
+      assertLogged(await call().catch((/** @type {unknown} */ error) => error), method),
+    );
+    await Promise.all(failing);
+  });
+
+  await t.test("so does the error of one item in a batch", async () => {
+    const [, got] = await store.getMany(["taken", "absent"]);
+    await assertLogged(got?.ok || got?.error, "Objects/GetMany");
+    const [, put] = await store.putMany(["new", "taken"].map((key) => ({ key, body: "", ifMatch: null })));
+    await assertLogged(put?.ok || put?.error, "Objects/PutMany");
+  });
+
+  await t.test("a denied watch has the id of its stream", async () => {
+    const named = new Store({ ...options, headers: { "x-request-id": "mine" } });
+    await assert.rejects(named.watch()[Symbol.asyncIterator]().next(), { requestId: "mine" });
+  });
+
+  await t.test("an error without a response has no id", async () => {
+    await assert.rejects(store.deletePrefix(""), { requestId: undefined, message: /confirm$/ });
+  });
+});
