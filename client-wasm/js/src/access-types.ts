@@ -95,13 +95,25 @@ export interface BucketInfo {
   readonly created: Date | null;
 }
 
+/** What new settings did, in sentences for people. Both lists are empty from nodes older than 0.2, and may be after a retry. */
+export interface BucketChange {
+  /** One for each setting or rule that differs. */
+  readonly changes: readonly string[];
+  /** Settings that are valid, but probably not what was meant. */
+  readonly warnings: readonly string[];
+}
+
+/** A {@link BucketChange} that is also assignable to `void`. */
+// biome-ignore lint/suspicious/noConfusingVoidType: callers written for 0.1 use the result as a Promise<void>.
+export type BucketResult = BucketChange & void;
+
 /** Bucket administration. A secured cluster requires an admin key. A `config` string is TOML. */
 export interface Buckets {
   list(options?: CallOptions): Promise<BucketInfo[]>;
   /** Rejects with `ConditionFailedError` if the bucket was created before. */
-  create(name: string, config?: BucketConfig | string, options?: CallOptions): Promise<void>;
+  create(name: string, config?: BucketConfig | string, options?: CallOptions): Promise<BucketResult>;
   /** Replaces all settings, and creates the bucket if necessary. */
-  configure(name: string, config: BucketConfig | string, options?: CallOptions): Promise<void>;
+  configure(name: string, config: BucketConfig | string, options?: CallOptions): Promise<BucketResult>;
   /** Rejects with `InvalidError` while the bucket holds an object. */
   delete(name: string, options?: CallOptions): Promise<void>;
 }

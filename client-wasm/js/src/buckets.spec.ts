@@ -27,6 +27,15 @@ test("settings get the node's names, while claims and TOML stay as they are", as
   }
 });
 
+test("a node of 0.1 reports no changes, and callers of 0.1 still compile", async (context) => {
+  const bed = await TestBed.start(context, 1);
+  const { buckets } = await bed.warmStore();
+  bed.intercept = () => answer();
+  const { changes, warnings } = await buckets.create("a");
+  const released: Promise<void> = buckets.configure("a", "");
+  assert.deepEqual([changes, warnings, await released], [[], [], { changes: [], warnings: [] }]);
+});
+
 test("a change is retried under its request id", async (context) => {
   const bed = await TestBed.start(context);
   const { buckets } = await bed.warmStore();

@@ -1,6 +1,6 @@
 /** Bucket administration. Changes are idempotent by their request id, so they are hedged and retried like reads. */
 
-import type { BucketConfig, BucketInfo, Buckets } from "./access-types.js";
+import type { BucketChange, BucketConfig, BucketInfo, BucketResult, Buckets } from "./access-types.js";
 import type { Client } from "./client.js";
 import { CancelledError, errorOf, StoreError } from "./errors.js";
 import { isDenial } from "./failure.js";
@@ -21,6 +21,11 @@ export function bucketsOf(client: Client, limitsFor: (options: CallOptions) => L
     warnOfUnknown("buckets", options);
     return limitsFor(options);
   };
+  const put = async (name: string, fields: readonly Field[], options?: CallOptions): Promise<BucketResult> => {
+    const reply = await change(client, "PutBucket", name, fields, limits(options));
+    const result: BucketChange = { changes: reply.texts(1), warnings: reply.texts(2) };
+    return result as BucketResult;
+  };
   return {
     list: async (options) => run(client, {
       path: "holdfast.v1.Access/ListBuckets",
@@ -29,9 +34,11 @@ export function bucketsOf(client: Client, limitsFor: (options: CallOptions) => L
       encode: () => [],
       read: (message) => new Message(message).repeated(1).map(bucketOf),
     }, limits(options)),
-    create: async (name, config = "", options) => change(client, "PutBucket", name, [[3, configText(config)], [4, 1]], limits(options)),
-    configure: async (name, config, options) => change(client, "PutBucket", name, [[3, configText(config)]], limits(options)),
-    delete: async (name, options) => change(client, "DeleteBucket", name, [], limits(options)),
+    create: async (name, config = "", options) => put(name, [[3, configText(config)], [4, 1]], options),
+    configure: async (name, config, options) => put(name, [[3, configText(config)]], options),
+    delete: async (name, options) => {
+      await change(client, "DeleteBucket", name, [], limits(options));
+    },
   };
 }
 
@@ -60,14 +67,14 @@ function snakeCased(settings: object): object {
   return Object.fromEntries(Object.entries({ ...settings }).map(([name, value]) => [name.replace(/[A-Z]/g, "_$&").toLowerCase(), value]));
 }
 
-async function change(client: Client, method: string, name: string, fields: readonly Field[], limits: Limits): Promise<void> {
+async function change(client: Client, method: string, name: string, fields: readonly Field[], limits: Limits): Promise<Message> {
   const id = crypto.getRandomValues(new Uint8Array(16));
   const request = encode([[1, id], [2, text(name, "the bucket")], ...fields]);
   await client.load(limits);
   await client.discovery.ready(limits);
   let attemptsInDoubt = 0;
   try {
-    await run(client, {
+    return await run(client, {
       path: `holdfast.v1.Access/${method}`,
       bucket: "",
       key: "",
@@ -79,7 +86,7 @@ async function change(client: Client, method: string, name: string, fields: read
       onNoEffect() {
         attemptsInDoubt -= 1;
       },
-      read: () => undefined,
+      read: (message) => new Message(message),
     }, limits);
   } catch (cause) {
     if (attemptsInDoubt > 0 && cause instanceof StoreError && leavesDoubt(cause)) {

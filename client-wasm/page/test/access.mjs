@@ -84,6 +84,19 @@ test("access on a secured node", async (t) => {
     await tab.sees(/^Saved$/);
   });
 
+  await tab.step("saving shows what changed and likely mistakes, until the next edit", async () => {
+    const editor = tab.field("Rules in TOML or JSON");
+    const mistaken = '[[allow]]\nprefix = "shared/ "\nverbs = ["read"]\nissuer = "Default"\n';
+    await editor.fill(`${await editor.inputValue()}\n${mistaken}`);
+    await tab.click("Save rules");
+    await tab.sees('added rule: users of "Default" may read under "shared/ "');
+    await tab.sees('rule 2: there is no issuer "Default"');
+    await tab.review("rules-saved", 1_000);
+    await tab.click("Team folders");
+    await page.getByText("What changed").waitFor({ state: "detached" });
+    await tab.click("Discard");
+  });
+
   await tab.step("quotas show each user's usage", async () => {
     await tab.click("Quotas", "link");
     await page.getByRole("row", { name: /users\/bob\/.*950 KiB of 1 MiB/ }).waitFor();

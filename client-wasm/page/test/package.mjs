@@ -52,6 +52,12 @@ test("the package on a secured node", async (t) => {
     await assert.rejects(named.watch()[Symbol.asyncIterator]().next(), { requestId: "mine" });
   });
 
+  await t.test("new bucket settings report their changes and warnings", async () => {
+    const { changes, warnings } = await store.buckets.create("notes", { allow: [{ prefix: "a ", verbs: ["read"] }] });
+    assert.deepEqual(changes, ["created bucket notes", 'added rule: users of "default" may read under "a "']);
+    assert.match(warnings.join("\n"), /^rule 1: the prefix "a " has a space/m);
+  });
+
   await t.test("an error without a response has no id", async () => {
     await assert.rejects(store.deletePrefix(""), { requestId: undefined, message: /confirm$/ });
   });

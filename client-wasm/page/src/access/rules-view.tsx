@@ -1,14 +1,14 @@
 /** Edits a bucket's settings as text, so that comments survive and the file stays usable with the CLI. */
 
 import { useMutation } from "@tanstack/react-query";
-import type { BucketInfo } from "holdfast";
+import type { BucketChange, BucketInfo } from "holdfast";
 import { Plus } from "lucide-react";
 import { useState } from "react";
 import { isJson } from "../buckets/settings.js";
 import { useSession } from "../session/session.js";
 import { Button } from "../ui/controls.js";
 import { Card } from "../ui/layout.js";
-import { Badge, ErrorNotice, Notice } from "../ui/states.js";
+import { Badge, ErrorNotice, Notice, type Tone } from "../ui/states.js";
 import { useUnloadWarning } from "../ui/use-unload-warning.js";
 import { BucketPage } from "./bucket-page.js";
 import { TryRequest } from "./try-request.js";
@@ -51,7 +51,7 @@ function RuleEditor({ bucket: { name, config } }: { bucket: BucketInfo }) {
   const text = draft?.text ?? (isJson(config) ? JSON.stringify(JSON.parse(config), null, 2) : config);
   const edit = (next: string) => setDraft({ text: next, base: draft?.base ?? config });
   const save = useMutation({
-    mutationFn: async () => {
+    mutationFn: async (): Promise<BucketChange> => {
       // Settings have no conditional write. This catches all but simultaneous edits.
       const stored = (await buckets.list()).find((each) => each.name === name)?.config ?? "";
       if (stored !== draft?.base) {
@@ -60,9 +60,10 @@ function RuleEditor({ bucket: { name, config } }: { bucket: BucketInfo }) {
           "The rules were changed elsewhere. Discard your edits to see them, or save again to overwrite them.",
         );
       }
-      await buckets.configure(name, text);
+      const change = await buckets.configure(name, text);
       await queries.invalidateQueries({ queryKey: ["buckets"] });
       setDraft(null);
+      return change;
     },
     onError: () => queries.invalidateQueries({ queryKey: ["buckets"] }),
   });
@@ -96,6 +97,7 @@ function RuleEditor({ bucket: { name, config } }: { bucket: BucketInfo }) {
           </div>
         )}
         <ErrorNotice error={draft && save.error} />
+        {!draft && save.data && <SavedChange {...save.data} />}
         <div className="row end">
           <Button
             disabled={!draft || save.isPending}
@@ -113,6 +115,29 @@ function RuleEditor({ bucket: { name, config } }: { bucket: BucketInfo }) {
       </Card>
       <TryRequest bucket={name} config={text} />
     </div>
+  );
+}
+
+function SavedChange({ changes, warnings }: BucketChange) {
+  return (
+    <>
+      <SentenceList tone="warn" title="Saved with warnings" lines={warnings} />
+      <SentenceList tone="neutral" title="What changed" lines={changes} />
+    </>
+  );
+}
+
+function SentenceList({ tone, title, lines }: { tone: Tone; title: string; lines: readonly string[] }) {
+  if (lines.length === 0) return null;
+  return (
+    <Notice tone={tone}>
+      <strong>{title}</strong>
+      <ul className="bullets">
+        {[...new Set(lines)].map((line) => (
+          <li key={line}>{line}</li>
+        ))}
+      </ul>
+    </Notice>
   );
 }
 
