@@ -15,6 +15,8 @@ tests:
       - { series: 'holdfast_disk_free_bytes', values: '20x90' }
       - { series: 'holdfast_scrub_late', values: '0x90' }
       - { series: 'holdfast_census_age_seconds', values: '30x90' }
+      - { series: 'holdfast_store_compaction_paused', values: '0x90' }
+      - { series: 'holdfast_certificate_expiry_timestamp_seconds', values: '2592000x90' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 90m
@@ -94,6 +96,34 @@ tests:
         exp_samples: [{ labels: '{}', value: 1 }]
       - expr: count(ALERTS{alertname="HoldfastRegistryReadOnly", alertstate="firing"})
         eval_time: 21m
+        exp_samples: []
+  - name: a certificate has 7 days and 30 minutes left, and is renewed after an hour
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_certificate_expiry_timestamp_seconds', values: '606600x59 7776000x30' }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HoldfastCertificateExpires", alertstate="firing"})
+        eval_time: 29m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HoldfastCertificateExpires", alertstate="firing"})
+        eval_time: 31m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="HoldfastCertificateExpires", alertstate="firing"})
+        eval_time: 61m
+        exp_samples: []
+  - name: compaction pauses briefly, then until a snapshot is removed
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_store_compaction_paused', values: '1x4 0x4 1x29 0x9' }
+    promql_expr_test:
+      - expr: count(last_over_time(ALERTS{alertname="HoldfastCompactionPaused", alertstate="firing"}[1h]))
+        eval_time: 24m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HoldfastCompactionPaused", alertstate="firing"})
+        eval_time: 26m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="HoldfastCompactionPaused", alertstate="firing"})
+        eval_time: 41m
         exp_samples: []
   - name: everything else at once
     interval: 1m

@@ -62,6 +62,21 @@ groups:
         annotations:
           summary: A node has less free space than 15% of its stored data
           do: Add a node now. Rebalancing takes time; `holdfast cluster plan` estimates how long.
+      - alert: HoldfastCompactionPaused
+        # A file system that frees space late pauses it briefly.
+        expr: holdfast_store_compaction_paused == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: A node's disk is nearly full, and deleting segments returns no space
+          do: Follow "Compaction is paused" in docs/operations.md.
+      - alert: HoldfastCertificateExpires
+        # ACME renews with a third of the lifetime left. For certificates of 21 days or less, lower this threshold.
+        expr: holdfast_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        labels: { severity: ticket }
+        annotations:
+          summary: A node's TLS certificate expires within 7 days, or has expired
+          do: Follow "A certificate is about to expire" in docs/operations.md.
       - alert: HoldfastScrubLate
         expr: holdfast_scrub_late == 1
         for: 1h
