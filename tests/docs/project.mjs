@@ -28,7 +28,7 @@ export async function openProject(test, binary) {
   const localize = (text) =>
     text.replace(/(?<=(?:127\.0\.0\.1|localhost):)\d+/g, (port) => ports.get(port) ?? assert.fail(`unknown port ${port}`));
   const bash = (script) => scope.spawn(script, "bash", ["-euo", "pipefail", "-c", localize(`${PRELUDE}\n${script}`)]);
-  const background = (command) => bash(`exec ${command.replace(/&$/, "")}`);
+  const background = (command) => bash(`exec ${command.trim().replace(/&$/, "")}`);
 
   async function output(program) {
     assert.equal(await within(120_000, program.name, program.exited), 0, scope.logs());
