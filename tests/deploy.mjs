@@ -1,4 +1,4 @@
-// Checks the files in docs/deploy; needs promtool. browser/proxy.mjs runs nginx.conf and the Caddyfile.
+// Checks the files in docs/deploy; needs promtool. browser/proxy.mjs runs nginx.conf, the Caddyfile and haproxy.cfg.
 //
 // usage: node tests/deploy.mjs
 
