@@ -2,12 +2,16 @@
 
 import type { StoreOptions } from "./types.js";
 
+/** A comma before another address, or before nothing. Any other belongs to a path. */
+const SEPARATOR = /,(?=\s*(?:https?:\/\/|,|$))/i;
+
 /** Normalises the `endpoints` option. The core validates the result. */
 export function endpointsOf(given: StoreOptions["endpoints"]): readonly string[] {
   const origin = typeof location === "object" && location.origin.startsWith("http") ? location.origin : undefined;
-  return [given ?? origin ?? []].flat().map(String)
+  return [given ?? origin ?? []].flat()
+    .flatMap((list) => String(list).split(SEPARATOR)).map((endpoint) => endpoint.trim()).filter(Boolean)
     .map((endpoint) => (origin !== undefined && endpoint.startsWith("/") ? new URL(endpoint, origin).href : endpoint))
-    .map((endpoint) => endpoint.replace(/\/+$/, ""));
+    .map((endpoint) => endpoint.replace(/^https?:/i, (scheme) => scheme.toLowerCase()).replace(/\/+$/, ""));
 }
 
 /** Whether `url` is an advertised address without TLS, although the application chose TLS. */

@@ -5,6 +5,7 @@ import { runInNewContext } from "node:vm";
 import { ref } from "@vue/reactivity";
 
 import { conditionOf } from "./conditions.js";
+import { endpointsOf } from "./endpoints.js";
 import type { PutBody } from "./inline.js";
 import { TestBed } from "./test-bed.js";
 
@@ -15,6 +16,10 @@ test("ifMatch takes a version, an ETag, * and null, and nothing becomes uncondit
   for (const ifMatch of ["", "absent", '"present"']) {
     assert.throws(() => conditionOf({ ifMatch }), { code: "invalid" });
   }
+});
+
+test("an endpoint's path keeps its commas and capitals", () => {
+  assert.deepEqual(endpointsOf("HTTPS://a.test/X,y/,http://b.test"), ["https://a.test/X,y", "http://b.test"]);
 });
 
 test("a Store and its Upload work inside Vue's ref()", async (context) => {

@@ -7,7 +7,10 @@ import type { StoreError } from "./errors.js";
 export interface StoreOptions {
   /** The bucket that the store's keys belong to. */
   readonly bucket: string;
-  /** Addresses of any nodes or proxies, which may have a path; other nodes are learnt from them. Default: the page's origin. */
+  /**
+   * Addresses of any nodes or proxies, which may have a path; other nodes are learnt from them. A string may list several,
+   * separated by commas. Empty entries are ignored. Default: the page's origin.
+   */
   readonly endpoints?: string | URL | readonly (string | URL)[];
   /** Use only `endpoints`, never the addresses that nodes advertise. */
   readonly endpointsOnly?: boolean;

@@ -58,6 +58,18 @@ test("the package on a secured node", async (t) => {
     assert.match(warnings.join("\n"), /^rule 1: the prefix "a " has a space/m);
   });
 
+  await t.test("endpoints may have a capital scheme, a final slash, commas and empty entries", async () => {
+    const typed = `${node.url.toUpperCase()}/`;
+    for (const endpoints of [typed, `${typed},`, `${typed}, ${node.url},,`, [typed, "", " "]]) {
+      const [each, admin] = [new Store({ ...options, endpoints, token }), new Admin({ endpoints, token })];
+      assert.equal((await each.get("taken")).url, `${node.url}/o/photos/taken`);
+      assert.equal((await admin.status()).nodes.length, 1);
+      assert.notEqual((await admin.metrics(typed)).length, 0);
+    }
+    await assert.rejects(new Store({ ...options, endpoints: "," }).get("taken"), { code: "invalid" });
+    assert.throws(() => new Admin({ endpoints: [""] }), { code: "invalid" });
+  });
+
   await t.test("an error without a response has no id", async () => {
     await assert.rejects(store.deletePrefix(""), { requestId: undefined, message: /confirm$/ });
   });

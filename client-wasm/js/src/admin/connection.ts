@@ -79,7 +79,8 @@ export class Connection {
   }
 
   /** The text of one node's `/metrics`. */
-  async metrics(url = this.#endpoints[0], options: AdminCallOptions = {}): Promise<string> {
+  async metrics(given = this.#endpoints[0], options: AdminCallOptions = {}): Promise<string> {
+    const [url = given] = endpointsOf(given);
     if (![...this.#endpoints, ...this.#advertised].includes(url)) {
       throw new AdminError("invalid", `${url} is neither an endpoint nor a usable address from status()`);
     }
