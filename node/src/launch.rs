@@ -57,9 +57,23 @@ async fn run(settings: &Settings) -> Result<(), String> {
         &settings.data_dir,
         &["uploads", "wal", crate::store::IDENTITY_FILE, crate::claim::OWN_FILE],
     )?;
+    check_standalone(settings, &env)?;
     let capacity = capacity(settings)?;
     let registry = registry_store(settings, &env)?;
     serve(env, registry, settings, capacity, stop).await.map_err(|error| error.to_string())
+}
+
+/// A member that runs on a registry of its own would take the other nodes for gone, and plan layouts without them.
+fn check_standalone(settings: &Settings, env: &Env) -> Result<(), String> {
+    let stored =
+        (settings.registry == RegistrySettings::Alone).then(|| node_cluster::stored_layout(&*env.disk));
+    match stored.flatten().map(|layout| layout.held().len()) {
+        Some(nodes @ 2..) => Err(format!(
+            "the data folder belongs to a cluster of {nodes} nodes, and this node is started standalone: give the \
+             cluster's --etcd or --registry-dir"
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// The bytes that this node offers. With more than it has it would be given others' shares, until it is full.

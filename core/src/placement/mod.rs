@@ -6,6 +6,7 @@
 //! allow (`fewest`, `reroute`), and is carried out in `waves`. `zones` tells which changes bring copies together.
 //! Where the registry has forgotten a layout and holds another one instead, `fork` makes
 //! one that follows both. Where most copies of something are gone for good, `loss` goes on with those that are left.
+//! `restore` keeps layouts from data folders that are older than they are.
 
 mod assign;
 mod change;
@@ -17,6 +18,7 @@ mod loss;
 mod plan;
 mod rendezvous;
 mod reroute;
+mod restore;
 mod targets;
 mod waves;
 mod zones;
@@ -25,5 +27,6 @@ pub use change::{has_majority, next_layout, next_layout_sparing};
 pub use layout::{Layout, Leaving, Member, PartitionLayout};
 pub use loss::Loss;
 pub use plan::{PlanError, REPLICATION_MAX, first_layout};
+pub use restore::Restore;
 pub use waves::WAVE_DEFAULT;
 pub use zones::{Crowding, keep_zones_apart};

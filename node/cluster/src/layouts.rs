@@ -44,6 +44,9 @@ const KEEP_EVERY: Duration = Duration::from_millis(500);
 /// Told of each new layout. Holds its subject weakly.
 type Observer = Box<dyn Fn(&ClusterView) + Send + Sync>;
 
+/// Whether this node's replica has ever promised anything in a partition.
+pub type HasVoted = Box<dyn Fn(Partition) -> bool + Send + Sync>;
+
 /// Keeps the cluster view: takes layouts from the registry and from peers, stores them, and puts them in force.
 pub struct Cluster {
     /// This node.
@@ -66,11 +69,17 @@ pub struct Cluster {
     /// The registry holds another cluster.
     is_astray: SetOnce<()>,
     observers: Mutex<Vec<Observer>>,
+    has_voted: HasVoted,
 }
 
 impl Cluster {
     /// Starts with the stored layout, so that a node serves while the registry is away. Errors if that is unreadable.
-    pub fn open(env: Env, identity: Identity, registry: Registry) -> io::Result<Arc<Self>> {
+    pub fn open(
+        env: Env,
+        identity: Identity,
+        registry: Registry,
+        has_voted: HasVoted,
+    ) -> io::Result<Arc<Self>> {
         let cluster = Arc::new(Self {
             me: identity.node,
             peers: Peers::new(&env, identity),
@@ -83,6 +92,7 @@ impl Cluster {
             exchanged: Mutex::default(),
             is_astray: SetOnce::new(),
             observers: Mutex::default(),
+            has_voted,
         });
         if let Some(view) = cluster.kept.load(&*cluster.env.disk)? {
             tracing::info!(
@@ -321,9 +331,28 @@ impl Cluster {
         Ok(())
     }
 
+    /// Stops the node if it would answer for partitions that it has never received: their old replicas would take its
+    /// promise as leave to drop them.
+    fn refuse_if_outdated(&self, next: &ClusterView) -> bool {
+        let Some(known) = self.view().filter(|known| !known.is_layout_of(next)) else { return false };
+        let missed = known.layout.missed_moves(&next.layout, self.me);
+        let missed = missed.filter(|partition| !(self.has_voted)(*partition)).count();
+        if missed > 0 {
+            drop(self.peers.identity.gate.refused.set(format!(
+                "this data folder is an older copy: the cluster has moved {missed} partitions to this node that the folder \
+                 never received, and serving them would lose objects. {}",
+                crate::restore::remedy(&self.registry)
+            )));
+        }
+        missed > 0
+    }
+
     /// Keeps the view in the data folder and puts it in force, in this order: promises rest on it. `false`: it could
     /// not be kept, and the one before stays in force.
     async fn put_in_force(self: &Arc<Self>, view: ClusterView) -> bool {
+        if self.refuse_if_outdated(&view) {
+            return false;
+        }
         let stored = match self.env.blocking {
             Blocking::InPlace => {
                 let stored = self.kept.keep(&*self.env.disk, &view);

@@ -6,8 +6,10 @@ mod layouts;
 pub mod peer;
 mod peers;
 pub mod registry;
+mod restore;
 mod view;
 
-pub use layouts::{Cluster, is_forked, is_outdated, no_layout};
+pub use layouts::{Cluster, HasVoted, is_forked, is_outdated, no_layout};
 pub use peers::Peers;
+pub use restore::{check_restored, is_foreign, stored_layout};
 pub use view::ClusterView;

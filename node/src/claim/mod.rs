@@ -12,10 +12,12 @@ use std::time::Duration;
 
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::NodeId;
+use node_cluster::is_foreign;
 use tokio::time::{sleep, timeout};
 
 use crate::peer::{Gate, Holder, running_at};
 use crate::registry::{Registry, StoreError};
+use crate::serve::ServeError;
 use crate::store::{raise_level, stored_level};
 use node_env::{Env, on_disk};
 
@@ -54,7 +56,7 @@ impl Claim {
     pub(crate) async fn begin(
         env: &Env,
         registry: &Registry,
-        node: NodeId,
+        (cluster, node): (&str, NodeId),
         mut own: Holder,
     ) -> Result<Self, String> {
         let (unix_ms, token) = (env.ambient.unix_ms(), random(env));
@@ -81,7 +83,14 @@ impl Claim {
             is_confirmed: false,
             gate,
         };
-        if let Ok(Some(verdict)) = timeout(REGISTRY_WAIT, claim.ask_registry()).await {
+        let asked = async {
+            // First: a record there would later count against this folder's restore.
+            match is_foreign(env, registry).await {
+                true => Some(Err(ServeError::OtherCluster(cluster.to_owned()).to_string())),
+                false => claim.ask_registry().await,
+            }
+        };
+        if let Ok(Some(verdict)) = timeout(REGISTRY_WAIT, asked).await {
             if verdict.is_err() {
                 claim.withdraw().await;
             }

@@ -8,6 +8,12 @@ use super::{Inner, Registry, StoreError, within};
 use crate::peer::Holder;
 
 impl Registry {
+    /// Whether any process has claimed this node id here.
+    pub(crate) async fn knows_holder(&self, node: NodeId) -> Result<bool, StoreError> {
+        let Inner { store, keys, timing, .. } = &*self.inner;
+        Ok(within(timing.call_timeout, store.get(&keys.holder(node))).await?.is_some())
+    }
+
     /// Records `own` as the holder of `node`. Returns the recorded holder instead, if `may_replace` refuses it.
     pub async fn record_holder(
         &self,

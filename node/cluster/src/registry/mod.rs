@@ -112,6 +112,11 @@ impl Registry {
         self.inner.layout_known.store(true, Ordering::Relaxed);
     }
 
+    /// All keys of the cluster begin with it.
+    pub(crate) fn prefix(&self) -> &str {
+        self.inner.keys.prefix()
+    }
+
     /// The facts as last seen, now and whenever they change.
     pub fn view(&self) -> watch::Receiver<Arc<RegistryView>> {
         self.inner.views.clone()
