@@ -24,6 +24,8 @@ const SECRET_CHARS_MIN: usize = 32;
 pub struct Security {
     /// `None`: open mode.
     pub secrets: Option<Secrets>,
+    /// Whether a folder that was secured with other secrets is served.
+    pub accept_secrets_change: bool,
     /// Whether objects and the cluster's state need authorization.
     pub is_enforced: bool,
     /// Applies only with secrets.
@@ -94,6 +96,7 @@ impl Security {
         };
         Ok(Self {
             secrets,
+            accept_secrets_change: input.accept_secrets_change.unwrap_or(false),
             is_enforced,
             peer_tls,
             client_tls: client_tls(input)?,

@@ -16,6 +16,12 @@ const TYPO_DISTANCE_MAX: usize = 3;
 pub(crate) fn warnings(settings: &Settings, variables: impl Iterator<Item = String>) -> Vec<String> {
     let mut warnings = unknown_variables(variables, false);
     warnings.extend(super::access_warning(settings));
+    if settings.security.accept_secrets_change {
+        warnings.push(
+            "accept-secrets-change is meant for one start: with it, a wrong secrets-file goes unnoticed"
+                .to_owned(),
+        );
+    }
     let mut folders = vec![("data-dir", &settings.data_dir)];
     match &settings.registry {
         RegistrySettings::Shared(folder) => folders.push(("registry-dir", folder)),

@@ -108,6 +108,8 @@ pub(super) struct Meta {
     pub(super) is_damaged: bool,
     /// Of some partitions it cannot be read what was promised.
     pub(super) lost_promises: bool,
+    /// Of the key that the digests were stored under. Empty: none.
+    pub(super) key_fingerprint: Vec<u8>,
 }
 
 /// redb, open.
@@ -225,6 +227,10 @@ impl Base {
             read => read.map(|()| false)?,
         };
         let digests_at = meta.get(META_DIGESTS_AT)?;
+        let key_fingerprint = digests_at
+            .as_ref()
+            .and_then(|at| Some(at.value().get(size_of::<u64>()..)?.to_vec()))
+            .unwrap_or_default();
         let mut is_damaged = lost_promises;
         let tallies =
             match digests_at.is_some_and(|at| at.value() == digests_mark(wal_first, self.digest_key())) {
@@ -243,7 +249,17 @@ impl Base {
         let given_back =
             given_back.and_then(|bytes| bytes.value().try_into().ok()).map_or(0, u64::from_le_bytes);
         let wal_first = u64::from_le_bytes(wal_first);
-        Ok(Some(Meta { node, wal_first, promised, purged, tallies, given_back, is_damaged, lost_promises }))
+        Ok(Some(Meta {
+            node,
+            wal_first,
+            promised,
+            purged,
+            tallies,
+            given_back,
+            is_damaged,
+            lost_promises,
+            key_fingerprint,
+        }))
     }
 
     /// Whether it holds no record and no promise.

@@ -21,6 +21,20 @@ pub enum OpenError {
         /// The cluster that was asked for.
         asked: String,
     },
+    /// It was secured, and the node has no secrets.
+    #[error(
+        "the data folder belongs to a secured cluster, and this node has no secrets: anybody could read and delete \
+         every object. Give --secrets-file. To turn authentication off on purpose, start once with \
+         --accept-secrets-change"
+    )]
+    NoSecrets,
+    /// It was secured with another data key.
+    #[error(
+        "the data folder was secured with another data-key than the one in --secrets-file: its rules, issuers and \
+         access keys would be lost. Give the cluster's own secrets file. To change the data key on purpose, start \
+         once with --accept-secrets-change"
+    )]
+    OtherSecrets,
     /// A newer version of Holdfast wrote it.
     #[error(
         "the data folder has format {found}, this version reads up to {newest}: start it with the newer \

@@ -11,7 +11,7 @@ use holdfast_core::term::Term;
 
 use node_env::{Disk, Env};
 
-use super::StoreOptions;
+use super::ballast::Ballast;
 use super::base::{Base, Meta};
 use super::base_files::{BASE_FILE, BaseFiles};
 use super::checkpoint::{Checkpointer, OnDamage};
@@ -28,6 +28,7 @@ use super::tally::{Counted, Tally};
 use super::unmended;
 use super::wal::{WAL_FOLDER, Wal, WalError, segment_path, segments};
 use super::witnessed;
+use super::{StoreOptions, secured};
 use super::{lost, rebuild};
 
 /// The log's first segment.
@@ -41,10 +42,13 @@ pub(super) struct Opened {
     pub(super) shared: Arc<Shared>,
     pub(super) wal: Wal,
     pub(super) checkpointer: Checkpointer,
+    pub(super) ballast: Ballast,
 }
 
 /// Opens the folder. Blocks.
 pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenError> {
+    let ballast = Ballast::new(Arc::clone(&env.disk), options);
+    let env = &Env { disk: Arc::new(ballast.clone()), ..env.clone() };
     let disk = &*env.disk;
     let claim = disk.lock().map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock => OpenError::InUse,
@@ -71,6 +75,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     let last_run = logs.chunk_by(|log, next| log + 1 == *next).next_back();
     let (mut base, mut meta) = match (open_base(), last_run.and_then(<[u64]>::first)) {
         (Err(OpenError::Damaged(why)), Some(wal_first)) if heals => {
+            secured::check_mark(disk, options)?;
             tracing::error!(
                 why,
                 "the checkpointed records are unreadable: they will be repaired from other replicas"
@@ -85,6 +90,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         }
         (opened, _) => opened?,
     };
+    secured::check(&meta, options)?;
     let mut mend_after = options.mend_after;
     let mut on_damage = OnDamage::Fail;
     // Else it was counted when it was met.
@@ -194,11 +200,13 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     if on_damage != OnDamage::Fail {
         shared.on_damage("there was no free space to repair them");
     }
+    secured::mark(disk, &options);
+    ballast.refill();
     shared.look_for_room();
     witnessed::opened(&shared, identity.node);
     let checkpointer =
         Checkpointer::new(base, Arc::clone(&env.disk), Arc::clone(&shared), on_damage, meta.wal_first);
-    Ok(Opened { node: identity.node, shared, wal, checkpointer })
+    Ok(Opened { node: identity.node, shared, wal, checkpointer, ballast })
 }
 
 /// Digests that are no other replica's, so that keys are compared. Those of only the records that can be read might be

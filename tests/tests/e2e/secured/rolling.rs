@@ -68,8 +68,10 @@ fn no_call_fails_while_a_cluster_is_secured_and_its_secret_rotated() {
         assert!(admin.buckets().await.unwrap().iter().any(|bucket| bucket.name == "b"));
 
         let retired = secrets(&[old]);
-        for (flags, logged) in [(&["--secrets-file", &retired][..], "same secrets file"), (&[], "plaintext")]
-        {
+        for (flags, logged) in [
+            (&["--secrets-file", &retired][..], "same secrets file"),
+            (&["--accept-secrets-change"], "plaintext"),
+        ] {
             restart(&mut cluster.nodes[2], flags);
             until(logged, PATIENCE, || async { cluster.nodes[0].output().contains(logged) }).await;
             let alone = client(vec![cluster.nodes[2].url()], &token);
