@@ -66,6 +66,8 @@ pub fn plan(mut segments: Vec<Segment>, disk: Conditions) -> Plan {
     });
 
     let mut plan = Plan { pause_factor: if garbage > 2 * tolerated { 1 } else { 3 }, ..Plan::default() };
+    // It is not known yet whether deleting these will return their space.
+    let round_segments = if disk.is_low_on_space { 1 } else { ROUND_SEGMENTS };
     let mut copied = 0;
     for segment in segments {
         if !(garbage > tolerated && segment.is_worth_compacting() || merges && is_small(&segment)) {
@@ -73,7 +75,7 @@ pub fn plan(mut segments: Vec<Segment>, disk: Conditions) -> Plan {
         }
         // The other half is for deletes and for the checkpoint that ends the round.
         if copied + segment.live_bytes > disk.free_bytes / 2
-            || copied >= ROUND_SEGMENTS.saturating_mul(disk.segment_bytes)
+            || copied >= round_segments.saturating_mul(disk.segment_bytes)
         {
             plan.has_more = true;
             continue;
@@ -89,6 +91,49 @@ pub fn plan(mut segments: Vec<Segment>, disk: Conditions) -> Plan {
 /// length of a healthy one.
 pub fn is_index_bloated(file_bytes: u64, head_bytes: u64, segment_bytes: u64) -> bool {
     file_bytes.saturating_sub(8 * head_bytes) / 2 > segment_bytes.max(2 << 20)
+}
+
+/// Notices that deleting segments returns no space, as when a file-system snapshot holds them. Compaction would then only
+/// use space up.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Returns {
+    /// Deletions that returned almost none of their bytes, less the later ones that did.
+    misses: u32,
+    /// Nearly the bytes of the largest.
+    awaited_bytes: u64,
+    /// The least free space since the last.
+    free_bytes_min: u64,
+    missed_at_ms: u64,
+}
+
+impl Returns {
+    /// One miss may be a concurrent write.
+    const MISSES_MAX: u32 = 2;
+    const PROBE_EVERY_MS: u64 = 3_600_000;
+
+    /// Segments of `bytes` were deleted, between these two measurements of the free space.
+    pub fn on_deleted(&mut self, bytes: u64, (free_before, free_after): (u64, u64), now_ms: u64) {
+        // A compressing file system returns only a fraction.
+        if free_after.saturating_sub(free_before) >= bytes / 64 {
+            self.misses = self.misses.saturating_sub(1);
+        } else if bytes > 4 * BLOCK_BYTES {
+            let awaited_bytes = (bytes - bytes / 8).max(if self.misses > 0 { self.awaited_bytes } else { 0 });
+            let misses = Self::MISSES_MAX.min(self.misses + 1);
+            *self = Self { misses, awaited_bytes, free_bytes_min: free_after, missed_at_ms: now_ms };
+        }
+    }
+
+    /// Whether compaction is to wait. It resumes when the free space rises: the snapshot is gone, or the file system frees
+    /// space late. Other writers can hide that, so it also probes, while half of the reserve is left.
+    pub fn is_withheld(&mut self, free_bytes: u64, reserve_bytes: u64, now_ms: u64) -> bool {
+        self.free_bytes_min = self.free_bytes_min.min(free_bytes);
+        if free_bytes - self.free_bytes_min >= self.awaited_bytes {
+            // For one round, which uses less than has come back.
+            self.misses = self.misses.min(Self::MISSES_MAX - 1);
+        }
+        let probes = now_ms >= self.missed_at_ms + Self::PROBE_EVERY_MS && free_bytes >= reserve_bytes / 2;
+        self.misses >= Self::MISSES_MAX && !probes
+    }
 }
 
 #[cfg(test)]
@@ -123,6 +168,20 @@ mod tests {
         );
     }
 
+    #[test]
+    fn compaction_waits_while_deleting_returns_nothing() {
+        let (mut returns, reserve, hour) = (Returns::default(), 8 * FULL, 3_600_000);
+        (0..3).for_each(|_| returns.on_deleted(FULL, (9 * FULL, 9 * FULL + FULL / 10), 0));
+        assert!(!returns.is_withheld(9 * FULL, reserve, 0), "the segments were compressed");
+        returns.on_deleted(FULL, (9 * FULL, 9 * FULL), 0);
+        assert!(!returns.is_withheld(9 * FULL, reserve, 0));
+        returns.on_deleted(FULL, (8 * FULL, 8 * FULL), 0);
+        assert!(returns.is_withheld(8 * FULL, reserve, hour - 1));
+        assert!(!returns.is_withheld(8 * FULL, reserve, hour));
+        assert!(returns.is_withheld(3 * FULL, reserve, hour));
+        assert!(!returns.is_withheld(4 * FULL, reserve, 0), "the snapshot is gone");
+    }
+
     proptest! {
         #[test]
         fn compaction_ends_within_the_space_bound(
@@ -132,7 +191,7 @@ mod tests {
             let segment = |(number, (log, share)): (u64, (u32, u64))| Segment { number, bytes: 1 << log, live_bytes: (share << log) / 100 };
             let mut segments: Vec<_> = (0..).zip(drawn).map(segment).collect();
             for number in 1000.. {
-                prop_assert!(number < 1200, "it does not end");
+                prop_assert!(number < 1400, "it does not end");
                 let victims = plan(segments.clone(), Conditions { is_low_on_space, ..ROOMY }).victims;
                 if victims.is_empty() {
                     break;

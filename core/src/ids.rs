@@ -16,6 +16,10 @@ pub const BUCKET_BYTES_MAX: usize = 63;
 pub const BUCKET_BYTES_MIN: usize = 1;
 /// Longest key, in bytes of UTF-8 (S3's limit).
 pub const KEY_BYTES_MAX: usize = 1024;
+/// Clients cannot name it. It is a valid name, so that nodes of every version replicate it.
+pub const SYSTEM_BUCKET: &str = "holdfast.system.5f1c9a7e";
+/// Begins the key of the access settings in that bucket.
+pub const SETTINGS_KEY: &str = "settings";
 
 macro_rules! id128 {
     ($(#[$doc:meta])* $name:ident) => {
@@ -200,6 +204,11 @@ impl ObjectName {
     /// Checks both parts.
     pub fn new(bucket: &str, key: &str) -> Result<Self, Invalid> {
         Ok(Self { bucket: BucketName::new(bucket)?, key: ObjectKey::new(key)? })
+    }
+
+    /// Whether it holds the access settings. They may use a disk's reserve: a full disk must not keep a key valid.
+    pub fn is_settings(&self) -> bool {
+        self.bucket.as_str() == SYSTEM_BUCKET && self.key.as_str().starts_with(SETTINGS_KEY)
     }
 
     /// The partition it belongs to: top 10 bits of BLAKE3(bucket ‖ 0x00 ‖ key). Clients compute it too.

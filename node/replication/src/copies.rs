@@ -4,12 +4,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::error::Invalid;
+use futures_util::future::join_all;
+use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::ids::{NodeId, ObjectName};
 use holdfast_core::record::Record;
 use holdfast_core::register::Quorum;
 use holdfast_core::sometimes;
-use holdfast_core::term::{Ballot, Term};
+use holdfast_core::term::{Ballot, Term, Version};
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
@@ -67,6 +68,33 @@ impl CopyReader {
         if own_is_due { timeout_at(deadline, own).await.ok()?.ok()?.and_then(is_it) } else { None }
     }
 
+    /// Errors with `Integrity` if every voter says that its body of this version is corrupt. Waiting would not help.
+    pub(crate) async fn check_some_copy_is_intact(
+        &self,
+        name: &ObjectName,
+        version: Version,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let Some(view) = self.cluster.view().filter(|_| self.store.has_corrupt_body(name)) else {
+            return Ok(());
+        };
+        let (Ok(Some((_, own))), Err(corrupt @ StoreError::Integrity(_))) =
+            (self.own_copy(name, false).await, self.store.read_aside(name, true).await)
+        else {
+            return Ok(());
+        };
+        let quorum = view.quorum(name.partition());
+        let others = quorum.voters().iter().filter(|node| **node != self.cluster.me);
+        let are_corrupt = others.map(async |node| {
+            let Some(link) = self.cluster.peers.links.get(*node) else { return false };
+            let reply = timeout_at(deadline, link.ask(read_of(quorum, name, true))).await;
+            matches!(reply, Ok(Ok(Reply::Error(error))) if error.code == Code::Integrity.name())
+        });
+        let is_lost =
+            own.version == version && join_all(are_corrupt).await.into_iter().all(|is_corrupt| is_corrupt);
+        if is_lost { Err(corrupt.into()) } else { Ok(()) }
+    }
+
     pub(crate) async fn fetch_from(
         &self,
         node: NodeId,
@@ -94,15 +122,8 @@ impl CopyReader {
             drop(sender.try_send((node, Err(()))));
             return;
         };
-        let read = v1::Read {
-            bucket: name.bucket.as_str().to_owned(),
-            key: name.key.as_str().to_owned(),
-            config: quorum.config().0,
-            term: None,
-            with_body,
-        };
         let (cluster, partition) = (self.cluster.clone(), name.partition());
-        link.send(Ask::Read(read), move |reply| {
+        link.send(read_of(quorum, name, with_body), move |reply| {
             if let Ok(Reply::Read(v1::ReadReply { refused: Some(later), .. })) = &reply
                 && let Ok(later) = Term::try_from(later.clone())
             {
@@ -116,6 +137,16 @@ impl CopyReader {
             drop(sender.try_send((node, copy)));
         });
     }
+}
+
+fn read_of(quorum: &Quorum, name: &ObjectName, with_body: bool) -> Ask {
+    Ask::Read(v1::Read {
+        bucket: name.bucket.as_str().to_owned(),
+        key: name.key.as_str().to_owned(),
+        config: quorum.config().0,
+        term: None,
+        with_body,
+    })
 }
 
 /// Decodes a replica's answer.

@@ -82,7 +82,7 @@ impl QuorumReader {
                 Found::Unavailable if !self.may_have_lost(quorum) => {
                     if quorum.voters() == [self.cluster.me] {
                         // There is nobody else who could tell.
-                        self.store.read_aside(name, false).await?;
+                        self.store.read_aside(name, !head_only).await?;
                     }
                     if Instant::now() + RETRY_PAUSE >= deadline {
                         return Err(Error::new(
@@ -130,6 +130,7 @@ impl QuorumReader {
             self.audit.tell_served(name, &own);
             return Ok(own);
         }
+        self.copies.check_some_copy_is_intact(name, head.version, deadline).await?;
         sometimes!("a node must be sent the body of what the leader says is chosen");
         ask(false).await
     }

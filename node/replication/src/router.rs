@@ -306,7 +306,11 @@ impl Router {
         let quorum = view.quorum(partition);
         let answers = |node| node == self.cluster.me || self.cluster.peers.links.is_healthy(node);
         let is_full = |node| view.nodes.get(&node).is_some_and(|entry| entry.full);
-        if !quorum.is_majority(answers) || quorum.is_majority(|node| answers(node) && !is_full(node)) {
+        // A registry on the same disk is full too, and cannot say so of any node.
+        let is_registry_current = is_full(self.cluster.me) || !self.store.is_full();
+        if !quorum.is_majority(answers)
+            || is_registry_current && quorum.is_majority(|node| answers(node) && !is_full(node))
+        {
             return false;
         }
         // What the registry says may be old, and is while it is away.
@@ -335,7 +339,9 @@ impl Router {
         let unix_ms = self.ambient.unix_ms();
         let is_full = match operation {
             // The bytes of a large one are there already.
-            Operation::Put { object, .. } if object.upload.is_none() => self.is_full(name.partition()).await,
+            Operation::Put { object, .. } if object.upload.is_none() && !name.is_settings() => {
+                self.is_full(name.partition()).await
+            }
             _ => false,
         };
         let request = match operation {

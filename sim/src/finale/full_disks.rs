@@ -56,6 +56,12 @@ impl Stage<'_> {
             // So much was deleted in this run that there is room within the files.
             Ok(_) => {}
         }
+        if self.plan.seed.is_multiple_of(2) {
+            // Another program takes the last byte.
+            for disk in nodes.iter().map(|node| self.world.disk(node)) {
+                disk.set_capacity(Some(disk.used()));
+            }
+        }
         let deleted = self.world.call("c0", async move |client| client.delete(&key, Condition::Always).await);
         if let Err(error) = deleted {
             return not_prompt(format!("nothing can be deleted when the disks are full: {error}"));

@@ -15,6 +15,8 @@ use crate::{Disk, DiskFile};
 
 /// What claims the folder. Left behind on purpose: the operating system's lock counts, not the file.
 const LOCK_FILE: &str = "lock";
+/// With fewer free inodes a disk counts as full. More than the store gives back from its ballast.
+const INODES_MIN: u64 = 32;
 
 /// A data folder on the machine's file system.
 #[derive(Debug)]
@@ -92,7 +94,9 @@ impl Disk for RealDisk {
 
     fn free(&self) -> io::Result<u64> {
         let told = rustix::fs::statvfs(&self.root)?;
-        Ok(told.f_bavail.saturating_mul(told.f_frsize))
+        // File systems that allocate inodes as needed report none at all.
+        let lacks_inodes = told.f_files > 0 && told.f_favail < INODES_MIN;
+        Ok(if lacks_inodes { 0 } else { told.f_bavail.saturating_mul(told.f_frsize) })
     }
 
     fn lock(&self) -> io::Result<Box<dyn Send + Sync>> {
@@ -198,6 +202,12 @@ impl DiskFile for RealFile {
     fn punch_hole(&self, offset: u64, bytes: u64) -> io::Result<()> {
         use rustix::fs::{FallocateFlags, fallocate};
         Ok(fallocate(&self.0, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, offset, bytes)?)
+    }
+
+    /// The file stays empty, so that an archive of the folder does not grow.
+    #[cfg(target_os = "linux")]
+    fn allocate(&self, bytes: u64) -> io::Result<()> {
+        Ok(rustix::fs::fallocate(&self.0, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes)?)
     }
 
     /// Without the flags that wait: with those the system would tell of a failure here, and not again.

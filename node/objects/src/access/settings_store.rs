@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::ids::{ObjectName, OpId};
+use holdfast_core::ids::{ObjectName, OpId, SETTINGS_KEY};
 use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_core::term::Version;
 use node_env::tasks;
+use node_env::trail::{Stage, carried, timed};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -22,8 +23,8 @@ use crate::access::settings_level::check_level;
 use crate::request::{Put, check_head, new_object, object_of};
 use crate::writer::Writer;
 
-/// Clients cannot name it. It is a valid name, so that nodes of every version replicate it.
-pub(crate) const SYSTEM_BUCKET: &str = "holdfast.system.5f1c9a7e";
+pub(crate) use holdfast_core::ids::SYSTEM_BUCKET;
+
 /// An older snapshot is refreshed in the background.
 const REFRESH_AFTER: Duration = Duration::from_millis(500);
 /// A request waits for the refresh of an older one, and a change is answered after this time.
@@ -63,8 +64,8 @@ fn is_within(at: Option<Instant>, age: Duration) -> bool {
 impl SettingsStore {
     pub(crate) fn new(writer: Writer, data_key: Option<DataKey>, is_enforced: bool) -> Self {
         // Anybody could write settings while the cluster was open: a secured one starts with a register of its own.
-        let key = data_key.as_ref().map_or("settings".to_owned(), |key| {
-            format!("settings-{}", &key.mac("holdfast settings name", b"").to_hex()[..16])
+        let key = data_key.as_ref().map_or(SETTINGS_KEY.to_owned(), |key| {
+            format!("{SETTINGS_KEY}-{}", &key.mac("holdfast settings name", b"").to_hex()[..16])
         });
         let snapshot = Arc::new(Snapshot::new(None, Document::default()).expect("there is nothing to parse"));
         Self {
@@ -96,10 +97,9 @@ impl SettingsStore {
         if !is_within(cached.read_at, FRESH_FOR) && !is_unused && !is_in_outage {
             let until = cached.refreshing.unwrap_or_else(Instant::now)
                 + if self.is_enforced { READ_TIMEOUT } else { OPEN_WAIT_MAX };
-            drop(
-                timeout_at(until, self.cached.subscribe().wait_for(|cached| cached.refreshing.is_none()))
-                    .await,
-            );
+            let mut cached = self.cached.subscribe();
+            let refreshed = timeout_at(until, cached.wait_for(|cached| cached.refreshing.is_none()));
+            drop(timed(Stage::Auth, "access settings", refreshed).await);
         }
         let cached = self.cached.borrow();
         if self.is_enforced && !is_within(cached.read_at, STALE_MAX) {
@@ -188,13 +188,13 @@ impl SettingsStore {
             let (put, writer, on_written) =
                 (self.put_of(&document, snapshot.version)?, self.writer.clone(), on_written.clone());
             // As a task, so that a client cannot keep a change out of the log by hanging up.
-            let written = tasks::spawn(async move {
+            let written = tasks::spawn(carried(async move {
                 let written = writer.put(put, deadline).await;
                 if written.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {
                     on_written();
                 }
                 written
-            });
+            }));
             match written.await.unwrap_or(Err(Error::new(Code::OutcomeUnknown, "the node is stopping"))) {
                 Ok(_) => break,
                 Err(Error { code: Code::ConditionFailed(_), .. }) => {}

@@ -133,6 +133,11 @@ impl Store {
         self.shared.bodies.damage.state.lock().keys.keys().filter_map(|key| name_of(key)).collect()
     }
 
+    /// Whether this object is among them.
+    pub fn has_corrupt_body(&self, name: &ObjectName) -> bool {
+        self.shared.bodies.damage.location_of(&storage_key(name)).is_some()
+    }
+
     /// Their partitions; all partitions until a suspect segment has been verified.
     pub fn partitions_with_corrupt_bodies(&self) -> PartitionSet {
         let state = self.shared.bodies.damage.state.lock();

@@ -34,6 +34,11 @@ impl Collector for Store {
             ("store_segment_bytes", "Bytes of checkpointed log segments", space.segment_bytes),
             ("store_garbage_bytes", "Bytes of those that no record references", space.garbage_bytes),
             ("store_compacting", "1 while compaction or migration has work", space.is_compacting.into()),
+            (
+                "store_compaction_paused",
+                "1 while deleting segments returns no free space",
+                space.is_withheld.into(),
+            ),
             ("store_unmigrated_bodies", "Bodies still stored in an older format", space.unmigrated_bodies),
         ];
         for (name, help, value) in gauges {

@@ -9,6 +9,7 @@
 mod aside;
 mod at_once;
 mod backend;
+mod ballast;
 mod base;
 mod base_files;
 mod batch;
@@ -42,9 +43,11 @@ mod record_cache;
 mod replay;
 mod room;
 mod scan;
+mod secured;
 mod segments;
 mod shared;
 mod snapshot;
+mod stats;
 mod sums;
 mod tally;
 mod unmended;
@@ -55,7 +58,7 @@ mod writer;
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use holdfast_core::background::Amount;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, Partition, UploadId};
@@ -79,6 +82,7 @@ pub use operation::{ReplicaAnswer, ReplicaOp};
 pub use options::{CHECKPOINT_LOG_BYTES, CHECKPOINT_QUIET_S, StoreOptions};
 pub use ranges::RangePage;
 pub use scan::{BallotPage, Checked, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombstone, TombstonePage};
+pub use stats::StoreStats;
 
 use crate::storage_key;
 use aside::Aside;
@@ -100,27 +104,6 @@ const QUEUE_KIB: u32 = 32 << 10;
 const SUBMISSION_BYTES_MAX: usize = 16 << 20;
 const _: () = assert!(SUBMISSION_BYTES_MAX <= (QUEUE_KIB as usize) << 10);
 const _: () = assert!(2 * SUBMISSION_BYTES_MAX <= frame::PAYLOAD_BYTES_MAX);
-
-/// What a store has done since it was opened, and holds now.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct StoreStats {
-    /// Operations answered.
-    pub operations: u64,
-    /// Group commits: writes and syncs of the log.
-    pub commits: u64,
-    /// Bytes appended to the log.
-    pub log_bytes: u64,
-    /// Checkpoints written.
-    pub checkpoints: u64,
-    /// Stored values whose checksum was wrong.
-    pub integrity_errors: u64,
-    /// Writes that found no room.
-    pub disk_full: u64,
-    /// How often the file of records was opened anew, after a checkpoint that found none.
-    pub reopenings: u64,
-    /// Log bytes that are not checkpointed yet: what is in memory, and what a start would replay.
-    pub pending_log_bytes: u64,
-}
 
 /// A node's registers and promises. Cheap to clone; all methods may be called from anywhere.
 #[derive(Clone)]
@@ -170,7 +153,8 @@ impl Store {
                 receiver.await.map_err(ended)??
             }
         };
-        let Opened { node, shared, wal, checkpointer } = opened;
+        let Opened { node, shared, wal, checkpointer, ballast } = opened;
+        let env = &Env { disk: Arc::clone(&shared.disk), ..env.clone() };
         let checkpoints = Checkpoints::start(env.blocking, checkpointer)?;
         let (commands, receiver) = mpsc::channel(QUEUE_SUBMISSIONS);
         let (room, compacting) = (Arc::new(Semaphore::new(QUEUE_KIB as usize)), Arc::default());
@@ -182,7 +166,7 @@ impl Store {
             checkpointer: checkpoints.downgrade(),
             working: Arc::clone(&compacting),
         };
-        Writer::new(env.clone(), Arc::clone(&shared), wal, checkpoints, policy).start(receiver)?;
+        Writer::new(env.clone(), Arc::clone(&shared), wal, checkpoints, policy, ballast).start(receiver)?;
         let ticker = tasks::spawn(tick(Arc::clone(&shared), commands.downgrade()));
         let compactor = tasks::spawn(Compactor::new(relocator, &options).run());
         let tasks = Arc::new([ticker, compactor].map(AbortOnDropHandle::new));
@@ -500,6 +484,7 @@ impl Store {
 
     /// Whether nobody should begin to write a new object here.
     pub fn is_full(&self) -> bool {
+        self.shared.look_for_room_if_stale();
         *self.shared.room.borrow() != Room::Enough
     }
 
@@ -521,27 +506,6 @@ impl Store {
     /// The space that bodies take, and the state of compaction.
     pub fn space(&self) -> Space {
         *self.shared.space.lock()
-    }
-
-    /// What it has done and holds.
-    pub fn stats(&self) -> StoreStats {
-        let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let counters = &self.shared.counters;
-        let pending_log_bytes = {
-            let published = self.shared.published.read();
-            let frozen = published.memtable.frozen.as_ref().map_or(0, |frozen| frozen.log_bytes);
-            published.memtable.active.log_bytes + frozen
-        };
-        StoreStats {
-            operations: load(&counters.operations),
-            commits: load(&counters.commits),
-            log_bytes: load(&counters.log_bytes),
-            checkpoints: load(&counters.checkpoints),
-            integrity_errors: load(&counters.integrity_errors),
-            disk_full: load(&counters.disk_full),
-            reopenings: load(&counters.reopenings),
-            pending_log_bytes,
-        }
     }
 
     /// Carries out what is queued, checkpoints, and gives the folder free. Later operations are refused.

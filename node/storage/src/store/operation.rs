@@ -239,7 +239,7 @@ impl Task {
                     let key = storage_key(&name);
                     let value = format::encode(&key, ballot, &record);
                     // What is completed, or written again with another history, is there already.
-                    let grows = has_body(&record) && record.version.0 == ballot;
+                    let grows = has_body(&record) && record.version.0 == ballot && !name.is_settings();
                     Self::Accept { key, partition: name.partition(), ballot, value, grows }
                 }
             },
@@ -253,7 +253,7 @@ impl Task {
                         partition: name.partition(),
                         ballot,
                         value,
-                        grows: has_body(&record),
+                        grows: has_body(&record) && !name.is_settings(),
                         known,
                     }
                 }

@@ -68,6 +68,8 @@ pub(super) enum CheckpointPhase {
 
 /// How often the writer looks whether it is quiet. Only while there is something to be checkpointed.
 const TICK: Duration = Duration::from_secs(1);
+/// Bounds the system calls that puts cause.
+const ROOM_FRESH_FOR: Duration = Duration::from_millis(10);
 
 /// Counters, for the status and the tests. They only rise.
 #[derive(Debug, Default)]
@@ -129,6 +131,8 @@ pub(super) struct Shared {
     pub(super) garbage_changed: Notify,
     /// Bytes of the disk that new objects leave free.
     reserve_bytes: u64,
+    /// When the free space was last measured.
+    looked_at: Mutex<Instant>,
     pub(super) digest_key: DigestKey,
     /// Ticks while there is something to be checkpointed.
     pub(super) pending: Pulse,
@@ -187,6 +191,7 @@ impl Shared {
             space: Mutex::default(),
             garbage_changed: Notify::new(),
             reserve_bytes: options.reserve_bytes,
+            looked_at: Mutex::new(Instant::now()),
             digest_key: options.digest_key,
             node,
             mend_from: options.mend_after.map(|after| Instant::now() + after),
@@ -208,12 +213,20 @@ impl Shared {
         }
     }
 
+    /// Another program may have filled the disk of an idle store. A busy one looks after each commit.
+    pub(super) fn look_for_room_if_stale(&self) {
+        if self.looked_at.lock().elapsed() >= ROOM_FRESH_FOR {
+            self.look_for_room();
+        }
+    }
+
     /// Sees how much room the disk has now. Whether it has enough for files beside redb's: what was given back within
     /// that is of no use to them.
     pub(super) fn look_for_room(&self) -> bool {
         if self.reserve_bytes == 0 {
             return true;
         }
+        *self.looked_at.lock() = Instant::now();
         // What a disk does not tell, its errors will.
         let Ok(free) = self.disk.free() else { return true };
         let given_back = self.given_back.load(Ordering::Relaxed);

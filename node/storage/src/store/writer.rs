@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use node_env::{Blocking, Env, real, settle, tasks};
 
+use super::ballast::Ballast;
 use super::batch::Batch;
 use super::checkpoint::{CheckpointPolicy, Checkpoints, Job};
 use super::error::StoreError;
@@ -54,6 +55,7 @@ pub(super) struct Writer {
     wal: Wal,
     checkpoints: Checkpoints,
     policy: CheckpointPolicy,
+    ballast: Ballast,
     /// The log's bytes, and since when they have not changed, at the last tick.
     quiet: Option<(u64, Instant)>,
     /// There was no room for a new log segment: tried again at the next tick.
@@ -67,8 +69,9 @@ impl Writer {
         wal: Wal,
         checkpoints: Checkpoints,
         policy: CheckpointPolicy,
+        ballast: Ballast,
     ) -> Self {
-        Self { env, shared, wal, checkpoints, policy, quiet: None, no_room_to_rotate: false }
+        Self { env, shared, wal, checkpoints, policy, ballast, quiet: None, no_room_to_rotate: false }
     }
 
     /// Starts it: on a thread of its own, or on a task. Within a tokio runtime.
@@ -244,6 +247,7 @@ impl Writer {
     async fn on_tick(&mut self, now: Instant) {
         sometimes!(self.no_room_to_rotate, "a new log segment that found no room is tried again");
         self.no_room_to_rotate = false;
+        self.ballast.refill();
         self.shared.look_for_room();
         if self.shared.phase() == CheckpointPhase::Full {
             self.retry_checkpoint();

@@ -244,6 +244,17 @@ impl DiskFile for Handle {
         self.write_at(offset, &vec![0; place(bytes.min(self.len()?.saturating_sub(offset)))?])
     }
 
+    fn allocate(&self, bytes: u64) -> io::Result<()> {
+        let mut state = self.disk.0.lock();
+        state.check(self.life)?;
+        let bytes = place(bytes)?;
+        if bytes.saturating_sub(state.contents[self.at].allocated) > state.room() {
+            return Err(io::Error::from_raw_os_error(ENOSPC));
+        }
+        state.contents[self.at].allocated = bytes;
+        Ok(())
+    }
+
     fn let_go(&self, offset: u64, bytes: u64) {
         let end = if bytes == 0 { Ok(usize::MAX) } else { place(offset + bytes) };
         if let (Ok(offset), Ok(end)) = (place(offset), end) {

@@ -58,6 +58,8 @@ pub(super) struct Content {
     /// What is read back.
     pub(super) now: Paged,
     pub(super) unsynced: Vec<Change>,
+    /// Bytes that it takes of the disk, however short it is.
+    pub(super) allocated: usize,
     /// Bytes that have changed on the platter alone: reads show that once the cache has let go of them.
     pub(super) rotten: Vec<usize>,
     /// How often it was changed, read and synced: keys of draws.

@@ -346,7 +346,11 @@ impl SimDisk {
 
 impl State {
     fn used(&self) -> usize {
-        self.names.now().values().map(|at| self.contents[*at].now.len()).sum()
+        self.names
+            .now()
+            .values()
+            .map(|at| self.contents[*at].now.len().max(self.contents[*at].allocated))
+            .sum()
     }
 
     fn room(&self) -> usize {

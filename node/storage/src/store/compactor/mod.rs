@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::compaction::{self, Conditions};
+use holdfast_core::compaction::{self, Conditions, Returns};
 use holdfast_core::sometimes;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -23,6 +23,8 @@ use super::{StoreError, StoreOptions};
 
 /// Between surveys that find nothing to do.
 const SURVEY_PAUSE: Duration = Duration::from_millis(250);
+/// How often the free space is measured while deleted segments have not returned theirs.
+const WITHHELD_POLL: Duration = Duration::from_secs(2);
 /// The pause after a failed round doubles up to this.
 const RETRY_MAX: Duration = Duration::from_secs(16);
 /// A failed rebuild may have copied most of the index in vain.
@@ -44,6 +46,8 @@ pub struct Space {
     pub unmigrated_bodies: u64,
     /// Compaction, migration or an index rebuild is running or waiting for free space.
     pub is_compacting: bool,
+    /// Compaction waits because deleting segments returns no space.
+    pub is_withheld: bool,
 }
 
 /// Why a round ended early.
@@ -70,6 +74,8 @@ pub(super) struct Compactor {
     /// The free space when the rebuild in progress began.
     rebuilding: Option<u64>,
     rebuild_not_before: Instant,
+    returns: Returns,
+    started: Instant,
 }
 
 impl Compactor {
@@ -83,6 +89,8 @@ impl Compactor {
             emptied: BTreeSet::new(),
             rebuilding: None,
             rebuild_not_before: Instant::now(),
+            returns: Returns::default(),
+            started: Instant::now(),
         }
     }
 
@@ -95,8 +103,10 @@ impl Compactor {
                 Ok(true) => retry = SURVEY_PAUSE,
                 Ok(false) => {
                     sleep(SURVEY_PAUSE).await;
+                    let is_withheld = shared.space.lock().is_withheld;
                     tokio::select! {
                         biased;
+                        () = sleep(WITHHELD_POLL), if is_withheld => {}
                         () = shared.garbage_changed.notified() => {}
                         _ = damage.changed() => {}
                         _ = room.changed() => {}
@@ -128,6 +138,9 @@ impl Compactor {
             segments,
             Conditions { segment_bytes: self.segment_bytes, free_bytes, is_low_on_space },
         );
+        if self.is_withheld(free_bytes, is_low_on_space) {
+            return Ok(false);
+        }
         let migrates = legacy_bodies.is_some_and(|left| left > 0);
         let is_bloated = legacy_bodies.is_some()
             || compaction::is_index_bloated(index_bytes, head_bytes, self.segment_bytes);
@@ -157,14 +170,33 @@ impl Compactor {
         Ok(has_work)
     }
 
-    async fn sweep(&self) -> Result<Survey, Stall> {
+    /// With plenty of space a snapshot's growth is the operator's choice.
+    fn is_withheld(&mut self, free_bytes: u64, is_low_on_space: bool) -> bool {
+        let now_ms = self.started.elapsed().as_millis() as u64;
+        let is_withheld = self.returns.is_withheld(free_bytes, self.reserve_bytes, now_ms) && is_low_on_space;
+        let was_withheld =
+            std::mem::replace(&mut self.relocator.shared.space.lock().is_withheld, is_withheld);
+        if is_withheld && !was_withheld {
+            tracing::warn!(
+                free = free_bytes,
+                "compaction is paused: deleting segments returns no free space. Remove the file-system snapshots \
+                 or hard links that hold the files in wal/"
+            );
+        }
+        is_withheld
+    }
+
+    async fn sweep(&mut self) -> Result<Survey, Stall> {
         let sweeper = self.sweeper.clone();
         let mut survey = self.relocator.blocking(move |shared| sweeper.lock().survey(shared)).await?;
         if !survey.unreferenced.is_empty() {
             self.relocator.shared.until_old_snapshots_are_dropped().await;
             let (sweeper, segments) = (self.sweeper.clone(), std::mem::take(&mut survey.unreferenced));
-            survey.free_bytes =
+            let bytes = segments.iter().map(|segment| segment.bytes).sum();
+            let free =
                 self.relocator.blocking(move |shared| sweeper.lock().delete(shared, &segments)).await?;
+            self.returns.on_deleted(bytes, free, self.started.elapsed().as_millis() as u64);
+            survey.free_bytes = free.1;
         }
         Ok(survey)
     }

@@ -89,8 +89,9 @@ impl Sweeper {
         })
     }
 
-    /// Returns the free space afterwards. No reader may hold a snapshot older than the survey.
-    pub(super) fn delete(&mut self, shared: &Shared, segments: &[Segment]) -> Result<u64, Stall> {
+    /// Returns the free space before and after. No reader may hold a snapshot older than the survey.
+    pub(super) fn delete(&mut self, shared: &Shared, segments: &[Segment]) -> Result<(u64, u64), Stall> {
+        let free_before = shared.disk.free()?;
         for segment in segments {
             sometimes!("an unreferenced segment is deleted");
             shared.bodies.segments.remove(segment.number)?;
@@ -101,6 +102,6 @@ impl Sweeper {
             space.reclaimed_bytes += segment.bytes;
         }
         shared.look_for_room();
-        Ok(shared.disk.free()?)
+        Ok((free_before, shared.disk.free()?))
     }
 }
