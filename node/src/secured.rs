@@ -7,6 +7,10 @@ use node_env::{Env, Listener};
 use node_frontend::http::ClientPort;
 use node_objects::AccessOptions;
 use node_tls::{Acme, Certificates, Outbound, PeerTls};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::gauge::ConstGauge;
 
 use crate::config::{ClientTls, Settings, access_warning};
 
@@ -17,6 +21,7 @@ pub(crate) struct Secured {
     pub(crate) access: AccessOptions,
     /// Reloads or renews the certificate, once the client port serves.
     pub(crate) renewal: Option<BoxFuture<'static, ()>>,
+    pub(crate) outbound: Outbound,
     certificates: Arc<Certificates>,
 }
 
@@ -44,15 +49,21 @@ impl Secured {
                     .run(env.ambient.clone()),
             )),
         };
+        let issuers = outbound.clone();
         let access = AccessOptions {
             data_key: secrets.map(|secrets| secrets.data_key()),
             admin_keys: secrets.map(|secrets| secrets.admin_keys()).unwrap_or_default(),
             is_enforced: security.is_enforced,
             limits: security.limits,
             warning: access_warning(settings),
-            fetch: Arc::new(move |url| Box::pin(outbound.clone().get(url))),
+            fetch: Arc::new(move |url| Box::pin(issuers.clone().get(url))),
         };
-        Ok(Self { peer_env, access, renewal, certificates })
+        Ok(Self { peer_env, access, renewal, outbound, certificates })
+    }
+
+    /// Reports when the client port's certificate expires.
+    pub(crate) fn expiry(&self) -> impl Collector {
+        Expiry(self.certificates.clone())
     }
 
     /// The client port behind its connection limit and TLS.
@@ -67,5 +78,17 @@ impl Secured {
             listener = port.limit_connections(listener, security.address_connections);
         }
         if security.client_tls.is_some() { self.certificates.clone().secure(listener) } else { listener }
+    }
+}
+
+#[derive(Debug)]
+struct Expiry(Arc<Certificates>);
+
+impl Collector for Expiry {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> std::fmt::Result {
+        let Some((_, until)) = self.0.validity_unix_s() else { return Ok(()) };
+        let (name, help) =
+            ("certificate_expiry_timestamp_seconds", "When the client port's certificate expires");
+        ConstGauge::new(until).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
     }
 }

@@ -5,16 +5,17 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http_body_util::{BodyExt as _, Full};
 use instant_acme::{
     Account, AuthorizationStatus, BodyWrapper, BytesResponse, ChallengeType, HttpClient, Identifier,
-    NewAccount, NewOrder, OrderStatus, RetryPolicy,
+    NewAccount, NewOrder, Order, OrderStatus, RetryPolicy,
 };
 use node_env::Ambient;
+use parking_lot::Mutex;
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use rustls::sign::CertifiedKey;
 use tokio::time::sleep;
@@ -27,6 +28,11 @@ use crate::provider;
 const RETRY_AFTER: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(3600));
 /// The wall clock may jump, so a renewal is not one long sleep.
 const CHECK_EVERY: Duration = Duration::from_secs(3600);
+
+/// A CA may take minutes to validate a name or issue a certificate.
+const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.25).timeout(Duration::from_secs(300));
+/// Let's Encrypt's longest rate limit.
+const ASKED_PAUSE_MAX: Duration = Duration::from_secs(7 * 86_400);
 
 /// Whom to order which name from.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -75,31 +81,31 @@ impl Acme {
                 sleep(Duration::from_secs(due_in).min(CHECK_EVERY)).await;
                 continue;
             }
-            let (ordered, domain) = (self.order().await, &self.settings.domain);
+            let client = Client { outbound: self.outbound.clone(), retry_after: Arc::default() };
+            let (ordered, domain) = (self.order(&client).await, &self.settings.domain);
             *self.certificates.challenge.write() = None;
+            let asked = client.retry_after.lock().as_deref().and_then(|text| pause_until(text, &*ambient));
+            let wait = asked.filter(|_| ordered.is_err()).unwrap_or_default().clamp(pause, ASKED_PAUSE_MAX);
             match ordered {
                 Ok(()) => tracing::info!(domain, "ACME: a new certificate is in use"),
                 Err(error) => {
-                    tracing::error!(domain, %error, retry_s = pause.as_secs(), "ACME: the order failed");
+                    tracing::error!(domain, %error, retry_s = wait.as_secs(), "ACME: the order failed");
                 }
             }
             // Also after a success: with a wrong clock every certificate is due at once.
-            sleep(pause).await;
+            sleep(wait).await;
             pause = (4 * pause).min(RETRY_AFTER.1);
         }
     }
 
     fn renewal_unix_s(&self) -> Option<u64> {
-        let pair = self.certificates.current.read().clone()?;
-        let (_, certificate) = x509_parser::parse_x509_certificate(pair.cert.first()?).ok()?;
-        let (from, until) =
-            (certificate.validity().not_before.timestamp(), certificate.validity().not_after.timestamp());
+        let (from, until) = self.certificates.validity_unix_s()?;
         u64::try_from(from + (until - from) / 3 * 2).ok()
     }
 
-    async fn order(&self) -> Result<(), BoxError> {
+    async fn order(&self, client: &Client) -> Result<(), BoxError> {
         let identifiers = [Identifier::Dns(self.settings.domain.clone())];
-        let mut order = self.account().await?.new_order(&NewOrder::new(&identifiers)).await?;
+        let mut order = self.account(client).await?.new_order(&NewOrder::new(&identifiers)).await?;
         let mut authorizations = order.authorizations();
         while let Some(mut authorization) = authorizations.next().await.transpose()? {
             if authorization.status == AuthorizationStatus::Valid {
@@ -111,19 +117,26 @@ impl Acme {
             *self.certificates.challenge.write() = Some(Arc::new(answer));
             challenge.set_ready().await?;
         }
-        if order.poll_ready(&RetryPolicy::default()).await? != OrderStatus::Ready {
-            return Err(
-                "the CA could not validate the name: its port 443 must lead to this node's client port"
-                    .into(),
-            );
+        match order.poll_ready(&POLLING).await {
+            Ok(OrderStatus::Ready) => {}
+            Ok(_) => {
+                return Err(refusal(&mut order)
+                    .await
+                    .unwrap_or("the CA refused the order, and gave no reason".into())
+                    .into());
+            }
+            Err(error @ instant_acme::Error::Api(_)) => {
+                return Err(refusal(&mut order).await.unwrap_or(error.to_string()).into());
+            }
+            Err(error) => return Err(error.into()),
         }
-        let pem = order.finalize().await? + &order.poll_certificate(&RetryPolicy::default()).await?;
+        let pem = order.finalize().await? + &order.poll_certificate(&POLLING).await?;
         *self.certificates.current.write() = Some(parse_pair(pem.as_bytes(), pem.as_bytes())?);
         self.store("pair.pem", pem).await
     }
 
-    async fn account(&self) -> Result<Account, BoxError> {
-        let builder = Account::builder_with_http(Box::new(self.outbound.clone()));
+    async fn account(&self, client: &Client) -> Result<Account, BoxError> {
+        let builder = Account::builder_with_http(Box::new(client.clone()));
         let path = self.folder.join("account.json");
         if let Ok(stored) = fs::read(&path) {
             let credentials = serde_json::from_slice(&stored)
@@ -173,7 +186,41 @@ impl Acme {
     }
 }
 
-impl HttpClient for Outbound {
+/// Why the CA could not validate the name, in its own words. An order often says only that it is invalid.
+async fn refusal(order: &mut Order) -> Option<String> {
+    let mut authorizations = order.authorizations();
+    let mut authorization = authorizations.next().await?.ok()?;
+    let challenges = &authorization.refresh().await.ok()?.challenges;
+    let problem = challenges.iter().find_map(|challenge| challenge.error.as_ref())?;
+    let kind = problem.r#type.as_deref().and_then(|urn| urn.rsplit(':').next()).unwrap_or_default();
+    let hint = match kind {
+        "connection" | "tls" | "unauthorized" => {
+            ". Port 443 of the name must lead to this node's client port"
+        }
+        _ => "",
+    };
+    Some(format!(
+        "the CA could not validate the name ({kind}): {}{hint}",
+        problem.detail.as_deref().unwrap_or_default()
+    ))
+}
+
+/// From a `Retry-After` header: seconds, or a date.
+fn pause_until(retry_after: &str, ambient: &dyn Ambient) -> Option<Duration> {
+    let now = UNIX_EPOCH + Duration::from_millis(ambient.unix_ms());
+    let seconds = retry_after.trim().parse().ok().map(Duration::from_secs);
+    seconds.or_else(|| httpdate::parse_http_date(retry_after).ok()?.duration_since(now).ok())
+}
+
+/// The requests of one attempt.
+#[derive(Clone)]
+struct Client {
+    outbound: Outbound,
+    /// Of the last response. The library drops an error's headers.
+    retry_after: Arc<Mutex<Option<String>>>,
+}
+
+impl HttpClient for Client {
     fn request(
         &self,
         request: http::Request<BodyWrapper<Bytes>>,
@@ -182,9 +229,13 @@ impl HttpClient for Outbound {
         Box::pin(async move {
             let Ok(body) = body.collect().await;
             let answer = this
+                .outbound
                 .send(http::Request::from_parts(parts, body.to_bytes()))
                 .await
                 .map_err(instant_acme::Error::Other)?;
+            let retry_after =
+                answer.headers().get(http::header::RETRY_AFTER).and_then(|value| value.to_str().ok());
+            *this.retry_after.lock() = retry_after.map(str::to_owned);
             Ok(answer.map(Full::new).into())
         })
     }

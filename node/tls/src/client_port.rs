@@ -34,6 +34,13 @@ pub struct Certificates {
 }
 
 impl Certificates {
+    /// From when until when the presented certificate is valid, in Unix seconds.
+    pub fn validity_unix_s(&self) -> Option<(i64, i64)> {
+        let pair = self.current.read().clone()?;
+        let (_, certificate) = x509_parser::parse_x509_certificate(pair.cert.first()?).ok()?;
+        Some((certificate.validity().not_before.timestamp(), certificate.validity().not_after.timestamp()))
+    }
+
     /// Serves TLS on `listener`, offering HTTP/2 and HTTP/1.1.
     pub fn secure(self: Arc<Self>, listener: Box<dyn Listener>) -> Box<dyn Listener> {
         let mut config = ServerConfig::builder_with_provider(provider())
@@ -109,7 +116,7 @@ pub(crate) fn read_pem(path: &Path) -> Result<Vec<u8>, String> {
     fs::File::open(path)
         .and_then(|file| Read::take(file, PEM_BYTES_MAX).read_to_end(&mut pem))
         .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    Ok(pem)
+    Ok(holdfast_core::pem::without_byte_order_marks(&pem))
 }
 
 pub(crate) fn parse_pair(cert: &[u8], key: &[u8]) -> Result<Arc<CertifiedKey>, String> {

@@ -1,4 +1,4 @@
-//! A node's own HTTP requests: to token issuers and to an ACME directory. It follows no redirect.
+//! A node's own HTTP requests: to token issuers, an ACME directory and a trace collector. It follows no redirect.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -52,7 +52,8 @@ impl Outbound {
         }
     }
 
-    pub(crate) async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, BoxError> {
+    /// The response to any request, whatever its status.
+    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, BoxError> {
         timeout(REQUEST_TIMEOUT, self.exchange(request)).await?
     }
 
