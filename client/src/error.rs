@@ -12,10 +12,18 @@ use holdfast_core::term::Version;
 #[derive(Clone, PartialEq, Eq)]
 pub struct Error(Box<Inner>);
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Eq)]
 struct Inner {
     error: CoreError,
     op_id: Option<OpId>,
+    request_id: Option<String>,
+}
+
+/// The same refusal of two requests is the same error.
+impl PartialEq for Inner {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.error, self.op_id) == (&other.error, other.op_id)
+    }
 }
 
 impl Error {
@@ -33,6 +41,23 @@ impl Error {
     /// [`Client::outcome`](crate::Client::outcome), or repeat it under the same id.
     pub fn op_id(&self) -> Option<OpId> {
         self.0.op_id
+    }
+
+    /// Names the request in the log of the node that answered last. `None`: no node did.
+    pub fn request_id(&self) -> Option<&str> {
+        self.0.request_id.as_deref()
+    }
+
+    /// The same, from a response with these headers.
+    pub(crate) fn in_response(mut self, headers: &tonic::metadata::MetadataMap) -> Self {
+        self.0.request_id = headers.get("x-request-id").and_then(|id| Some(id.to_str().ok()?.to_owned()));
+        self
+    }
+
+    /// The same, caused by the request that `cause` is of.
+    pub(crate) fn caused_by(mut self, cause: Option<&Self>) -> Self {
+        self.0.request_id = cause.and_then(|cause| cause.0.request_id.clone());
+        self
     }
 
     /// The version that a refusal speaks of: the object's that a condition failed on, or the tombstone's where there
@@ -96,13 +121,16 @@ impl Error {
             Some(last) => Cow::Owned(format!("{what} (last: {})", last.message())),
             None => Cow::Borrowed(what),
         };
-        CoreError { code: failure.code(), message, tombstone: None, quota: None }.into()
+        Self::from(CoreError { code: failure.code(), message, tombstone: None, quota: None }).caused_by(last)
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0.error)?;
+        if let Some(request_id) = self.request_id() {
+            write!(f, " (request id {request_id})")?;
+        }
         match (self.code(), self.op_id()) {
             (Code::OutcomeUnknown, Some(op_id)) => write!(f, " (op id {op_id})"),
             _ => Ok(()),
@@ -116,6 +144,7 @@ impl fmt::Debug for Error {
             .field("code", self.code())
             .field("message", &self.message())
             .field("op_id", &self.op_id())
+            .field("request_id", &self.request_id())
             .finish()
     }
 }
@@ -124,7 +153,7 @@ impl std::error::Error for Error {}
 
 impl From<CoreError> for Error {
     fn from(error: CoreError) -> Self {
-        Self(Box::new(Inner { error, op_id: None }))
+        Self(Box::new(Inner { error, op_id: None, request_id: None }))
     }
 }
 

@@ -240,11 +240,12 @@ async fn send_puts(
         put.retry |= attempt.retry;
     }
     let asked = message.puts.len();
-    let answer = match attempt.node.objects.put_many(attempt.request(message)).await {
-        Ok(answer) => answer.into_inner(),
+    let (headers, answer, _) = match attempt.node.objects.put_many(attempt.request(message)).await {
+        Ok(answer) => answer.into_parts(),
         Err(status) => return wire::failed(&status),
     };
-    let results: Vec<_> = answer.results.into_iter().map(|result| put_result(result.result)).collect();
+    let results = answer.results.into_iter().map(|result| put_result(result.result));
+    let results: Vec<_> = results.map(|result| result.map_err(|error| error.in_response(&headers))).collect();
     if results.len() != asked {
         return wire::senseless(Answer::Lost, "wrong number of results");
     }
@@ -267,8 +268,8 @@ fn put_result(result: Option<v1::put_many_response::result::Result>) -> Result<O
 async fn send_gets(mut attempt: Attempt, message: v1::GetManyRequest) -> Attempted<Vec<Step<Object>>> {
     use v1::get_many_response::result::Result as Kind;
     let asked = message.gets.len();
-    let answer = match attempt.node.objects.get_many(attempt.request(message)).await {
-        Ok(answer) => answer.into_inner(),
+    let (headers, answer, _) = match attempt.node.objects.get_many(attempt.request(message)).await {
+        Ok(answer) => answer.into_parts(),
         Err(status) => return wire::failed(&status),
     };
     if answer.results.len() != asked {
@@ -282,7 +283,7 @@ async fn send_gets(mut attempt: Attempt, message: v1::GetManyRequest) -> Attempt
         },
         Some(Kind::Error(detail)) => match CoreError::try_from(detail) {
             Ok(error) if matches!(error.code, Code::NotFound | Code::Invalid) => {
-                Step::Done(Err(error.into()))
+                Step::Done(Err(Error::from(error).in_response(&headers)))
             }
             // Too large for what was left of the answer, or something that passes.
             Ok(_) | Err(_) => Step::Alone(OpId::default(), false),

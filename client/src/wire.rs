@@ -38,7 +38,7 @@ pub(crate) fn senseless<T>(answer: Answer, what: &str) -> Attempted<T> {
 /// An attempt that ended with an error status.
 pub(crate) fn failed<T>(status: &Status) -> Attempted<T> {
     let (answer, error) = judge(status);
-    Attempted { answer, result: Err(error.into()) }
+    Attempted { answer, result: Err(crate::Error::from(error).in_response(status.metadata())) }
 }
 
 fn judge(status: &Status) -> (Answer, CoreError) {

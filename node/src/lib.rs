@@ -10,6 +10,7 @@ pub mod engine;
 pub mod init;
 pub mod launch;
 pub mod logging;
+mod otlp;
 pub mod program;
 mod secured;
 pub mod serve;

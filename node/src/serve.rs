@@ -12,6 +12,7 @@ use futures_util::future::OptionFuture;
 use holdfast_core::error::Invalid;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::sometimes;
+use node_cluster::check_restored;
 use node_env::Workers;
 use node_frontend::health;
 use node_objects::{AdminApi, ObjectApi};
@@ -26,7 +27,8 @@ use crate::engine::{Engine, EngineParts};
 use crate::env::{Env, Listener, tasks};
 use crate::http::{ClientPort, StoreCheck, serve_connections};
 use crate::metrics::Metrics;
-use crate::peer::{Holder, serve_peers};
+use crate::otlp::Exporter;
+use crate::peer::{Holder, PeerHandler as _, serve_peers};
 use crate::registry::{NodeEntry, Registration, Registry, RegistryStore, RegistryTiming};
 use crate::secured::Secured;
 use crate::store::{OpenError, Store, StoreOptions};
@@ -71,7 +73,8 @@ pub enum ServeError {
     /// The registry and the data folder are of two clusters.
     #[error(
         "the registry holds another cluster named {0:?}, not the one this data folder belongs to: \
-         check --etcd and --cluster. To join that cluster instead, and only if this node's objects \
+         check --etcd and --cluster. If that cluster was restored from backups, restore this folder too, \
+         and create the file accept-stale in it. To join that cluster instead, and only if this node's objects \
          are not needed, start with an empty --data-dir"
     )]
     OtherCluster(String),
@@ -161,7 +164,12 @@ async fn serve_once(
     let mut claim = match async {
         predecessor?;
         check_level(peer_env).await?;
-        Claim::begin(peer_env, &registry, me, holder).await
+        tokio::select! {
+            biased;
+            checked = check_restored(peer_env, &registry, me) => checked?,
+            () = async { stop.cancelled().await; sleep(DEREGISTER_MAX).await } => return Err("stopped before the registry could be reached".to_owned()),
+        }
+        Claim::begin(peer_env, &registry, (&settings.cluster, me), holder).await
     }
     .await
     {
@@ -185,7 +193,10 @@ async fn serve_once(
         accept_loss: Arc::clone(&lives.accept_loss),
         patience: settings.patience,
     };
-    let engine = Engine::start_behind(parts, claim.gate.clone()).map_err(ServeError::Layout)?;
+    let export =
+        |otlp| Exporter::new(otlp, secured.outbound.clone(), env.ambient.clone(), (&settings.cluster, me));
+    let (tracer, mut exporter) = settings.telemetry.otlp.as_ref().map(export).unzip();
+    let engine = Engine::start_behind(parts, claim.gate.clone(), tracer).map_err(ServeError::Layout)?;
 
     let entry = NodeEntry {
         client_url: addresses.client_url,
@@ -198,6 +209,7 @@ async fn serve_once(
         features: FeatureLevel::SUPPORTED,
     };
     let running = Running::start(env, clients, peers, &engine, &store, settings, secured);
+    exporter.iter().for_each(|exporter| exporter.register(&running.metrics));
     entry.encode().map_err(ServeError::Registry)?;
     tracing::info!(
         node = %me,
@@ -214,6 +226,7 @@ async fn serve_once(
         Ok(())
     };
     let ended = tokio::select! {
+        Some(()) = OptionFuture::from(exporter.as_mut().map(Exporter::run)) => Ok(()),
         ended = running.until(stop, &store) => ended,
         () = engine.until_astray() => Err(ServeError::OtherCluster(settings.cluster.clone())),
         reason = gate.refused.wait() => Err(ServeError::Refused(reason.clone())),
@@ -228,7 +241,7 @@ async fn serve_once(
         Err(ServeError::Refused(_)) => claim.withdraw().await,
         Err(_) => {}
     }
-    close(&store).await;
+    tokio::join!(close(&store), OptionFuture::from(exporter.as_mut().map(Exporter::flush)));
     tracing::info!("stopped");
     if ended.is_err() && store.is_damaged() { Ok(Ended::Damaged) } else { ended.map(|()| Ended::Stopped) }
 }
@@ -240,6 +253,7 @@ fn store_options(settings: &Settings, capacity: u64, lives: &Lives) -> StoreOpti
     options.checkpoint_quiet = settings.checkpoint_quiet;
     options.reserve_bytes = settings.reserve.unwrap_or(RESERVE_BYTES.min(capacity / 5));
     options.mend = lives.mends;
+    options.accept_secrets_change = settings.security.accept_secrets_change;
     options.digest_key =
         settings.security.secrets.as_ref().map(|secrets| secrets.digest_key()).unwrap_or_default();
     // A disk that damages what was just written would keep its node busy with that alone.
@@ -308,6 +322,7 @@ struct Running {
 
     stop_clients: CancellationToken,
     stop_peers: CancellationToken,
+    metrics: Metrics,
     _workers: Workers,
 }
 
@@ -331,6 +346,7 @@ impl Running {
         metrics.register(|registry| registry.register("wrong_chunks", help, engine.wrong_chunks()));
         let help = "Pages of listings that this node has merged, for clients and for itself";
         metrics.register(|registry| registry.register("listed_pages", help, engine.listed_pages()));
+        metrics.register(|registry| registry.register_collector(Box::new(secured.expiry())));
         let extra = health::services(engine.readiness(), stop_clients.clone());
         let checked = store.clone();
         let store_check: StoreCheck = Arc::new(move || match checked.failed() {
@@ -348,6 +364,7 @@ impl Running {
         let options = (settings.security.trusted_proxies.clone(), settings.security.s3.clone());
         let port =
             ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra, options);
+        port.observe(settings.telemetry.requests, engine.tracer().cloned());
         let clients = secured.client_port(&port, clients, settings);
         secured.renewal.into_iter().for_each(|worker| workers.spawn(worker));
         let calls = port.clone();
@@ -361,14 +378,14 @@ impl Running {
         let clients = tasks::spawn(serve_connections(
             clients,
             port,
-            metrics,
+            metrics.clone(),
             env.net.clients_max(),
             stop_clients.clone(),
             settings.stop_grace,
         ));
         let peers =
             tasks::spawn(serve_peers(peers, engine.identity(), Arc::new(engine.clone()), stop_peers.clone()));
-        Self { clients, peers, stop_clients, stop_peers, _workers: workers }
+        Self { clients, peers, stop_clients, stop_peers, metrics, _workers: workers }
     }
 
     /// Until somebody asks for a stop, or the store fails.

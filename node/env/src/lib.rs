@@ -8,6 +8,8 @@ pub mod counted;
 pub mod pace;
 pub mod pulse;
 pub mod real;
+pub mod trace;
+pub mod trail;
 pub mod witness;
 mod workers;
 
@@ -78,7 +80,7 @@ pub trait Disk: Send + Sync + 'static {
     /// Claims the data folder for this process until the returned guard is dropped (or the process ends).
     /// Errors with `WouldBlock` when another process has it.
     fn lock(&self) -> io::Result<Box<dyn Send + Sync>>;
-    /// Bytes that can still be written to the device.
+    /// Bytes that can still be written to the device; 0 if it has no inodes left for new files.
     fn free(&self) -> io::Result<u64>;
     /// What the device still needs for the calls that have returned, where they return before it is done: whoever works
     /// in place ([`Blocking::InPlace`]) awaits it between a write and its sync, and between a sync and what rests on
@@ -152,6 +154,10 @@ pub trait DiskFile: Send + Sync + 'static {
     fn write_back(&self) {}
     /// Frees the blocks of a range whose contents are no longer needed. The length stays.
     fn punch_hole(&self, _offset: u64, _bytes: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Allocates blocks for the first `bytes` bytes, so that deleting the file frees them. The length may stay.
+    fn allocate(&self, _bytes: u64) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 

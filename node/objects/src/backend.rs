@@ -12,6 +12,7 @@ use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
+use node_env::trail::{Stage, timed};
 use node_replication::{ChangeFeed, UsageReader};
 use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
 use node_storage::{LargeBody, Proved};
@@ -31,7 +32,7 @@ macro_rules! backend {
 
         impl<O: Operations> Backend for O {
             $(fn $call<'a>(&'a self, $($argument: $type),*) -> BoxFuture<'a, $answer> {
-                Box::pin(Operations::$call(self, $($argument),*))
+                Box::pin(timed(Stage::Storage, stringify!($call), Operations::$call(self, $($argument),*)))
             })*
             $(fn $get(&self, $($parameter: $of),*) -> $value {
                 Operations::$get(self, $($parameter),*)

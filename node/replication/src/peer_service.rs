@@ -9,7 +9,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::Cluster;
-use node_env::tasks;
+use node_env::{tasks, trail};
 use node_storage::store::Store;
 use tokio::time::Instant;
 
@@ -61,7 +61,9 @@ impl PeerService {
             Ask::Purge(purge) => self.acceptor.on_purge(purge, reply),
             Ask::Forward(asked) => {
                 let this = self.clone();
-                tasks::spawn(async move { reply(Reply::Forward(this.on_forward(asked).await)) });
+                tasks::spawn(trail::carried(
+                    async move { reply(Reply::Forward(this.on_forward(asked).await)) },
+                ));
             }
             Ask::ListLocal(list) if !self.lister.is_placed(list.placement_id) => {
                 sometimes!("a listing meets a node that knows another layout");

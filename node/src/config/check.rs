@@ -10,6 +10,7 @@ use holdfast_core::placement::WAVE_DEFAULT;
 use super::amount::{ByteCount, Secret};
 use super::input::{LogFormat, SettingsInput};
 use crate::config::security::Security;
+use crate::config::telemetry::Telemetry;
 use crate::engine::Patience;
 use crate::registry::check_zone;
 use crate::store::{CHECKPOINT_LOG_BYTES, CHECKPOINT_QUIET_S};
@@ -113,6 +114,8 @@ pub struct Settings {
     pub worker_threads: Option<usize>,
     /// TLS and access control.
     pub security: Security,
+    /// The request log and traces.
+    pub telemetry: Telemetry,
 }
 
 impl Settings {
@@ -136,6 +139,7 @@ impl Settings {
         }
         let registry = registry_settings(&input)?;
         let security = Security::check(&input)?;
+        let telemetry = Telemetry::check(&input)?;
         let alone = registry == RegistrySettings::Alone;
         let replication = input.replication.unwrap_or(if alone { 1 } else { 3 });
         if alone && replication != 1 {
@@ -223,6 +227,7 @@ impl Settings {
             log: input.log.unwrap_or_else(|| "info".to_owned()),
             worker_threads: input.worker_threads.map(usize::from),
             security,
+            telemetry,
         })
     }
 }
@@ -263,8 +268,11 @@ fn registry_settings(input: &SettingsInput) -> Result<RegistrySettings, ConfigEr
 }
 
 fn etcd_settings(urls: &[String], input: &SettingsInput) -> Result<EtcdSettings, ConfigError> {
-    let urls: Vec<String> =
-        urls.iter().map(|url| url.trim().to_owned()).filter(|url| !url.is_empty()).collect();
+    let urls: Vec<String> = urls
+        .iter()
+        .map(|url| check_url(url.trim()).unwrap_or_else(|_| url.trim().to_owned()))
+        .filter(|url| !url.is_empty())
+        .collect();
     if urls.is_empty() {
         return Err(wrong("etcd has no address: write http://host:2379"));
     }
@@ -324,9 +332,8 @@ fn needs_advertise(who: &str, listen: &str, advertise: Option<&String>) -> Resul
 
 /// A base URL, without a slash at the end.
 fn client_url(url: &str) -> Result<String, ConfigError> {
-    let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
-    match rest.map(|rest| rest.trim_end_matches('/')) {
-        Some(host) if !host.contains(['?', '#']) => {
+    match url.split_once("://") {
+        Some((_, host)) if !host.contains(['?', '#']) => {
             check_url(url).map_err(|error| wrong(format!("client-advertise is {url:?}: {error}")))
         }
         _ => Err(wrong(format!("client-advertise is {url:?}: write http://host:port or https://host/path"))),

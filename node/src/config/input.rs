@@ -187,6 +187,26 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_LOG", value_name = "FILTER")]
     pub log: Option<String>,
 
+    /// Log every request, not only the failed and slow ones and deletes [default: false]
+    #[arg(long, env = "HOLDFAST_ACCESS_LOG", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new())]
+    pub access_log: Option<bool>,
+
+    /// Log a request that waits this long for anything but its client [default: 1000]
+    #[arg(long, env = "HOLDFAST_SLOW_REQUEST_MS", value_name = "MILLISECONDS")]
+    pub slow_request_ms: Option<u32>,
+
+    /// Send traces to this OpenTelemetry collector, by OTLP over HTTP: http://127.0.0.1:4318 [default: none]
+    #[arg(long, env = "HOLDFAST_OTLP_ENDPOINT", value_name = "URL")]
+    pub otlp_endpoint: Option<String>,
+
+    /// Headers for the collector; give credentials by environment or file [default: none]
+    #[arg(long, env = "HOLDFAST_OTLP_HEADERS", value_name = "NAME=VALUE,…", hide_env_values = true)]
+    pub otlp_headers: Option<Secret>,
+
+    /// The share of requests without a traceparent that are traced, 0 to 1 [default: 1]
+    #[arg(long, env = "HOLDFAST_OTLP_SAMPLE_RATIO", value_name = "RATIO")]
+    pub otlp_sample_ratio: Option<f64>,
+
     /// Threads that serve requests [default: the number of processors]
     #[arg(long, env = "HOLDFAST_WORKER_THREADS", value_name = "THREADS")]
     pub worker_threads: Option<u16>,
@@ -194,6 +214,11 @@ pub struct SettingsInput {
     /// The cluster's secrets, from `holdfast init`. Without it there is no authentication [default: none]
     #[arg(long, env = "HOLDFAST_SECRETS_FILE", value_name = "FILE", help_heading = "Security")]
     pub secrets_file: Option<PathBuf>,
+
+    /// For one start: serve a secured data folder without its secrets, or with another data key. Its rules, issuers and
+    /// access keys no longer apply [default: false]
+    #[arg(long, env = "HOLDFAST_ACCEPT_SECRETS_CHANGE", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", help_heading = "Security")]
+    pub accept_secrets_change: Option<bool>,
 
     /// enforced, or open while a running cluster is being secured [default: enforced with a secrets file]
     #[arg(long, env = "HOLDFAST_ACCESS", value_name = "MODE", help_heading = "Security")]
@@ -308,6 +333,12 @@ impl SettingsInput {
             stop_grace_s: self.stop_grace_s.or(other.stop_grace_s),
             log_format: self.log_format.or(other.log_format),
             log: self.log.or(other.log),
+            access_log: self.access_log.or(other.access_log),
+            slow_request_ms: self.slow_request_ms.or(other.slow_request_ms),
+            otlp_endpoint: self.otlp_endpoint.or(other.otlp_endpoint),
+            otlp_headers: self.otlp_headers.or(other.otlp_headers),
+            otlp_sample_ratio: self.otlp_sample_ratio.or(other.otlp_sample_ratio),
+            accept_secrets_change: self.accept_secrets_change.or(other.accept_secrets_change),
             worker_threads: self.worker_threads.or(other.worker_threads),
             secrets_file: self.secrets_file.or(other.secrets_file),
             access: self.access.or(other.access),

@@ -5,6 +5,7 @@ mod check;
 mod input;
 mod seconds;
 mod security;
+mod telemetry;
 mod warnings;
 
 pub use amount::{ByteCount, Secret};
@@ -13,4 +14,5 @@ pub use input::{LogFormat, SettingsInput};
 pub use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
 pub use security::{ClientTls, Secrets, Security};
 pub(crate) use security::{access_warning, is_dns_name};
+pub use telemetry::{Otlp, Telemetry};
 pub(crate) use warnings::{unknown_variables, warnings};

@@ -17,12 +17,14 @@ use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
+use holdfast_core::term::Term;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::Cluster;
 use node_cluster::peer::{Gate, Identity, PeerHandler};
 use node_cluster::registry::Registry;
+use node_env::trace::Tracer;
 use node_env::{Ambient, Env, Workers};
 use node_maintenance::{Maintenance, MaintenanceOptions};
 use node_objects::{LargeBody, Proved};
@@ -81,6 +83,7 @@ pub struct Engine {
     ambient: Arc<dyn Ambient>,
     operations: Arc<Semaphore>,
     listed_pages: Counter,
+    tracer: Option<Tracer>,
     _connected: Arc<Connected>,
 }
 
@@ -100,17 +103,23 @@ impl Engine {
     /// Starts serving the cluster from an opened store. Reads the stored layout, so that a node which comes back while
     /// the registry is away serves at once. Errors when that cannot be read.
     pub fn start(parts: EngineParts) -> io::Result<Self> {
-        Self::start_behind(parts, Arc::default())
+        Self::start_behind(parts, Arc::default(), None)
     }
 
-    /// The same, with the gate that knows this process's incarnation.
-    pub(crate) fn start_behind(parts: EngineParts, gate: Arc<Gate>) -> io::Result<Self> {
+    /// The same, with the gate that knows this process's incarnation, and what continues peers' traces.
+    pub(crate) fn start_behind(
+        parts: EngineParts,
+        gate: Arc<Gate>,
+        tracer: Option<Tracer>,
+    ) -> io::Result<Self> {
         let EngineParts { env, store, .. } = parts;
         let mut life = [0; 8];
         env.ambient.random(&mut life);
         let identity =
             Identity { cluster: parts.cluster, node: store.node_id(), life: u64::from_be_bytes(life), gate };
-        let cluster = Cluster::open(env.clone(), identity, parts.registry)?;
+        let votes = store.clone();
+        let has_voted = Box::new(move |partition| votes.promised(partition) != Term::ZERO);
+        let cluster = Cluster::open(env.clone(), identity, parts.registry, has_voted)?;
         let replication =
             Arc::new(Replication::start(&env, &cluster, &store, parts.upload_expiry, parts.copy_rate)?);
         let options = MaintenanceOptions {
@@ -134,6 +143,7 @@ impl Engine {
             readiness,
             ambient: env.ambient,
             listed_pages: Counter::default(),
+            tracer,
             operations: Arc::new(Semaphore::new(OPERATIONS_MAX)),
         })
     }
@@ -344,6 +354,10 @@ impl PeerHandler for Engine {
             Ask::Report(asked) => reply(Reply::Report(self.maintenance.on_report(asked))),
             request => self.replication.peer_service.handle(request, reply),
         }
+    }
+
+    fn tracer(&self) -> Option<&Tracer> {
+        self.tracer.as_ref()
     }
 
     fn on_leaving(&self, peer: NodeId, life: u64) {

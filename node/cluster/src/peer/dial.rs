@@ -55,7 +55,7 @@ pub(super) async fn dial(
     let (reads, writes) = tokio::io::split(io);
     let mut frames = Frames::new(reads);
     let (outbox, mut writer) = outbox(writes);
-    outbox.push(PeerRequest { id: 0, body: Some(Request::Ping(me.greeting())) });
+    outbox.push(PeerRequest { id: 0, body: Some(Request::Ping(me.greeting())), ..PeerRequest::default() });
     let greeting = async {
         tokio::select! {
             broken = writer.write() => Err(broken.err().unwrap_or_else(|| io::ErrorKind::BrokenPipe.into())),

@@ -21,6 +21,8 @@ use super::gate::{Pass, REFUSED};
 use super::link::{IDLE_PROBE_EVERY, OUTSTANDING_MAX};
 use super::outbox::{Outbox, outbox};
 use node_env::BoxIo;
+use node_env::trace::{SpanId, SpanKind, Tracer};
+use node_env::trail::Trail;
 
 /// A peer asks for a sign of life more often: one that is silent for so long has gone without a word.
 const SILENT_MAX: Duration = Duration::from_secs(30);
@@ -38,6 +40,11 @@ pub trait PeerHandler: Send + Sync + 'static {
 
     /// A peer said that it is stopping, in this life of it; 0: it does not say.
     fn on_leaving(&self, peer: NodeId, life: u64);
+
+    /// Continues the traces that requests are part of.
+    fn tracer(&self) -> Option<&Tracer> {
+        None
+    }
 }
 
 /// One peer's stream.
@@ -176,7 +183,7 @@ impl Exchange {
     async fn greet(&self, frames: &mut Frames, outbox: &Outbox<PeerReply>) -> Result<Pass, String> {
         let first = frames.next::<PeerRequests>().await.map_err(|error| error.to_string())?;
         let first = first.and_then(|frame| frame.requests.into_iter().next());
-        let Some(PeerRequest { id, body: Some(Request::Ping(ping)) }) = first else {
+        let Some(PeerRequest { id, body: Some(Request::Ping(ping)), .. }) = first else {
             return Err("the first message was not a handshake".to_owned());
         };
         let asker = NodeId::from_slice(&ping.node).map_err(|invalid| invalid.to_string());
@@ -211,7 +218,12 @@ impl Exchange {
         pass
     }
 
-    fn on_request(&self, asker: NodeId, PeerRequest { id, body }: PeerRequest, outbox: &Outbox<PeerReply>) {
+    fn on_request(
+        &self,
+        asker: NodeId,
+        PeerRequest { id, body, trace }: PeerRequest,
+        outbox: &Outbox<PeerReply>,
+    ) {
         let (outbox, under_way) = (outbox.clone(), self.under_way.clone());
         let asked = Asked { id, outbox, under_way, answered: false };
         match body {
@@ -219,6 +231,19 @@ impl Exchange {
             Some(Request::Leaving(leaving)) => {
                 self.handler.on_leaving(asker, leaving.life);
                 asked.answer(self.pong());
+            }
+            Some(body)
+                if let Some((parent, tracer)) = SpanId::from_bytes(&trace).zip(self.handler.tracer()) =>
+            {
+                let span = tracer.begin(parent, super::span_name(&body), SpanKind::Server);
+                let trail = Trail::new(Some(&span));
+                let ended = trail.clone();
+                let reply = move |body| {
+                    ended.end();
+                    drop(span);
+                    asked.answer(body);
+                };
+                trail.within(|| self.handler.handle(body, Box::new(reply)));
             }
             Some(body) => self.handler.handle(body, Box::new(move |body| asked.answer(body))),
             None => asked.answer(Reply::Error(v1::ErrorDetail {

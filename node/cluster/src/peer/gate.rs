@@ -51,7 +51,8 @@ impl Holder {
         format!(
             "node id {node} is held by the node at {} (peer address {}): this data folder is a clone or an older copy of \
              that node's, and voting with it would lose acknowledged writes. Start with an empty --data-dir to join as a \
-             new node. Only when restoring the whole cluster from backups, create the file {ACCEPT_STALE_FILE} in the data folder",
+             new node. To restore the whole cluster from copies of all folders, with the file {ACCEPT_STALE_FILE}, follow \
+             docs/backup.md",
             self.client_url.escape_debug(),
             self.peer_address.escape_debug(),
         )
@@ -79,7 +80,7 @@ pub struct Gate {
     level: AtomicU32,
     /// The holders or the level have changed, and are to be stored.
     pub changed: Notify,
-    /// Why a peer has refused this process.
+    /// Why this process must stop: a peer has refused it, or its folder is older than the layout.
     pub refused: SetOnce<String>,
 }
 

@@ -28,6 +28,7 @@ use super::gate::Pass;
 use super::outbox::Outbox;
 use node_env::counted::Moved;
 use node_env::pulse::Pulse;
+use node_env::trail::PeerCall;
 use node_env::{Env, tasks};
 
 /// Silence that makes a peer suspected. Far above a loopback or data-centre round trip and a scheduler's hiccup, and
@@ -69,6 +70,16 @@ struct Pending {
     step: Option<Step>,
     /// It stays on its way when its peer is suspected.
     stays: bool,
+    call: Option<PeerCall>,
+}
+
+impl Pending {
+    fn finish(self, reply: Result<Reply, LinkError>) {
+        match self.call {
+            Some(call) => call.end(reply.is_ok(), || (self.callback)(reply)),
+            None => (self.callback)(reply),
+        }
+    }
 }
 
 /// What has gone over a connection by the last look.
@@ -278,7 +289,10 @@ impl Shared {
         state.pending_bytes += bytes;
         state.steps.extend(step);
         let stays = step.is_some() || matches!(request, Request::WriteChunk(_) | Request::Seal(_));
-        state.pending.insert(id, Pending { callback, bytes, step, stays });
+        let call = PeerCall::begin(self.node, super::span_name(&request));
+        let trace =
+            call.as_ref().and_then(PeerCall::span_id).map(|id| id.to_bytes().into()).unwrap_or_default();
+        state.pending.insert(id, Pending { callback, bytes, step, stays, call });
         // Pushed under the lock, so that a stream that ends meanwhile fails this request too.
         let push = match request {
             Request::Ping(_) => Outbox::push_first,
@@ -286,7 +300,7 @@ impl Shared {
             Request::WriteChunk(_) | Request::Seal(_) | Request::Abort(_) => Outbox::push_behind,
             _ => Outbox::push,
         };
-        push(&outbox, PeerRequest { id, body: Some(request) });
+        push(&outbox, PeerRequest { id, body: Some(request), trace });
         drop(state);
         if alone {
             outbox.send_now();
@@ -362,7 +376,7 @@ impl Shared {
                     state.steps.remove(&step);
                 }
                 if let Some(body) = reply.body {
-                    ready.push((pending.callback, body));
+                    ready.push((pending, body));
                 }
             }
         }
@@ -370,8 +384,8 @@ impl Shared {
             sometimes!("a suspected peer answers again");
             self.judge(now);
         }
-        for (callback, body) in ready {
-            callback(Ok(body));
+        for (pending, body) in ready {
+            pending.finish(Ok(body));
         }
     }
 
@@ -406,13 +420,14 @@ impl Shared {
             tracing::warn!(peer = %self.node, silent_ms = silent.as_millis(), "peer suspected: responses are overdue");
             // Something stays pending, so that the silence goes on being measured.
             let lost = state.take_questions();
-            state
-                .pending
-                .insert(SILENCE, Pending { callback: Box::new(|_| {}), bytes: 0, step: None, stays: false });
+            state.pending.insert(
+                SILENCE,
+                Pending { callback: Box::new(|_| {}), bytes: 0, step: None, stays: false, call: None },
+            );
             lost
         };
         for pending in lost.into_values() {
-            (pending.callback)(Err(LinkError));
+            pending.finish(Err(LinkError));
         }
     }
 
@@ -424,7 +439,7 @@ impl Shared {
             state.take_pending()
         };
         for pending in lost.into_values() {
-            (pending.callback)(Err(LinkError));
+            pending.finish(Err(LinkError));
         }
     }
 }

@@ -60,6 +60,23 @@ impl Identity {
     }
 }
 
+/// What a request is called in traces.
+fn span_name(request: &v1::peer_request::Body) -> &'static str {
+    use v1::peer_request::Body;
+    match request {
+        Body::Prepare(_) => "peer/Prepare",
+        Body::Read(_) => "peer/Read",
+        Body::Accept(_) => "peer/Accept",
+        Body::Install(_) => "peer/Install",
+        Body::Forward(_) => "peer/Forward",
+        Body::ListLocal(_) => "peer/List",
+        Body::WriteChunk(_) => "peer/WriteChunk",
+        Body::ReadChunk(_) => "peer/ReadChunk",
+        Body::Seal(_) => "peer/Seal",
+        _ => "peer/Other",
+    }
+}
+
 /// Messages in one frame at most. Enough to fill the pipe, few enough that a frame never starves the others.
 const FRAME_MESSAGES_MAX: usize = 256;
 /// A frame is closed before its messages are longer than this together, but one of them always goes in. What overtakes

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, try_join};
 use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::CHUNK_BYTES;
+use holdfast_core::headers::WITH_ATTRIBUTES_HEADER;
 use holdfast_proto::v1::access_server::AccessServer;
 use holdfast_proto::v1::chunks_server::ChunksServer;
 use holdfast_proto::v1::cluster_server::ClusterServer;
@@ -22,6 +24,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use node_env::trace::Tracer;
 use node_env::{Ambient, Listener};
 use node_objects::{AdminApi, Admission, Budget, Budgets, Charge, ObjectApi, Operations, Principal};
 use tokio::time::Instant;
@@ -38,6 +41,7 @@ use super::connection_limit::{ACCOUNTS_PER_ADDRESS, ConnectionLimit, Limited, Se
 use super::framing::has_unknown_coding;
 use super::object_path::Target;
 use super::read::{LISTING_BYTES, OBJECT_BYTES};
+use super::request_log::{REQUEST_ID, RequestLog, RequestLogOptions};
 use super::route::{Route, Rpc, route};
 use super::s3::{S3Options, S3Port};
 use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
@@ -52,9 +56,6 @@ use crate::service::{
 
 /// Browsers ask again after this time whether they may call (Chromium's own bound).
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(7200);
-const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
-/// Longest request id that is taken over from a client.
-const REQUEST_ID_BYTES_MAX: usize = 64;
 /// Lets pages of other origins see how a request travelled, so that they can adapt to HTTP/1.1's six connections.
 const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-origin");
 
@@ -141,7 +142,7 @@ impl ClientPort {
             other_http: metrics.method("other-http"),
             api,
             admin,
-            ambient,
+            log: RequestLog::new(ambient),
             metrics,
             connections,
             store_check,
@@ -182,12 +183,23 @@ impl<O> ClientPort<O> {
         Box::new(Limited { listener, addresses: Seats::new(max), proxies: parts.proxies.clone(), on_refused })
     }
 
+    /// Sets which requests are logged, and where they are traced. Only the first call counts.
+    pub fn observe(&self, options: RequestLogOptions, tracer: Option<Tracer>) {
+        self.sorter.parts.log.options.get_or_init(|| (options, tracer));
+    }
+
     /// Answers one request.
     pub fn answer(&self, request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
         if self.sorter.parts.s3.takes(&request) {
             let parts = self.sorter.parts.clone();
             let sender = parts.proxies.sender(&request);
-            return Box::pin(async move { Ok(parts.s3.answer(request, sender).await) });
+            let mut observed = parts.log.begin(&request, sender.address());
+            return Box::pin(async move {
+                let id = observed.name_for_s3();
+                let response = observed.trail.around(parts.s3.answer(request, sender, id)).await;
+                let is_streamed = is_streamed(&response);
+                Ok(observed.answer(response, is_streamed))
+            });
         }
         // Programs' gRPC calls have no Origin and skip what only browsers need.
         let plain = request.version() == Version::HTTP_2
@@ -247,7 +259,7 @@ struct Parts {
     proxies: TrustedProxies,
     api: Arc<ObjectApi>,
     admin: Arc<AdminApi>,
-    ambient: Arc<dyn Ambient>,
+    log: Arc<RequestLog>,
     metrics: Metrics,
     /// Empty: connections are not limited.
     connections: Arc<OnceLock<Arc<ConnectionLimit>>>,
@@ -276,18 +288,26 @@ impl Service<Request<Body>> for Sorter {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let parts = self.parts.clone();
-        Box::pin(async move { Ok(parts.answer(request).await) })
+        Box::pin(async move {
+            let (route, sender) = (route(request.uri().path()), parts.proxies.sender(&request));
+            let observed = parts.log.begin(&request, sender.address());
+            let response = observed.trail.around(parts.answer(route, sender, request)).await;
+            Ok(match route {
+                // A probe fails while the node starts, and browsers ask for icons.
+                Route::Health | Route::Ready | Route::Page => observed.answer_unlogged(response),
+                Route::Plain if is_streamed(&response) => observed.answer(response, true),
+                _ => observed.answer(response, matches!(route, Route::Objects(Rpc::GetStream | Rpc::Watch))),
+            })
+        })
     }
 }
 
 impl Parts {
-    async fn answer(&self, mut request: Request<Body>) -> Response<Body> {
+    async fn answer(&self, route: Route, sender: Principal, mut request: Request<Body>) -> Response<Body> {
         let began = Instant::now();
         let in_flight = self.metrics.begin_request();
-        let route = route(request.uri().path());
-        let request_id = request.headers().get(REQUEST_ID).cloned();
         let is_head = request.method() == Method::HEAD;
-        let (charge, admitted) = self.admit(route, &mut request).await;
+        let (charge, admitted) = self.admit(route, sender, &mut request).await;
         let (mut response, method) = match route {
             _ if let Err(refusal) = &admitted => {
                 let (parts, body) = request.into_parts();
@@ -338,9 +358,6 @@ impl Parts {
             probe_or_page => (Box::pin(self.fixed(probe_or_page, request, &charge)).await, &self.other_http),
         };
         let code = code_label(&response);
-        if code != "OK" || request_id.is_some() {
-            self.name_request(&mut response, request_id, code);
-        }
         method.answered(code, began.elapsed().as_secs_f64());
         drop(in_flight);
         if is_head {
@@ -361,9 +378,10 @@ impl Parts {
     async fn admit(
         &self,
         route: Route,
+        mut principal: Principal,
         request: &mut Request<Body>,
     ) -> (Arc<Charge>, Result<Admission, Error>) {
-        let (budgets, mut principal) = (self.api.budgets(), self.proxies.sender(request));
+        let budgets = self.api.budgets();
         let slots = match route {
             Route::Health | Route::Ready => return (budgets.requests.charge(&principal), Ok(None)),
             Route::Objects(rpc) if rpc.is_many() => BATCH_SLOTS,
@@ -380,6 +398,9 @@ impl Parts {
         let charge = budget.charge(&principal);
         let limit = self.connections.get().filter(|_| !is_public);
         let mut admitted = limit.map_or(Ok(()), |limit| limit.admit(request.extensions(), &principal));
+        if !is_public && request.headers().contains_key(WITH_ATTRIBUTES_HEADER) {
+            admitted = admitted.and_then(|()| self.api.allow_attributes(&mut principal));
+        }
         request.extensions_mut().insert(principal);
         if admitted.is_ok() && bytes > 0 {
             admitted = charge.reserve(bytes).await;
@@ -451,20 +472,6 @@ impl Parts {
             _ => page::answer(request.uri().path(), request.headers()),
         }
     }
-
-    /// Gives the answer the client's request id, or one of ours when it is an error: to find it in the logs.
-    fn name_request(&self, response: &mut Response<Body>, given: Option<HeaderValue>, code: &'static str) {
-        let id = given.filter(|id| id.len() <= REQUEST_ID_BYTES_MAX).unwrap_or_else(|| {
-            let mut random = [0; 8];
-            self.ambient.random(&mut random);
-            reply::ascii(format!("{:016x}", u64::from_be_bytes(random)))
-        });
-        if matches!(code, "INTERNAL" | "DATA_LOSS" | "500") {
-            let id = id.to_str().unwrap_or_default();
-            tracing::warn!(request_id = id, code, "a request failed");
-        }
-        response.headers_mut().insert(REQUEST_ID, id);
-    }
 }
 
 /// The budget that a request is charged to, and what it sets aside there before it reads anything.
@@ -482,6 +489,14 @@ fn needs<'a>(budgets: &'a Budgets, route: Route, request: &Request<Body>) -> (&'
         }
         _ => (&budgets.requests, 0),
     }
+}
+
+/// Whether an HTTP response is still being made as it leaves: a large object, or the result of a slow S3 call.
+fn is_streamed(response: &Response<Body>) -> bool {
+    let length = response.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    !response.body().is_end_stream()
+        && response.status().is_success()
+        && length.or(response.body().size_hint().exact()).is_none_or(|bytes| bytes > CHUNK_BYTES)
 }
 
 /// The same headers, as HEAD wants them. Over HTTP/2 nobody else leaves the body out.

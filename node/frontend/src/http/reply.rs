@@ -7,7 +7,7 @@ use http::{HeaderValue, Response, StatusCode};
 use http_body_util::Full;
 use tonic::body::Body;
 
-use crate::service::http_status;
+use crate::service::{http_status, told};
 
 /// A short text.
 pub(super) fn text(status: StatusCode, text: &'static str) -> Response<Body> {
@@ -46,7 +46,7 @@ pub(super) fn error(error: &Error) -> Response<Body> {
     if let Some(version) = &error.tombstone {
         json["tombstone_version"] = version.to_text().into();
     }
-    let status = http_status(&error.code);
+    let status = http_status(&told(error).code);
     let mut response = with_body(status, "application/json", Bytes::from(format!("{json}\n")));
     let headers = response.headers_mut();
     match &error.code {

@@ -24,14 +24,16 @@ fn upload_of(name: &ObjectName, id: &[u8]) -> Result<UploadId, Invalid> {
 impl<O: 'static> ObjectsService<O> {
     async fn complete(
         &self,
-        request: v1::CompleteRequest,
+        mut request: v1::CompleteRequest,
         context: &RequestContext,
     ) -> Result<v1::PutResponse, Error> {
         let arrival = self.note(&request.op_id, request.to_life, request.attempt, request.retry);
         arrival.check()?;
         let retry = request.retry || arrival.may_be_copy();
         let carried_out = async {
-            let put = put_of_upload(request, retry)?;
+            let attributes = context.principal.take_attributes(&mut request.headers);
+            let mut put = put_of_upload(request, retry)?;
+            put.object.headers.extend(attributes);
             let key = put.name.key.clone();
             let record = self.api.put(context, put).await?;
             Ok(v1::PutResponse { info: Some(object_info(&key, record.version, object_of(&record)?)) })

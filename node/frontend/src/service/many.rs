@@ -10,7 +10,7 @@ use node_objects::RequestContext;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{AnswerRoom, ObjectsService};
+use super::{AnswerRoom, ObjectsService, told};
 
 /// Most operations of one request.
 pub const MANY_ENTRIES_MAX: usize = 1000;
@@ -47,7 +47,7 @@ pub(super) async fn put_many<O: 'static>(
             .note(service.put_one(put, arrival, &context.until(moved.deadline(context.deadline))).await)
         {
             Ok(info) => Kind::Info(info),
-            Err(error) => Kind::Error((&error).into()),
+            Err(error) => Kind::Error(told(&error).into()),
         };
         wire::Result { result: Some(kind) }
     });
@@ -77,7 +77,9 @@ pub(super) async fn get_many<O: 'static>(
         );
         let kind = match got.and_then(|object| fit(object, room)) {
             Ok(object) => Kind::Object(object),
-            Err(error) => Kind::Error((&error).into()),
+            // No failure: it tells the client to get this one by itself.
+            Err(error @ Error { code: Code::TooLarge(_), .. }) => Kind::Error((&error).into()),
+            Err(error) => Kind::Error(told(&error).into()),
         };
         wire::Result { result: Some(kind) }
     });

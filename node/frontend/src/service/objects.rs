@@ -13,7 +13,7 @@ use holdfast_proto::v1;
 use node_env::Ambient;
 use node_objects::{
     CopyObject, ObjectApi, Operations, OutcomeAnswer, Put, RequestContext, encode_page_token, list_query,
-    object_info, object_infos, object_of, op_id, range_from_wire,
+    object_info, object_infos, object_of, op_id, range_from_wire, stored_infos,
 };
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
@@ -56,7 +56,9 @@ impl<O: 'static> ObjectsService<O> {
         arrival.check()?;
         request.retry |= arrival.may_be_copy();
         let carried_out = async {
-            let put = Put::from_wire(request)?;
+            let attributes = context.principal.take_attributes(&mut request.headers);
+            let mut put = Put::from_wire(request)?;
+            put.object.headers.extend(attributes);
             let key = put.name.key.clone();
             let record = self.api.put(context, put).await?;
             Ok(object_info(&key, record.version, object_of(&record)?))
@@ -109,7 +111,11 @@ impl<O: 'static> ObjectsService<O> {
         let key = name.key.clone();
         let record = self.api.get(context, name).await?;
         let object = object_of(&record)?;
-        let info = Some(object_info(&key, record.version, object));
+        let mut info = object_info(&key, record.version, object);
+        if context.principal.has_attributes() {
+            info.headers.clone_from(&object.headers);
+        }
+        let info = Some(info);
         if if_none_match == Some(record.version) {
             return Ok(v1::GetResponse { info, not_modified: true, ..v1::GetResponse::default() });
         }
@@ -160,7 +166,9 @@ impl<O: 'static> ObjectsService<O> {
         let query = list_query(&bucket, &prefix, &delimiter, &page_token, page_size)?;
         let page = self.api.list(context, query).await?;
         Ok(v1::ListResponse {
-            objects: object_infos(page.objects),
+            objects: if context.principal.has_attributes() { stored_infos } else { object_infos }(
+                page.objects,
+            ),
             prefixes: page.prefixes,
             next_page_token: page
                 .next_after

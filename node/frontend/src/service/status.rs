@@ -4,6 +4,7 @@ use bytes::Bytes;
 use holdfast_core::error::{Code, Error};
 use holdfast_proto::v1::ErrorDetail;
 use http::StatusCode;
+use node_env::trail;
 use prost::Message as _;
 use tonic::Status;
 
@@ -70,8 +71,17 @@ pub fn http_status(code: &Code) -> StatusCode {
     }
 }
 
+/// Notes an error that the caller is about to be told, for the request's log line.
+pub(crate) fn told(error: &Error) -> &Error {
+    trail::note_failure(http_status(&error.code).as_u16(), || {
+        (error.code.name().into(), error.message.clone())
+    });
+    error
+}
+
 /// The gRPC status of an error, with the [`ErrorDetail`] in its details.
 pub fn to_status(error: &Error) -> Status {
+    let error = told(error);
     let code = grpc_code(&error.code);
     let details = RpcStatus {
         code: code.into(),

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use holdfast_core::error::Error;
 use holdfast_proto::v1;
 use node_objects::ObjectApi;
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status};
 
 use super::objects::{answer, open};
-use super::to_status;
+use super::{to_status, told};
 
 pub(crate) struct WatchService(pub(crate) Arc<ObjectApi>);
 
@@ -24,6 +25,14 @@ impl v1::watch_server::Watch for WatchService {
         let mut response = answer(self.0.watches().open(context, request).await)?;
         // By default nginx holds a response back until its buffer is full.
         response.metadata_mut().insert("x-accel-buffering", MetadataValue::from_static("no"));
-        Ok(response.map(|messages| messages.map_err(|error| to_status(&error)).boxed()))
+        Ok(response
+            .map(|messages| messages.inspect_ok(note_refusal).map_err(|error| to_status(&error)).boxed()))
+    }
+}
+
+/// The stream goes on for its other scopes, and is logged when it ends.
+fn note_refusal(message: &v1::WatchResponse) {
+    if let Some(Ok(error)) = message.error.clone().map(Error::try_from) {
+        told(&error);
     }
 }

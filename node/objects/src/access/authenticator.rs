@@ -6,6 +6,7 @@ use holdfast_core::access::Caller;
 use holdfast_core::error::Error;
 use jsonwebtoken::dangerous::insecure_decode;
 use node_env::Ambient;
+use node_env::trail::{Stage, timed};
 
 use crate::access::data_key::DataKey;
 use crate::access::issuer::{KeyCache, StoredIssuer};
@@ -97,7 +98,7 @@ impl Authenticator {
             self.link(token, now)?
         } else {
             let _admission = admit(known).await?;
-            Box::pin(self.user(token, &settings, now)).await?
+            timed(Stage::Auth, "issuer keys", Box::pin(self.user(token, &settings, now))).await?
         };
         self.check_authority(&identity, &settings)?;
         let identity = Arc::new(Identity { expires_unix_ms: expires, ..identity });

@@ -8,6 +8,7 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
 use node_env::tasks;
+use node_env::trail::{self, Stage, timed};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -57,10 +58,10 @@ impl WritePermit {
         if !self.has_quota() {
             return write.await;
         }
-        let written = tasks::spawn(async move {
+        let written = tasks::spawn(trail::carried(async move {
             let _permit = self;
             write.await
-        });
+        }));
         written.await.unwrap_or(Err(Error::new(Code::OutcomeUnknown, "the node is stopping")))
     }
 }
@@ -105,6 +106,7 @@ impl Authorizer {
         key: &str,
         verbs: &[Verb],
     ) -> Result<(), Error> {
+        note_key(bucket, key);
         let settings = self.settings_for(&context.principal, bucket).await?;
         let action = Action {
             bucket: bucket.as_str(),
@@ -132,6 +134,7 @@ impl Authorizer {
         growth: Option<Growth<'_>>,
     ) -> Result<WritePermit, Error> {
         let Intent { name: ObjectName { bucket, key }, condition, size, content_type } = intent;
+        note_key(bucket, key.as_str());
         let settings = self.settings_for(&context.principal, bucket).await?;
         let policy = settings.policy(bucket.as_str());
         let verb = if condition.holds(None) { Verb::Create } else { Verb::Replace };
@@ -159,12 +162,13 @@ impl Authorizer {
         for (limit, prefix) in quotas {
             let quota = (action.key.get(..prefix).unwrap_or_default(), limit);
             let admitted = self.quotas.admit(quota, Intent { condition, ..intent }, growth, context.deadline);
-            let reservation = Box::pin(admitted).await.map_err(|error| match error.code {
-                Code::QuotaExceeded => self.logged(&context.principal, error),
-                // Nothing was written.
-                Code::Timeout => Error { code: Code::Unavailable, ..error },
-                _ => error,
-            });
+            let reservation =
+                timed(Stage::Quota, "quota", Box::pin(admitted)).await.map_err(|error| match error.code {
+                    Code::QuotaExceeded => self.logged(&context.principal, error),
+                    // Nothing was written.
+                    Code::Timeout => Error { code: Code::Unavailable, ..error },
+                    _ => error,
+                });
             permit.reservations.push(reservation?);
         }
         Ok(permit)
@@ -199,7 +203,7 @@ impl Authorizer {
     pub(crate) fn logged(&self, principal: &Principal, error: Error) -> Error {
         if self.log_rate.lock().take(1, LOGGED_PER_S, self.started.elapsed().as_micros() as u64) {
             let (caller, address) = (principal.label(), principal.address.map(tracing::field::display));
-            tracing::info!(target: AUDIT, caller, address, code = error.code.name(), reason = &*error.message, "denied");
+            tracing::info!(target: AUDIT, caller, address, code = error.code.name(), reason = &*trail::without_credentials(&error.message), "denied");
         }
         error
     }
@@ -226,6 +230,15 @@ impl Authorizer {
     fn refuse(&self, context: &RequestContext, action: &Action<'_>, denial: Denial) -> Error {
         self.logged(&context.principal, refusal(self.caller(context), action, denial))
     }
+}
+
+/// S3 checks the bucket before it comes to the key.
+fn note_key(bucket: &BucketName, key: &str) {
+    trail::note(|notes| {
+        if notes.key.len() <= bucket.as_str().len() + 1 {
+            notes.key = [bucket.as_str(), "/", key].concat();
+        }
+    });
 }
 
 pub(crate) fn check_not_reserved(bucket: &BucketName) -> Result<(), Error> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_core::admission::Account;
 use holdfast_core::error::Error;
+use node_env::trail::{Stage, timed};
 use parking_lot::Mutex;
 
 use super::{Budget, Transit};
@@ -62,7 +63,8 @@ impl Charge {
     /// The same for a transfer that is under way, and so needs no place in the queue.
     pub async fn reserve_within(&self, bytes: usize, time: Duration) -> Result<(), Error> {
         if !self.try_reserve(bytes) {
-            Box::pin(self.budget.wait(self.account, bytes, time)).await?;
+            timed(Stage::Queue, "memory budget", Box::pin(self.budget.wait(self.account, bytes, time)))
+                .await?;
             self.on_reserved(bytes);
         }
         Ok(())

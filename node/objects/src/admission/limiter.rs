@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use holdfast_core::access::TokenBucket;
 use holdfast_core::error::{Code, Error};
+use node_env::trail::{Stage, timed};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
@@ -63,7 +64,7 @@ impl Limiter {
             sleep(delay).await;
             timeout(wait_max, in_flight.acquire_many_owned(slots)).await
         };
-        match Box::pin(turn).await {
+        match timed(Stage::Queue, "rate limit", Box::pin(turn)).await {
             Ok(permit) => Ok(Some(permit.expect("nobody closes it"))),
             Err(_) => Err(overloaded(&format!("{requests} requests in flight"))),
         }

@@ -3,6 +3,7 @@
 use holdfast_core::error::{Code, Error};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
+use node_env::trail;
 use s3s::{HttpResponse, S3Error, S3ErrorCode, S3Result, s3_error};
 
 /// Converts the error of a result.
@@ -83,10 +84,19 @@ pub(super) fn finish(
         "SignatureDoesNotMatch" => "<Message>Check the secret key: it is the key's token, or on an open cluster the access key id itself. A proxy must not change the Host header or the path.</Message>".to_owned(),
         code => format!("<Message>{code}</Message>"),
     };
-    if parts.status == StatusCode::INTERNAL_SERVER_ERROR {
-        tracing::warn!(request_id, response = xml, "an S3 request failed");
-    }
+    trail::note_failure(parts.status.as_u16(), || {
+        (code.clone().into(), cause_of(&[&*xml, &message].concat()).into())
+    });
     parts.headers.insert(CONTENT_TYPE, http::HeaderValue::from_static("application/xml"));
     let xml = xml.replace("</Error>", &format!("{message}<RequestId>{request_id}</RequestId></Error>"));
     (HttpResponse::from_parts(parts, xml.into()), code)
+}
+
+/// An error's message for the log. s3s quotes the headers that it refuses, so words as long as a signature are left out.
+fn cause_of(xml: &str) -> String {
+    const SIGNATURE_BYTES_MIN: usize = 24;
+    let message =
+        xml.split_once("<Message>").and_then(|(_, rest)| rest.split('<').next()).unwrap_or_default();
+    let words = message.split(' ').map(|word| if word.len() < SIGNATURE_BYTES_MIN { word } else { "…" });
+    words.collect::<Vec<_>>().join(" ").replace("&apos;", "'").replace("&quot;", "\"")
 }

@@ -121,8 +121,13 @@ impl S3Port {
         self.addressing.takes(request)
     }
 
-    /// Answers a request of `sender`, who is not authenticated yet.
-    pub(super) async fn answer(&self, request: Request<Body>, sender: Principal) -> Response<Body> {
+    /// Answers a request of `sender`, who is not authenticated yet. `id` names it in the response.
+    pub(super) async fn answer(
+        &self,
+        request: Request<Body>,
+        sender: Principal,
+        id: String,
+    ) -> Response<Body> {
         let (began, _in_flight) = (tokio::time::Instant::now(), self.backend.metrics.begin_request());
         let (parts, body) = request.into_parts();
         let (is_head, is_http1) = (parts.method == Method::HEAD, parts.version < Version::HTTP_2);
@@ -138,9 +143,6 @@ impl S3Port {
         let sender = sender.expiring_in(lifetime.unwrap_or(Duration::MAX));
         let (intake, body) = Intake::new(&parts, body, budgets.s3.charge(&sender));
         let charge = budgets.reads.charge(&sender);
-        let mut id = [0; 8];
-        self.ambient.random(&mut id);
-        let id = hex::encode_upper(id);
         let (mut admission, mut cors) = (None, HeaderMap::new());
         let guarded = async {
             let (mut parts, body) = (parts, body);

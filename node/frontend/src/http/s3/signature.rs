@@ -195,6 +195,7 @@ impl S3Auth for Gatekeeper {
 #[async_trait::async_trait]
 impl S3Access for Gatekeeper {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result {
+        node_env::trail::note(|notes| notes.operation = request.s3_op().name().to_owned());
         let mut principal = request.extensions_mut().remove::<Principal>().unwrap_or_default();
         if let Some(credentials) = request.credentials() {
             self.0.admit(&mut principal, Some(credentials.secret_key.expose()), 0).await.or_s3()?;
