@@ -20,7 +20,7 @@ pub use holdfast_proto::v1::{
 };
 
 /// A node waits for the other nodes' caches to expire, and perhaps for an issuer.
-const CHANGE_WORK_MS: u64 = 4_000;
+pub(crate) const CHANGE_WORK_MS: u64 = 4_000;
 const ENCODED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 /// What a signed URL allows. The default is reading, for an hour.
@@ -45,6 +45,16 @@ pub struct SignedUrl {
     pub expires_unix_ms: u64,
 }
 
+/// What new bucket settings did, in sentences for people. Nodes before 0.2.0 tell nothing.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct BucketChange {
+    /// One for each setting or rule that differs.
+    pub changes: Vec<String>,
+    /// Settings that are valid, but probably not what was meant.
+    pub warnings: Vec<String>,
+}
+
 impl Client {
     /// The buckets that were created or hold an object, by name.
     pub async fn buckets(&self) -> Result<Vec<Bucket>, Error> {
@@ -54,12 +64,12 @@ impl Client {
     /// Creates a bucket with settings and rules in TOML or JSON, which may be empty. Errors with `ConditionFailed` if it
     /// was created before.
     pub async fn create_bucket(&self, name: &str, config: &str) -> Result<(), Error> {
-        self.put_bucket(name, config, true).await
+        self.put_bucket(name, config, true).await.map(drop)
     }
 
     /// Replaces a bucket's settings and rules, creating it if needed.
     pub async fn configure_bucket(&self, name: &str, config: &str) -> Result<(), Error> {
-        self.put_bucket(name, config, false).await
+        self.put_bucket(name, config, false).await.map(drop)
     }
 
     /// Deletes an empty bucket.
@@ -125,21 +135,29 @@ impl Client {
         Ok(SignedUrl { url, token, expires_unix_ms })
     }
 
-    async fn put_bucket(&self, name: &str, config: &str, create_only: bool) -> Result<(), Error> {
+    /// As [`Self::configure_bucket`], or with `create_only` as [`Self::create_bucket`], and tells what has changed.
+    pub async fn put_bucket(
+        &self,
+        name: &str,
+        config: &str,
+        create_only: bool,
+    ) -> Result<BucketChange, Error> {
         let request = v1::PutBucketRequest {
             request_id: self.request_id(),
             name: name.to_owned(),
             config: config.to_owned(),
             create_only,
         };
-        changed(call!(self, AccessClient, put_bucket, request, CHANGE_WORK_MS)).map(drop)
+        let v1::Changed { changes, warnings } =
+            changed(call!(self, AccessClient, put_bucket, request, CHANGE_WORK_MS))?;
+        Ok(BucketChange { changes, warnings })
     }
 
     fn deletion(&self, name: &str) -> v1::DeleteByName {
         v1::DeleteByName { request_id: self.request_id(), name: name.to_owned() }
     }
 
-    fn request_id(&self) -> Bytes {
+    pub(crate) fn request_id(&self) -> Bytes {
         let mut id = vec![0; 16];
         self.ambient().random(&mut id);
         id.into()
@@ -147,13 +165,13 @@ impl Client {
 }
 
 /// An attempt that got no answer may have made the change.
-fn changed<T>(result: Result<T, Error>) -> Result<T, Error> {
+pub(crate) fn changed<T>(result: Result<T, Error>) -> Result<T, Error> {
     result.map_err(|error| match error.code().is_transient() {
-        true => holdfast_core::error::Error::owned(
-            Code::OutcomeUnknown,
-            format!("the change may or may not have been made: {}", error.message()),
-        )
-        .into(),
+        true => {
+            let message = format!("the change may or may not have been made: {}", error.message());
+            Error::from(holdfast_core::error::Error::owned(Code::OutcomeUnknown, message))
+                .caused_by(Some(&error))
+        }
         false => error,
     })
 }

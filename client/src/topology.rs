@@ -1,11 +1,12 @@
 //! Learning the cluster's topology: in the background, or before a call that depends on it.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_core::client::{Answer, Slot, Topology};
 use holdfast_core::error::{Code, Error as CoreError};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::headers::check_headers;
+use holdfast_core::headers::{check_headers, check_stored};
 use holdfast_proto::v1;
 use tokio::time::Instant;
 
@@ -40,6 +41,9 @@ impl Client {
     /// Checks the headers that this client stores. A node of the first release would drop them silently.
     pub(crate) async fn check_object_headers(&self, timeout: Option<Duration>) -> Result<(), Error> {
         let Some(headers) = &self.object_headers else { return Ok(()) };
+        if self.with_attributes().load(Ordering::Relaxed) {
+            return Ok(check_stored(headers, FeatureLevel::SUPPORTED)?);
+        }
         check_headers(&**headers, FeatureLevel::SUPPORTED)?;
         if self.state().router.feature_level() < Some(FeatureLevel::HEADERS) {
             check_headers(&**headers, Box::pin(self.learn_topology(self.timeout_or(timeout))).await?)?;

@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
+use holdfast_core::pem::without_byte_order_marks;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -29,8 +30,8 @@ impl Trust {
 
     /// Only the CA certificates in `pem`. Errors if there is none.
     pub fn ca(pem: &[u8]) -> Result<Self, Error> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem).map_while(Result::ok));
+        let (mut roots, pem) = (RootCertStore::empty(), without_byte_order_marks(pem));
+        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).map_while(Result::ok));
         if roots.is_empty() {
             return Err(Error::invalid("there is no CA certificate in PEM".to_owned()));
         }

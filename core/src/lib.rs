@@ -25,6 +25,7 @@ pub mod ids;
 pub mod incarnation;
 pub mod listing;
 pub mod partition_set;
+pub mod pem;
 pub mod placement;
 pub mod record;
 pub mod register;

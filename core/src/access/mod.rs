@@ -5,6 +5,7 @@ mod allowance;
 mod decide;
 mod pattern;
 mod rate;
+mod review;
 mod verb;
 
 use alloc::collections::BTreeMap;
@@ -15,6 +16,7 @@ pub use allowance::{Allowance, allowance};
 pub use decide::{Denial, Miss, Permit, decide, restrict};
 pub use pattern::Pattern;
 pub use rate::TokenBucket;
+pub use review::{Review, review};
 pub use verb::Verb;
 
 /// The issuer of rules that name none.

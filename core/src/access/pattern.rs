@@ -3,6 +3,7 @@
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 use core::str::FromStr;
 
 use super::Claims;
@@ -49,6 +50,13 @@ impl Pattern {
                 None => format!("{text}{{{claim}: missing}}{after}"),
             }
         })
+    }
+}
+
+impl fmt::Display for Pattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.head)?;
+        self.placeholders.iter().try_for_each(|(claim, after)| write!(f, "{{{claim}}}{after}"))
     }
 }
 

@@ -108,11 +108,13 @@ impl Topology {
 
 /// A node's address as everyone writes it: scheme, authority and perhaps a path, no slash at the end.
 pub fn check_url(url: &str) -> Result<String, Invalid> {
-    let trimmed = url.trim_end_matches('/');
+    let mut trimmed = String::from(url.trim_end_matches('/'));
+    let scheme_bytes = trimmed.bytes().take_while(u8::is_ascii_alphabetic).count();
+    trimmed[..scheme_bytes].make_ascii_lowercase();
     let rest = trimmed.strip_prefix("http://").or_else(|| trimmed.strip_prefix("https://"));
     match rest {
         _ if trimmed.len() > URL_BYTES_MAX => Err(Invalid::new("the node's address is over 512 bytes")),
-        Some(rest) if !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_graphic()) => Ok(trimmed.into()),
+        Some(rest) if !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_graphic()) => Ok(trimmed),
         _ => {
             Err(Invalid::new("a node's address must look like http://10.0.0.1:7070 or https://node.example"))
         }

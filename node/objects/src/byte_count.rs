@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, de};
 
 /// Bytes: a number, or a number with a unit (`K`, `M`, `G`, `T` of 1000, `Ki`, `Mi`, `Gi`, `Ti` of 1024; a `B` may
-/// follow). With a unit it may have up to six decimals.
+/// follow), in either case. With a unit it may have up to six decimals.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ByteCount(pub u64);
 
@@ -20,17 +20,17 @@ impl FromStr for ByteCount {
         let (number, unit) = text.split_at(digits);
         let (whole, decimals) = number.split_once('.').unwrap_or((number, ""));
         let number: u64 = [whole, decimals].concat().parse().map_err(|_| wrong())?;
-        let unit = unit.trim();
-        let factor: u64 = match unit.strip_suffix('B').unwrap_or(unit) {
+        let unit = unit.trim().to_ascii_lowercase();
+        let factor: u64 = match unit.strip_suffix('b').unwrap_or(&unit) {
             "" => 1,
-            "K" | "k" => 1000,
-            "M" => 1_000_000,
-            "G" => 1_000_000_000,
-            "T" => 1_000_000_000_000,
-            "Ki" => 1 << 10,
-            "Mi" => 1 << 20,
-            "Gi" => 1 << 30,
-            "Ti" => 1 << 40,
+            "k" => 1000,
+            "m" => 1_000_000,
+            "g" => 1_000_000_000,
+            "t" => 1_000_000_000_000,
+            "ki" => 1 << 10,
+            "mi" => 1 << 20,
+            "gi" => 1 << 30,
+            "ti" => 1 << 40,
             _ => return Err(wrong()),
         };
         if decimals.len() > if factor == 1 { 0 } else { 6 } {

@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use holdfast::BucketChange;
 use holdfast_core::error::{Code, Error};
 use node_objects::parse_bucket_config;
 use serde_json::json;
 
 use super::{Connection, read_text};
 use crate::cli::failure::Failure;
-use crate::cli::output::{print, print_rows, time_text};
+use crate::cli::output::{print, print_json, print_rows, report, time_text};
 
 /// The commands on buckets.
 #[derive(Subcommand, Clone, Debug)]
@@ -17,19 +18,19 @@ pub enum BucketCommand {
     /// Create a bucket; without a file, users may do nothing in it
     Create {
         #[command(flatten)]
-        bucket: Named,
+        bucket: Shown,
         /// Settings and rules, in TOML or JSON
         file: Option<PathBuf>,
     },
-    /// Replace a bucket's settings and rules, creating it if needed
+    /// Replace a bucket's settings and rules, creating it if needed, and print what changed
     Set {
         #[command(flatten)]
-        bucket: Named,
+        bucket: Shown,
         /// Settings and rules, in TOML or JSON
         file: PathBuf,
     },
     /// Print a bucket's settings and rules
-    Show(Named),
+    Show(Shown),
     /// List the buckets that were created or hold an object
     #[command(alias = "ls")]
     List(Listed),
@@ -57,32 +58,57 @@ pub struct Listed {
     pub(super) connection: Connection,
 }
 
+/// A command that prints something of one bucket.
+#[derive(Args, Clone, Debug)]
+pub struct Shown {
+    /// Its name
+    name: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
 impl BucketCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
-        let changed = match self {
+        match self {
             Self::Create { bucket, file } => {
-                let config = file.as_deref().map(read_config).transpose()?.unwrap_or_default();
-                bucket.connection.client()?.create_bucket(&bucket.name, &config).await
+                bucket.put(&file.as_deref().map(read_config).transpose()?.unwrap_or_default(), true).await
             }
-            Self::Set { bucket, file } => {
-                bucket.connection.client()?.configure_bucket(&bucket.name, &read_config(file)?).await
+            Self::Set { bucket, file } => bucket.put(&read_config(file)?, false).await,
+            Self::Delete(Named { name, connection }) => {
+                connection.client()?.delete_bucket(name).await.map_err(Failure::of_settings)
             }
-            Self::Delete(Named { name, connection }) => connection.client()?.delete_bucket(name).await,
-            Self::Show(Named { name, connection }) => {
+            Self::Show(Shown { name, json, connection }) => {
                 match connection.client()?.buckets().await?.iter().find(|bucket| bucket.name == *name) {
-                    Some(bucket) => return print(bucket.config.as_bytes()),
-                    None => Err(Error::new(Code::NotFound, "there is no such bucket").into()),
+                    Some(bucket) if *json => print_json(&row(bucket)),
+                    Some(bucket) => print(bucket.config.as_bytes()),
+                    None => Err(Failure::of_settings(
+                        Error::new(Code::NotFound, "there is no such bucket").into(),
+                    )),
                 }
             }
-            Self::List(Listed { json, connection }) => {
-                return print_rows(
-                    connection.client()?.buckets().await?.iter().map(row).collect(),
-                    &["name", "created", "public_read", "rules"],
-                    *json,
-                );
-            }
-        };
-        changed.map_err(Failure::of_settings)
+            Self::List(Listed { json, connection }) => print_rows(
+                connection.client()?.buckets().await?.iter().map(row).collect(),
+                &["name", "created", "public_read", "rules"],
+                *json,
+            ),
+        }
+    }
+}
+
+impl Shown {
+    async fn put(&self, config: &str, create_only: bool) -> Result<(), Failure> {
+        let changed = self.connection.client()?.put_bucket(&self.name, config, create_only).await;
+        let BucketChange { changes, warnings, .. } = changed.map_err(Failure::of_settings)?;
+        if self.json {
+            report(&format!("{}\n", json!({ "changes": changes, "warnings": warnings })));
+        } else {
+            changes.iter().for_each(|change| report(&format!("{change}\n")));
+        }
+        warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+        Ok(())
     }
 }
 

@@ -114,7 +114,13 @@ impl Wait {
             status.nodes.iter().filter(|node| node.registered && node.member && is_up(status, node)).count();
         let partitions = status.partitions;
         if ready < self.nodes {
-            Some(format!("{ready} of {} nodes are up", self.nodes))
+            let joining = status.nodes.iter().filter(|node| node.registered && !node.member).count();
+            let hint = if joining > 0 {
+                format!(" and in the layout; {joining} more are outside it")
+            } else {
+                String::new()
+            };
+            Some(format!("{ready} of {} nodes are up{hint}", self.nodes))
         } else if partitions.total == 0 || partitions.whole < partitions.total {
             Some(format!("{} of {} partitions are healthy", partitions.whole, partitions.total))
         } else {

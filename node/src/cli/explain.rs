@@ -8,7 +8,7 @@ use node_objects::ByteCount;
 use super::{Connection, read_text};
 use crate::cli::bucket::read_config;
 use crate::cli::failure::Failure;
-use crate::cli::output::print;
+use crate::cli::output::{print, print_json};
 use crate::cli::target::Scope;
 
 /// `holdfast explain`.
@@ -40,6 +40,9 @@ pub struct Explain {
     /// Try the settings in this file instead of the bucket's
     #[arg(long, value_name = "FILE")]
     rules: Option<PathBuf>,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     connection: Connection,
 }
@@ -62,7 +65,11 @@ impl Explain {
             config: self.rules.as_deref().map(read_config).transpose()?,
         };
         let explanation = self.connection.client()?.explain(request).await?;
-        print(format!("{}\n", explanation.lines.join("\n  ")).as_bytes())?;
+        if self.json {
+            print_json(&serde_json::json!({ "allowed": explanation.allowed, "lines": explanation.lines }))?;
+        } else {
+            print(format!("{}\n", explanation.lines.join("\n  ")).as_bytes())?;
+        }
         if explanation.allowed {
             Ok(())
         } else {

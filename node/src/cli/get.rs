@@ -47,6 +47,9 @@ pub struct Get {
     /// Only these bytes: FIRST-LAST, FIRST- or -COUNT (the last ones), as in HTTP
     #[arg(long, value_name = "RANGE", allow_hyphen_values = true)]
     range: Option<Range>,
+    /// Print each object as a line of JSON
+    #[arg(long, requires = "recursive")]
+    json: bool,
 }
 
 impl Get {
@@ -229,8 +232,12 @@ impl Get {
                 all.progress.skip(info.size);
                 return all.note(&path, &target);
             }
-            self.get_file(client, &target, &path, Some(all)).await?;
-            all.progress.print(&target.to_string());
+            let info = self.get_file(client, &target, &path, Some(all)).await?;
+            all.progress.print(&if self.json {
+                super::output::info_json(&info).to_string()
+            } else {
+                target.to_string()
+            });
             Ok(())
         });
         let failures =

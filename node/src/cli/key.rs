@@ -9,7 +9,7 @@ use serde_json::json;
 use super::bucket::Listed;
 use crate::cli::bucket::Named;
 use crate::cli::failure::Failure;
-use crate::cli::output::{print, print_rows, time_text};
+use crate::cli::output::{print, print_json, print_rows, time_text};
 
 /// The commands on access keys.
 #[derive(Subcommand, Clone, Debug)]
@@ -30,6 +30,9 @@ pub enum KeyCommand {
         /// What a data key may do: read, list, create, replace, delete [default: all]
         #[arg(long, value_delimiter = ',')]
         verbs: Vec<Verb>,
+        /// Print the key's id and token as JSON
+        #[arg(long)]
+        json: bool,
     },
     /// List the access keys
     #[command(alias = "ls")]
@@ -41,7 +44,7 @@ pub enum KeyCommand {
 impl KeyCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         match self {
-            Self::Create { key: Named { name, connection }, role, bucket, prefix, verbs } => {
+            Self::Create { key: Named { name, connection }, role, bucket, prefix, verbs, json } => {
                 let verbs = if verbs.is_empty() && role == "data" { &Verb::ALL[..] } else { verbs };
                 let key = AccessKey {
                     name: name.clone(),
@@ -52,6 +55,9 @@ impl KeyCommand {
                     ..AccessKey::default()
                 };
                 let created = connection.client()?.create_key(key).await?;
+                if *json {
+                    return print_json(&json!({ "id": created.id, "token": created.token }));
+                }
                 eprintln!("created key {}; its token is not shown again", created.id);
                 eprintln!("for S3, that id is the access key id and the token is the secret access key");
                 print(format!("{}\n", created.token).as_bytes())
@@ -62,9 +68,25 @@ impl KeyCommand {
                 *json,
             ),
             Self::Revoke(Named { name, connection }) => {
-                connection.client()?.revoke_key(name).await.map_err(Failure::of_settings)
+                let client = connection.client()?;
+                let keys = client.keys().await?;
+                client.revoke_key(id_of(name, &keys)?).await.map_err(Failure::of_settings)
             }
         }
+    }
+}
+
+/// Names need not be unique, as during a rotation.
+fn id_of<'a>(name_or_id: &'a str, keys: &'a [AccessKey]) -> Result<&'a str, Failure> {
+    let named: Vec<_> = keys.iter().filter(|key| key.name == name_or_id).map(|key| &*key.id).collect();
+    match named[..] {
+        _ if keys.iter().any(|key| key.id == name_or_id) => Ok(name_or_id),
+        [] => Ok(name_or_id),
+        [id] => Ok(id),
+        _ => Err(Failure::usage(format!(
+            "several keys have this name: give one of the ids {}",
+            named.join(", ")
+        ))),
     }
 }
 

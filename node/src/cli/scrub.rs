@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use clap::Args;
 use comfy_table::{Table, presets};
-use holdfast::{ClientOptions, ScrubStage, ScrubStatus};
+use holdfast::{ClientOptions, NodeScrub, ScrubStage, ScrubStatus};
 use indicatif::ProgressBar;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::Credentials;
 use super::failure::Failure;
-use super::output::{duration_text, print};
+use super::output::{duration_text, print, print_json};
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
@@ -23,6 +24,7 @@ pub struct Scrub {
         env = "HOLDFAST_ENDPOINT",
         value_delimiter = ',',
         value_name = "URL",
+        value_parser = super::parse_endpoint,
         default_value = "http://127.0.0.1:7070"
     )]
     endpoint: Vec<String>,
@@ -34,6 +36,9 @@ pub struct Scrub {
     /// Keep waiting for the scrub with this id instead of starting a new one
     #[arg(long, value_name = "NUMBER")]
     resume: Option<u64>,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
 }
 
 impl Scrub {
@@ -52,10 +57,15 @@ impl Scrub {
             }
         }
         shown.finish_and_clear();
-        print(format!("{}\n", table(&status)).as_bytes())?;
         let took = duration_text(began.elapsed());
+        let intact = format!("every replica was verified and is intact, after {took}\n");
+        if self.json {
+            print_json(&status_json(scrub.id(), &status))?;
+        } else {
+            print(format!("{}\n{}", table(&status), if status.is_sound { &intact } else { "" }).as_bytes())?;
+        }
         if status.is_sound {
-            return print(format!("every replica was verified and is intact, after {took}\n").as_bytes());
+            return Ok(());
         }
         let (why, id) = (why_not(&status), scrub.id());
         Err(Failure::failed(format!(
@@ -81,6 +91,22 @@ fn table(status: &ScrubStatus) -> String {
         table.add_row([node.node_id.to_string(), node.client_url.clone(), stage, found]);
     }
     table.trim_fmt()
+}
+
+fn status_json(id: u64, status: &ScrubStatus) -> Value {
+    let node = |node: &NodeScrub| {
+        let stage = match node.stage {
+            ScrubStage::Unknown => "unknown",
+            ScrubStage::Checkpointing => "checkpointing",
+            ScrubStage::Reading(_) => "reading",
+            ScrubStage::Repairing => "repairing",
+            ScrubStage::Comparing => "comparing",
+            ScrubStage::Sound => "healthy",
+        };
+        json!({ "node_id": node.node_id.to_string(), "client_url": node.client_url, "stage": stage, "corruption_found": node.damage_found })
+    };
+    let nodes: Vec<_> = status.nodes.iter().map(node).collect();
+    json!({ "id": id.to_string(), "healthy": status.is_sound, "unhealthy_partitions": status.not_whole, "nodes": nodes })
 }
 
 fn why_not(status: &ScrubStatus) -> String {

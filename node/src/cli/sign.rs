@@ -7,7 +7,7 @@ use node_objects::ByteCount;
 
 use super::Connection;
 use crate::cli::failure::Failure;
-use crate::cli::output::print;
+use crate::cli::output::{print, print_json};
 use crate::cli::target::Target;
 
 /// `holdfast sign`.
@@ -25,6 +25,9 @@ pub struct Sign {
     /// The largest upload, such as 10Mi
     #[arg(long, value_name = "BYTES")]
     max_size: Option<ByteCount>,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     connection: Connection,
 }
@@ -37,6 +40,11 @@ impl Sign {
             max_size: self.max_size.map(|count| count.0),
         };
         let signed = self.connection.client()?.sign(self.target.bucket(), self.target.key(), options).await?;
+        if self.json {
+            return print_json(
+                &serde_json::json!({ "url": signed.url, "expires_unix_ms": signed.expires_unix_ms }),
+            );
+        }
         print(format!("{}\n", signed.url).as_bytes())
     }
 }

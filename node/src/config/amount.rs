@@ -43,6 +43,8 @@ mod tests {
         assert_eq!(parse("500G"), Ok(500_000_000_000));
         assert_eq!(parse("2 GiB"), Ok(2 << 30));
         assert_eq!(parse("1.5G"), Ok(1_500_000_000));
+        assert_eq!(parse("2.5gb"), Ok(2_500_000_000));
+        assert_eq!(parse("2 mib"), Ok(2 << 20));
         assert_eq!(parse("0.5Mi"), Ok(512 << 10));
         for bad in ["", "G", "-1", "1.5", "1,5G", "1.2.3G", "1X", "99999999999T"] {
             assert!(parse(bad).is_err(), "{bad}");

@@ -27,6 +27,9 @@ const OF_CONFIG: &[&str] = &[
 const OF_RULE: &[&str] =
     &["prefix", "verbs", "anonymous", "issuer", "claims", "max_size", "max-size", "types", "quota"];
 const VERBS: &[&str] = &["read", "list", "create", "replace", "delete"];
+const SIZES: &[&str] = &["max_size", "max-size", "quota"];
+/// Each may be followed by `B`.
+const UNITS: &[&str] = &["", "k", "K", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"];
 
 /// Errors if a member at this level might not understand the document, as it would be stored.
 pub(crate) fn check_level(document: &Value, level: FeatureLevel) -> Result<(), Error> {
@@ -61,8 +64,13 @@ fn known(table: &Value, names: &[&str]) -> Result<(), String> {
     let fields = table.as_object().into_iter().flat_map(|fields| fields.keys()).map(|name| (&**name, names));
     let verbs =
         table["verbs"].as_array().into_iter().flatten().filter_map(Value::as_str).map(|verb| (verb, VERBS));
+    let units = SIZES.iter().filter_map(|name| table[name].as_str()).map(|size| {
+        let unit = size.trim().trim_start_matches(|letter: char| !letter.is_alphabetic());
+        (unit.strip_suffix('B').unwrap_or(unit), UNITS)
+    });
     fields
         .chain(verbs)
+        .chain(units)
         .find(|(name, known)| !known.contains(name))
         .map_or(Ok(()), |(name, _)| Err(name.to_owned()))
 }
@@ -82,7 +90,7 @@ mod tests {
 
     #[test]
     fn the_released_settings_pass_at_every_level() {
-        for config in [&format!("\u{feff}quota = '1G'\n{RULE}"), r#"{"public_read": true}"#, ""] {
+        for config in [&format!("\u{feff}quota = '1.5 GiB'\n{RULE}"), r#"{"public_read": true}"#, ""] {
             assert_eq!(check_level(&with_config(config), FeatureLevel::FIRST), Ok(()));
         }
     }
@@ -90,6 +98,7 @@ mod tests {
     #[test]
     fn any_other_name_waits_for_level_3() {
         for (document, name) in [
+            (with_config("max_size = '10 mb'"), "mb"),
             (with_config("trash = '30d'"), "trash"),
             (with_config(&format!("{RULE}owner = true")), "owner"),
             (with_config(r#"{"allow": [{"prefix": "", "verbs": ["purge"]}]}"#), "purge"),

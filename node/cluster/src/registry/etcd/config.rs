@@ -48,6 +48,7 @@ impl EtcdTls {
     fn options(&self) -> Result<TlsOptions, Invalid> {
         let read = |path: &PathBuf| {
             std::fs::read(path)
+                .map(|pem| holdfast_core::pem::without_byte_order_marks(&pem))
                 .map_err(|error| Invalid::owned(format!("{} cannot be read: {error}", path.display())))
         };
         let options = TlsOptions::new().ca_certificate(Certificate::from_pem(read(&self.ca)?));
