@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use holdfast_core::client::{OpClock, Policy, Router, Slot, Ticket, Topology};
+use holdfast_core::client::{OpClock, Policy, Router, Slot, Ticket, Topology, check_url};
+use holdfast_core::headers::WITH_ATTRIBUTES_HEADER;
 use holdfast_core::ids::OpId;
 use holdfast_proto::v1;
 use holdfast_proto::v1::chunks_client::ChunksClient;
@@ -90,6 +92,8 @@ struct Shared {
     refresh_timeout_ms: u64,
     /// The `authorization` header, read for each attempt.
     authorization: Arc<Mutex<Option<HeaderValue>>>,
+    /// See [`Client::use_attributes`].
+    with_attributes: Arc<AtomicBool>,
     /// The first endpoint, which signed URLs start with.
     home: String,
     /// All endpoints are https, so no token may go to an advertised http address.
@@ -154,8 +158,12 @@ impl Client {
             }),
             backlogs: Default::default(),
             authorization: Arc::default(),
-            home: options.endpoints[0].trim().trim_end_matches('/').to_owned(),
-            needs_tls: options.endpoints.iter().all(|url| url.starts_with("https://")),
+            with_attributes: Arc::default(),
+            home: check_url(&options.endpoints[0])?,
+            needs_tls: options
+                .endpoints
+                .iter()
+                .all(|url| check_url(url).is_ok_and(|url| url.starts_with("https://"))),
             connect: options.connect,
             ambient: options.ambient,
             timeout: options.timeout,
@@ -182,6 +190,10 @@ impl Client {
         let mut state = self.state();
         state.trust = trust;
         state.nodes.clear();
+    }
+
+    pub(crate) fn with_attributes(&self) -> &AtomicBool {
+        &self.shared.with_attributes
     }
 
     pub(crate) fn home(&self) -> &str {
@@ -292,12 +304,16 @@ impl Client {
         }
         let line = self.progress(0);
         let base = url.match_indices('/').nth(2).map_or("", |(at, _)| &url[at..]);
-        let authorization = self.shared.authorization.clone();
+        let (authorization, with_attributes) =
+            (self.shared.authorization.clone(), self.shared.with_attributes.clone());
         let channel = connect::open(url, &self.shared.connect, trust, line.clone())?.map_request(
             move |mut request: http::Request<_>| {
                 request
                     .headers_mut()
                     .extend(authorization.lock().clone().map(|value| (AUTHORIZATION, value)));
+                if with_attributes.load(Ordering::Relaxed) {
+                    request.headers_mut().insert(WITH_ATTRIBUTES_HEADER, HeaderValue::from_static("1"));
+                }
                 request
             },
         );

@@ -51,6 +51,7 @@
 mod access;
 mod ambient;
 mod attempts;
+mod backup;
 mod chunk_answer;
 mod client;
 mod coalesce;
@@ -84,8 +85,11 @@ mod usage;
 mod watch;
 mod wire;
 
-pub use access::{AccessKey, Bucket, ExplainRequest, Explanation, Issuer, NewKey, SignOptions, SignedUrl};
+pub use access::{
+    AccessKey, Bucket, BucketChange, ExplainRequest, Explanation, Issuer, NewKey, SignOptions, SignedUrl,
+};
 pub use ambient::{Ambient, SystemAmbient};
+pub use backup::{ImportOptions, ImportedSetting, ImportedSettings};
 pub use client::{Client, ClientOptions};
 pub use connect::{BoxIo, Connect, Io, NodeChannel};
 pub use copy::CopyOptions;

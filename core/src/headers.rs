@@ -47,6 +47,11 @@ pub fn check_headers<'a>(
 pub const ATTRIBUTE_PREFIX: &str = "s3:";
 /// The limit for all attributes of one object. A listing page of the largest heads must fit a peer frame of 16 MiB.
 pub const ATTRIBUTES_BYTES_MAX: usize = 8192;
+/// With this request header an administrator's gets and listings show attributes, and its puts may set them. For
+/// backups, from feature level 3.
+pub const WITH_ATTRIBUTES_HEADER: &str = "x-holdfast-attributes";
+/// Among the attributes of such a put: the object's modification time, in Unix milliseconds. It is not stored as one.
+pub const MODIFIED_ATTRIBUTE: &str = "s3:modified";
 
 /// The stored headers without the attributes.
 pub fn without_attributes(mut headers: BTreeMap<String, String>) -> BTreeMap<String, String> {
@@ -57,8 +62,12 @@ pub fn without_attributes(mut headers: BTreeMap<String, String>) -> BTreeMap<Str
 /// As [`check_headers`], for headers with attributes among them.
 pub fn check_stored(headers: &BTreeMap<String, String>, level: FeatureLevel) -> Result<(), Invalid> {
     let is_attribute = |(name, _): &(&String, &String)| name.starts_with(ATTRIBUTE_PREFIX);
-    let bytes: usize =
-        headers.iter().filter(is_attribute).map(|(name, value)| name.len() + value.len()).sum();
+    let bytes: usize = headers
+        .iter()
+        .filter(is_attribute)
+        .filter(|(name, _)| *name != MODIFIED_ATTRIBUTE)
+        .map(|(name, value)| name.len() + value.len())
+        .sum();
     if bytes > ATTRIBUTES_BYTES_MAX {
         return Err(Invalid::new("the S3 attributes are over 8192 bytes"));
     }

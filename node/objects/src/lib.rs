@@ -44,7 +44,7 @@ pub use page_token::{PAGE_TOKEN_BYTES_MAX, decode_page_token, encode_page_token}
 pub use principal::{Principal, network_of};
 pub use request::{
     Head, Put, Uploaded, check_hash, check_head, list_query, new_object, new_upload, object_info,
-    object_infos, object_of, object_too_large, op_id, range_from_wire,
+    object_infos, object_of, object_too_large, op_id, range_from_wire, stored_infos,
 };
 pub use stream_writer::{NewBody, StreamedPut, Trailer};
 pub use usage::bucket_totals::BucketUsage;

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use holdfast_core::access::Verb;
+use holdfast_core::access::{Caller, Verb};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
 use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
-use node_env::Ambient;
+use node_env::{Ambient, trail};
 use node_replication::{Deleted, NewChunk, OutcomeAnswer};
 use node_storage::{LargeBody, Proved};
 
@@ -99,6 +100,7 @@ impl ObjectApi {
                 Ok(identity) => {
                     let left_ms = identity.expires_unix_ms.saturating_sub(self.writer.ambient.unix_ms());
                     principal.expire_in(std::time::Duration::from_millis(left_ms));
+                    trail::note(|notes| notes.caller.clone_from(&identity.label));
                     principal.identity = Some(identity);
                 }
                 Err(error) => refused = Some(error).filter(|_| self.authorizer.is_enforced),
@@ -112,6 +114,23 @@ impl ObjectApi {
             }
         };
         admission.map_err(|error| self.authorizer.logged(principal, error))
+    }
+
+    /// Lets an administrator's request see and set attributes, as a backup must. An older node would leave them out
+    /// silently, so this needs feature level 3.
+    pub fn allow_attributes(&self, principal: &mut Principal) -> Result<(), Error> {
+        if self.authorizer.is_enforced {
+            self.authorizer.check_role(&RequestContext::new(principal.clone()), &Caller::Admin)?;
+        }
+        self.backend.ready()?;
+        if self.backend.feature_level() < FeatureLevel::USAGE {
+            return Err(Error::new(
+                Code::Invalid,
+                "backup and restore need feature level 3: upgrade every node first",
+            ));
+        }
+        principal.has_attributes = true;
+        Ok(())
     }
 
     /// The memory budgets, which front ends charge their requests to.
@@ -311,6 +330,7 @@ impl ObjectApi {
     ) -> Result<Deleted, Error> {
         self.check(context, &name, &[Verb::Delete]).await?;
         self.check_op_id(context, &name, op).await?;
+        trail::note(|notes| notes.deletes += 1);
         self.writer.delete(name, op, condition, retry, context.deadline).await
     }
 

@@ -1,11 +1,13 @@
 //! The caller of a request.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::access::Caller;
 use holdfast_core::admission::Account;
+use holdfast_core::headers::ATTRIBUTE_PREFIX;
 use holdfast_core::ids::UploadId;
 
 use crate::access::AUDIT;
@@ -19,6 +21,8 @@ pub struct Principal {
     pub(crate) address: Option<IpAddr>,
     pub(crate) origin: Option<Arc<str>>,
     pub(crate) transit: Transit,
+    /// See [`crate::ObjectApi::allow_attributes`].
+    pub(crate) has_attributes: bool,
     standing: Standing,
 }
 
@@ -93,9 +97,24 @@ impl Principal {
         Self { standing: if is_presigned { Standing::Presigned } else { Standing::Signed }, ..self }
     }
 
+    /// Where it calls from, behind any trusted proxies.
+    pub fn address(&self) -> Option<IpAddr> {
+        self.address
+    }
+
     /// Whether it sent a valid token. Shared caches must not keep what it is told.
     pub fn is_authenticated(&self) -> bool {
         self.identity.is_some()
+    }
+
+    /// Whether it sees and sets attributes among the stored headers.
+    pub fn has_attributes(&self) -> bool {
+        self.has_attributes
+    }
+
+    /// Takes the attributes out of the headers of a put, if it may set them. Otherwise they stay, and are refused.
+    pub fn take_attributes(&self, headers: &mut BTreeMap<String, String>) -> BTreeMap<String, String> {
+        headers.extract_if(.., |name, _| self.has_attributes && name.starts_with(ATTRIBUTE_PREFIX)).collect()
     }
 
     pub(crate) fn caller(&self) -> &Caller {

@@ -213,6 +213,18 @@ pub fn object_info(key: &ObjectKey, version: Version, object: &Object) -> v1::Ob
 
 /// The same of a listing's objects.
 pub fn object_infos(objects: Vec<(ObjectKey, Version, Object)>) -> Vec<v1::ObjectInfo> {
+    infos_with(objects, without_attributes)
+}
+
+/// The same with their attributes among the headers.
+pub fn stored_infos(objects: Vec<(ObjectKey, Version, Object)>) -> Vec<v1::ObjectInfo> {
+    infos_with(objects, std::convert::identity)
+}
+
+fn infos_with(
+    objects: Vec<(ObjectKey, Version, Object)>,
+    shown: impl Fn(BTreeMap<String, String>) -> BTreeMap<String, String>,
+) -> Vec<v1::ObjectInfo> {
     // In one piece of memory: one for each would be two, once it is shared with the encoder.
     let hashes: Vec<_> = objects.iter().map(|(_, _, object)| object.hash).collect();
     let mut hashes = Bytes::from(hashes.into_flattened());
@@ -222,7 +234,7 @@ pub fn object_infos(objects: Vec<(ObjectKey, Version, Object)>) -> Vec<v1::Objec
         size: object.size,
         content_type: object.content_type,
         metadata: object.metadata,
-        headers: without_attributes(object.headers),
+        headers: shown(object.headers),
         hash: hashes.split_to(object.hash.len()),
         modified_unix_ms: object.modified_unix_ms,
     };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::headers::MODIFIED_ATTRIBUTE;
 use holdfast_core::history::History;
 use holdfast_core::ids::{OpId, UploadId};
 use holdfast_core::record::{Object, Record, State};
@@ -31,14 +32,15 @@ pub struct NewObject {
 
 impl NewObject {
     pub(crate) fn to_object(&self, modified_unix_ms: u64) -> Object {
-        let (upload, size) = self.upload.unzip();
+        let ((upload, size), mut headers) = (self.upload.unzip(), self.headers.clone());
+        let restored_unix_ms = headers.remove(MODIFIED_ATTRIBUTE).and_then(|time| time.parse().ok());
         Object {
             size: size.unwrap_or(self.body.len() as u64),
             content_type: self.content_type.clone(),
             metadata: self.metadata.clone(),
-            headers: self.headers.clone(),
+            headers,
             hash: self.hash,
-            modified_unix_ms,
+            modified_unix_ms: restored_unix_ms.unwrap_or(modified_unix_ms),
             upload,
             body: upload.is_none().then(|| self.body.clone()),
         }

@@ -96,12 +96,13 @@ impl From<&Error> for Failure {
             Code::Unauthenticated | Code::Forbidden => DENIED,
             _ => FAILED,
         };
+        let named = error.request_id().map(|id| format!(" (request id {id})")).unwrap_or_default();
         let message = match error.code() {
             Code::ConditionFailed(Some(version)) => {
-                format!("precondition failed: its version is {version}")
+                format!("precondition failed: its version is {version}{named}")
             }
-            Code::ConditionFailed(None) => "precondition failed: there is no such object".to_owned(),
-            Code::NotFound => "no such object".to_owned(),
+            Code::ConditionFailed(None) => format!("precondition failed: there is no such object{named}"),
+            Code::NotFound => format!("no such object{named}"),
             _ => error.to_string(),
         };
         Self { message, exit_code }
@@ -111,6 +112,21 @@ impl From<&Error> for Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         (&error).into()
+    }
+}
+
+impl From<node_backup::Error> for Failure {
+    fn from(error: node_backup::Error) -> Self {
+        let exit_code = match &error {
+            node_backup::Error::Cluster(cause)
+                if matches!(cause.code(), Code::Unauthenticated | Code::Forbidden) =>
+            {
+                DENIED
+            }
+            node_backup::Error::Usage(_) => USAGE,
+            _ => FAILED,
+        };
+        Self { message: error.to_string(), exit_code }
     }
 }
 

@@ -12,6 +12,8 @@ use clap::{Args, Subcommand};
 use failure::Failure;
 use holdfast::{Client, ClientOptions};
 
+mod backup;
+mod backup_progress;
 mod bucket;
 mod cluster;
 mod cp;
@@ -28,6 +30,7 @@ mod outcome;
 mod output;
 mod progress;
 mod put;
+mod restore;
 mod rm;
 mod scrub;
 mod sign;
@@ -100,6 +103,17 @@ pub enum ClientCommand {
     /// Either it took effect, or it is fenced so that it never will.
     #[command(after_help = EXIT_CODES)]
     Outcome(outcome::Settle),
+    /// Add a generation to a backup folder; or list, verify or prune its generations
+    ///
+    /// A generation holds the objects and the access settings. Only bodies that the folder lacks are transferred, so
+    /// running it again resumes an interrupted backup.
+    #[command(after_help = EXIT_CODES)]
+    Backup(backup::Backup),
+    /// Restore objects and access settings from a backup folder
+    ///
+    /// It deletes nothing, and replaces nothing newer without --overwrite. Running it again resumes it.
+    #[command(after_help = EXIT_CODES)]
+    Restore(restore::Restore),
     /// Inspect and manage the cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -202,7 +216,9 @@ struct Credentials {
 }
 
 impl Credentials {
-    fn client(&self, options: ClientOptions) -> Result<Client, Failure> {
+    fn client(&self, mut options: ClientOptions) -> Result<Client, Failure> {
+        // After a final comma.
+        options.endpoints.retain(|endpoint| !endpoint.is_empty());
         let client = Client::new(options)?;
         let variable = std::env::var("HOLDFAST_TOKEN").ok().filter(|token| !token.is_empty());
         if let Some(token) = self.token_file.as_deref().map(read_text).transpose()?.or(variable) {
@@ -264,6 +280,8 @@ pub async fn run(command: ClientCommand) -> ExitCode {
     }
     let done = match &command {
         ClientCommand::Bucket(bucket) => bucket.run().await,
+        ClientCommand::Backup(backup) => backup.run().await,
+        ClientCommand::Restore(restore) => restore.run().await,
         ClientCommand::Key(key) => key.run().await,
         ClientCommand::Issuer(issuer) => issuer.run().await,
         ClientCommand::Explain(explain) => explain.run().await,

@@ -42,5 +42,7 @@ serve! {
     put_issuer(message): v1::PutIssuerRequest => v1::Changed;
     list_issuers(): v1::ListIssuersRequest => v1::ListIssuersResponse;
     delete_issuer(message): v1::DeleteByName => v1::Changed;
+    export_settings(message): v1::ExportSettingsRequest => v1::ExportedSettings;
+    import_settings(message): v1::ImportSettingsRequest => v1::ImportSettingsResponse;
     explain(message): v1::ExplainRequest => v1::ExplainResponse;
 }

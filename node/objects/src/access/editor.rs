@@ -1,14 +1,17 @@
 //! An administrator's changes to buckets, access keys and issuers. access.proto describes each call.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use holdfast_core::access::DEFAULT_ISSUER;
+use holdfast_core::access::{DEFAULT_ISSUER, Review, review};
 use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, KEY_BYTES_MAX};
 use holdfast_core::listing::Query;
 use holdfast_proto::v1;
+use parking_lot::Mutex;
 
 use crate::access::authenticator::key_token;
 use crate::access::authorizer::{Authorizer, check_not_reserved};
+use crate::access::backup::{Export, Target, remember_removal};
 use crate::access::bucket_config::parse_bucket_config;
 use crate::access::data_key::DataKey;
 use crate::access::explain::explain;
@@ -51,7 +54,7 @@ impl SettingsEditor<'_> {
     pub async fn put_bucket(&self, request: v1::PutBucketRequest) -> Result<v1::Changed, Error> {
         let v1::PutBucketRequest { request_id, name, config, create_only } = request;
         check_not_reserved(&BucketName::new(&name)?)?;
-        parse_bucket_config(&config)?;
+        let (policy, reviewed) = (parse_bucket_config(&config)?, Mutex::new(Review::default()));
         self.change("configure bucket", &name, &request_id, &|document| {
             let created = document.buckets.get(&name).map(|bucket| bucket.created_unix_ms);
             if create_only && created.is_some() {
@@ -62,10 +65,19 @@ impl SettingsEditor<'_> {
             }
             let created_unix_ms = created.unwrap_or_else(|| self.writer.ambient.unix_ms());
             let bucket = document.buckets.entry(name.clone()).or_default();
+            let old = parse_bucket_config(&bucket.config)?;
             (bucket.config, bucket.created_unix_ms) = (config.clone(), created_unix_ms);
+            let issuers: Vec<_> = document.issuers.keys().map(String::as_str).collect();
+            let mut review = review(&old, &policy, &issuers);
+            if created.is_none() {
+                review.changes.insert(0, format!("created bucket {name}"));
+            }
+            *reviewed.lock() = review;
             Ok(())
         })
-        .await
+        .await?;
+        let Review { changes, warnings, .. } = reviewed.into_inner();
+        Ok(v1::Changed { changes, warnings })
     }
 
     /// Deletes an empty bucket. A concurrent put may still land in it, and keeps its object.
@@ -123,6 +135,7 @@ impl SettingsEditor<'_> {
         v1::DeleteByName { request_id, name }: v1::DeleteByName,
     ) -> Result<v1::Changed, Error> {
         self.change("revoke key", &name, &request_id, &|document| {
+            self.remember_removal(document, format!("key {name}"));
             removed(document.keys.remove(&name), "key id")
         })
         .await
@@ -148,6 +161,7 @@ impl SettingsEditor<'_> {
                 return Err(invalid(format!("the issuer {other} already has this url")));
             }
             document.issuers.insert(name.clone(), issuer.clone());
+            document.removed.remove(&format!("issuer {name}"));
             Ok(())
         })
         .await
@@ -168,6 +182,7 @@ impl SettingsEditor<'_> {
         v1::DeleteByName { request_id, name }: v1::DeleteByName,
     ) -> Result<v1::Changed, Error> {
         self.change("delete issuer", &name, &request_id, &|document| {
+            self.remember_removal(document, format!("issuer {name}"));
             removed(document.issuers.remove(&name), "issuer")
         })
         .await
@@ -176,6 +191,56 @@ impl SettingsEditor<'_> {
     /// Why a request would be allowed or denied.
     pub async fn explain(&self, request: v1::ExplainRequest) -> Result<v1::ExplainResponse, Error> {
         explain(self.authorizer, request, self.context.deadline).await
+    }
+
+    /// The settings for a backup.
+    pub async fn export_settings(
+        &self,
+        request: v1::ExportSettingsRequest,
+    ) -> Result<v1::ExportedSettings, Error> {
+        self.check_attributes()?;
+        let export =
+            Export::of(self.document().await?, &request.bucket, self.data_key().ok(), &*self.writer.ambient);
+        Ok(v1::ExportedSettings { json: serde_json::to_string(&export).expect("it is text and numbers") })
+    }
+
+    /// Adds the settings of a backup that the cluster lacks.
+    pub async fn import_settings(
+        &self,
+        request: v1::ImportSettingsRequest,
+    ) -> Result<v1::ImportSettingsResponse, Error> {
+        self.check_attributes()?;
+        let export = Export::parse(&request.json)?;
+        let target = Target {
+            bucket: &request.bucket,
+            overwrites: request.overwrite,
+            data_key: self.data_key().ok(),
+            is_enforced: self.authorizer.is_enforced,
+        };
+        let imported = export.import(&mut self.document().await?, &target);
+        if request.dry_run || !imported.items.iter().any(|item| item.restored) {
+            return Ok(imported);
+        }
+        let imported = Mutex::new(imported);
+        self.change("restore settings", &request.bucket, &request.request_id, &|document| {
+            *imported.lock() = export.import(document, &target);
+            Ok(())
+        })
+        .await?;
+        Ok(imported.into_inner())
+    }
+
+    /// A backup begins with its settings, so this is where a proxy that drops the header shows.
+    fn check_attributes(&self) -> Result<(), Error> {
+        let missing = "this call needs the header x-holdfast-attributes: a proxy must forward it";
+        if self.context.principal.has_attributes { Ok(()) } else { Err(invalid(missing)) }
+    }
+
+    /// Below feature level 3 there are no backups, and no older node may meet the field.
+    fn remember_removal(&self, document: &mut Document, name: String) {
+        if self.writer.backend.feature_level() >= FeatureLevel::USAGE {
+            remember_removal(document, name, self.writer.ambient.unix_ms());
+        }
     }
 
     async fn document(&self) -> Result<Document, Error> {
@@ -192,7 +257,7 @@ impl SettingsEditor<'_> {
     ) -> Result<v1::Changed, Error> {
         self.write(action, name, request, change).await?;
         tokio::time::sleep(FRESH_FOR).await;
-        Ok(v1::Changed {})
+        Ok(v1::Changed::default())
     }
 
     pub(crate) async fn write(

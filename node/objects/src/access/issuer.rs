@@ -28,7 +28,7 @@ const SECRET_BYTES_MIN: usize = 32;
 const FIELD_BYTES_MAX: usize = 16 << 10;
 
 /// The fields of `Issuer` in access.proto.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StoredIssuer {
     pub(crate) url: String,

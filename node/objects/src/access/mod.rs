@@ -3,6 +3,7 @@
 
 pub(crate) mod authenticator;
 pub(crate) mod authorizer;
+pub(crate) mod backup;
 pub(crate) mod bucket_config;
 pub(crate) mod data_key;
 pub(crate) mod editor;

@@ -29,9 +29,13 @@ pub(crate) struct Document {
     pub(crate) issuers: BTreeMap<String, StoredIssuer>,
     /// The ids of the latest changes, the oldest first.
     pub(crate) requests: VecDeque<String>,
+    /// When the latest keys and issuers were removed, by `key ID` and `issuer NAME`, so that no restore revives them. From
+    /// feature level 3.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) removed: BTreeMap<String, u64>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StoredBucket {
     /// The region that S3 created it in: only a label.

@@ -55,6 +55,8 @@ fn entry(rpc: &str, op: holdfast::OpId) -> (&'static [Who], Vec<Vec<u8>>) {
         | "Access/DeleteIssuer"
         | "Usage/ListUploads"
         | "Usage/AbortUpload"
+        | "Access/ExportSettings"
+        | "Access/ImportSettings"
         | "Access/Explain" => return (ADMINS, vec![Vec::new()]),
         "Streams/Put" => {
             let parts = [Part::Begin(about!(PutRequest)), Part::End(Default::default())];

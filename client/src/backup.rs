@@ -1,0 +1,86 @@
+//! What a backup needs beyond the ordinary verbs: objects' attributes, and the access settings. All of it needs an admin
+//! key on a secured cluster, and feature level 3.
+
+use std::sync::atomic::Ordering;
+
+use holdfast_proto::v1;
+use holdfast_proto::v1::access_client::AccessClient;
+
+use crate::access::{CHANGE_WORK_MS, changed};
+use crate::client::Client;
+use crate::error::Error;
+use crate::keyless::call;
+
+/// What [`Client::import_settings`] takes of a backup's settings.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ImportOptions {
+    /// Only this bucket's settings. Empty: all buckets, access keys and issuers.
+    pub bucket: String,
+    /// Replace the settings of buckets that have other ones.
+    pub overwrite: bool,
+    /// Only tell what would happen.
+    pub dry_run: bool,
+}
+
+/// What became of a backup's settings.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct ImportedSettings {
+    /// One for each bucket, issuer and access key.
+    pub items: Vec<ImportedSetting>,
+    /// Sentences for people.
+    pub warnings: Vec<String>,
+}
+
+/// What became of one bucket, issuer or access key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct ImportedSetting {
+    /// Such as `bucket photos`.
+    pub name: String,
+    /// It was added or replaced.
+    pub restored: bool,
+    /// Why it was left out. `None` if it was restored, or was there already.
+    pub skipped: Option<String>,
+}
+
+impl Client {
+    /// From now on the gets and listings of this client and its clones show S3's attributes, such as `s3:etag` and
+    /// `s3:tags`, among an object's headers, and [`Self::with_object_headers`] may set them. `s3:modified` sets the
+    /// modification time, in Unix milliseconds.
+    pub fn use_attributes(&self) {
+        self.with_attributes().store(true, Ordering::Relaxed);
+    }
+
+    /// The settings of one bucket as JSON or, if `bucket` is empty, all buckets, access keys and issuers. They hold no
+    /// token and no readable secret. Needs [`Self::use_attributes`].
+    pub async fn export_settings(&self, bucket: &str) -> Result<String, Error> {
+        let request = v1::ExportSettingsRequest { bucket: bucket.to_owned() };
+        Ok(call!(self, AccessClient, export_settings, request, CHANGE_WORK_MS)?.json)
+    }
+
+    /// Adds the exported settings that the cluster lacks, in one change. It replaces no key or issuer, and revives none
+    /// that was removed. Needs [`Self::use_attributes`].
+    pub async fn import_settings(
+        &self,
+        json: &str,
+        options: &ImportOptions,
+    ) -> Result<ImportedSettings, Error> {
+        let ImportOptions { bucket, overwrite, dry_run } = options.clone();
+        let request = v1::ImportSettingsRequest {
+            request_id: self.request_id(),
+            json: json.to_owned(),
+            bucket,
+            overwrite,
+            dry_run,
+        };
+        let answer = call!(self, AccessClient, import_settings, request, CHANGE_WORK_MS);
+        let v1::ImportSettingsResponse { items, warnings } = if dry_run { answer } else { changed(answer) }?;
+        let items =
+            items.into_iter().map(|v1::import_settings_response::Item { name, restored, skipped }| {
+                ImportedSetting { name, restored, skipped: (!skipped.is_empty()).then_some(skipped) }
+            });
+        Ok(ImportedSettings { items: items.collect(), warnings })
+    }
+}

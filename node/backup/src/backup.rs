@@ -1,0 +1,103 @@
+//! Adds a generation: lists the cluster, fetches the bodies that the folder lacks, and writes the manifest.
+
+use std::fs;
+use std::pin::pin;
+
+use futures_util::future::{Either, ready};
+use futures_util::{TryStreamExt as _, stream};
+use holdfast::Client;
+
+use crate::bodies::Bodies;
+use crate::error::Error;
+use crate::fetcher::{Fetched, Fetcher};
+use crate::folder::Folder;
+use crate::generation::{Draft, Generation};
+use crate::listing::Listing;
+use crate::manifest::{Earlier, Entry};
+use crate::progress::{Meter, Observer};
+use crate::scope::Scope;
+use crate::window::OBJECTS_MAX;
+
+/// What a backup has done.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct BackedUp {
+    /// The new generation.
+    pub generation: Generation,
+    /// Bodies that it has downloaded.
+    pub transferred: u64,
+    /// Their bytes.
+    pub transferred_bytes: u64,
+}
+
+/// Backs `scope` up into a folder that is open for writing. It turns on [`Client::use_attributes`].
+pub async fn backup(
+    client: &Client,
+    folder: &Folder,
+    scope: &Scope,
+    observer: &dyn Observer,
+) -> Result<BackedUp, Error> {
+    client.use_attributes();
+    let (bucket, prefix) = scope.parts();
+    let settings = client.export_settings(bucket).await? + "\n";
+    let mut buckets: Vec<_> = client.buckets().await?.into_iter().map(|bucket| bucket.name).collect();
+    buckets.retain(|name| bucket.is_empty() || name == bucket);
+    buckets.sort_unstable();
+    if buckets.is_empty() && !bucket.is_empty() {
+        return Err(Error::Usage(format!("the cluster has no bucket {bucket}")));
+    }
+    let (mut draft, mut earlier) = (Draft::begin(folder, scope)?, earlier(folder, scope, observer)?);
+    let (meter, bodies) = (Meter::new(observer, None), Bodies::of(folder));
+    let fetcher = Fetcher::new(client, folder, &meter);
+    for bucket in &buckets {
+        let listed = stream::try_unfold(Listing::begin(client, bucket, prefix)?, async |mut listing| {
+            Ok::<_, Error>(listing.next_if(|_| true).await?.map(|info| (info, listing)))
+        });
+        let fetches = listed.map_ok(|info| {
+            let (version, entry) = (info.version, Entry::new(bucket, info));
+            match earlier.has_body_of(&entry) && bodies.check_size(&entry).is_ok() {
+                true => Either::Left(ready(Ok(Fetched::Stored(entry)))),
+                false => Either::Right(Box::pin(fetcher.fetch(entry, version))),
+            }
+        });
+        let mut fetches = pin!(fetches.try_buffered(OBJECTS_MAX));
+        while let Some(fetched) = fetches.try_next().await? {
+            match fetched {
+                Fetched::Stored(entry) => draft.add(&entry)?,
+                Fetched::Deleted => {}
+                Fetched::Failed(why) => {
+                    draft.summary.failed += 1;
+                    observer.on_failure(&why);
+                }
+            }
+            meter.on_object();
+        }
+    }
+    if draft.summary.objects == 0 {
+        observer.on_warning("the generation holds no objects");
+    }
+    let generation = draft.commit(&settings)?;
+    // What is left there is of objects that were replaced, and the next run empties it as well.
+    drop(fs::remove_dir_all(folder.partial_path()));
+    Ok(BackedUp {
+        generation,
+        transferred: fetcher.transferred.get(),
+        transferred_bytes: meter.moved_bytes(),
+    })
+}
+
+/// The newest readable generation that holds the scope. Without one, every body in the folder is hashed before its reuse.
+fn earlier(folder: &Folder, scope: &Scope, observer: &dyn Observer) -> Result<Earlier, Error> {
+    for name in folder.generations()?.iter().rev() {
+        let entries = Generation::open(folder, name).and_then(|generation| {
+            let holds_scope = generation.summary.scope.covers(scope);
+            holds_scope.then(|| generation.check_manifest().and_then(|()| generation.entries())).transpose()
+        });
+        match entries {
+            Ok(None) => {}
+            Ok(entries) => return Ok(Earlier::new(entries)),
+            Err(error) => observer.on_warning(&error.to_string()),
+        }
+    }
+    Ok(Earlier::default())
+}

@@ -1,0 +1,227 @@
+//! One generation: a folder with a summary, a manifest, the settings, and the checksums of these three. It is written
+//! elsewhere and renamed into place, after everything that it references is durable.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{BufWriter, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use serde::{Deserialize, Serialize};
+
+use crate::bodies::hash_of;
+use crate::error::{At as _, Error, if_there};
+use crate::folder::{Folder, unix_ms};
+use crate::manifest::{Entries, Entry};
+use crate::progress::Observer;
+use crate::scope::Scope;
+
+const SUMMARY: &str = "generation.json";
+const OBJECTS: &str = "objects.jsonl";
+const SETTINGS: &str = "settings.json";
+/// As `b3sum` writes them.
+const SUMS: &str = "B3SUMS";
+/// Several times the largest settings.
+const SMALL_FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// `generation.json`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Summary {
+    /// What was backed up.
+    pub scope: Scope,
+    /// By the clock of the machine that ran the backup.
+    pub started_unix_ms: u64,
+    /// By the same clock.
+    pub finished_unix_ms: u64,
+    /// The lines of its manifest.
+    pub objects: u64,
+    /// The sum of their sizes.
+    pub bytes: u64,
+    /// Objects that are left out because the cluster could not read them.
+    pub failed: u64,
+}
+
+/// A finished generation, whose summary is intact.
+#[derive(Debug)]
+pub struct Generation {
+    /// The time of its start.
+    pub name: String,
+    /// What it holds.
+    pub summary: Summary,
+    path: PathBuf,
+}
+
+impl Generation {
+    /// One of [`Folder::generations`].
+    pub fn open(folder: &Folder, name: &str) -> Result<Self, Error> {
+        let path = folder.generations_path().join(name);
+        let summary = serde_json::from_str(&read_checked(&path, SUMMARY)?);
+        let summary =
+            summary.map_err(|error| Error::damaged(&path.join(SUMMARY), format!("is invalid: {error}")))?;
+        Ok(Self { name: name.to_owned(), summary, path })
+    }
+
+    /// The generation that is named, or else the newest that holds all of `scope`. Where none does, it is the newest that
+    /// holds a part, as long as all such are of the same part.
+    pub fn choose(folder: &Folder, name: Option<&str>, scope: &Scope) -> Result<Self, Error> {
+        let mut partial = Vec::new();
+        for name in names(folder, name)?.iter().rev() {
+            let generation = Self::open(folder, name)?;
+            if generation.summary.scope.covers(scope) {
+                return Ok(generation);
+            }
+            partial.extend(generation.summary.scope.overlaps(scope).then_some(generation));
+        }
+        let scopes: BTreeSet<_> =
+            partial.iter().map(|generation| generation.summary.scope.as_str()).collect();
+        match Vec::from_iter(scopes)[..] {
+            [] => Err(no_generation(folder, scope)),
+            [_] => Ok(partial.swap_remove(0)),
+            ref several => Err(Error::Usage(format!(
+                "the generations are of different parts: name one of {}",
+                several.join(", ")
+            ))),
+        }
+    }
+
+    /// Errors unless the manifest has its checksum.
+    pub(crate) fn check_manifest(&self) -> Result<(), Error> {
+        let path = self.path.join(OBJECTS);
+        check_sum(&self.path, OBJECTS, hash_of(&path, |_| {}).required(&path)?)
+    }
+
+    /// See [`Self::check_manifest`].
+    pub(crate) fn entries(&self) -> Result<Entries, Error> {
+        Entries::open(&self.path.join(OBJECTS))
+    }
+
+    pub(crate) fn settings(&self) -> Result<String, Error> {
+        read_checked(&self.path, SETTINGS)
+    }
+
+    /// Its settings, with the revocations that later generations know of: a new cluster knows none.
+    pub(crate) fn settings_to_restore(
+        &self,
+        folder: &Folder,
+        observer: &dyn Observer,
+    ) -> Result<String, Error> {
+        let mut settings = read_settings(&self.path)?;
+        for name in folder.generations()?.iter().filter(|name| **name > self.name) {
+            match read_settings(&folder.generations_path().join(name)) {
+                Ok(later) => settings.removed.extend(later.removed),
+                Err(error) => {
+                    observer.on_warning(&format!("{error}. Keys that it lists as revoked may return"));
+                }
+            }
+        }
+        Ok(serde_json::to_string(&settings).expect("it was JSON"))
+    }
+}
+
+/// `settings.json`, which only nodes interpret in full.
+#[derive(Serialize, Deserialize)]
+struct Settings {
+    removed: BTreeMap<String, u64>,
+    #[serde(flatten)]
+    rest: serde_json::Map<String, serde_json::Value>,
+}
+
+fn read_settings(generation: &Path) -> Result<Settings, Error> {
+    serde_json::from_str(&read_checked(generation, SETTINGS)?)
+        .map_err(|error| Error::damaged(&generation.join(SETTINGS), format!("is invalid: {error}")))
+}
+
+/// The one that is named, or all.
+pub(crate) fn names(folder: &Folder, name: Option<&str>) -> Result<Vec<String>, Error> {
+    let mut names = folder.generations()?;
+    names.retain(|known| name.is_none_or(|name| name == known));
+    match name {
+        Some(name) if names.is_empty() => Err(Error::Usage(format!(
+            "there is no generation {name:?}: `holdfast backup --list` shows their names"
+        ))),
+        _ => Ok(names),
+    }
+}
+
+pub(crate) fn no_generation(folder: &Folder, scope: &Scope) -> Error {
+    let of = if scope.as_str().is_empty() { String::new() } else { format!(" of {}", scope.as_str()) };
+    Error::Refused { folder: folder.root().to_owned(), why: format!("has no finished generation{of}") }
+}
+
+fn read_checked(generation: &Path, file: &str) -> Result<String, Error> {
+    let bytes = read_small(&generation.join(file))?;
+    check_sum(generation, file, blake3::hash(&bytes))?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+fn check_sum(generation: &Path, file: &str, hash: blake3::Hash) -> Result<(), Error> {
+    let sums = read_small(&generation.join(SUMS))?;
+    if String::from_utf8_lossy(&sums).lines().any(|line| line == format!("{hash}  {file}")) {
+        return Ok(());
+    }
+    Err(Error::damaged(
+        &generation.join(file),
+        format!("does not match its checksum in {SUMS}: one of them was truncated or altered"),
+    ))
+}
+
+fn read_small(path: &Path) -> Result<Vec<u8>, Error> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(SMALL_FILE_BYTES_MAX).read_to_end(&mut bytes))
+        .required(path)?;
+    Ok(bytes)
+}
+
+/// A generation that is being written. Dropping it removes its files, which a full disk needs back.
+pub(crate) struct Draft<'a> {
+    folder: &'a Folder,
+    name: String,
+    path: PathBuf,
+    objects: BufWriter<File>,
+    pub(crate) summary: Summary,
+}
+
+impl<'a> Draft<'a> {
+    pub(crate) fn begin(folder: &'a Folder, scope: &Scope) -> Result<Self, Error> {
+        let (now, path) = (SystemTime::now(), folder.partial_path().join("generation"));
+        if_there(fs::remove_dir_all(&path)).and_then(|_| fs::create_dir_all(&path)).at(&path)?;
+        let objects = BufWriter::with_capacity(256 << 10, File::create(path.join(OBJECTS)).at(&path)?);
+        let summary = Summary { scope: scope.clone(), started_unix_ms: unix_ms(now), ..Summary::default() };
+        Ok(Self { folder, name: folder.next_name(now)?, path, objects, summary })
+    }
+
+    /// Its body must be in the folder.
+    pub(crate) fn add(&mut self, entry: &Entry) -> Result<(), Error> {
+        self.summary.objects += 1;
+        self.summary.bytes += entry.size;
+        let written = serde_json::to_writer(&mut self.objects, entry).map_err(std::io::Error::from);
+        written.and_then(|()| self.objects.write_all(b"\n")).at(&self.path)
+    }
+
+    pub(crate) fn commit(mut self, settings: &str) -> Result<Generation, Error> {
+        self.summary.finished_unix_ms = unix_ms(SystemTime::now());
+        let summary = serde_json::to_string_pretty(&self.summary).expect("it is text and numbers") + "\n";
+        self.objects.flush().at(&self.path)?;
+        let mut sums = format!("{}  {OBJECTS}\n", hash_of(&self.path.join(OBJECTS), |_| {}).at(&self.path)?);
+        for (file, text) in [(SETTINGS, settings), (SUMMARY, &summary)] {
+            fs::write(self.path.join(file), text).at(&self.path)?;
+            sums += &format!("{}  {file}\n", blake3::hash(text.as_bytes()));
+        }
+        let generations = self.folder.generations_path();
+        fs::write(self.path.join(SUMS), sums)
+            .and_then(|()| fs::create_dir_all(&generations))
+            .at(&self.path)?;
+        self.folder.sync()?;
+        fs::rename(&self.path, generations.join(&self.name)).at(&generations)?;
+        File::open(&generations).and_then(|folder| folder.sync_all()).at(&generations)?;
+        Generation::open(self.folder, &self.name)
+    }
+}
+
+impl Drop for Draft<'_> {
+    fn drop(&mut self) {
+        drop(fs::remove_dir_all(&self.path));
+    }
+}

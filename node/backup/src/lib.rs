@@ -1,0 +1,30 @@
+//! Backups of a cluster in a folder of plain files; `docs/backup.md` has the format. Like the CLI it serves, this crate uses
+//! only the client and the real file system.
+//!
+//! Listings and manifests are both sorted by bucket and key, so every comparison is a merge of two streams, and memory does
+//! not grow with the number of objects.
+
+mod backup;
+mod bodies;
+mod error;
+mod fetcher;
+mod folder;
+mod generation;
+mod listing;
+mod manifest;
+mod progress;
+mod prune;
+mod restore;
+mod scope;
+mod verify;
+mod window;
+
+pub use backup::{BackedUp, backup};
+pub use error::Error;
+pub use folder::Folder;
+pub use generation::{Generation, Summary};
+pub use progress::{Observer, Progress};
+pub use prune::{Pruned, Retention, prune};
+pub use restore::{RestoreOptions, Restored, restore};
+pub use scope::Scope;
+pub use verify::{Verified, verify};

@@ -1,0 +1,220 @@
+//! The access settings in a backup, and what a restore takes of them.
+//!
+//! Keys and issuers are only ever added. Replacing one, or reviving one that was removed, could undo the answer to a leak.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use holdfast_core::error::Error;
+use holdfast_core::ids::BucketName;
+use holdfast_proto::v1;
+use holdfast_proto::v1::import_settings_response::Item;
+use node_env::Ambient;
+use serde::{Deserialize, Serialize};
+
+use crate::access::authorizer::check_not_reserved;
+use crate::access::bucket_config::parse_bucket_config;
+use crate::access::data_key::DataKey;
+use crate::access::invalid;
+use crate::access::issuer::StoredIssuer;
+use crate::access::settings::{Document, StoredBucket, StoredKey};
+
+/// About 45 kB of the settings' 1 MiB.
+const REMOVED_MAX: usize = 1000;
+const OPEN: &str = "the cluster has no secrets file";
+
+/// `settings.json` of a backup. An unknown field may be a restriction, so it is refused.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Export {
+    exported_unix_ms: u64,
+    /// Identifies the data key without revealing it. Empty: the cluster was open.
+    data_key_id: String,
+    buckets: BTreeMap<String, StoredBucket>,
+    keys: BTreeMap<String, StoredKey>,
+    /// Each `secret` is sealed with the data key, in base64.
+    issuers: BTreeMap<String, StoredIssuer>,
+    removed: BTreeMap<String, u64>,
+}
+
+/// The cluster that settings are restored into, and how.
+pub(crate) struct Target<'a> {
+    /// Empty: all buckets, and the keys and issuers.
+    pub(crate) bucket: &'a str,
+    pub(crate) overwrites: bool,
+    pub(crate) data_key: Option<&'a DataKey>,
+    pub(crate) is_enforced: bool,
+}
+
+/// Whether an entry was restored, or else was there already; or why it was left out.
+type Outcome = Result<bool, &'static str>;
+
+impl Export {
+    /// Of one bucket; of everything if `bucket` is empty.
+    pub(crate) fn of(
+        mut document: Document,
+        bucket: &str,
+        data_key: Option<&DataKey>,
+        ambient: &dyn Ambient,
+    ) -> Self {
+        if !bucket.is_empty() {
+            document.buckets.retain(|name, _| name == bucket);
+            document = Document { buckets: document.buckets, ..Document::default() };
+        }
+        let Document { buckets, keys, mut issuers, removed, requests: _ } = document;
+        for StoredIssuer { secret, .. } in issuers.values_mut().filter(|issuer| !issuer.secret.is_empty()) {
+            let plain = std::mem::take(secret).into_bytes();
+            *secret =
+                BASE64_STANDARD.encode(data_key.map(|key| key.seal(plain, ambient)).unwrap_or_default());
+        }
+        Self {
+            exported_unix_ms: ambient.unix_ms(),
+            data_key_id: id_of(data_key),
+            buckets,
+            keys,
+            issuers,
+            removed,
+        }
+    }
+
+    /// Checks everything that would make the stored settings unreadable.
+    pub(crate) fn parse(json: &str) -> Result<Self, Error> {
+        let export: Self = serde_json::from_str(json).map_err(|error| {
+            invalid(format!("the backup's settings are invalid, or of a newer version: {error}"))
+        })?;
+        for (name, bucket) in &export.buckets {
+            check_not_reserved(&BucketName::new(name)?)?;
+            parse_bucket_config(&bucket.config)?;
+        }
+        export.keys.values().try_for_each(|key| key.caller().map(drop))?;
+        export.issuers.values().try_for_each(StoredIssuer::check)?;
+        Ok(export)
+    }
+
+    /// Adds to `document` what it lacks.
+    pub(crate) fn import(&self, document: &mut Document, target: &Target<'_>) -> v1::ImportSettingsResponse {
+        let mut items = Vec::new();
+        let mut report = |name: String, outcome: Outcome| {
+            items.push(Item {
+                name,
+                restored: outcome == Ok(true),
+                skipped: outcome.err().unwrap_or_default().to_owned(),
+            });
+        };
+        let is_whole = target.bucket.is_empty();
+        for (name, bucket) in self.buckets.iter().filter(|(name, _)| is_whole || *name == target.bucket) {
+            report(format!("bucket {name}"), import_bucket(document, name, bucket, target.overwrites));
+        }
+        // First, because the command adds those of later generations.
+        for (name, unix_ms) in self.removed.iter().filter(|_| is_whole) {
+            // An issuer may have been set again since.
+            if !name.strip_prefix("issuer ").is_some_and(|issuer| document.issuers.contains_key(issuer)) {
+                remember_removal(document, name.clone(), *unix_ms);
+            }
+        }
+        for (name, issuer) in self.issuers.iter().filter(|_| is_whole) {
+            report(format!("issuer {name}"), self.import_issuer(document, name, issuer, target.data_key));
+        }
+        for (id, key) in self.keys.iter().filter(|_| is_whole) {
+            report(
+                format!("access key {id} ({})", key.name),
+                self.import_key(document, id, key, target.data_key),
+            );
+        }
+        let was_secured = !self.data_key_id.is_empty();
+        let warning = if was_secured && !target.is_enforced {
+            Some(
+                "the backup is of a secured cluster, and this one has no authentication: anybody can read its objects",
+            )
+        } else if was_secured && self.data_key_id != id_of(target.data_key) {
+            Some(
+                "this cluster has another data key than the backup's: access keys and signed URLs from there do not work here",
+            )
+        } else {
+            None
+        };
+        v1::ImportSettingsResponse { items, warnings: warning.into_iter().map(str::to_owned).collect() }
+    }
+
+    fn import_key(
+        &self,
+        document: &mut Document,
+        id: &str,
+        key: &StoredKey,
+        data_key: Option<&DataKey>,
+    ) -> Outcome {
+        if self.data_key_id != id_of(Some(data_key.ok_or(OPEN)?)) {
+            return Err("its token needs the backup's data key: create a new key");
+        }
+        if document.keys.contains_key(id) {
+            return Ok(false);
+        }
+        self.check_not_removed(document, &format!("key {id}"))?;
+        Ok(document.keys.insert(id.to_owned(), key.clone()).is_none())
+    }
+
+    fn import_issuer(
+        &self,
+        document: &mut Document,
+        name: &str,
+        issuer: &StoredIssuer,
+        data_key: Option<&DataKey>,
+    ) -> Outcome {
+        let (data_key, mut issuer) = (data_key.ok_or(OPEN)?, issuer.clone());
+        if !issuer.secret.is_empty() {
+            let plain =
+                BASE64_STANDARD.decode(&issuer.secret).ok().and_then(|sealed| data_key.unseal(&sealed));
+            issuer.secret = plain
+                .and_then(|plain| String::from_utf8(plain).ok())
+                .ok_or("its shared secret needs the backup's data key: run `holdfast issuer set`")?;
+        }
+        match document.issuers.get(name) {
+            Some(known) if *known == issuer => return Ok(false),
+            Some(_) => return Err("the cluster's issuer of this name differs, and stays"),
+            None if document.issuers.values().any(|known| known.url == issuer.url) => {
+                return Err("another issuer of the cluster has its url");
+            }
+            None => self.check_not_removed(document, &format!("issuer {name}"))?,
+        }
+        Ok(document.issuers.insert(name.to_owned(), issuer).is_none())
+    }
+
+    fn check_not_removed(&self, Document { removed, .. }: &Document, name: &str) -> Result<(), &'static str> {
+        if removed.contains_key(name) {
+            Err("it was revoked or deleted after the backup")
+        } else if removed.len() >= REMOVED_MAX
+            && removed.values().all(|unix_ms| *unix_ms >= self.exported_unix_ms)
+        {
+            Err("it may have been revoked: the cluster remembers only its last 1000 revocations")
+        } else {
+            Ok(())
+        }
+    }
+}
+
+fn import_bucket(document: &mut Document, name: &str, bucket: &StoredBucket, overwrites: bool) -> Outcome {
+    let untimed = |bucket: &StoredBucket| StoredBucket { created_unix_ms: 0, ..bucket.clone() };
+    match document.buckets.get(name).map(untimed) {
+        Some(known) if known == untimed(bucket) => Ok(false),
+        Some(_) if !overwrites => Err("the cluster has other settings for it: --overwrite replaces them"),
+        _ => {
+            document.buckets.insert(name.to_owned(), bucket.clone());
+            Ok(true)
+        }
+    }
+}
+
+/// Forgets the oldest removal beyond the limit.
+pub(crate) fn remember_removal(Document { removed, .. }: &mut Document, name: String, unix_ms: u64) {
+    removed.entry(name).or_insert(unix_ms);
+    if removed.len() > REMOVED_MAX
+        && let Some((oldest, _)) = removed.iter().min_by_key(|(_, unix_ms)| **unix_ms)
+    {
+        removed.remove(&oldest.clone());
+    }
+}
+
+fn id_of(data_key: Option<&DataKey>) -> String {
+    data_key.map(|key| key.mac("holdfast data key id", b"").to_hex()[..16].to_owned()).unwrap_or_default()
+}

@@ -1,0 +1,104 @@
+//! `holdfast restore`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use indicatif::HumanBytes;
+use node_backup::{Folder, Generation, RestoreOptions, Restored, Scope};
+use serde_json::json;
+
+use super::Connection;
+use super::backup_progress::Shown;
+use super::failure::Failure;
+use super::output::report;
+
+/// What `restore` takes.
+#[derive(Args, Clone, Debug)]
+pub struct Restore {
+    /// The backup folder
+    folder: PathBuf,
+    /// Only this bucket or key prefix [default: all of the generation]
+    #[arg(value_name = "BUCKET[/PREFIX]")]
+    scope: Option<Scope>,
+    /// As `backup --list` prints it [default: the newest]
+    #[arg(long, value_name = "NAME")]
+    generation: Option<String>,
+    /// Also replace objects that are newer than the backup's, and bucket settings that differ
+    #[arg(long)]
+    overwrite: bool,
+    /// Only print what would be restored
+    #[arg(long)]
+    dry_run: bool,
+    /// Only check the generation's files against their BLAKE3. Needs no cluster
+    #[arg(long, conflicts_with_all = ["overwrite", "dry_run"])]
+    verify: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+impl Restore {
+    pub(super) async fn run(&self) -> Result<(), Failure> {
+        let (folder, scope) = (Folder::open_to_read(&self.folder)?, self.scope.clone().unwrap_or_default());
+        let generation = Generation::choose(&folder, self.generation.as_deref(), &scope)?;
+        if self.verify {
+            return super::backup::verify(&self.folder, &scope, Some(&generation.name), self.json);
+        }
+        let options = RestoreOptions { scope, overwrite: self.overwrite, dry_run: self.dry_run };
+        let client = self.connection.client()?;
+        let done =
+            node_backup::restore(&client, &folder, &generation, &options, &Shown::new(self.json)).await?;
+        report(&if self.json {
+            self.json(&generation.name, &done)
+        } else {
+            self.text(&generation.name, &done)
+        });
+        match done.failed {
+            0 => Ok(()),
+            failed => Err(Failure::failed(format!(
+                "{failed} objects cannot be restored; fix the cause and run it again"
+            ))),
+        }
+    }
+
+    fn text(&self, generation: &str, done: &Restored) -> String {
+        let Restored { restored, unchanged, newer, settings, .. } = done;
+        let verb = if self.dry_run { "would restore" } else { "restored" };
+        let mut text = String::new();
+        for setting in settings {
+            match &setting.skipped {
+                Some(why) => text += &format!("not restored: {}: {why}\n", setting.name),
+                None if setting.restored => text += &format!("{verb} {}\n", setting.name),
+                None => {}
+            }
+        }
+        text += &format!(
+            "generation {generation}: {verb} {restored} objects, {}; {unchanged} unchanged",
+            HumanBytes(done.restored_bytes)
+        );
+        if *newer > 0 {
+            text += &format!("; kept {newer} that are newer in the cluster, which --overwrite replaces");
+        }
+        text + "\n"
+    }
+
+    fn json(&self, generation: &str, done: &Restored) -> String {
+        let settings = done
+            .settings
+            .iter()
+            .map(|of| json!({ "name": of.name, "restored": of.restored, "skipped": of.skipped }));
+        let json = json!({
+            "generation": generation,
+            "dry_run": self.dry_run,
+            "restored": done.restored,
+            "restored_bytes": done.restored_bytes,
+            "unchanged": done.unchanged,
+            "newer": done.newer,
+            "failed": done.failed,
+            "settings": settings.collect::<Vec<_>>(),
+        });
+        format!("{json}\n")
+    }
+}
