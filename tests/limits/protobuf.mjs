@@ -11,8 +11,11 @@ export function encode(fields) {
   );
 }
 
-/** Maps each field's number to its last value. Supports only varints and length-delimited fields. */
-export function decode(message) {
+/** Maps each field's number to its last value. */
+export const decode = (message) => new Map(decodeAll(message));
+
+/** Each `[number, value]` in order. A fixed-width value is given as bytes. */
+export function decodeAll(message) {
   let at = 0;
   const readVarint = () => {
     let value = 0;
@@ -22,11 +25,11 @@ export function decode(message) {
       if (byte < 128) return value;
     }
   };
-  const fields = new Map();
+  const fields = [];
   while (at < message.length) {
-    const [tag, value] = [readVarint(), readVarint()];
-    const isBytes = tag % 8 === 2;
-    fields.set(Math.floor(tag / 8), isBytes ? message.subarray(at, at + value) : value);
+    const tag = readVarint();
+    const [value, isBytes] = [{ 1: 8, 5: 4 }[tag % 8] ?? readVarint(), tag % 8 !== 0];
+    fields.push([Math.floor(tag / 8), isBytes ? message.subarray(at, at + value) : value]);
     if (isBytes) at += value;
   }
   return fields;

@@ -35,6 +35,7 @@ mod limits;
 mod load;
 mod many_calls;
 mod most_copies_lost;
+mod operations;
 mod operators_commands;
 mod real_files;
 mod released_data;

@@ -1,0 +1,94 @@
+// Disks that are really full: by the node's own objects, by another program, or behind a snapshot.
+
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { linkSync, mkdirSync, readdirSync, rmSync, statfsSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+
+import { Issuer } from "../browser/harness/issuer.mjs";
+import { until } from "../browser/harness/wait.mjs";
+import { createSecrets, forEachNumber, MIB, openScope, Server, USER_RULES } from "./site.mjs";
+import { enterMountNamespace, mountDisk, takeLastByte, takeLastInode } from "./small-disk.mjs";
+
+const options = enterMountNamespace();
+const RESERVE_BYTES = 32 * MIB;
+const BODY_BYTES = 100_000;
+
+async function startOnSmallDisk(t) {
+  const scope = openScope(t);
+  const flags = [`--reserve=${RESERVE_BYTES}`, "--checkpoint-log=2Mi"];
+  const server = await Server.create(scope, "node", { secrets: await createSecrets(scope), flags });
+  const disk = join(scope.folder, "disk");
+  mountDisk(scope, disk, "size=128m,nr_inodes=1000");
+  server.folder = join(disk, "node");
+  await server.start();
+  const freeBytes = () => statfsSync(disk).bavail * statfsSync(disk).bsize;
+  return { server, disk, freeBytes };
+}
+
+const tryPut = (server, number) => server.object("PUT", `b/${number}`, { body: randomBytes(BODY_BYTES) });
+const fill = (server, count) => forEachNumber(count, (number) => server.put(`b/${number}`, randomBytes(BODY_BYTES)));
+
+async function remove(server, number) {
+  const { status, text } = await server.object("DELETE", `b/${number}`);
+  assert.equal(status, 204, text);
+}
+
+function assertDiskFull({ status, text }) {
+  assert.deepEqual([status, JSON.parse(text).code], [507, "disk-full"], text);
+}
+
+test("a leaked key is revoked while the disk is at its reserve", options, async (t) => {
+  const { server } = await startOnSmallDisk(t);
+  const { token } = await server.json("key", "create", "leaked");
+  await new Issuer().register(server.cli);
+  let answer;
+  for (let number = 0; number < 2000 && answer?.status !== 507; number++) answer = await tryPut(server, number);
+  assertDiskFull(answer);
+
+  assert.equal((await server.object("GET", "b/0", { token })).status, 200);
+  await server.cli.run("key", "revoke", "leaked");
+  assert.equal((await server.object("GET", "b/0", { token })).status, 401);
+  await server.cli.run("issuer", "delete", "default");
+  await server.cli.run("bucket", "set", "b", await server.cli.file(USER_RULES));
+});
+
+for (const [what, take] of Object.entries({ byte: takeLastByte, inode: takeLastInode })) {
+  test(`deletes free space after another program took the last ${what}`, options, async (t) => {
+    const { server, disk, freeBytes } = await startOnSmallDisk(t);
+    const objects = 600;
+    await server.json("key", "create", "leaked");
+    await fill(server, objects);
+    take(join(disk, "other"));
+    const before = freeBytes();
+
+    await until("the status shows a full disk", async () => (await server.cli.status()).nodes[0].full);
+    assertDiskFull(await tryPut(server, objects));
+    await server.cli.run("key", "revoke", "leaked");
+    for (let number = 1; number < objects; number++) await remove(server, number);
+    await until("the deleted objects' space is free", () => freeBytes() > before + 0.8 * objects * BODY_BYTES);
+    assert.equal((await server.object("GET", "b/0")).bytes.length, BODY_BYTES);
+    if (what === "byte") await until("puts work again", async () => (await tryPut(server, 1)).status === 200);
+  });
+}
+
+test("compaction pauses while a snapshot holds the segments", options, async (t) => {
+  const { server, disk, freeBytes } = await startOnSmallDisk(t);
+  const objects = 800;
+  await fill(server, objects);
+  const [log, snapshot] = [join(server.folder, "wal"), join(disk, "snapshot")];
+  mkdirSync(snapshot);
+  for (const name of readdirSync(log)) linkSync(join(log, name), join(snapshot, name));
+  const before = freeBytes();
+  assert.ok(before < 2 * RESERVE_BYTES);
+
+  for (let number = 0; number < objects; number += 2) await remove(server, number);
+  await server.untilLogged(({ message }) => /compaction is paused.*snapshots/.test(message));
+  assert.equal(await server.metric("store_compaction_paused"), 1);
+  assert.ok(freeBytes() > RESERVE_BYTES, `${freeBytes()} bytes are free`);
+
+  rmSync(snapshot, { recursive: true });
+  await until("compaction has freed space", () => freeBytes() > before + 8 * MIB);
+  assert.equal(await server.metric("store_compaction_paused"), 0);
+});
