@@ -70,6 +70,10 @@ function noticesOf(crate) {
 
 /** For a crate that declares a licence but is published without its text. @param {Crate} crate */
 function standardNotice({ name, license, authors, repository }) {
+  if (license === "Apache-2.0") {
+    const [terms] = readText(join(REPOSITORY, "LICENSE")).split(/(?<=END OF TERMS AND CONDITIONS)/);
+    return { origin: "standard Apache-2.0 text; the crate has no licence file", text: terms ?? "" };
+  }
   const mit = /Permission is hereby.*?DEALINGS IN THE SOFTWARE\./s.exec(
     readText(join(REPOSITORY, "client-wasm/js/NOTICE")),
   );
