@@ -22,11 +22,8 @@ pub fn stored_layout(disk: &dyn Disk) -> Option<Arc<Layout>> {
 
 /// Whether the registry holds another cluster than the data folder. `false` if that is not known.
 pub async fn is_foreign(env: &Env, registry: &Registry) -> bool {
-    let (Some(stored), Ok(Some((held, _)))) = (on_disk(env, stored_layout).await, registry.layout().await)
-    else {
-        return false;
-    };
-    stored.cluster != held.cluster
+    let Some(stored) = on_disk(env, stored_layout).await else { return false };
+    registry.layout().await.is_ok_and(|held| held.is_some_and(|(held, _)| held.cluster != stored.cluster))
 }
 
 /// Returns at once unless the folder is marked as restored. Otherwise it waits for the registry, and errors with the remedy

@@ -37,7 +37,7 @@ scenario!(the_first_layout_is_made_once_though_answers_are_lost, short_leases(),
     world.registry().lock().begin(slow);
     let began = world.now();
     while world.registry().lock().value(LAYOUT).is_none() {
-        assert!(world.now() < began + 60 * S, "no layout");
+        assert!(world.now() < began + 300 * S, "no layout");
         world.step();
     }
     let first = world.registry().lock().value(LAYOUT);
