@@ -68,13 +68,19 @@ test("three folders are restored after the cluster grew to six", async (t) => {
   const untilGrown = () => old[0].cli.run("cluster", "wait", "--nodes=6", "--timeout=3m");
   await untilGrown();
   await stopAll([...old, ...added]);
+  const later = await Server.create(scope, "later", { flags: old[2].flags });
+  cpSync(old[2].folder, later.folder, { recursive: true });
+  writeFileSync(join(later.folder, "accept-stale"), "");
 
   for (const isMarked of [false, true]) {
     unarchive(old, { isMarked });
     await Promise.all(old.map((server) => server.assertRefusesToStart(/accept-stale/)));
   }
   rmSync(join(scope.folder, "registry"), { recursive: true });
-  await startAll(old);
+  await old[0].start();
+  await later.assertRefusesToStart(/layout is newer.*replace it with its archive/);
+  await Promise.all(old.slice(1).map((server) => server.start()));
+  await old[0].cli.untilHealthy();
   await assertHasAll(old[0]);
 
   // A later node's folder is of the history that was given up.

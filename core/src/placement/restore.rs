@@ -15,6 +15,8 @@ pub enum Restore {
     Found,
     /// Another restored folder has done that, with this id.
     Join(u64),
+    /// The same, but from an earlier time than this folder, which would undo the restore.
+    Newer,
     /// The registry is from after the backup, or of another cluster.
     Refuse,
 }
@@ -28,7 +30,12 @@ impl Layout {
             return if has_moved { Restore::Refuse } else { Restore::Continue };
         }
         let is_related = held.nodes.keys().any(|node| self.nodes.contains_key(node));
-        if is_related && !is_node_known { Restore::Join(held.cluster) } else { Restore::Refuse }
+        let mut places = self.partitions.iter().zip(&held.partitions);
+        match is_related && !is_node_known {
+            false => Restore::Refuse,
+            true if places.any(|(own, held)| own.config.changes() > held.config.changes()) => Restore::Newer,
+            true => Restore::Join(held.cluster),
+        }
     }
 
     /// The partitions that have finished moving to `node` in `next`, without having begun to in this layout. A move ends
@@ -86,6 +93,7 @@ mod tests {
         assert_eq!(stored.on_restore(Some(&joint), true), Restore::Refuse);
         assert_eq!(stored.on_restore(Some(&done), false), Restore::Refuse);
         assert_eq!(stored.on_restore(Some(&refounded), false), Restore::Join(5));
+        assert_eq!(done.on_restore(Some(&Layout { cluster: 5, ..stored.clone() }), false), Restore::Newer);
         assert_eq!(stored.on_restore(Some(&refounded), true), Restore::Refuse);
         assert_eq!(stored.on_restore(Some(&of_nodes(4..7)), false), Restore::Refuse);
     }

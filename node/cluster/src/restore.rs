@@ -45,6 +45,13 @@ pub async fn check_restored(env: &Env, registry: &Registry, node: NodeId) -> Res
                     remedy(registry)
                 ));
             }
+            Ok(Restore::Newer) => {
+                return Err(format!(
+                    "this data folder is marked as restored ({ACCEPT_STALE_FILE}), but its layout is newer than the one \
+                     that the cluster was restored with: replace it with its archive. If it is that archive, repeat the \
+                     restore, and start this node first. See docs/backup.md"
+                ));
+            }
             Ok(Restore::Found) => {}
             Err(error) => {
                 if !std::mem::replace(&mut is_told, true) {
