@@ -46,6 +46,13 @@ test("a BOM, lower-case units and a loose endpoint are understood", async (t) =>
   assert.equal((await cli.status()).nodes[0].capacity, 2.5e9);
 });
 
+test("an error in the settings file does not quote a secret", async (t) => {
+  const server = await Server.create(openScope(t), "node");
+  server.flags = [`--config=${await server.cli.file('otlp-headers = ["x-key=hidden"]')}`];
+  await server.assertRefusesToStart(/line 1.*expected a string/s);
+  assert.doesNotMatch(server.program.stderr, /hidden/);
+});
+
 test("a key is revoked by its name, if that is unique", async (t) => {
   const scope = openScope(t);
   const server = await Server.start(scope, "node", { secrets: await createSecrets(scope) });

@@ -93,6 +93,10 @@ test("refusals and deletes are logged by default, at a bounded rate", async (t) 
     await sleep(100);
     return requestLines(server).slice(before).reduce((sum, { suppressed = 0 }) => sum + 1 + suppressed, 0) === sent;
   });
+
+  await forEachNumber(200, () => refuse("b/flood"));
+  const others = await Promise.all([1, 2, 3, 4, 5].map(() => server.object("GET", "b/folder/1", { token })));
+  for (const answer of others) await assertLogged(server, idOf(answer), { caller });
 });
 
 test("a slow or failed request's line says where the time went", async (t) => {

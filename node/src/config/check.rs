@@ -244,7 +244,15 @@ fn read_file(path: &Path) -> Result<SettingsInput, ConfigError> {
     if text.len() > FILE_BYTES_MAX {
         return Err(wrong(format!("the settings file {shown} is over {FILE_BYTES_MAX} bytes")));
     }
-    toml::from_str(&text).map_err(|error| wrong(format!("in the settings file {shown}: {error}")))
+    toml::from_str(&text).map_err(|error| {
+        // The error quotes its line.
+        let told = error.to_string();
+        let is_secret = |line: &&str| {
+            ["etcd-password", "otlp-headers"].iter().any(|name| line.contains(&format!("| {name}")))
+        };
+        let lines: Vec<_> = told.lines().filter(|line| !is_secret(line)).collect();
+        wrong(format!("in the settings file {shown}: {}", lines.join("\n")))
+    })
 }
 
 fn registry_settings(input: &SettingsInput) -> Result<RegistrySettings, ConfigError> {

@@ -1,8 +1,9 @@
 //! One log line and one span for a request, from the [`Trail`] that the layers beneath have filled.
 //!
 //! Neither holds a header's value or the URL's query, where tokens and signatures travel. Each class of request has its
-//! own rate limit, so that one user's refusals cannot crowd out the node's faults.
+//! own rate limit and each caller a share of it, so that one user's refusals crowd out neither faults nor other users.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
@@ -30,7 +31,10 @@ pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id"
 const REQUEST_ID_BYTES_MAX: usize = 64;
 const TARGET: &str = "node::requests";
 /// Lines per second of each class, with a burst of twice as many.
-const LINES_PER_S: u32 = 20;
+const LINES_PER_S: u32 = 50;
+const CALLER_LINES_PER_S: u32 = 10;
+/// Callers are told apart by a hash, so that memory is fixed.
+const CALLERS: usize = 1024;
 /// Of a key, a path or a cause. The longest key and its bucket fit.
 const TEXT_BYTES_MAX: usize = 1100;
 /// A transfer waits once for each chunk. It is slow if this many waits take as long as a slow request.
@@ -67,8 +71,20 @@ pub(super) struct RequestLog {
     pub(super) options: OnceLock<(RequestLogOptions, Option<Tracer>)>,
     ambient: Arc<dyn Ambient>,
     started: Instant,
-    /// By class: its rate limit, and the lines that this has suppressed since the last one.
-    limits: Mutex<[(TokenBucket, u64); Class::Deleted as usize + 1]>,
+    limits: Mutex<[ClassLimit; Class::Deleted as usize + 1]>,
+}
+
+struct ClassLimit {
+    all: TokenBucket,
+    callers: Vec<TokenBucket>,
+    /// Since the last line.
+    suppressed: u64,
+}
+
+impl Default for ClassLimit {
+    fn default() -> Self {
+        Self { all: TokenBucket::default(), callers: vec![TokenBucket::default(); CALLERS], suppressed: 0 }
+    }
 }
 
 /// A request under way. It is logged when this is dropped, also if its client has gone.
@@ -128,9 +144,14 @@ impl RequestLog {
     }
 
     /// The lines of the class that were suppressed before this one; `None` if this one is too.
-    fn admit(&self, class: Class) -> Option<u64> {
-        let (bucket, suppressed) = &mut self.limits.lock()[class as usize];
-        if bucket.take(1, LINES_PER_S, self.started.elapsed().as_micros() as u64) {
+    fn admit(&self, class: Class, caller: &str, address: Option<IpAddr>) -> Option<u64> {
+        let hash = BuildHasherDefault::<DefaultHasher>::new()
+            .hash_one((caller, address.filter(|_| caller.is_empty())));
+        let now_us = self.started.elapsed().as_micros() as u64;
+        let ClassLimit { all, callers, suppressed } = &mut self.limits.lock()[class as usize];
+        if callers[hash as usize % CALLERS].take(1, CALLER_LINES_PER_S, now_us)
+            && all.take(1, LINES_PER_S, now_us)
+        {
             return Some(std::mem::take(suppressed));
         }
         *suppressed += 1;
@@ -270,8 +291,11 @@ impl Drop for Observed {
         let trail = self.trail.clone();
         let notes = trail.notes();
         let class = self.class(&notes);
-        let suppressed =
-            if self.log.options().logs_all { Some(0) } else { class.and_then(|class| self.log.admit(class)) };
+        let suppressed = if self.log.options().logs_all {
+            Some(0)
+        } else {
+            class.and_then(|class| self.log.admit(class, &notes.caller, self.address))
+        };
         if let Some(suppressed) = suppressed {
             self.write_line(&notes, class, suppressed);
         }
