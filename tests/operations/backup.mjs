@@ -84,11 +84,19 @@ test("objects and settings return, as far as the secrets allow", async (t) => {
     assert.match(stdout, /not restored: access key \w+ \(app\): .*data key/);
     assert.deepEqual(await target.list("b"), objects);
     assert.equal(await target.cli.run("bucket", "show", "b"), USER_RULES);
+    cpSync(join(scope.folder, "backup"), join(scope.folder, "shared"), { recursive: true });
+    assert.deepEqual((await target.json("backup", "shared", "--keep=1")).pruned.generations, []);
+  });
+
+  await t.test("a dry run warns of a cluster without authentication", async () => {
+    const { stderr } = await (await Server.start(scope, "open")).cli.attempt("restore", "backup", "--dry-run");
+    assert.match(stderr, /anybody can read/);
   });
 
   await t.test("only an admin makes one, and it holds no credential", async () => {
     const app = new Cli(scope, BINARY, source.url, [`--token-file=${await source.cli.file(key.token)}`]);
-    assertFails(await app.attempt("backup", "denied"), /forbidden/);
+    assertFails(await app.attempt("backup", "denied"), /forbidden/, 6);
+    assert.ok(!existsSync(join(scope.folder, "denied")));
     const settings = readFileSync(join(scope.folder, "backup/generations", generation, "settings.json"), "utf8");
     assert.ok(!settings.includes(key.token.split("_").at(-1)) && !settings.includes(issuer.secret));
   });
@@ -150,6 +158,9 @@ test("generations hold changes, and are restored and pruned in parts", async (t)
 
   const replacement = await Server.start(scope, "replacement");
   assert.deepEqual((await replacement.json("backup", "backup", "--keep=1")).pruned.generations, []);
+  assertFails(await replacement.cli.attempt("restore", "backup"), /holds no objects: name one with --generation/, 2);
+  assertFails(await server.cli.attempt("backup", "backup", "misspelt", "--verify"), /no objects under misspelt/, 2);
+  assertFails(await server.cli.attempt("backup", "s3://bucket/x"), /is a URL/, 2);
 });
 
 test("damage is named, and never restored", async (t) => {

@@ -35,6 +35,12 @@ impl Folder {
 
     /// For one writer at a time. With `create`, a missing or empty folder becomes a backup.
     pub fn open_to_write(root: &Path, create: bool) -> Result<Self, Error> {
+        if root.to_string_lossy().contains("://") {
+            return Err(Error::Usage(format!(
+                "{} is a URL: a backup is a local folder, which rclone can copy there",
+                root.display()
+            )));
+        }
         if create && is_empty(root)? {
             // It will hold private objects.
             DirBuilder::new().recursive(true).mode(0o700).create(root).at(root)?;

@@ -100,6 +100,11 @@ impl Generation {
         read_checked(&self.path, SETTINGS)
     }
 
+    /// `None` if the settings are damaged.
+    pub(crate) fn data_key_id(&self) -> Option<String> {
+        Some(read_settings(&self.path).ok()?.rest.get("data_key_id")?.as_str()?.to_owned())
+    }
+
     /// Its settings, with the revocations that later generations know of: a new cluster knows none.
     pub(crate) fn settings_to_restore(
         &self,

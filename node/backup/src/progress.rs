@@ -45,6 +45,10 @@ impl<'a> Meter<'a> {
         self.advance(0, bytes as u64);
     }
 
+    pub(crate) fn objects(&self) -> u64 {
+        self.progress.get().objects
+    }
+
     pub(crate) fn moved_bytes(&self) -> u64 {
         self.progress.get().moved_bytes
     }

@@ -76,16 +76,16 @@ fn sort_out(
     retention: &Retention,
 ) -> Result<(Vec<Generation>, Vec<String>), Error> {
     let Retention { count, within, .. } = retention;
-    let (mut kept, mut expired, mut newer) =
-        (Vec::new(), Vec::new(), BTreeMap::<(Scope, bool), usize>::new());
+    let (mut kept, mut expired, mut newer) = (Vec::new(), Vec::new(), BTreeMap::<_, usize>::new());
     for name in folder.generations()?.into_iter().rev() {
         let generation = Generation::open(folder, &name)?;
         let age = Duration::from_millis(
             unix_ms(SystemTime::now()).saturating_sub(generation.summary.started_unix_ms),
         );
-        // An empty one may be of a lost cluster's replacement, which has not been restored yet.
-        let newer =
-            newer.entry((generation.summary.scope.clone(), generation.summary.objects == 0)).or_default();
+        // An empty one, or one with another data key, may be of a lost cluster's replacement that is not restored yet.
+        let series =
+            (generation.summary.scope.clone(), generation.summary.objects == 0, generation.data_key_id());
+        let newer = newer.entry(series).or_default();
         let is_retained =
             *newer < count.map_or(1, NonZeroUsize::get) || within.is_some_and(|within| age <= within);
         // One that lacks objects does not stand in for a complete one.

@@ -75,11 +75,6 @@ pub async fn restore(
     import.dry_run = true;
     let mut imported = client.import_settings(&settings, &import).await?;
     imported.warnings.iter().for_each(|warning| observer.on_warning(warning));
-    if summary.objects == 0 {
-        observer.on_warning(
-            "the generation holds no objects: `holdfast backup --list` shows others for --generation",
-        );
-    }
     if summary.failed > 0 {
         observer.on_warning(&format!(
             "the generation lacks {} objects that its backup could not read",

@@ -55,6 +55,9 @@ pub fn verify(
     if verified.intact.is_empty() && verified.damaged.is_empty() {
         return Err(no_generation(folder, scope));
     }
+    if meter.objects() == 0 && verified.damaged.is_empty() && !scope.as_str().is_empty() {
+        return Err(Error::Usage(format!("the backup has no objects under {}", scope.as_str())));
+    }
     Ok(Verified { read_bytes: meter.moved_bytes(), ..verified })
 }
 

@@ -68,7 +68,11 @@ impl Backup {
     }
 
     async fn add_generation(&self, scope: &Scope, retention: &Retention) -> Result<(), Failure> {
-        let (client, folder) = (self.connection.client()?, Folder::open_to_write(&self.folder, true)?);
+        let client = self.connection.client()?;
+        // So that a wrong endpoint or key leaves no folder behind.
+        client.use_attributes();
+        client.export_settings("").await.map_err(node_backup::Error::from)?;
+        let folder = Folder::open_to_write(&self.folder, true)?;
         let made = node_backup::backup(&client, &folder, scope, &Shown::new(self.json)).await?;
         let (name, summary) = (&made.generation.name, &made.generation.summary);
         if !self.json {

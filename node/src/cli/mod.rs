@@ -45,7 +45,7 @@ pub(crate) use output::quoted;
 /// Shown below each command's help.
 const EXIT_CODES: &str = "Exit codes:
   0  success
-  1  failed with no effect, except that mv may have copied and --recursive may have processed some files
+  1  failed with no effect, except that mv may have copied, and --recursive or restore may be partly done
   2  usage error or invalid request
   3  no such object
   4  precondition failed

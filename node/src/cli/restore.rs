@@ -46,6 +46,12 @@ impl Restore {
         if self.verify {
             return super::backup::verify(&self.folder, &scope, Some(&generation.name), self.json);
         }
+        if generation.summary.objects == 0 && self.generation.is_none() && folder.generations()?.len() > 1 {
+            return Err(Failure::usage(format!(
+                "the newest generation, {}, holds no objects: name one with --generation, from `holdfast backup --list`",
+                generation.name
+            )));
+        }
         let options = RestoreOptions { scope, overwrite: self.overwrite, dry_run: self.dry_run };
         let client = self.connection.client()?;
         let done =

@@ -197,7 +197,9 @@ fn import_bucket(document: &mut Document, name: &str, bucket: &StoredBucket, ove
     let untimed = |bucket: &StoredBucket| StoredBucket { created_unix_ms: 0, ..bucket.clone() };
     match document.buckets.get(name).map(untimed) {
         Some(known) if known == untimed(bucket) => Ok(false),
-        Some(_) if !overwrites => Err("the cluster has other settings for it: --overwrite replaces them"),
+        Some(_) if !overwrites => Err(
+            "the cluster has other settings for it: --overwrite replaces them, unless the scope is a prefix",
+        ),
         _ => {
             document.buckets.insert(name.to_owned(), bucket.clone());
             Ok(true)
