@@ -19,8 +19,8 @@ use crate::store_model::{Model, Step, Working, compare, compare_digests, open};
 
 /// All workloads of so many steps, unless the environment says otherwise.
 const STEPS_MAX: usize = 2;
-/// All logs of so many operations.
-const LOG_MAX: usize = 6;
+/// All logs of so many operations. Each further one, as with `HOLDFAST_CRASH_LOG=6`, takes four times as long.
+const LOG_MAX: usize = 5;
 /// What is an operation of the log, and nothing else.
 const OF_THE_LOG: [Step; 4] = [Step::Promise, Step::Small, Step::Large, Step::Delete];
 /// All subsets of so many parts.

@@ -128,7 +128,9 @@ fn unfinished_uploads_count_over_restarts_until_an_operator_aborts_them() {
             let owners = |node: &holdfast_tests::node::Node| {
                 std::fs::read_to_string(node.options().data.join("upload-owners"))
             };
-            bed.cluster.nodes.iter().all(|node| owners(node).is_ok_and(|text| text.lines().count() == 5))
+            // A chunk is acknowledged by two replicas, and the third may miss it.
+            let has_all = |node: &&_| owners(node).is_ok_and(|text| text.lines().count() == 5);
+            bed.cluster.nodes.iter().filter(has_all).count() >= 2
         })
         .await;
         for node in &mut bed.cluster.nodes {
