@@ -82,6 +82,27 @@ scenario!(a_revocation_holds_when_answered_and_a_cut_off_node_closes, options(),
     assert_eq!(sign_at(world, "n2", &token), Err(Code::Unauthenticated));
 });
 
+scenario!(a_revocation_holds_on_a_node_whose_refresh_began_before_it, options(), |world| {
+    let holdfast::NewKey { id, token } = with_key(world);
+    assert_eq!(sign_at(world, "n2", &token), Ok(()));
+    world.run_for(Duration::from_millis(600));
+    for peer in ["n0", "n1"] {
+        world.slow_down_one_way(peer, "n2", Duration::from_millis(1_500));
+    }
+    // This starts a refresh in the background, whose answers are on their way for longer than the revocation takes.
+    assert_eq!(sign_at(world, "n2", &token), Ok(()));
+    world.run_for(Duration::from_millis(20));
+    for peer in ["n0", "n1"] {
+        world.slow_down_one_way(peer, "n2", Duration::ZERO);
+    }
+    world.call("c0", async move |client| {
+        let admin = client.only("n0");
+        admin.use_endpoints_only();
+        admin.revoke_key(&id).await.unwrap();
+    });
+    assert_eq!(sign_at(world, "n2", &token), Err(Code::Unauthenticated));
+});
+
 scenario!(a_denied_retry_of_a_put_that_happened_is_an_unknown_outcome, options(), |world| {
     let id = with_key(world).id;
     world.call("c1", async |client| client.put("key", Condition::Always, 0).await.unwrap());

@@ -10,6 +10,7 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{ObjectName, OpId, SETTINGS_KEY};
 use holdfast_core::record::BODY_BYTES_MAX;
+use holdfast_core::sometimes;
 use holdfast_core::term::Version;
 use node_env::tasks;
 use node_env::trail::{Stage, carried, timed};
@@ -95,11 +96,17 @@ impl SettingsStore {
         let is_in_outage = is_within(cached.failed_at, READ_TIMEOUT)
             && (is_within(cached.read_at, STALE_MAX) || !self.is_enforced);
         if !is_within(cached.read_at, FRESH_FOR) && !is_unused && !is_in_outage {
-            let until = cached.refreshing.unwrap_or_else(Instant::now)
-                + if self.is_enforced { READ_TIMEOUT } else { OPEN_WAIT_MAX };
-            let mut cached = self.cached.subscribe();
-            let refreshed = timeout_at(until, cached.wait_for(|cached| cached.refreshing.is_none()));
-            drop(timed(Stage::Auth, "access settings", refreshed).await);
+            let arrived = Instant::now();
+            let after = self.until_refreshed(cached.refreshing.unwrap_or(arrived)).await;
+            // It may have read before a change that was answered before this request arrived.
+            if self.is_enforced
+                && after.failed_at.is_none()
+                && after.read_at.is_some_and(|at| at + FRESH_FOR <= arrived)
+            {
+                sometimes!("a refresh of the access settings is outdated when it ends");
+                self.refresh_soon();
+                self.until_refreshed(Instant::now()).await;
+            }
         }
         let cached = self.cached.borrow();
         if self.is_enforced && !is_within(cached.read_at, STALE_MAX) {
@@ -109,6 +116,17 @@ impl SettingsStore {
             ));
         }
         Ok(cached.snapshot.clone())
+    }
+
+    /// Waits for the refresh that `began` then.
+    async fn until_refreshed(&self, began: Instant) -> Cached {
+        let until = began + if self.is_enforced { READ_TIMEOUT } else { OPEN_WAIT_MAX };
+        let mut cached = self.cached.subscribe();
+        // A later refresh has not read earlier, and is not waited for.
+        let refreshed =
+            timeout_at(until, cached.wait_for(|cached| cached.refreshing.is_none_or(|at| at > began)));
+        drop(timed(Stage::Auth, "access settings", refreshed).await);
+        self.cached.borrow().clone()
     }
 
     fn refresh_soon(self: &Arc<Self>) {
@@ -131,6 +149,7 @@ impl SettingsStore {
                     *cached = Cached { snapshot, read_at: Some(began), refreshing: None, failed_at: None }
                 }
                 Err(error) => {
+                    sometimes!("the cached access settings cannot be refreshed");
                     if cached.failed_at.is_none() && this.is_enforced {
                         tracing::warn!(%error, "the access settings cannot be read");
                     }
