@@ -2,10 +2,12 @@
 
 use alloc::vec::Vec;
 
+use crate::limit::Limit;
+
 /// A round copies at most this many segments' worth of live bytes before it frees anything.
 pub const ROUND_SEGMENTS: u64 = 4;
 /// Each idle checkpoint leaves a small segment. They are merged once there are this many.
-const SMALL_SEGMENTS_MAX: usize = 32;
+const SMALL_SEGMENTS_MAX: Limit = Limit::new("small segments", 32, 3);
 /// A file system allocates whole blocks, so less garbage than this frees nothing.
 const BLOCK_BYTES: u64 = 4096;
 
@@ -60,7 +62,7 @@ pub fn plan(mut segments: Vec<Segment>, disk: Conditions) -> Plan {
     let mut garbage: u64 = segments.iter().map(Segment::garbage_bytes).sum();
     let tolerated = if disk.is_low_on_space { 0 } else { live / 2 + disk.segment_bytes };
     let is_small = |segment: &Segment| segment.bytes < disk.segment_bytes / 16;
-    let merges = segments.iter().filter(|segment| is_small(segment)).count() >= SMALL_SEGMENTS_MAX;
+    let merges = segments.iter().filter(|segment| is_small(segment)).count() >= SMALL_SEGMENTS_MAX.get();
     segments.sort_by_key(|segment| {
         (segment.live_bytes.saturating_mul(1024) / segment.bytes.max(1), segment.number)
     });

@@ -23,6 +23,7 @@ pub mod headers;
 pub mod history;
 pub mod ids;
 pub mod incarnation;
+pub mod limit;
 pub mod listing;
 pub mod partition_set;
 pub mod pem;

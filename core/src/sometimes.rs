@@ -7,8 +7,8 @@
 //! same.
 //!
 //! Why the points are in the product and not behind a `cfg`: what is simulated must be what runs, to the byte. A point
-//! decides nothing, is told nothing and answers nothing, so behaviour is the same with it as without. It costs one
-//! relaxed load and a branch that is predicted (0.3 ns: `cargo bench -p holdfast-core --bench sometimes`), and once in
+//! decides nothing, is told nothing and answers nothing, so behaviour is the same with it as without. It costs two
+//! loads and branches that are predicted (`cargo bench -p holdfast-core --bench sometimes`), and once in
 //! a process's life it enters a list. Against the 100 µs of a put with its fsync, twenty points on its way are nothing.
 //!
 //! A point is its sentence and no more: where it stands, whoever compares the sources knows.
@@ -30,6 +30,9 @@ pub struct Point {
 
 /// The list of the points that were ever reached, in the order in which they first were.
 static FIRST: OnceRef<'static, Point> = OnceRef::new();
+
+/// Only the simulator has one.
+static OBSERVER: OnceRef<'static, fn(&'static str)> = OnceRef::new();
 
 impl Point {
     /// A point that was not reached. `sentence` says what happens there, and is used once in all sources.
@@ -53,6 +56,9 @@ impl Point {
         if !self.reached.load(Ordering::Relaxed) {
             self.reach_first();
         }
+        if let Some(observer) = OBSERVER.get() {
+            observer(self.sentence);
+        }
     }
 
     #[cold]
@@ -68,6 +74,12 @@ impl Point {
             place = &place.get().expect("it was just found taken").next;
         }
     }
+}
+
+/// Calls `observer` with the sentence each time that a point is reached, so that a simulation can inject a fault just
+/// there. A process has one; later ones are ignored.
+pub fn observe(observer: &'static fn(&'static str)) {
+    let _ = OBSERVER.set(observer);
 }
 
 /// The points that were reached since the process began or [`forget`] was called.

@@ -15,7 +15,7 @@ pub mod program;
 mod secured;
 pub mod serve;
 
-pub use node_cluster::{peer, registry};
+pub use node_cluster::{peer, registry, stored_layout};
 pub use node_env::{self as env, pace, pulse};
 pub use node_frontend::{http, metrics, page, service};
 pub use node_objects as objects;

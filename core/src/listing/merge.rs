@@ -9,20 +9,21 @@ use super::position::Position;
 use super::query::Query;
 use super::sources::{Quorums, Sources};
 use crate::ids::{NodeId, ObjectKey, ObjectName, Partition};
+use crate::limit::Limit;
 use crate::placement::Layout;
 use crate::record::{Object, Record, State};
 use crate::sometimes;
 use crate::term::{Ballot, Version};
 
 /// Most entries of one page of a node: with heads of some 300 bytes a message of a few hundred KiB.
-const ENTRIES_PER_PAGE_MAX: usize = 1000;
+const ENTRIES_PER_PAGE_MAX: Limit = Limit::new("entries per replica page", 1000, 3);
 /// Entries asked for beyond the node's expected part of the page, since keys are not spread quite evenly.
 const ENTRIES_PER_PAGE_SPARE: usize = 8;
 /// Keys that a common prefix is taken to have at least, until pages tell: one that has a single key is rare, and a page
 /// too short costs a round trip.
 const FOLDER_KEYS: usize = 4;
 /// Doubtful keys that are read at a time.
-const RESOLVES_MAX: usize = 16;
+const RESOLVES_MAX: Limit = Limit::new("resolved keys", 16, 1);
 
 /// What one replica holds of one key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -408,7 +409,7 @@ impl ListMerge {
             match self.judge(key, found) {
                 Verdict::Gone => continue,
                 Verdict::Doubtful if self.doubts.contains_key(key) => {}
-                Verdict::Doubtful if open == RESOLVES_MAX => {
+                Verdict::Doubtful if open == RESOLVES_MAX.get() => {
                     too_many = Some(found.quorums);
                     break;
                 }
@@ -442,7 +443,7 @@ impl ListMerge {
         let least = if self.query.rolls_up() { FOLDER_KEYS - 1 } else { 0 };
         let wanted = wanted * (1 + others.max(least));
         let part = (wanted * held).div_ceil(Partition::COUNT.into());
-        (part + part / 4 + ENTRIES_PER_PAGE_SPARE).min(ENTRIES_PER_PAGE_MAX)
+        (part + part / 4 + ENTRIES_PER_PAGE_SPARE).min(ENTRIES_PER_PAGE_MAX.get())
     }
 
     /// Objects and common prefixes listed.

@@ -5,13 +5,14 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::ids::ObjectKey;
+use crate::limit::Limit;
 use crate::listing::Query;
 
 /// The memory of one watcher's backlog, and what an entry takes besides its name.
-const BYTES_MAX: usize = 128 << 10;
+const BYTES_MAX: Limit = Limit::new("watch backlog bytes", 128 << 10, 128);
 const ENTRY_BYTES: usize = 64;
 /// Entries that are read for one message.
-const BATCH_MAX: usize = 128;
+const BATCH_MAX: Limit = Limit::new("watch batch", 128, 1);
 
 /// A line of a listing that may have changed.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -70,7 +71,7 @@ impl Backlog {
             .map_or_else(|| Entry::Key(key.clone()), |prefix| Entry::Prefix(prefix.into()));
         let (bytes, is_new) = (entry.bytes(), entries.insert(entry));
         self.bytes += if is_new { bytes } else { 0 };
-        if self.bytes > BYTES_MAX {
+        if self.bytes > BYTES_MAX.get() {
             self.on_gap(scope);
         }
         is_new
@@ -91,7 +92,7 @@ impl Backlog {
         };
         let after = after.filter(|after| entries.last() > Some(after));
         let batch: BTreeSet<_> =
-            entries.extract_if(.., |entry| Some(entry) > after).take(BATCH_MAX).collect();
+            entries.extract_if(.., |entry| Some(entry) > after).take(BATCH_MAX.get()).collect();
         self.bytes -= batch.iter().map(Entry::bytes).sum::<usize>();
         (!batch.is_empty()).then_some(Due::Entries(batch))
     }
@@ -119,7 +120,7 @@ mod tests {
         );
         for number in 0..10_000 {
             backlog.on_hint(0, &query, &key(&format!("a/{number}")));
-            assert!(backlog.bytes <= BYTES_MAX);
+            assert!(backlog.bytes <= BYTES_MAX.get());
         }
         assert_eq!((backlog.take(0, None), backlog.bytes), (Some(Due::Listing), 0));
     }

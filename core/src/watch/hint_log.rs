@@ -3,11 +3,12 @@
 use alloc::collections::VecDeque;
 
 use crate::ids::ObjectName;
+use crate::limit::Limit;
 
 /// Seconds of writes at full load, which bridges a lost connection.
-const HINTS_MAX: usize = 16_384;
+const HINTS_MAX: Limit = Limit::new("logged hints", 16_384, 2);
 /// Hints in one answer: at most 2 MiB.
-const ANSWER_HINTS_MAX: usize = 2048;
+const ANSWER_HINTS_MAX: Limit = Limit::new("hints per answer", 2048, 1);
 
 /// A ring of hints, which is kept only while somebody polls it.
 #[derive(Debug, Default)]
@@ -27,7 +28,7 @@ impl HintLog {
             self.names = VecDeque::new();
             return;
         }
-        if self.names.len() == HINTS_MAX {
+        if self.names.len() == HINTS_MAX.get() {
             self.names.pop_front();
         }
         self.names.push_back(name);
@@ -35,12 +36,12 @@ impl HintLog {
 
     /// The next position, and the hints from `position` up to it. `None`: some are gone, or this is a first poll.
     pub fn on_poll(&mut self, position: Option<u64>) -> (u64, Option<impl Iterator<Item = &ObjectName>>) {
-        self.wanted_until = self.next + HINTS_MAX as u64;
+        self.wanted_until = self.next + HINTS_MAX.get() as u64;
         let first = self.next - self.names.len() as u64;
         let Some(position) = position.filter(|position| (first..=self.next).contains(position)) else {
             return (self.next, None);
         };
-        let hints = self.names.range((position - first) as usize..).take(ANSWER_HINTS_MAX);
+        let hints = self.names.range((position - first) as usize..).take(ANSWER_HINTS_MAX.get());
         (position + hints.len() as u64, Some(hints))
     }
 }
@@ -60,8 +61,8 @@ mod tests {
         assert_eq!(poll_after(5, Some(0)), (5, None), "nothing is kept before the first poll");
         assert_eq!(poll_after(3000, Some(5)), (2053, Some(2048)));
         assert_eq!(poll_after(0, Some(2053)), (3005, Some(952)));
-        assert_eq!(poll_after(HINTS_MAX, Some(3005)), (5053, Some(2048)));
+        assert_eq!(poll_after(HINTS_MAX.get(), Some(3005)), (5053, Some(2048)));
         assert_eq!(poll_after(0, Some(3004)), (19_389, None));
-        assert_eq!(poll_after(HINTS_MAX + 1, Some(35_773)), (35_774, None), "an unread log is freed");
+        assert_eq!(poll_after(HINTS_MAX.get() + 1, Some(35_773)), (35_774, None), "an unread log is freed");
     }
 }

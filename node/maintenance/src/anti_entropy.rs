@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::limit::Limit;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::Digest;
 use holdfast_core::register::ranges::KeyRange;
@@ -35,7 +36,7 @@ const EVERY: Duration = Duration::from_secs(30);
 /// Where a digest was another one: whether it stays so.
 const AGAIN: Duration = Duration::from_secs(10);
 /// Where something is: then twice as late each time.
-const SOON: Duration = Duration::from_millis(100);
+const SOON_MS: Limit = Limit::new("anti-entropy pause", 100, 1000);
 const SOON_MAX: Duration = Duration::from_secs(5);
 /// How long a node may take for its answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
@@ -129,7 +130,8 @@ impl AntiEntropy {
     }
 
     pub(crate) async fn run(self: Arc<Self>) {
-        let (mut rounds, mut soon) = (Rounds::default(), SOON);
+        let soonest = Duration::from_millis(SOON_MS.get() as u64);
+        let (mut rounds, mut soon) = (Rounds::default(), soonest);
         loop {
             if self.store.failed().is_some() {
                 return;
@@ -139,12 +141,12 @@ impl AntiEntropy {
             if lacking {
                 // What waits for the rest to end need not wait for another pause.
                 let rest = rounds.rests_until.and_then(|until| until.checked_duration_since(Instant::now()));
-                sleep(rest.filter(|_| !rounds.is_stuck).map_or(soon, |rest| rest.clamp(SOON, soon))).await;
+                sleep(rest.filter(|_| !rounds.is_stuck).map_or(soon, |rest| rest.clamp(soonest, soon))).await;
                 soon = (2 * soon).min(SOON_MAX);
             } else if timeout(pause, self.comparing.notified()).await.is_ok() {
-                soon = SOON;
+                soon = soonest;
                 // Whatever it was, more of it may come in a moment.
-                sleep(SOON).await;
+                sleep(soonest).await;
             }
         }
     }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
+use holdfast_core::limit::Limit;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::{Purge, Quorum};
 use holdfast_core::sometimes;
@@ -35,9 +36,9 @@ const RESTS: u32 = 10;
 /// Tombstones that are seen to together, about: what is kept of them in memory.
 const KEYS_MAX: usize = 100_000;
 /// Keys in one message: what one commit of the store is held up by.
-const KEYS_AT_ONCE: usize = 128;
+const KEYS_AT_ONCE: Limit = Limit::new("purged keys", 128, 1);
 /// Partitions that are seen to at the same time.
-const PARTITIONS_AT_ONCE: usize = 8;
+const PARTITIONS_AT_ONCE: Limit = Limit::new("purged partitions", 8, 1);
 /// How often it is tried, until a term has ended in which tombstones were written.
 const TRIES: u32 = 5;
 const RETRY_AFTER: Duration = Duration::from_millis(100);
@@ -158,7 +159,7 @@ impl GarbageCollector {
             due.push(self.purge_partition(partition, term, quorum, earlier));
         }
         futures_util::stream::iter(due)
-            .buffer_unordered(PARTITIONS_AT_ONCE)
+            .buffer_unordered(PARTITIONS_AT_ONCE.get())
             .fold(0, async |purged, some| purged + some)
             .await
     }
@@ -173,7 +174,7 @@ impl GarbageCollector {
         tombstones: Vec<Tombstone>,
     ) -> usize {
         let mut purged = 0;
-        for some in tombstones.chunks(KEYS_AT_ONCE) {
+        for some in tombstones.chunks(KEYS_AT_ONCE.get()) {
             let forgotten = some.iter().map(|tombstone| tombstone.newest).max().unwrap_or_default();
             let purge = Purge { term, forgotten };
             let some: Vec<_> =

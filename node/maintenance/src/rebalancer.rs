@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_core::background::Amount;
 use holdfast_core::ids::Partition;
+use holdfast_core::limit::Limit;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::Digest;
 use holdfast_core::register::ranges::KeyRange;
@@ -34,10 +35,10 @@ const LOOKS: usize = 4;
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(30);
 /// Partitions that are copied together. All keys are walked over for them; and what has arrived counts at once, also
 /// when the rest is broken off.
-const PARTITIONS_MAX: usize = 128;
+const PARTITIONS_MAX: Limit = Limit::new("copied partitions", 128, 48);
 
 /// Keys given up in one commit.
-const KEYS_AT_ONCE: usize = 32;
+const KEYS_AT_ONCE: Limit = Limit::new("dropped keys", 32, 1);
 /// So many are given up for what one costs to copy.
 const KEYS_PER_COPY: u64 = 8;
 
@@ -106,7 +107,7 @@ impl Rebalancer {
                 let arriving = self.arriving();
                 if refusals.is_over() {
                     let mut is_refused = false;
-                    for some in arriving.chunks(PARTITIONS_MAX) {
+                    for some in arriving.chunks(PARTITIONS_MAX.get()) {
                         is_refused |= self.catch_up(some).await;
                     }
                     refusals.on_fetched(is_refused);
@@ -161,7 +162,7 @@ impl Rebalancer {
             };
             let forgotten: Vec<_> = page.entries.iter().filter_map(forget).collect();
             keys += forgotten.len();
-            for some in forgotten.chunks(KEYS_AT_ONCE) {
+            for some in forgotten.chunks(KEYS_AT_ONCE.get()) {
                 self.pacer
                     .pace_copy(Amount { records: some.len() as u64 / KEYS_PER_COPY, bytes: 0 }, false)
                     .await;

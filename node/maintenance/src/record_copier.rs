@@ -11,6 +11,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use holdfast_core::background::Amount;
 use holdfast_core::ids::{NodeId, ObjectName, Partition};
+use holdfast_core::limit::Limit;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::record::Record;
 use holdfast_core::register::Digest;
@@ -38,7 +39,7 @@ const RETRY_MAX: Duration = Duration::from_secs(60);
 /// What a full page of keys takes of the nodes that walk over it, beside copies. Only moves give way for it.
 const PAGE_COSTS: Amount = Amount { records: 16, bytes: 0 };
 /// Records on their way here at a time.
-const FETCHES_MAX: usize = 16;
+const FETCHES_MAX: Limit = Limit::new("record fetches", 16, 2);
 /// How often a record that cannot be judged is looked at in a row.
 const TRIES: usize = 5;
 
@@ -156,7 +157,8 @@ impl RecordCopier {
                 }
                 (partition, self.bring(&lack, purged[&partition], no_room).await)
             };
-            let mut brought = futures_util::stream::iter(lacks.map(bring)).buffer_unordered(FETCHES_MAX);
+            let mut brought =
+                futures_util::stream::iter(lacks.map(bring)).buffer_unordered(FETCHES_MAX.get());
             while let Some((partition, is_here)) = brought.next().await {
                 if !is_here {
                     missed.insert(partition);

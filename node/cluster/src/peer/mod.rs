@@ -30,6 +30,7 @@ pub use port::serve_peers;
 use std::sync::Arc;
 
 use holdfast_core::ids::NodeId;
+use holdfast_core::limit::Limit;
 use holdfast_proto::v1;
 
 /// Who a node is to its peers.
@@ -78,7 +79,7 @@ fn span_name(request: &v1::peer_request::Body) -> &'static str {
 }
 
 /// Messages in one frame at most. Enough to fill the pipe, few enough that a frame never starves the others.
-const FRAME_MESSAGES_MAX: usize = 256;
+const FRAME_MESSAGES_MAX: Limit = Limit::new("messages per frame", 256, 4);
 /// A frame is closed before its messages are longer than this together, but one of them always goes in. What overtakes
 /// the others waits for one frame all the same.
 const FRAME_BYTES_SOFT_MAX: usize = 128 << 10;

@@ -252,7 +252,7 @@ impl<T: Message> Shared<T> {
         let is_of_large = self.small.is_empty() || (self.is_turn_of_large && !self.large.is_empty());
         self.is_turn_of_large = !is_of_large;
         let queue = if is_of_large { &mut self.large } else { &mut self.small };
-        for _ in 0..FRAME_MESSAGES_MAX {
+        for _ in 0..FRAME_MESSAGES_MAX.get() {
             let Some(bytes) = queue.front().map(Message::encoded_len) else { break };
             if self.frame.is_empty() {
                 self.frame.put_u32(0);
@@ -369,7 +369,7 @@ mod tests {
             outbox.push(reply(id, FRAME_BYTES_SOFT_MAX));
         }
         outbox.push_behind(reply(4, 4));
-        for id in 100..100 + 2 * FRAME_MESSAGES_MAX as u64 {
+        for id in 100..100 + 2 * FRAME_MESSAGES_MAX.get() as u64 {
             outbox.push(reply(id, 4));
         }
         outbox.close();
@@ -379,7 +379,7 @@ mod tests {
             let frame = read_frame(&mut there).await;
             frames.push((frame.replies[0].id, frame.replies.len()));
         }
-        let (many, second) = (FRAME_MESSAGES_MAX, 100 + FRAME_MESSAGES_MAX as u64);
+        let (many, second) = (FRAME_MESSAGES_MAX.get(), 100 + FRAME_MESSAGES_MAX.get() as u64);
         assert_eq!(frames, [(100, many), (1, 1), (second, many), (2, 1), (3, 1), (4, 1)]);
         writer.await.unwrap().unwrap();
     }

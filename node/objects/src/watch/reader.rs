@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt as _, stream};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::limit::Limit;
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::watch::Entry;
 use holdfast_proto::v1::{ListResponse, ObjectInfo, WatchResponse};
@@ -19,7 +20,7 @@ use crate::request::{object_info, object_infos, object_of};
 /// Heads and pages that a node reads at a time for all watches, and entries for one.
 const HEADS_MAX: usize = 64;
 const PAGES_MAX: usize = 8;
-const ENTRIES_OF_ONE_MAX: usize = 16;
+const ENTRIES_OF_ONE_MAX: Limit = Limit::new("watch reads", 16, 1);
 
 pub(super) struct Reader {
     backend: Arc<dyn Backend>,
@@ -53,7 +54,7 @@ impl Reader {
         entries: BTreeSet<Entry>,
     ) -> Result<WatchResponse, Error> {
         let mut reads =
-            stream::iter(entries).map(|entry| self.read(bucket, entry)).buffered(ENTRIES_OF_ONE_MAX);
+            stream::iter(entries).map(|entry| self.read(bucket, entry)).buffered(ENTRIES_OF_ONE_MAX.get());
         let (mut present, mut absent) = (ListResponse::default(), Vec::new());
         while let Some(found) = reads.next().await {
             match found? {

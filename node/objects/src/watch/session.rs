@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use holdfast_core::access::Verb;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::limit::Limit;
 use holdfast_core::listing::Query;
 use holdfast_core::watch::{Due, Entry};
 use holdfast_proto::v1::{self, WatchResponse};
@@ -20,7 +21,7 @@ use crate::context::RequestContext;
 use crate::request::list_query;
 
 /// A client that stops reading leaves a few messages in memory, so they are smaller than a listing's pages.
-const PAGE_ENTRIES: u32 = 256;
+const PAGE_ENTRIES: Limit = Limit::new("watch page entries", 256, 2);
 /// The largest entry: a key, its type, metadata and headers.
 const ENTRY_BYTES_MAX: usize = 5 << 10;
 /// A stream waits this long for its caller's other streams to be read. Those that stall end sooner.
@@ -63,7 +64,13 @@ impl Session {
         let (mut queries, mut scopes, mut refusals) = (Vec::new(), Vec::new(), Vec::new());
         for (number, scope) in (0..).zip(request.scopes) {
             let allowed = async {
-                let query = list_query(&scope.bucket, &scope.prefix, &scope.delimiter, "", PAGE_ENTRIES)?;
+                let query = list_query(
+                    &scope.bucket,
+                    &scope.prefix,
+                    &scope.delimiter,
+                    "",
+                    PAGE_ENTRIES.get() as u32,
+                )?;
                 check(&watches, &context, &query).await.map(|()| query)
             };
             match allowed.await {
@@ -133,7 +140,7 @@ impl Session {
         let reserve = |entries: usize| self.charge.reserve_within(entries * ENTRY_BYTES_MAX, MEMORY_WAIT_MAX);
         let mut message = None;
         if let Some(page) = scope.next_page.take() {
-            reserve(PAGE_ENTRIES as usize).await?;
+            reserve(PAGE_ENTRIES.get()).await?;
             message = Some(reader.page(&page, &mut scope.next_page).await?);
         } else if let Some(due) = self.subscription.take(index, scope.last_read.as_ref()) {
             message = Some(match due {
@@ -149,7 +156,7 @@ impl Session {
                         self.watches.writer.ambient.random(&mut random);
                         sleep(Duration::from_millis(u64::from_le_bytes(random) % RELIST_SPREAD_MS)).await;
                     }
-                    reserve(PAGE_ENTRIES as usize).await?;
+                    reserve(PAGE_ENTRIES.get()).await?;
                     WatchResponse { listing: true, ..reader.page(query, &mut scope.next_page).await? }
                 }
             });

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_core::limit::Limit;
 use holdfast_core::sometimes;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
@@ -82,7 +83,7 @@ pub(super) enum IndexJob {
 
 /// Records in one piece of a checkpoint that found no room. Each may change a page of heads, one of live bytes and two of
 /// its range, 4 KiB each: up to 16 MiB, well below what a disk keeps free for checkpoints.
-const PIECE_RECORDS: usize = 1024;
+const PIECE_RECORDS: Limit = Limit::new("checkpoint piece records", 1024, 2);
 /// After so many that fit, one after the other, they grow: there may be room again.
 const PIECES_TO_GROW: usize = 32;
 
@@ -98,7 +99,7 @@ struct Pieces {
 
 impl Pieces {
     fn new() -> Self {
-        Self { records: PIECE_RECORDS, fitted: 0, written: Bytes::new() }
+        Self { records: PIECE_RECORDS.get(), fitted: 0, written: Bytes::new() }
     }
 
     /// One has fitted, up to this key.
@@ -107,7 +108,7 @@ impl Pieces {
         self.fitted += 1;
         if self.fitted == PIECES_TO_GROW {
             self.fitted = 0;
-            self.records = (2 * self.records).min(PIECE_RECORDS);
+            self.records = (2 * self.records).min(PIECE_RECORDS.get());
         }
     }
 
@@ -488,6 +489,6 @@ mod tests {
             pieces.records
         };
         assert_eq!([fit(PIECES_TO_GROW - 1), fit(1), fit(PIECES_TO_GROW)], [1, 2, 4]);
-        assert_eq!(fit(20 * PIECES_TO_GROW), PIECE_RECORDS);
+        assert_eq!(fit(20 * PIECES_TO_GROW), PIECE_RECORDS.get());
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_core::ids::{BucketName, Partition};
+use holdfast_core::limit::Limit;
 use holdfast_core::usage::{ByPartition, Counters, Reading, Usage, add_to};
 use node_env::tasks;
 use parking_lot::Mutex;
@@ -21,9 +22,9 @@ use super::snapshot::Snapshot;
 use super::{Store, StoreError, format, location};
 
 /// The memory of all counters: 50,000 small prefixes, or 500 with objects in every partition.
-const COUNTERS_BYTES_MAX: usize = 32 << 20;
+const COUNTERS_BYTES_MAX: Limit = Limit::new("counter bytes", 32 << 20, 128 << 10);
 /// Rows that a scan reads at a time.
-const PAGE_ROWS: usize = 2048;
+const PAGE_ROWS: Limit = Limit::new("counter scan rows", 2048, 2);
 /// Scans that read their first page at a time, and scans that go on after it. Small prefixes never wait for large ones.
 const FIRST_PAGES_MAX: usize = 8;
 const LONG_SCANS_MAX: usize = 2;
@@ -52,7 +53,7 @@ struct Scan {
 impl Default for UsageCounters {
     fn default() -> Self {
         Self {
-            counters: Mutex::new(Counters::new(COUNTERS_BYTES_MAX)),
+            counters: Mutex::new(Counters::new(COUNTERS_BYTES_MAX.get())),
             first_pages: Semaphore::new(FIRST_PAGES_MAX),
             long_scans: Arc::new(Semaphore::new(LONG_SCANS_MAX)),
         }
@@ -123,7 +124,7 @@ impl Scan {
     fn read_page(mut self) -> Result<Self, StoreError> {
         self.shared.check()?;
         let from = self.next.clone().expect("an ended scan is not read");
-        let rows = self.shared.counted(self.base.range(&from, self.end.as_deref(), PAGE_ROWS))?;
+        let rows = self.shared.counted(self.base.range(&from, self.end.as_deref(), PAGE_ROWS.get()))?;
         let mut add = |key: &[u8], head: &[u8]| {
             if let Some(size) = format::says_size(head) {
                 add_to(&mut self.sums, Partition::of_name(key), Usage::of_object(size));
@@ -137,7 +138,7 @@ impl Scan {
                 add(key, head);
             }
         }
-        self.next = rows.get(PAGE_ROWS - 1).map(|(key, _)| [key, &b"\0"[..]].concat());
+        self.next = rows.get(PAGE_ROWS.get() - 1).map(|(key, _)| [key, &b"\0"[..]].concat());
         if self.next.is_none() {
             let range = bounds(&self.prefix, self.end.as_deref());
             let frozen = frozen.into_iter().flat_map(|frozen| frozen.range::<[u8], _>(range));

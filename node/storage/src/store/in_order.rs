@@ -6,10 +6,11 @@
 
 use std::ops::Bound;
 
+use holdfast_core::limit::Limit;
 use redb::{ReadableTable as _, Table};
 
 /// So many keys with no stored one between them go through a cursor. For fewer, opening one costs more than it saves.
-const RUN_MIN: usize = 16;
+const RUN_MIN: Limit = Limit::new("rows of a run", 16, 2);
 
 /// What a key is to have.
 pub(super) struct Row<'a, T> {
@@ -27,11 +28,11 @@ pub(super) fn write_in_order<T>(
     mut on_old: impl FnMut(&mut T, &[u8]),
 ) -> Result<(), redb::Error> {
     while let Some(first) = rows.first().map(|row| row.key) {
-        let is_run = match rows.get(RUN_MIN - 1) {
+        let is_run = match rows.get(RUN_MIN.get() - 1) {
             Some(last) => table.range(first..=last.key)?.next().transpose()?.is_none(),
             None => false,
         };
-        let mut written = rows.len().min(RUN_MIN);
+        let mut written = rows.len().min(RUN_MIN.get());
         if is_run {
             let mut gap = table.upper_bound_mut(Bound::Included(first))?;
             let next = gap.peek_next()?.map(|(key, _)| key.value().to_vec());

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_core::ids::NodeId;
+use holdfast_core::limit::Limit;
 use holdfast_core::register::lost::{Gap, Lost};
 use holdfast_core::sometimes;
 
@@ -24,7 +25,7 @@ use super::snapshot::{Side, Snapshot};
 use super::{legacy, lost};
 
 /// Heads that are read at a time.
-const PAGE: usize = 1000;
+const PAGE: Limit = Limit::new("salvaged rows", 1000, 2);
 /// What is written in one transaction.
 const GENERATION_BYTES: u64 = 16 << 20;
 /// Keys at which the walk begins again between two ends.
@@ -202,8 +203,8 @@ impl Mending {
         let mut reached = Bytes::new();
         loop {
             let bounds = (low.as_ref().map(|key| &key[..]), high.as_ref().map(|key| &key[..]));
-            let (rows, is_whole) = self.from.walk(bounds, side, PAGE)?;
-            let is_last = rows.len() < PAGE;
+            let (rows, is_whole) = self.from.walk(bounds, side, PAGE.get())?;
+            let is_last = rows.len() < PAGE.get();
             for (key, head) in rows {
                 reached = key.clone();
                 self.take(key, &head)?;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use holdfast_core::limit::Limit;
 use holdfast_core::register::DigestKey;
 
 use super::parts::PART_RECORDS;
@@ -13,6 +14,7 @@ use super::ranges::RANGE_KEYS_MAX;
 pub const CHECKPOINT_LOG_BYTES: u64 = 16 << 20;
 /// Seconds after the last write until the rest is checkpointed, where nothing else is asked.
 pub const CHECKPOINT_QUIET_S: u32 = 5;
+const CACHE_BYTES: Limit = Limit::new("index cache bytes", 16 << 20, 32 << 10);
 
 /// How a store is opened.
 #[derive(Clone, Debug)]
@@ -53,7 +55,7 @@ impl StoreOptions {
         Self {
             cluster: cluster.into(),
             fsync: true,
-            cache_bytes: 16 << 20,
+            cache_bytes: CACHE_BYTES.get(),
             checkpoint_log_bytes: CHECKPOINT_LOG_BYTES,
             checkpoint_quiet: Duration::from_secs(CHECKPOINT_QUIET_S.into()),
             reserve_bytes: 0,

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_core::ids::Partition;
+use holdfast_core::limit::Limit;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::Digest;
 use holdfast_core::register::ranges::{Held, ShortDigest, Summary, bound_between};
@@ -29,9 +30,9 @@ pub(super) const RANGE_KEYS_MAX: u64 = 16_384;
 /// A checkpoint counts about so many full ranges of what is not counted yet: writers may be waiting for it.
 const COUNTED_MAX: u64 = 16;
 /// Ranges of one page: some MB are read for it.
-const PAGE_RANGES_MAX: usize = 1024;
+const PAGE_RANGES_MAX: Limit = Limit::new("ranges per page", 1024, 2);
 /// Keys of the log whose checkpointed heads are looked up for one page. A range that has more is told as not known.
-const LOOK_UPS_MAX: usize = 4096;
+const LOOK_UPS_MAX: Limit = Limit::new("range lookups", 4096, 1);
 const SET_BYTES: usize = Partition::COUNT as usize / 8;
 
 type Rows<'t> = Table<'t, &'static [u8], &'static [u8]>;
@@ -162,7 +163,7 @@ pub(super) fn page(shared: &Shared, partitions: &PartitionSet, from: &[u8]) -> R
             // The first begins after `from`, as these keys do.
             let at = page.ranges.partition_point(|range| range.after < key) - 1;
             let Some(digest) = page.ranges[at].digest.take() else { continue };
-            if look_ups < LOOK_UPS_MAX {
+            if look_ups < LOOK_UPS_MAX.get() {
                 look_ups += 1;
                 let old = base.find(key)?.map(|old| old.ballot);
                 page.ranges[at].digest = Some(digest + difference(key, old, *new));
@@ -186,7 +187,7 @@ pub(super) fn stored_page(
     for row in rows.map(|rows| rows.range::<&[u8]>(from..)).transpose()?.into_iter().flatten() {
         let (after, value) = row?;
         let after = Bytes::copy_from_slice(after.value());
-        if ranges.len() == PAGE_RANGES_MAX {
+        if ranges.len() == PAGE_RANGES_MAX.get() {
             return Ok(RangePage { ranges, next: Some(after) });
         }
         ranges.pop_if(|first| first.after == after);

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_core::limit::Limit;
 use holdfast_core::sometimes;
 use parking_lot::Mutex;
 
@@ -16,7 +17,7 @@ use super::scan::{self, ScanPage, Span};
 use super::shared::Shared;
 
 /// Listings that are followed at a time. Each may keep a page in memory, until others take its place.
-const LISTINGS_MAX: usize = 4;
+const LISTINGS_MAX: Limit = Limit::new("listings read ahead", 4, 1);
 
 /// The pages that may be asked for next, the oldest first.
 #[derive(Default)]
@@ -59,7 +60,7 @@ impl Expected {
         let mut all = self.0.lock();
         all.retain(|next| old.is_none_or(|old| !Arc::ptr_eq(next, old)));
         all.extend(new.clone());
-        if all.len() > LISTINGS_MAX {
+        if all.len() > LISTINGS_MAX.get() {
             // Nobody will tell it of writes any more.
             all.pop_front().inspect(|oldest| *oldest.written.lock() = Some(Bytes::new()));
         }

@@ -7,19 +7,20 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_core::limit::Limit;
 use holdfast_core::record::{Record, State};
 use holdfast_core::term::Ballot;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
 
 /// Memory for decoded records. Small beside a server's, and enough for some ten thousand small objects.
-const CACHE_BYTES: u64 = 16 << 20;
+const CACHE_BYTES: Limit = Limit::new("record cache bytes", 16 << 20, 64 << 10);
 /// Larger records are not kept: copying them out of redb costs little beside sending them.
 const RECORD_BYTES_MAX: usize = 64 << 10;
 /// Not as many as the machine has processors: what a node does must not depend on where it runs.
 const SHARDS: usize = 16;
 /// Guess at a record's size, for the cache's first layout.
-const RECORD_BYTES_USUAL: u64 = 2 << 10;
+const RECORD_BYTES_USUAL: usize = 2 << 10;
 /// What a record costs beside its key and body: its structure, content type, some metadata, the cache's own node.
 const RECORD_BYTES_FIXED: u64 = 512;
 
@@ -38,10 +39,10 @@ impl Weighter<Bytes, Arc<(Ballot, Record)>> for ByBytes {
 
 impl RecordCache {
     pub(super) fn new() -> Self {
-        let items = usize::try_from(CACHE_BYTES / RECORD_BYTES_USUAL).expect("a small number");
+        let items = CACHE_BYTES.get() / RECORD_BYTES_USUAL;
         let options = OptionsBuilder::new()
             .estimated_items_capacity(items)
-            .weight_capacity(CACHE_BYTES)
+            .weight_capacity(CACHE_BYTES.get() as u64)
             .shards(SHARDS)
             .build()
             .expect("both capacities are given");
@@ -124,6 +125,6 @@ mod tests {
         for key in 0..100_000_u32 {
             cache.insert(&key.to_be_bytes(), Ballot::ZERO, &record(Some(&[7; 4096])));
         }
-        assert!(cache.cache.weight() <= CACHE_BYTES);
+        assert!(cache.cache.weight() <= CACHE_BYTES.get() as u64);
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes};
 use holdfast_core::background::Amount;
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, Partition};
+use holdfast_core::limit::Limit;
 use holdfast_core::listing;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::Lost;
@@ -116,7 +117,7 @@ pub(super) fn page(shared: &Shared, span: &Span) -> Result<ScanPage, StoreError>
 }
 
 /// Rows that one call looks at most, of whatever partition they are: bounds the time that it takes.
-const ROWS_MAX: usize = 4096;
+const ROWS_MAX: Limit = Limit::new("scanned rows", 4096, 8);
 
 /// What is accepted in some partitions, after the stored key `after`, up to and with `until` (`None`: to the last).
 /// What cannot be read is listed without its ballot. `despite_loss`: also where something is lost.
@@ -134,9 +135,10 @@ pub(super) fn ballots(
         return Ok(BallotPage { entries: Vec::new(), reached: None });
     }
     let lost = shared.lost();
-    let rows = merged(shared, &start, end.as_deref(), ROWS_MAX)?;
+    let rows = merged(shared, &start, end.as_deref(), ROWS_MAX.get())?;
     // A full page that ends with `until` is all that was asked for.
-    let last = rows.last().map(|(key, _)| key).filter(|key| rows.len() >= ROWS_MAX && until != Some(key));
+    let last =
+        rows.last().map(|(key, _)| key).filter(|key| rows.len() >= ROWS_MAX.get() && until != Some(key));
     let reached = last.cloned();
     if !despite_loss {
         check_lost(lost.as_deref(), Some(partitions), &start, reached.as_deref().or(end.as_deref()))?;
@@ -176,8 +178,8 @@ pub(super) fn tombstones(
     until: OpId,
 ) -> Result<TombstonePage, StoreError> {
     let start = if after.is_empty() { Vec::new() } else { [after, b"\0"].concat() };
-    let rows = merged(shared, &start, None, ROWS_MAX)?;
-    let reached = if rows.len() < ROWS_MAX { None } else { rows.last().map(|(key, _)| key.clone()) };
+    let rows = merged(shared, &start, None, ROWS_MAX.get())?;
+    let reached = if rows.len() < ROWS_MAX.get() { None } else { rows.last().map(|(key, _)| key.clone()) };
     let tombstone = |(key, row): (Bytes, Row)| {
         if !partitions.contains(Partition::of_name(&key))
             || !format::says_body(row.head(), format::Place::Inside)
@@ -205,7 +207,7 @@ pub(super) fn all(shared: &Shared) -> Result<Vec<OneHead>, StoreError> {
 /// Before something is tried again later.
 const A_MOMENT: Duration = Duration::from_millis(10);
 /// Records that are checked in one go, and for how long: on a hard disk each may take some ms.
-const CHECKED_MAX: usize = 256;
+const CHECKED_MAX: Limit = Limit::new("scrubbed rows", 256, 8);
 const CHECKED_FOR: Duration = Duration::from_millis(50);
 
 /// Consecutive records that were read again, and are whole.
@@ -222,7 +224,7 @@ pub struct Checked {
 pub(super) fn check_some(shared: &Shared, after: &[u8]) -> Result<Option<Checked>, StoreError> {
     let base = Arc::clone(&shared.published.read().base);
     shared.read_base(&base, |base| {
-        let rows = base.entries_after(after, CHECKED_MAX)?;
+        let rows = base.entries_after(after, CHECKED_MAX.get())?;
         let (mut bodies, mut amount, mut reached) = (Vec::new(), Amount::default(), None);
         let began = Instant::now();
         for (key, entry) in rows {

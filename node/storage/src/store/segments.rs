@@ -4,6 +4,7 @@
 use std::io;
 use std::sync::Arc;
 
+use holdfast_core::limit::Limit;
 use node_env::{Disk, DiskFile};
 use parking_lot::RwLock;
 
@@ -11,7 +12,7 @@ use super::base_files::if_there;
 use super::wal::WAL_FOLDER;
 
 /// Open files kept for reads: half of what clients leave of the usual limit of 1,024.
-const HANDLES: usize = 128;
+const HANDLES: Limit = Limit::new("segment handles", 128, 1);
 
 /// The files that a segment can have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -58,7 +59,7 @@ pub(super) struct Segments {
 
 impl Segments {
     pub(super) fn new(disk: Arc<dyn Disk>) -> Self {
-        Self { disk, handles: (0..HANDLES).map(|_| RwLock::default()).collect() }
+        Self { disk, handles: (0..HANDLES.get()).map(|_| RwLock::default()).collect() }
     }
 
     /// Never waits for the disk.
@@ -106,6 +107,6 @@ impl Segments {
     }
 
     fn slot(&self, number: u64) -> &RwLock<Option<Handle>> {
-        &self.handles[(number % HANDLES as u64) as usize]
+        &self.handles[(number % HANDLES.get() as u64) as usize]
     }
 }

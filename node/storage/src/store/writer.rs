@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use holdfast_core::limit::Limit;
 use holdfast_core::sometimes;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -26,7 +27,7 @@ use super::wal::{Wal, WalError};
 /// A batch takes no more submissions from this many bytes on: one write of a few milliseconds at most.
 const BATCH_BYTES: usize = 4 << 20;
 /// Or from this many submissions on.
-const BATCH_SUBMISSIONS: usize = 1024;
+const BATCH_SUBMISSIONS: Limit = Limit::new("submissions per commit", 1024, 8);
 /// A writer that waits longer for a checkpoint looks again how far that has come.
 const PACE_AGAIN: Duration = Duration::from_millis(20);
 
@@ -124,7 +125,7 @@ impl Writer {
                     break;
                 }
             }
-            if log_bytes < BATCH_BYTES && batch.len() < BATCH_SUBMISSIONS {
+            if log_bytes < BATCH_BYTES && batch.len() < BATCH_SUBMISSIONS.get() {
                 next = commands.try_recv().ok();
             }
         }

@@ -5,13 +5,14 @@
 //! over the network is always hashed.
 
 use holdfast_core::hash_tree::{ChunkHasher, Hash};
+use holdfast_core::limit::Limit;
 use parking_lot::Mutex;
 use quick_cache::unsync::Cache;
 use quick_cache::{OptionsBuilder, UnitWeighter};
 use twox_hash::XxHash3_128;
 
 /// 32 GiB of chunks, in some 3 MiB. What is older mostly comes from the disk, which is slower than the hash.
-const CHUNKS_MAX: usize = 32 << 10;
+const CHUNKS_MAX: Limit = Limit::new("cached chunk checksums", 32 << 10, 2);
 
 /// By a chunk's place and hash. Only in memory: nothing of it can be damaged, or out of date.
 pub(super) struct Checksums(Mutex<Cache<(u64, Hash), u128>>);
@@ -20,8 +21,8 @@ impl Checksums {
     pub(super) fn new() -> Self {
         // Without a number of shards it asks the machine for its processors, also in the simulator.
         let options = OptionsBuilder::new()
-            .estimated_items_capacity(CHUNKS_MAX)
-            .weight_capacity(CHUNKS_MAX as u64)
+            .estimated_items_capacity(CHUNKS_MAX.get())
+            .weight_capacity(CHUNKS_MAX.get() as u64)
             .shards(1)
             .build()
             .expect("both capacities are given");

@@ -11,13 +11,14 @@ use std::{io, mem};
 
 use holdfast_core::hash_tree::CHUNK_BYTES;
 use holdfast_core::ids::UploadId;
+use holdfast_core::limit::Limit;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{Upload, Uploads};
 use node_env::{DiskFile, tasks};
 
 /// An upload is synced when so many bytes have come since its last sync. Smaller ones cost one sync, as ever.
-const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
+const UNSYNCED_BYTES_MAX: Limit = Limit::new("unsynced upload bytes", 8 << 20, 1 << 20);
 
 /// Of one upload.
 #[derive(Default)]
@@ -58,7 +59,9 @@ impl Uploads {
 
     /// So many bytes were written to its file.
     pub(super) fn sync_early(&self, upload: Arc<Upload>, bytes: u64) {
-        if upload.syncs.unsynced_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes < UNSYNCED_BYTES_MAX {
+        if upload.syncs.unsynced_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes
+            < UNSYNCED_BYTES_MAX.get() as u64
+        {
             return;
         }
         // One on each node: a flush is the whole device's, and the other turns are for those who wait.

@@ -2,6 +2,7 @@
 
 use holdfast_core::condition::Condition;
 use holdfast_core::error::Code;
+use holdfast_core::limit::Limit;
 use holdfast_core::term::{Ballot, Version};
 use node_objects::{Completion, MultipartUpload as Upload, Parts};
 use s3s::S3ErrorCode::{self, NoSuchUpload};
@@ -19,7 +20,7 @@ use super::error::OrS3 as _;
 use super::{conditions, multipart};
 
 /// The least size of each part but the last, as in S3.
-const PART_BYTES_MIN: u64 = 5 << 20;
+const PART_BYTES_MIN: Limit = Limit::new("smallest part", 5 << 20, 1);
 
 pub(super) async fn complete_multipart_upload(call: &Call, mut input: Input) -> S3Result<Output> {
     let (name, id) = multipart::locate(call, [&input.bucket, &input.key, &input.upload_id]).await?;
@@ -91,7 +92,7 @@ fn choose(listed: &[CompletedPart], mut stored: Parts) -> S3Result<Parts> {
             })?,
         );
     }
-    match chosen.iter().rev().skip(1).find(|(_, part)| part.size < PART_BYTES_MIN) {
+    match chosen.iter().rev().skip(1).find(|(_, part)| part.size < PART_BYTES_MIN.get() as u64) {
         Some((number, _)) => {
             Err(s3_error!(EntityTooSmall, "part {number} is smaller than 5 MiB, and is not the last"))
         }

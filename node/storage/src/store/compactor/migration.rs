@@ -78,7 +78,7 @@ impl Migration {
 /// On a full disk the batch ends before the first live body.
 fn next_batch(shared: &Shared, after: &Bytes, bytes_max: usize, is_full: bool) -> Result<Batch, StoreError> {
     let (base, mut batch) = (shared.base(), Batch::default());
-    for _ in 0..BATCH_KEYS {
+    for _ in 0..BATCH_KEYS.get() {
         let from = [&batch.last.as_ref().unwrap_or(after)[..], b"\0"].concat();
         let [Some(body), tail] = shared.read_base(&base, |base| base.seek_legacy(&from))? else { break };
         // A row without a head is garbage, even among keys that await repair.

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_core::limit::Limit;
 use holdfast_core::sometimes;
 use node_env::{Env, on_disk};
 use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
@@ -22,9 +23,9 @@ use crate::store::writer::{Command, relocate};
 
 /// A batch ends at this many bytes or keys: about what one client's put adds to a group commit.
 pub(super) const BATCH_BYTES: usize = 1 << 20;
-pub(super) const BATCH_KEYS: usize = 256;
+pub(super) const BATCH_KEYS: Limit = Limit::new("relocated keys", 256, 1);
 /// Rows of the index per step of a scan.
-const SCAN_ROWS: usize = 4096;
+const SCAN_ROWS: Limit = Limit::new("relocator scan rows", 4096, 4);
 /// How often a wait for a checkpoint looks again.
 const POLL: Duration = Duration::from_millis(10);
 /// Requests for a checkpoint that may go unanswered, as when the next segment cannot be created.
@@ -91,7 +92,7 @@ impl Relocator {
         let (began, from) = (Instant::now(), after.clone());
         let rows = self
             .blocking(move |shared| {
-                Ok(shared.read_base(&shared.base(), |base| base.entries_after(&from, SCAN_ROWS))?)
+                Ok(shared.read_base(&shared.base(), |base| base.entries_after(&from, SCAN_ROWS.get()))?)
             })
             .await?;
         pause(began, 1).await;
@@ -117,7 +118,7 @@ impl Relocator {
                 .blocking(move |shared| {
                     let (mut batch, mut bytes) = (Vec::new(), 0);
                     while bytes < BATCH_BYTES
-                        && batch.len() < BATCH_KEYS
+                        && batch.len() < BATCH_KEYS.get()
                         && let Some(key) = keys.pop_front()
                     {
                         let task = match shared
