@@ -6,6 +6,7 @@ mod copy;
 mod http;
 mod list;
 mod many;
+mod others;
 mod plain;
 mod streams;
 
@@ -33,6 +34,7 @@ use crate::random::Random;
 use crate::registry::{self, SimRegistry};
 use crate::trace::Trace;
 use body::{body_ending_in, body_of, text_in, text_of};
+use others::{address, with_token};
 
 /// The metadata that names the put an object was written by, so that heads and listings tell it too.
 const TEXT: &str = "text";
@@ -50,6 +52,7 @@ pub struct SimClient {
     web: Web,
     endpoints: Arc<Vec<String>>,
     net: SimNet,
+    token: Option<&'static str>,
     random: Random,
     history: History,
     oracles: Oracles,
@@ -63,6 +66,8 @@ pub(crate) struct ClientPlace {
     pub(crate) name: String,
     pub(crate) host: HostId,
     pub(crate) net: SimNet,
+    /// What it sends with every request.
+    pub(crate) token: Option<&'static str>,
     pub(crate) endpoints: Vec<String>,
     pub(crate) random: Random,
     pub(crate) clock: WallClock,
@@ -86,6 +91,7 @@ impl SimClient {
             name,
             host: _,
             net,
+            token,
             endpoints,
             random,
             clock,
@@ -100,16 +106,19 @@ impl SimClient {
         let ambient = Arc::new(SimAmbient::new(random.fork("ambient"), clock));
         let browser = is_browser.then(|| {
             let (net, endpoints) = (net.clone(), endpoints.clone());
-            Arc::new(Browser::new(net, endpoints, ambient.clone(), random.fork("browser"), timeout, doubled))
+            Arc::new(
+                Browser::new(net, endpoints, ambient.clone(), random.fork("browser"), timeout, doubled)
+                    .with_token(token),
+            )
         });
-        let web = Web::of_program(net.clone());
+        let web = Web::of_program(net.clone()).with_token(token);
         let mut options = ClientOptions::with_connect(endpoints.clone(), Arc::new(net.clone()));
         options.ambient = ambient;
         options.timeout = timeout;
-        let client = Client::new(options).expect("the endpoints are of simulated nodes");
+        let client = with_token(options, token);
         let endpoints = Arc::new(endpoints);
         let name = name.into();
-        Self { name, client, browser, web, endpoints, net, random, history, oracles, trace, puts }
+        Self { name, client, browser, web, endpoints, net, token, random, history, oracles, trace, puts }
     }
 
     /// A page in a browser is not looked at any more.
@@ -135,17 +144,6 @@ impl SimClient {
     /// A stream of choices for a part of this client's work.
     pub fn random(&self, part: &str) -> Random {
         self.random.fork(part)
-    }
-
-    /// The same client, but it knows one node only, until that one tells it of others.
-    ///
-    /// A new one each time: nothing that it has learnt is kept.
-    pub fn only(&self, node: &str) -> Client {
-        let mut options = ClientOptions::with_connect([address(node)], Arc::new(self.net.clone()));
-        // Two of them must not choose the same op ids.
-        let random = self.random.fork(&format!("{node} {}", self.next_number()));
-        options.ambient = Arc::new(SimAmbient::new(random, WallClock::default()));
-        Client::new(options).expect("the endpoint is of a simulated node")
     }
 
     /// Writes a body that no other operation writes; `filler` more bytes follow its text.
@@ -546,11 +544,6 @@ impl SimClient {
     fn note(&self, error: &Error) {
         self.trace.line(format_args!("client: {} is told {}: {error}", self.name, error.code().name()));
     }
-}
-
-/// Of a node, for clients.
-fn address(node: &str) -> String {
-    format!("http://{node}:{}", crate::cluster_node::CLIENT_PORT)
 }
 
 /// Version and text of an object, as a browser reads them.

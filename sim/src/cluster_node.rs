@@ -167,6 +167,10 @@ impl Witness for Ear {
 
     fn sees(&self, fact: Fact<'_>) {
         let opened = matches!(fact, Fact::Opened { .. });
+        if opened && self.place.disk.power_failed() {
+            // It could read nothing more, and the world is about to bury it.
+            return self.place.fabric.process(self.place.host).iter().for_each(|process| process.freeze());
+        }
         if opened {
             // Only what its disk has really done excuses it.
             let NodePlace { name, disk, oracles, .. } = &self.place;

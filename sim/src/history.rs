@@ -167,6 +167,18 @@ impl History {
         seen.add(op);
     }
 
+    /// The store is as it was at `moment`, and no client's program runs. Later writes did not happen, and later answers
+    /// say nothing.
+    pub(crate) fn roll_back(&self, moment: Duration) {
+        let seen = &mut *self.seen.lock();
+        let now = seen.moment();
+        for op in seen.ops.iter_mut().filter(|op| op.ended.is_none_or(|ended| ended > moment)) {
+            op.seen =
+                if op.began > moment && op.action != Action::Read { Seen::Nothing } else { Seen::Unknown };
+            op.ended = op.ended.or(Some(now));
+        }
+    }
+
     fn note(&self, what: &str, op: &Op) {
         let text = op.to_string();
         self.trace.event("client", [0, 0], text.as_bytes());

@@ -22,6 +22,7 @@
 //! * [`mutants`]: planted bugs, and whether all of this finds them.
 //! * [`relayout`]: layouts that may follow one another.
 
+mod actors;
 pub mod ambient;
 mod browser;
 pub mod checks;

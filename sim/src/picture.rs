@@ -119,6 +119,7 @@ fn family(fault: &Fault) -> FaultFamily {
         | Fault::RollingUpgrade
         | Fault::Freeze { .. }
         | Fault::Stutter { .. }
+        | Fault::Aimed { .. }
         | Fault::ClientVanishes { .. }
         | Fault::PowerLoss { .. }
         | Fault::PowerLossAll => FaultFamily::Process,
@@ -136,6 +137,8 @@ fn family(fault: &Fault) -> FaultFamily {
         | Fault::RegistrySetBack
         | Fault::RegistryStart { .. }
         | Fault::Registry { .. }
+        | Fault::Move { .. }
+        | Fault::Restore
         | Fault::Relayout { .. } => FaultFamily::Registry,
         Fault::Burst { .. }
         | Fault::Crowd { .. }

@@ -6,11 +6,13 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use node::config::Security;
 use node::engine::Patience;
 use serde::{Deserialize, Serialize};
 
 use crate::browser::web::Doubled;
 use crate::disk::{DiskFault, FileKind, Latency};
+use crate::faults::aimed::STRIKES_MAX;
 use crate::faults::{Fault, Step};
 pub use crate::finale::LastAct;
 use crate::net::LinkOptions;
@@ -19,6 +21,7 @@ use crate::registry::RegistryFault;
 use crate::workload::{PlannedOp, keys, random_ops};
 use crate::world::{Mode, REGISTRY, WorldOptions};
 
+mod breadth;
 mod drawn;
 
 pub(crate) use drawn::TIME_MS;
@@ -99,6 +102,15 @@ pub struct Plan {
     /// Peers use mutual TLS and keyed digests. Not with upgrades, whose next version rewrites plaintext frames.
     #[serde(default)]
     pub secured: bool,
+    /// Access is enforced, and the clients have the admin key.
+    #[serde(default)]
+    pub enforced: bool,
+    /// The seed of the product's [limits](holdfast_core::limit); 0: as in production.
+    #[serde(default)]
+    pub limits: u32,
+    /// Objects that are written before the first fault, and read after the last.
+    #[serde(default)]
+    pub cold_keys: usize,
     /// How many of the clients, the last ones, are pages in browsers.
     #[serde(default)]
     pub browsers: usize,
@@ -138,7 +150,7 @@ pub struct Plan {
     /// The last act, where it is not left to the seed.
     #[serde(default)]
     pub last_act: Option<LastAct>,
-    /// Phases that the run leaves out. The plan of a seed has them all.
+    /// Phases that the run leaves out. The plan of a seed has all but perhaps the last act.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub without: BTreeSet<Phase>,
     /// The [parts](crate::played) of storms and phases that are played, by name; a name that the run does not come to does
@@ -262,6 +274,7 @@ impl Plan {
             ("nodes", self.nodes, 1, NODES_MAX),
             ("clients", self.clients, 1, CLIENTS_MAX),
             ("keys", self.keys, 1, 10_000),
+            ("cold keys", self.cold_keys, 0, 10_000),
             ("faults", self.faults.len(), 0, FAULTS_MAX),
             ("ops", self.ops.len(), 0, OPS_MAX),
             ("parts in `only`", self.only.as_ref().map_or(0, Vec::len), 0, OPS_MAX),
@@ -283,6 +296,20 @@ impl Plan {
         let named = self.faults.iter().flat_map(|fault| fault.fault.hosts());
         if let Some(stranger) = named.into_iter().find(|name| !hosts.contains(name)) {
             return Err(PlanError(format!("a fault names {stranger}, which is no host of this plan")));
+        }
+        if self.enforced && self.faults.iter().any(|fault| fault.fault.is_upgrade()) {
+            return Err(PlanError(
+                "an upgrade needs plaintext peer frames, so access cannot be enforced".to_owned(),
+            ));
+        }
+        let count =
+            |is_one: fn(&Fault) -> bool| self.faults.iter().filter(|planned| is_one(&planned.fault)).count();
+        let restores = count(|fault| *fault == Fault::Restore);
+        if restores > usize::from(!self.enforced && count(Fault::outdates_archives) == 0) {
+            return Err(PlanError(
+                "a restore cannot go with another, with users, or with the loss of a disk or the registry"
+                    .to_owned(),
+            ));
         }
         self.check_roles()?;
         self.check_destroyed()?;
@@ -403,20 +430,18 @@ impl Plan {
             processes_max: self.processes_max(),
             disk_latency: self.disk_latency,
             copy_rate: None,
-            security: if self.is_secured() {
-                crate::cluster_node::secured(false)
-            } else {
-                node::config::Security::default()
-            },
+            security: self.security(),
         }
     }
 
-    fn is_secured(&self) -> bool {
-        self.secured
-            && !self
-                .faults
-                .iter()
-                .any(|fault| matches!(fault.fault, Fault::Upgrade { .. } | Fault::RollingUpgrade))
+    fn security(&self) -> Security {
+        let has_upgrades = self.faults.iter().any(|fault| fault.fault.is_upgrade());
+        if !self.enforced && (!self.secured || has_upgrades) {
+            return Security::default();
+        }
+        let mut security = crate::cluster_node::secured(self.enforced);
+        security.limits.requests = crate::actors::USER_REQUESTS;
+        security
     }
 
     /// How long clients wait for one operation at most; `None`: some are of large objects, of which each part may take
@@ -432,7 +457,13 @@ impl Plan {
         let (nodes, clients) = (self.node_names(), self.client_names());
         let starts = |fault: &PlannedFault| {
             let steps = fault.fault.steps(ms(fault.at_ms), ms(fault.lasts_ms), &nodes, &clients);
-            steps.iter().filter(|(_, step)| matches!(step, Step::Restart(_) | Step::ReplaceClient(_))).count()
+            let starts = steps.iter().map(|(_, step)| match step {
+                Step::Restart(_) | Step::ReplaceClient(_) => 1,
+                Step::Archive | Step::Restore => 2 * (self.nodes + self.clients),
+                Step::Aim(..) => 2 * STRIKES_MAX,
+                _ => 0,
+            });
+            starts.sum::<usize>()
         };
         self.faults.iter().map(starts).sum::<usize>() + 60 + 20 * self.nodes
     }

@@ -5,18 +5,22 @@
 //! what clients saw is checked.
 
 mod outcome;
+mod safety;
 mod usage;
 
 use std::panic::{self, AssertUnwindSafe};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast::Condition;
+use holdfast_core::ids::Partition;
 use tokio::time::Instant;
 
+use crate::actors::{self, Actors};
 use crate::checks::{self, GUILTY_MAX};
 use crate::client::BUCKET;
-use crate::faults::{Fault, Step};
+use crate::faults::{Fault, aimed};
 use crate::finale::{self, LastAct};
 use crate::fired::fire;
 use crate::history::Op;
@@ -29,8 +33,8 @@ use crate::random::Random;
 use crate::trace::Trace;
 use crate::workload::{PlannedOp, Program, keys};
 use crate::world::{Job, World, zone_of};
+use outcome::NOT_LINEARIZABLE;
 pub use outcome::{Failure, Outcome};
-use outcome::{NOT_LINEARIZABLE, ORACLE};
 pub(crate) use outcome::{OUT_OF_TIME, UNDECIDED};
 
 /// A client that does not succeed within this time of a healed core does not live.
@@ -59,6 +63,11 @@ const PROGRAM_WITHIN: Duration = Duration::from_secs(120);
 /// The line of the trace between a plan's own faults and its phases.
 pub(crate) const PLAN_IS_OVER: &str = "scenario: the plan's time is over";
 
+static OBSERVER: fn(&'static str) = |sentence| {
+    aimed::on_point(sentence);
+    actors::on_point(sentence);
+};
+
 /// When the phases of a run began.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RunTimes {
@@ -74,6 +83,8 @@ pub fn run(plan: &Plan, trace: &Trace) -> (Outcome, World) {
         hooks::enter(plan.seed);
     }
     played::allow(plan.only.as_deref());
+    holdfast_core::limit::draw_all(plan.limits);
+    holdfast_core::sometimes::observe(&OBSERVER);
     let mut run = Run::new(plan, trace);
     if trace.keeps_lines() {
         run.world.fabric().keep_messages();
@@ -112,7 +123,9 @@ struct Run<'p> {
     world: World,
     trace: Trace,
     random: Random,
-    programs: Vec<Program>,
+    /// With the client that runs each.
+    programs: Vec<(String, Program)>,
+    actors: Arc<Actors>,
     jobs: Vec<(String, Job<()>)>,
     recovery: Duration,
     times: RunTimes,
@@ -128,6 +141,7 @@ impl<'p> Run<'p> {
             trace: trace.clone(),
             random,
             programs: Vec::new(),
+            actors: Actors::new(plan),
             jobs: Vec::new(),
             recovery: Duration::ZERO,
             times: RunTimes { safety: Duration::MAX, liveness: Duration::MAX },
@@ -143,6 +157,7 @@ impl<'p> Run<'p> {
 
     fn phases(&mut self) -> Result<(), Failure> {
         self.first_start()?;
+        self.actors.prepare(&mut self.world)?;
         self.safety();
         self.is_lawful()?;
         self.liveness()?;
@@ -164,6 +179,8 @@ impl<'p> Run<'p> {
         }
         self.at_rest()?;
         self.replicas_are_equal()?;
+        self.actors.check(&mut self.world)?;
+        self.is_lawful()?;
         self.gives_space_back()?;
         usage::check(&mut self.world, self.plan)?;
         self.scrub_ends()?;
@@ -194,54 +211,6 @@ impl<'p> Run<'p> {
             return Ok(());
         }
         Err(Failure::new("not whole", format!("{what} is not whole after {} s", WHOLE_WITHIN.as_secs())))
-    }
-
-    /// Faults and operations, until the time is over.
-    fn safety(&mut self) {
-        let (nodes, clients) = (self.plan.node_names(), self.plan.client_names());
-        let ms = Duration::from_millis;
-        let begin = self.world.now();
-        self.times.safety = begin;
-        let start = self.world.instant();
-        for (number, client) in clients.iter().enumerate() {
-            let ops = self.plan.ops.iter().filter(|op| op.client == number).cloned();
-            let program = Program::new(keys(self.plan.keys), ops, start).prompt(self.plan.prompt());
-            self.programs.push(program.clone());
-            self.spawn_program(client, program);
-        }
-        let mut steps: Vec<(Duration, Step)> = self
-            .plan
-            .faults
-            .iter()
-            .flat_map(|fault| fault.fault.steps(ms(fault.at_ms), ms(fault.lasts_ms), &nodes, &clients))
-            .collect();
-        steps.sort_by_key(|(at, _)| *at);
-        for (at, step) in steps {
-            if at > ms(self.plan.time_ms) {
-                break;
-            }
-            self.world.run_until(begin + at);
-            step.apply(&mut self.world);
-            match step {
-                Step::ReplaceClient(client) => {
-                    let number = clients.iter().position(|name| *name == client).expect("it is one of them");
-                    self.jobs.retain(|(name, _)| *name != client);
-                    self.spawn_program(&client, self.programs[number].clone());
-                }
-                Step::Storm(storm, client) => {
-                    let program = self.programs[0].clone();
-                    let job = self.world.spawn(&client, move |client| program.storm(client, storm));
-                    self.jobs.push((client, job));
-                }
-                _ => {}
-            }
-        }
-        self.world.run_until(begin + ms(self.plan.time_ms));
-    }
-
-    fn spawn_program(&mut self, client: &str, program: Program) {
-        let job = self.world.spawn(client, move |client| program.run(client));
-        self.jobs.push((client.to_owned(), job));
     }
 
     /// Just enough is healed, the rest is broken for good.
@@ -279,7 +248,7 @@ impl<'p> Run<'p> {
             can_plan = false;
         }
         let told = self.succeed(Phase::Liveness, &although);
-        let groups = self.world.voters(&keys(self.plan.keys)).unwrap_or_default();
+        let groups = self.voters().unwrap_or_default();
         if told.is_ok() || have_majorities(&core, &groups) {
             return told;
         }
@@ -289,11 +258,19 @@ impl<'p> Run<'p> {
         if can_plan { self.succeed_within(Phase::Liveness, SETTLED_WITHIN, &although) } else { Ok(()) }
     }
 
+    /// Where access is enforced, every request also needs the settings, whose partition is a secret.
+    fn voters(&self) -> Option<Vec<Vec<String>>> {
+        match self.plan.enforced {
+            true => self.world.voters_of(&Vec::from_iter(Partition::all())),
+            false => self.world.voters(&keys(self.plan.keys)),
+        }
+    }
+
     /// The smallest set of nodes, as the seed chooses, that has the majorities that every key needs. A disk that has
     /// destroyed something is not counted on while there are others. Empty: there is none.
     fn core(&mut self) -> Vec<String> {
         let mut core = self.world.sound_nodes();
-        let Some(groups) = self.world.voters(&keys(self.plan.keys)) else { return core };
+        let Some(groups) = self.voters() else { return core };
         let is_enough = |nodes: &[String]| have_majorities(nodes, &groups);
         if !is_enough(&core) {
             // Where another disk is gone, it takes a node that has mended its own.
@@ -357,8 +334,9 @@ impl<'p> Run<'p> {
 
     fn heal(&mut self) -> Result<(), Failure> {
         // What clients could not ask for in time is no test of anything now.
-        self.programs.iter().for_each(Program::stop);
+        self.programs.iter().for_each(|(_, program)| program.stop());
         self.world.heal_all();
+        self.actors.check_watchers(&mut self.world)?;
         if self.plan.has(Phase::Probes) {
             self.succeed(Phase::Probes, "although everything is healed")?;
         }
@@ -366,6 +344,15 @@ impl<'p> Run<'p> {
         self.world.drive_until(limit, || jobs.iter().all(|(_, job)| job.is_done()));
         if let Some((client, _)) = self.jobs.iter().find(|(_, job)| !job.is_done()) {
             return Err(Failure::new("hang", format!("an operation of {client} never ends")));
+        }
+        while self.actors.is_busy() {
+            if self.world.now() > limit {
+                return Err(Failure::new(
+                    "hang",
+                    "an upload, or a call of a user or administrator, never ends",
+                ));
+            }
+            self.world.run_for(Duration::from_millis(200));
         }
         if self.world.sound_nodes().len() == self.world.nodes().len() {
             self.settled()?;
@@ -541,15 +528,14 @@ impl<'p> Run<'p> {
     }
 
     fn oracles(&self) -> Option<Failure> {
-        let violation = self.world.oracle_violation()?;
+        let Some(violation) = self.world.oracle_violation() else { return self.actors.violation() };
         // The last on that key, for whoever looks at the page.
         let ops = self.world.history().ops();
         let of_key =
             |op: &Op| violation.key.as_ref().is_some_and(|key| *key == format!("{BUCKET}/{}", op.key));
         let ops = ops.iter().enumerate().rev().filter(|(_, op)| op.began <= violation.at && of_key(op));
         let guilty = ops.take(GUILTY_MAX).map(|(number, _)| number).collect();
-        let kind = format!("{ORACLE}{}", violation.oracle);
-        Some(Failure { guilty, ..Failure::new(&kind, violation.sentence) })
+        Some(Failure { guilty, ..Failure::of_oracle(violation.oracle, violation.sentence) })
     }
 
     fn failed_ms(&self, failure: &Failure) -> Option<u64> {

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 
+use crate::actors::Actors;
 use crate::client::{BUCKET, SimClient};
 use crate::disk::KEYS_BEGIN;
 use crate::plan::{Plan, TIME_MS};
@@ -55,6 +56,11 @@ impl PlannedOp {
         if at_ms != self.at_ms {
             (self.seed, self.at_ms) = (self.seed.or(Some(self.at_ms)), at_ms);
         }
+    }
+
+    /// Whether it begins on time, however long the client's other operations take.
+    pub(crate) fn is_of_actors(&self) -> bool {
+        matches!(self.verb, Verb::Watch | Verb::Multipart | Verb::Admin | Verb::User)
     }
 
     /// Whether its body goes in chunks.
@@ -107,6 +113,14 @@ pub enum Verb {
     ListSome,
     /// Ask for the usage of the bucket or of such a prefix, so that its counters run through the faults that follow.
     Usage,
+    /// Begin to watch. This and the following run beside the client's other operations.
+    Watch,
+    /// Upload in parts through S3.
+    Multipart,
+    /// Change or read the access settings.
+    Admin,
+    /// Call as a user, or with an access key.
+    User,
 }
 
 /// On what condition.
@@ -298,6 +312,7 @@ pub struct Program {
     start: Instant,
     /// How long one operation takes at most; `None`: some are of large objects, of which each part may.
     prompt: Option<Duration>,
+    actors: Option<Arc<Actors>>,
 }
 
 impl Program {
@@ -309,12 +324,18 @@ impl Program {
             seen: Arc::default(),
             start,
             prompt: None,
+            actors: None,
         }
     }
 
     /// Each operation on one key must be over within this time, whatever came of it.
     pub(crate) fn prompt(self, prompt: Option<Duration>) -> Self {
         Self { prompt, ..self }
+    }
+
+    /// Runs the operations of `actors`, and only those.
+    pub(crate) fn of_actors(self, actors: Arc<Actors>) -> Self {
+        Self { actors: Some(actors), ..self }
     }
 
     /// Runs to the end.
@@ -416,6 +437,10 @@ impl Program {
             }
             Verb::Usage => {
                 let _ = client.raw().usage(BUCKET, random("usage").pick(&["", some_prefix(key)])).await;
+                None
+            }
+            Verb::Watch | Verb::Multipart | Verb::Admin | Verb::User => {
+                self.actors.iter().for_each(|actors| actors.begin(client, op, key, random("actor")));
                 None
             }
         };

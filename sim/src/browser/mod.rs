@@ -176,6 +176,10 @@ impl Browser {
         }
     }
 
+    pub(crate) fn with_token(self, token: Option<&str>) -> Self {
+        Self { web: self.web.with_token(token), ..self }
+    }
+
     /// From now on nobody looks at the page.
     pub(crate) fn hide(&self) {
         self.hidden.store(true, Ordering::Relaxed);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use holdfast::NodeChannel;
-use http::header::{CONTENT_TYPE, HOST};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -49,6 +49,7 @@ pub(crate) struct Web {
     used: Arc<Mutex<BTreeSet<String>>>,
     /// A browser's, which sends a request again by itself.
     browser: Option<Arc<Mutex<Doubling>>>,
+    authorization: Option<HeaderValue>,
 }
 
 /// How browsers send requests twice without a fault.
@@ -75,7 +76,11 @@ impl Web {
 
     /// Of a program that is no browser, and sends each request once.
     pub(crate) fn of_program(net: SimNet) -> Self {
-        Self { net, idle: Arc::default(), used: Arc::default(), browser: None }
+        Self { net, idle: Arc::default(), used: Arc::default(), browser: None, authorization: None }
+    }
+
+    pub(crate) fn with_token(self, token: Option<&str>) -> Self {
+        Self { authorization: token.and_then(|token| format!("Bearer {token}").parse().ok()), ..self }
     }
 
     /// Posts a message. `None`: no reply of a node came.
@@ -140,7 +145,8 @@ impl Web {
         self.send(url.trim_start_matches("http://"), request).await
     }
 
-    async fn send(&self, address: &str, request: Request<Bytes>) -> Option<Response<Bytes>> {
+    async fn send(&self, address: &str, mut request: Request<Bytes>) -> Option<Response<Bytes>> {
+        request.headers_mut().extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
         if let Some(channel) = holdfast::Connect::channel(&self.net, address) {
             return self.call(channel, address, request.map(Full::new)).await;
         }

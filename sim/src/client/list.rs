@@ -38,6 +38,7 @@ impl SimClient {
     ) -> Result<(), Error> {
         for change in watcher.next().await? {
             match change {
+                Change::Put(entry) | Change::Delete(entry) if copy::is_source(entry.name()) => {}
                 Change::Put(Entry::Object(info)) => {
                     assert!(
                         newest.insert(info.key.clone(), info.version) < Some(info.version),

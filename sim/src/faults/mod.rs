@@ -3,10 +3,11 @@
 //! A fault begins, lasts and ends. What it does in between is a list of [`Step`]s, worked out beforehand from the fault
 //! alone, so that taking one fault out of a plan leaves the others as they were.
 
+pub(crate) mod aimed;
 mod courses;
 mod step;
+mod text;
 
-use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::disk::{DiskFault, FileKind, Latency, Strike};
 use crate::registry::RegistryFault;
 use crate::world::REGISTRY;
+pub use aimed::Blow;
 use courses::{broken_disk, flap, registry_set_back, swizzle};
 pub use step::Step;
 
@@ -72,6 +74,8 @@ pub enum Fault {
     Freeze { node: String },
     /// Runs for a moment, stands for a moment.
     Stutter { node: String, on_ms: u64, off_ms: u64 },
+    /// From now on, a node that reaches one of the coverage points that `salt` chooses gets this blow.
+    Aimed { salt: u64, blow: Blow },
     /// A client's program is gone in the middle of what it does.
     ClientVanishes { client: String },
 
@@ -124,6 +128,10 @@ pub enum Fault {
     /// An operator changes the layout: other leaders, a move to other nodes begins or is given up. One node may not
     /// hear of it for a while.
     Relayout { unseen_by: Option<String> },
+    /// The partitions of the plan's keys begin to move to these nodes.
+    Move { to: Vec<String> },
+    /// All data folders are archived, and restored at the end.
+    Restore,
     /// The registry is set back to before a change of the layout, while no node runs that knows better.
     RegistrySetBack,
     /// It misbehaves while the nodes start for the first time.
@@ -142,7 +150,26 @@ pub enum Fault {
 impl Fault {
     /// Whether a disk has no room for a while.
     pub(crate) fn leaves_no_room(&self) -> bool {
-        matches!(self, Self::DiskFull { .. } | Self::Disk { fault: DiskFault::NoRoom, .. })
+        matches!(
+            self,
+            Self::DiskFull { .. }
+                | Self::Disk { fault: DiskFault::NoRoom, .. }
+                | Self::Aimed { blow: Blow::DiskError(DiskFault::NoRoom), .. }
+        )
+    }
+
+    /// Whether a node's id or the registry's layout may be another afterwards than an archive knows.
+    pub(crate) fn outdates_archives(&self) -> bool {
+        self.destroys()
+            || matches!(
+                self,
+                Self::RegistrySetBack
+                    | Self::Registry { fault: RegistryFault::Restore | RegistryFault::Wipe }
+            )
+    }
+
+    pub(crate) fn is_upgrade(&self) -> bool {
+        matches!(self, Self::Upgrade { .. } | Self::RollingUpgrade)
     }
 
     /// Whether a node loses something that it had acknowledged.
@@ -182,6 +209,9 @@ impl Fault {
             Self::TornPower { .. } => "torn-power",
             Self::TornStart { .. } => "torn-start",
             Self::Relayout { .. } => "relayout",
+            Self::Move { .. } => "move",
+            Self::Restore => "restore",
+            Self::Aimed { .. } => "aimed",
             Self::RegistryStart { .. } => "registry-start",
             Self::RegistrySetBack => "registry-set-back",
             Self::NewDisk { .. } => "new-disk",
@@ -215,7 +245,7 @@ impl Fault {
             Self::CutOneWay { from, to } => vec![from.clone(), to.clone()],
             Self::CutClient { client, node } => vec![client.clone(), node.clone()],
             Self::CutRegistry { node } => vec![node.clone(), REGISTRY.to_owned()],
-            Self::Split { left } => left.clone(),
+            Self::Split { left: nodes } | Self::Move { to: nodes } => nodes.clone(),
             Self::Isolate { node }
             | Self::CutFromPeers { node }
             | Self::Swizzle { node }
@@ -251,6 +281,8 @@ impl Fault {
                 vec![REGISTRY.to_owned()]
             }
             Self::KillAll
+            | Self::Aimed { .. }
+            | Self::Restore
             | Self::RegistrySetBack
             | Self::RollingRestart
             | Self::RollingUpgrade
@@ -383,6 +415,9 @@ impl Fault {
                 }
                 steps.push((at + Duration::from_millis(1), Step::Relayout));
             }
+            Self::Restore => during(Step::Archive, Step::Restore),
+            Self::Move { to } => steps.push((at, Step::Move(to.clone()))),
+            Self::Aimed { salt, blow } => steps.push((at, Step::Aim(*salt, *blow, lasts))),
             Self::DiskFull { node, room } => {
                 during(Step::Full(node.clone(), *room), Step::Room(node.clone()));
             }
@@ -419,103 +454,5 @@ impl Fault {
             }
         }
         steps
-    }
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Cut { a, b } => write!(f, "{a} and {b} do not reach each other"),
-            Self::CutOneWay { from, to } => write!(f, "what {from} sends to {to} is lost"),
-            Self::Isolate { node } => write!(f, "{node} reaches nobody"),
-            Self::CutFromPeers { node } => write!(f, "{node} reaches no other node"),
-            Self::CutClient { client, node } => write!(f, "{client} and {node} do not reach each other"),
-            Self::CutRegistry { node } => write!(f, "{node} does not reach the registry"),
-            Self::Split { left } => {
-                write!(f, "{} and the other nodes do not reach each other", left.join(", "))
-            }
-            Self::Swizzle { node } => write!(f, "links of {node} are cut one by one"),
-            Self::Flap { a, b, every_ms } => {
-                write!(f, "the link of {a} and {b} comes and goes every {every_ms} ms")
-            }
-            Self::SlowLink { a, b, ms } => write!(f, "packets between {a} and {b} take {ms} ms longer"),
-            Self::Loss { of_thousand } => write!(f, "{of_thousand} of 1000 packets are lost"),
-            Self::Reset { host, of_thousand } => {
-                write!(f, "{of_thousand} of 1000 packets of {host} have their connection reset")
-            }
-            Self::NarrowLink { a, b, bytes_per_ms } => {
-                write!(f, "the link of {a} and {b} carries {bytes_per_ms} bytes in a millisecond")
-            }
-            Self::Kill { node } => write!(f, "{node} is killed"),
-            Self::KillAll => write!(f, "all nodes are killed"),
-            Self::CrashLoop { node, every_ms } => write!(f, "{node} is killed every {every_ms} ms"),
-            Self::Stop { node } => write!(f, "{node} is asked to stop"),
-            Self::StopCutShort { node, after_ms } => {
-                write!(f, "{node} is asked to stop and loses its power {after_ms} ms later")
-            }
-            Self::RollingRestart => write!(f, "all nodes are restarted, one after the other"),
-            Self::Upgrade { node } => write!(f, "{node} is stopped and started in another version"),
-            Self::RollingUpgrade => {
-                write!(f, "all nodes are started in another version, one after the other")
-            }
-            Self::Freeze { node } => write!(f, "{node} stands still"),
-            Self::Stutter { node, on_ms, off_ms } => {
-                write!(f, "{node} runs for {on_ms} ms, stands still for {off_ms} ms, and so on")
-            }
-            Self::ClientVanishes { client } => write!(f, "{client} vanishes, another takes its place"),
-            Self::PowerLoss { node } => write!(f, "{node} loses its power"),
-            Self::PowerLossAll => write!(f, "all nodes lose their power"),
-            Self::TornPower { node, changes, new_log } => {
-                let since = if *new_log { " after its log begins another file" } else { "" };
-                write!(f, "{node} loses its power at change {changes} of its disk{since}")
-            }
-            Self::TornStart { node, changes } => {
-                write!(
-                    f,
-                    "{node} loses its power at change {changes} of its disk when it starts for the first time"
-                )
-            }
-            Self::RegistrySetBack => {
-                write!(
-                    f,
-                    "all nodes are killed, and the registry is set back to before a change of the layout"
-                )
-            }
-            Self::RegistryStart { fault } => {
-                write!(f, "the registry misbehaves while the nodes start for the first time: {fault}")
-            }
-            Self::Relayout { unseen_by: None } => write!(f, "an operator changes the layout"),
-            Self::Relayout { unseen_by: Some(node) } => {
-                write!(f, "an operator changes the layout while {node} does not reach the registry")
-            }
-            Self::NewDisk { node } => write!(f, "the disk of {node} is replaced by an empty one"),
-            Self::DiskFull { node, room } => write!(f, "the disk of {node} has room for {room} bytes more"),
-            Self::SyncFails { node } => write!(f, "a sync of the log of {node} fails"),
-            Self::DiskSlow { node } => write!(f, "the disk of {node} is slow"),
-            Self::DiskStall { node } => write!(f, "the disk of {node} does nothing for a while"),
-            Self::Disk { node, fault, files, one_in } => {
-                let where_ = files.title();
-                match fault {
-                    DiskFault::Rot if *one_in == 1 => {
-                        write!(f, "bits of {where_} rot on the disk of {node}")
-                    }
-                    fault => {
-                        write!(f, "on the disk of {node}, of {where_}: {}, one in {one_in}", fault.title())
-                    }
-                }
-            }
-            Self::ClockForward { node, ms } => write!(f, "the wall clock of {node} is set {ms} ms forward"),
-            Self::ClockBack { node, ms } => write!(f, "the wall clock of {node} is set {ms} ms back"),
-            Self::ClockDrift { node, ms_per_s } => {
-                write!(f, "the wall clock of {node} gains {ms_per_s} ms in a second")
-            }
-            Self::RegistryDown => write!(f, "the registry's process is gone"),
-            Self::RegistryDark => write!(f, "the registry's machine has no power"),
-            Self::Registry { fault } => write!(f, "the registry misbehaves: {fault}"),
-            Self::Burst { client } => write!(f, "{client} asks for many things at once"),
-            Self::Crowd { client } => write!(f, "{client} changes and deletes a key many times at once"),
-            Self::ListingStorm { client } => write!(f, "{client} lists many times at once"),
-            Self::LargeBodies { client } => write!(f, "{client} sends large bodies"),
-        }
     }
 }

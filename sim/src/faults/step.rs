@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::{Blow, aimed};
 use crate::disk::{DiskFault, FileKind, Latency, Strike};
 use crate::fired::fire;
 use crate::registry::RegistryFault;
@@ -74,6 +75,14 @@ pub enum Step {
     RegistryRight(RegistryFault),
     /// Another layout.
     Relayout,
+    /// Of all data folders.
+    Archive,
+    /// From that archive. Time passes meanwhile.
+    Restore,
+    /// The hot partitions go to these nodes.
+    Move(Vec<String>),
+    /// See [`super::Fault::Aimed`]; how long each blow lasts.
+    Aim(u64, Blow, Duration),
     /// A client's load; see [`crate::workload::Storm`].
     Storm(crate::workload::Storm, String),
 }
@@ -148,6 +157,13 @@ impl Step {
             Self::RegistryWrong(fault) => world.registry().lock().begin(*fault),
             Self::RegistryRight(fault) => world.registry().lock().end(*fault),
             Self::Relayout => fire("relayout", u64::from(world.relayout())),
+            Self::Archive => world.archive(),
+            Self::Restore => {
+                aimed::disarm();
+                world.restore();
+            }
+            Self::Move(to) => fire("move", u64::from(world.move_hot(to))),
+            Self::Aim(salt, blow, lasts) => aimed::arm(world, *salt, *blow, *lasts),
             Self::Storm(..) => {}
         }
     }

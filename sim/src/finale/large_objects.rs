@@ -103,7 +103,7 @@ impl Stage<'_> {
         self.world.power_loss(node);
         let _ = self.world.wait(put);
         self.world.restart(node);
-        if !self.world.becomes_whole(COMES_WITHIN) {
+        if !self.world.becomes_whole(WHOLE_WITHIN) {
             return Err(Failure::new("not whole", format!("{node} does not come back")));
         }
         self.bytes_are_there()?;

@@ -6,6 +6,7 @@
 //! arrive all the same, and be overtaken by another. A caller that goes away cancels its call.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -77,13 +78,21 @@ pub(super) struct CallChannel {
     from: HostId,
     to: HostId,
     port: u16,
+    epoch: u64,
     /// Which process a connection is open to, by its machine's boots and its own address.
     connected: Arc<Mutex<Option<usize>>>,
 }
 
 impl CallChannel {
     pub(super) fn new(fabric: Arc<Fabric>, from: HostId, to: HostId, port: u16) -> Self {
-        Self { fabric, from, to, port, connected: Arc::default() }
+        Self {
+            epoch: fabric.epoch.load(Ordering::Relaxed),
+            fabric,
+            from,
+            to,
+            port,
+            connected: Arc::default(),
+        }
     }
 
     pub(super) async fn call(self, request: Request<Body>) -> Result<Response<Body>, Status> {
@@ -196,6 +205,7 @@ impl CallChannel {
             let process = machine.process.clone()?;
             Some((process, machine.ports.get(&self.port)?.calls.clone()?))
         });
+        let calls = calls.filter(|_| self.epoch == self.fabric.epoch.load(Ordering::Relaxed));
         let Some((process, calls)) = calls else { return reply.end(Outcome::Refused) };
         process.enter(|| {
             holdfast::tasks::spawn(async move {

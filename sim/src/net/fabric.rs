@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -47,6 +47,8 @@ pub(crate) struct Fabric {
     state: Mutex<State>,
     /// Something was put on the agenda before what was next, or the driver is wanted.
     changed: Notify,
+    /// Calls on channels that were opened before it rose do not arrive.
+    pub(super) epoch: AtomicU64,
     pub(super) wire: Option<Wire>,
     /// Faults were ended, all of them or those of some machines: from then on pages send nothing twice without cause.
     pub(super) healed: AtomicBool,
@@ -124,6 +126,7 @@ impl Fabric {
             trace,
             state: Mutex::default(),
             changed: Notify::new(),
+            epoch: 0.into(),
             wire,
             healed: AtomicBool::new(false),
         })
@@ -349,6 +352,11 @@ impl Fabric {
         } else {
             None
         }
+    }
+
+    /// No call that is on its way will arrive. It outlives its caller otherwise.
+    pub(crate) fn drop_calls(&self) {
+        self.epoch.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Every link as it was in the beginning.

@@ -11,6 +11,7 @@ use node::uploads::LargeBody;
 use super::{LINEAGE, MAJORITIES, NEVER, NO_INVENTION, ONE_RECORD, ONLY_CHOSEN, Wrong, wrong};
 
 /// One key.
+#[derive(Clone)]
 pub(super) struct Key {
     partition: Partition,
     proposals: BTreeMap<Ballot, Proposal>,
@@ -24,6 +25,7 @@ pub(super) struct Key {
     asked: BTreeMap<Term, (u64, u64)>,
 }
 
+#[derive(Clone)]
 struct Proposal {
     /// Without its body.
     record: Record,

@@ -110,7 +110,7 @@ fn wrong(oracle: &'static str, sentence: impl Into<String>) -> Wrong {
 #[derive(Clone, Default)]
 pub struct Oracles(Arc<Mutex<State>>);
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct State {
     facts: u64,
     hosts: BTreeMap<String, Host>,
@@ -124,7 +124,7 @@ struct State {
 }
 
 /// A machine. Its disk may be emptied: then another node lives there.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Host {
     node: Option<NodeId>,
     /// How often a store was opened here.

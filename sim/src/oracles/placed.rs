@@ -22,6 +22,17 @@ impl Oracles {
         (host.node, host.excused, host.has_forgotten) = (None, false, false);
     }
 
+    /// What they know now, for [`Self::roll_back`].
+    pub(crate) fn copy(&self) -> Self {
+        Self(std::sync::Arc::new(self.0.lock().clone().into()))
+    }
+
+    /// All disks are as they were when `earlier` was copied. A violation stays.
+    pub(crate) fn roll_back(&self, earlier: &Self) {
+        let mut state = self.0.lock();
+        *state = State { violation: state.violation.take(), ..earlier.0.lock().clone() };
+    }
+
     /// The version of the oldest layout that some node counts by; 0: some node has none yet.
     pub fn oldest_layout(&self) -> u64 {
         self.0.lock().hosts.values().map(|host| host.layout.0).min().unwrap_or(0)

@@ -11,7 +11,7 @@ use node::env::witness::Recovered;
 use super::{KEPT, LAYOUTS, NO_INVENTION, PROMISES, PURGED, Wrong, by_name, or_nothing, wrong};
 
 /// What one node has acknowledged.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Replica {
     /// Each promise that was given, the lowest first.
     pub(super) promised: BTreeMap<Partition, Vec<Term>>,

@@ -9,7 +9,7 @@ use holdfast_core::term::{ConfigVersion, Term};
 use super::{LAYOUTS, MAJORITIES, NO_INVENTION, PROMISES, Wrong, wrong};
 
 /// Every config that any node ever counted by.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Configs {
     by_config: BTreeMap<(Partition, ConfigVersion), PartitionLayout>,
     /// The layouts that were looked at: nodes name the same ones again and again.
@@ -159,13 +159,14 @@ impl Configs {
 }
 
 /// One partition.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Terms {
     led: BTreeMap<Term, Leadership>,
     /// The majorities by which records were chosen, each once for each term.
     chosen_by: BTreeSet<(Term, Vec<NodeId>)>,
 }
 
+#[derive(Clone)]
 struct Leadership {
     life: u64,
     promised_by: Vec<NodeId>,

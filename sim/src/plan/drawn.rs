@@ -2,6 +2,7 @@
 
 use holdfast_core::placement::WAVE_DEFAULT;
 
+use super::breadth::Breadth;
 use super::*;
 
 /// Above this latency, a line carries less than 8 MB/s.
@@ -37,6 +38,9 @@ impl Plan {
             lease_ttl_ms: random.pick(&[2_000, 10_000]),
             fsync: true,
             secured: random.fork("secured").one_in(6),
+            enforced: false,
+            limits: 0,
+            cold_keys: 0,
             browsers: random.fork("browsers").index(2),
             doubled_percent: random.fork("doubled").pick(&[0, 20, 60]),
             doubled_apart: random.fork("doubled apart").one_in(2),
@@ -114,6 +118,7 @@ impl Plan {
         } else if mode == Mode::Direct && random.fork("compaction last").one_in(5) {
             plan.focus(LastAct::Compaction);
         }
+        let breadth = Breadth::draw(&mut plan, random.fork("breadth"));
         plan.faults = random_faults(&plan, is_contended, random.fork("faults"));
         let rots = |fault: &PlannedFault| matches!(fault.fault, Fault::Disk { fault: DiskFault::Rot, .. });
         if plan.faults.iter().any(rots) {
@@ -123,6 +128,9 @@ impl Plan {
         plan.ops = random_ops(&plan, is_contended, &random.fork("ops"));
         let aimed = faults_of_uploads(&plan, random.fork("faults of uploads"));
         plan.faults.extend(aimed);
+        plan.faults.retain(|planned| !(plan.enforced && planned.fault.is_upgrade()));
+        breadth.add_faults(&mut plan);
+        breadth.add_ops(&mut plan);
         if plan.last_act.is_some() && random.fork("sound").one_in(2) {
             // With a disk that has destroyed something there is no last act.
             plan.faults.retain(|fault| !fault.fault.destroys());
@@ -149,7 +157,7 @@ impl Plan {
     fn focus(&mut self, act: LastAct) {
         (self.last_act, self.browsers, self.timeout_ms) = (Some(act), 0, timeout_ms());
         // Peer requests are recorded in plaintext.
-        self.secured = false;
+        (self.secured, self.enforced, self.cold_keys) = (false, false, 0);
         if act == LastAct::Compaction {
             self.checkpoint_log = 32 << 10;
         }

@@ -124,6 +124,12 @@ impl State {
         self.tell();
     }
 
+    /// An operator empties it, when no node knows any of its layouts any more.
+    pub(crate) fn empty(&mut self) {
+        self.begin(RegistryFault::Wipe);
+        self.layouts.clear();
+    }
+
     /// Ends a fault that lasts.
     pub fn end(&mut self, fault: RegistryFault) {
         self.trace.line(format_args!("registry fault over: {fault}"));

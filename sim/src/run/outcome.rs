@@ -75,6 +75,10 @@ impl Failure {
         self.kind == NOT_PROMPT || self.kind == "liveness"
     }
 
+    pub(crate) fn of_oracle(oracle: &str, sentence: String) -> Self {
+        Self::new(&format!("{ORACLE}{oracle}"), sentence)
+    }
+
     /// Without operations.
     pub fn new(kind: &str, sentence: impl Into<String>) -> Self {
         Self { kind: kind.to_owned(), sentence: sentence.into(), guilty: Vec::new(), lines: Vec::new() }

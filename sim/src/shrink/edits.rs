@@ -42,6 +42,9 @@ pub const LAST: &[Edit] = &[
     |plan, _| plan.doubled_percent = 0,
     |plan, _| plan.last_act = None,
     |plan, _| plan.browsers = 0,
+    |plan, _| plan.limits = 0,
+    |plan, _| plan.cold_keys = 0,
+    |plan, _| plan.cold_keys /= 4,
 ];
 
 /// How far a try may be from the plan that it is made of.
@@ -196,11 +199,14 @@ fn keep_between(plan: &mut Plan, from_ms: u64, to_ms: u64) {
 pub fn another(like: &Plan, random: &mut Random) -> Plan {
     let mut plan = Plan { fsync: like.fsync, ..Plan::random(random.below(SEEDS), like.mode) };
     // Where nodes are hasty there is no last act.
-    if !plan.is_hasty() && random.one_in(if plan.last_act.is_some() { 2 } else { 3 }) {
+    if !plan.is_hasty()
+        && plan.has(Phase::LastAct)
+        && random.one_in(if plan.last_act.is_some() { 2 } else { 3 })
+    {
         let (ops, faults, without) = (Vec::new(), Vec::new(), [Phase::Liveness].into());
         return Plan { ops, faults, without, keys: 1, time_ms: 0, ..plan };
     }
-    plan.without = if random.one_in(2) { like.without.clone() } else { Phase::ALL.into() };
+    plan.without.extend(if random.one_in(2) { like.without.clone() } else { Phase::ALL.into() });
     let moments = moments(&Plan { ops: Vec::new(), ..plan.clone() });
     let at_ms = moments.get(random.index(moments.len().max(1))).map_or(0, |at_ms| plan.time_ms.min(*at_ms));
     let (before, after) = (random.pick(&[30, 100, 300]), random.pick(&[100, 300, 1_000]));
@@ -310,6 +316,7 @@ mod tests {
     #[test]
     fn operations_keep_their_choices_at_the_time_when_they_began() {
         let mut plan = Plan::random(2, Mode::Direct);
+        plan.ops.retain(|op| op.seed.is_none());
         let (client, at_ms) = (plan.ops[3].client, plan.ops[3].at_ms);
         let waited = PlannedOp { at_ms: at_ms + 70, seed: Some(at_ms), ..plan.ops[3].clone() };
         pin(

@@ -9,10 +9,30 @@ use holdfast_core::placement::{self, Layout, Leaving};
 use node::env::Net;
 
 use super::{LAYOUT, World};
-use crate::disk::Latency;
-use crate::net::{Link, SimNet};
+use crate::cluster_node::NodePlace;
+use crate::disk::{Latency, SimDisk};
+use crate::host::HostId;
+use crate::net::{Fabric, Link, SimNet};
 use crate::registry;
 use crate::relayout::any_layout;
+
+/// What can be done to a node from within its own process, while the world is running it.
+pub(crate) struct Reflex {
+    pub(crate) node: String,
+    pub(crate) disk: SimDisk,
+    host: HostId,
+    fabric: Arc<Fabric>,
+}
+
+impl Reflex {
+    pub(crate) fn freeze(&self) {
+        self.fabric.process(self.host).iter().for_each(|process| process.freeze());
+    }
+
+    pub(crate) fn wake_the_run(&self) {
+        self.fabric.want_driver();
+    }
+}
 
 impl World {
     /// Cuts both directions of the link between two hosts: packets are lost, connecting hangs.
@@ -70,6 +90,11 @@ impl World {
         }
         self.with_link(a, b, |link| link.slow_down(by));
         self.with_link(b, a, |link| link.slow_down(by));
+    }
+
+    /// The same in one direction.
+    pub fn slow_down_one_way(&mut self, from: &str, to: &str, by: Duration) {
+        self.with_link(from, to, |link| link.slow_down(by));
     }
 
     /// Limits what crosses between two hosts in a millisecond, to so many bytes each way; 0: no limit.
@@ -249,17 +274,40 @@ impl World {
 
     /// Starts to move a key's partition to these nodes. The nodes end the move.
     pub(crate) fn move_key(&mut self, key: &str, to: &[String]) {
-        let Some(mut layout) = self.layout().map(|layout| Layout::clone(&layout)) else { return };
+        self.move_partitions(&[super::partition_of(key)], to);
+    }
+
+    /// The same for all keys that clients use, under the conditions of [`Self::relayout`].
+    pub(crate) fn move_hot(&mut self, to: &[String]) -> bool {
+        let is_latest = self.layout().is_some_and(|layout| self.layouts_since(layout.version + 1).is_empty());
+        self.registry_up && is_latest && self.move_partitions(&self.hot.clone(), to)
+    }
+
+    fn move_partitions(&mut self, partitions: &[Partition], to: &[String]) -> bool {
+        let Some(mut layout) = self.layout().map(|layout| Layout::clone(&layout)) else { return false };
         let id_of = |name| layout.nodes.keys().copied().find(|id| self.node_of(*id).as_ref() == Some(name));
-        let Some(next) = to.iter().map(id_of).collect() else { return };
-        let partition = super::partition_of(key);
-        let place = &mut layout.partitions[partition.index()];
-        *place = place.followed_by(place.replicas.clone(), Some(next));
-        layout.queued.remove(&partition);
+        let Some(next) = to.iter().map(id_of).collect::<Option<Vec<_>>>() else { return false };
+        for partition in partitions {
+            let place = &mut layout.partitions[partition.index()];
+            *place = place.followed_by(place.replicas.clone(), Some(next.clone()));
+            layout.queued.remove(partition);
+        }
         layout.version += 1;
-        self.note(&format!("{key} moves to {to:?}"));
+        self.note(&format!("{partitions:?} move to {to:?}"));
         let text = node::registry::encode_layout(&layout).expect("it follows one that the registry held");
         self.registry.lock().write(LAYOUT, text);
+        true
+    }
+
+    /// One for each node.
+    pub(crate) fn reflexes(&self) -> Vec<Reflex> {
+        let reflex = |place: &NodePlace| Reflex {
+            node: place.name.clone(),
+            disk: place.disk.clone(),
+            host: place.host,
+            fabric: self.fabric.clone(),
+        };
+        self.nodes.values().map(reflex).collect()
     }
 
     /// What a planner has decided comes to the registry only now: all that moves has arrived.

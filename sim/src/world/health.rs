@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast::{ClusterStatus, NodeStatus, Version};
-use holdfast_core::ids::{NodeId, ObjectName, UploadId};
+use holdfast_core::ids::{NodeId, ObjectName, Partition, UploadId};
 use holdfast_core::placement::Layout;
 use node::env::witness::Unwatched;
 use node::env::{Blocking, Env};
@@ -134,13 +134,17 @@ impl World {
     /// The groups of nodes of which majorities are needed for these keys, by name: who holds each, as the registry's
     /// layout says, and who was to hold it by any layout that some node may still know. `None`: there is no layout.
     pub fn voters(&self, keys: &[String]) -> Option<Vec<Vec<String>>> {
+        self.voters_of(&Vec::from_iter(keys.iter().map(|key| partition_of(key))))
+    }
+
+    pub(crate) fn voters_of(&self, partitions: &[Partition]) -> Option<Vec<Vec<String>>> {
         let layout = self.layout()?;
         // One whose disk is gone is nobody that could be healed.
         let name = |id: &NodeId| self.node_of(*id).unwrap_or_else(|| "gone".to_owned());
         let mut groups = Vec::new();
         for layout in self.layouts_since(self.oracles.oldest_layout()).iter().chain([&layout]) {
-            for key in keys {
-                let place = layout.partition(partition_of(key));
+            for partition in partitions {
+                let place = layout.partition(*partition);
                 let ids = [Some(&place.replicas), place.next.as_ref()].into_iter().flatten();
                 groups.extend(ids.map(|ids| ids.iter().map(name).collect::<Vec<_>>()));
             }

@@ -3,9 +3,12 @@
 //! A scenario is ordinary code outside the hosts: it gives clients jobs, lets time pass, breaks things and heals them.
 //! Everything runs on one tokio runtime whose clock is paused: when nothing can run, it jumps to whatever is next.
 
+mod archive;
 mod harm;
 mod health;
 mod nodes;
+
+pub(crate) use harm::Reflex;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -181,6 +184,7 @@ pub struct World {
     /// The first node that ended with an error though nothing was ever wrong with its disk, and the error.
     ended_for_nothing: Option<String>,
     disk_latency: Option<Latency>,
+    archive: Option<archive::Archive>,
     random: Random,
 }
 
@@ -230,6 +234,7 @@ impl World {
             restarted: BTreeMap::new(),
             ended_for_nothing: None,
             disk_latency: options.disk_latency,
+            archive: None,
             random: Random::new(seed, "world"),
         };
         world.trace.line(format_args!("seed {seed}: {options:?}"));
@@ -256,6 +261,7 @@ impl World {
         let place = ClientPlace {
             host,
             net: SimNet::new(self.fabric.clone(), host),
+            token: options.security.is_enforced.then_some(crate::cluster_node::ADMIN_KEY),
             endpoints: (0..options.nodes.max(1))
                 .map(|node| format!("http://n{node}:{CLIENT_PORT}"))
                 .collect(),

@@ -1,14 +1,11 @@
-//! Completions and an abort race through different nodes while one fails. The upload becomes the whole object once, or
-//! never, as its callers were told; and every other byte of it is freed.
+//! Multipart uploads that expire, or whose condition fails. Races and faults are in the random plans.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast::{Code, DeleteOptions, GetOptions, PutOptions};
+use holdfast::{DeleteOptions, GetOptions, PutOptions};
 use http::{Request, Response};
-use sim::disk::Latency;
-use sim::trace::Trace;
-use sim::{Random, SimClient, World, WorldOptions, isolate, scenario};
+use sim::{SimClient, World, WorldOptions, scenario};
 use tokio::time::sleep;
 
 const BUCKET: &str = "films";
@@ -20,70 +17,6 @@ struct Upload {
     /// The XML of its completion.
     list: Bytes,
     content: Bytes,
-}
-
-#[test]
-fn under_races_and_faults() {
-    isolate::sweep(concat!(module_path!(), "::under_races_and_faults"), 0..24, 1, race);
-}
-
-fn race(seed: u64, trace: Trace) {
-    let mut random = Random::new(seed, "multipart");
-    let options = WorldOptions {
-        nodes: 3 + random.index(2),
-        disk_latency: Some(Latency::ORDINARY),
-        ..WorldOptions::default()
-    };
-    let mut world = World::new(seed, &options, trace);
-    let sizes = if random.one_in(2) {
-        vec![random.index(3 << 19)]
-    } else {
-        vec![(5 << 20) + random.index(999), random.index(2 << 20)]
-    };
-    let upload = begin(&mut world, sizes);
-    let [first, second, abort] =
-        ["POST", "POST", if random.one_in(2) { "DELETE" } else { "GET" }].map(|method| {
-            let (upload, node, delay) = (upload.clone(), random.index(3), random.log_ms(1, 100));
-            world.spawn("c0", async move |client| {
-                sleep(delay).await;
-                let body = if method == "POST" { upload.list } else { Bytes::new() };
-                outcome(&send(&client, node, method, &upload.path, body).await)
-            })
-        });
-    world.run_for(random.log_ms(1, 150));
-    let victim = random.pick(&world.nodes());
-    match random.index(4) {
-        0 => world.kill(&victim),
-        1 => world.isolate(&victim, &["c0"]),
-        2 => world.freeze(&victim),
-        _ => world.nodes().iter().for_each(|node| world.power_loss(node)),
-    }
-    world.run_for(random.log_ms(10, 15_000));
-    world.heal_all();
-    let [first, second, abort] = [first, second, abort].map(|job| world.wait(job));
-    let is_completed = first == "200";
-    assert!(
-        first == second && (is_completed || first == "NoSuchUpload"),
-        "the completions got {first} and {second}"
-    );
-    assert_ne!(abort, if is_completed { "204" } else { "200" }, "the completions got {first}");
-    world.wait_whole();
-    world.call("c0", async move |client| {
-        let read = async || {
-            client
-                .raw()
-                .get(BUCKET, "key", GetOptions::default())
-                .await
-                .map(|object| object.body)
-                .map_err(|error| error.code().clone())
-        };
-        assert!(read().await == if is_completed { Ok(upload.content) } else { Err(Code::NotFound) });
-        client.raw().delete(BUCKET, "key", DeleteOptions::default()).await.unwrap();
-        send(&client, 0, "POST", &upload.path, upload.list).await;
-        assert!(read().await == Err(Code::NotFound), "a repeated completion has written again");
-    });
-    wait_until_freed(&mut world);
-    world.finish();
 }
 
 scenario!(an_abandoned_upload_expires_and_a_slow_one_does_not, WorldOptions::default(), |world| {

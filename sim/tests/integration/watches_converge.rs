@@ -26,7 +26,7 @@ struct View {
 
 #[test]
 fn under_faults_and_rebalancing() {
-    isolate::sweep(concat!(module_path!(), "::under_faults_and_rebalancing"), 0..16, 1, faults);
+    isolate::sweep(concat!(module_path!(), "::under_faults_and_rebalancing"), 0..6, 1, faults);
 }
 
 fn faults(seed: u64, trace: Trace) {

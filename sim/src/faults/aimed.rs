@@ -1,0 +1,121 @@
+//! Faults that strike a node just when it reaches a coverage point. A fault at a random time hardly ever falls between two
+//! particular steps of an operation; here each point, however brief or rare, has the same chance.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Fault, Step};
+use crate::disk::{DiskFault, FileKind, Strike};
+use crate::net::current_host_name;
+use crate::random::Random;
+use crate::world::{Reflex, World};
+
+/// Of all points, one fault aims at one in so many.
+const POINTS_ONE_IN: u64 = 20;
+/// And strikes at so many at most, once at each.
+pub(crate) const STRIKES_MAX: usize = 4;
+
+/// What an aimed fault does to the node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Blow {
+    /// `kill -9`.
+    Kill,
+    /// At once if 0, else at that change of its disk.
+    PowerLoss(u64),
+    /// The next such operation fails, and the power is lost soon after the node's recovery.
+    DiskError(DiskFault),
+    /// SIGSTOP.
+    Freeze,
+    /// It reaches no other node.
+    CutFromPeers,
+}
+
+struct Aim {
+    salt: u64,
+    blow: Blow,
+    lasts: Duration,
+    struck: BTreeSet<&'static str>,
+}
+
+#[derive(Default)]
+struct Aims {
+    aims: Vec<Aim>,
+    reflexes: Vec<Reflex>,
+    /// For the run to follow up: node, point, blow and duration.
+    hits: Vec<(String, &'static str, Blow, Duration)>,
+}
+
+thread_local! {
+    static AIMS: RefCell<Aims> = RefCell::default();
+}
+
+/// From now until [`disarm`].
+pub(super) fn arm(world: &World, salt: u64, blow: Blow, lasts: Duration) {
+    AIMS.with_borrow_mut(|aims| {
+        aims.reflexes = world.reflexes();
+        aims.aims.push(Aim { salt, blow, lasts, struck: BTreeSet::new() });
+    });
+}
+
+pub(crate) fn disarm() {
+    AIMS.with_borrow_mut(|aims| aims.aims.clear());
+}
+
+/// Within the process that has reached the point. It runs on only to the end of this poll.
+pub(crate) fn on_point(sentence: &'static str) {
+    AIMS.with_borrow_mut(|Aims { aims, reflexes, hits }| {
+        let is_aimed = |aim: &&mut Aim| {
+            aim.struck.len() < STRIKES_MAX
+                && !aim.struck.contains(sentence)
+                && Random::new(aim.salt, sentence).one_in(POINTS_ONE_IN)
+        };
+        let Some(aim) = aims.iter_mut().find(is_aimed) else { return };
+        let Some(reflex) = reflexes.iter().find(|reflex| *reflex.node == *current_host_name()) else {
+            return;
+        };
+        // A second countdown would bring the power back.
+        if reflex.disk.power_failed() {
+            return;
+        }
+        aim.struck.insert(sentence);
+        match aim.blow {
+            Blow::PowerLoss(changes @ 1..) => reflex.disk.power_off_in(changes),
+            Blow::DiskError(fault) => reflex.disk.set_fault(fault, Some(Strike::nth(0, FileKind::Any))),
+            _ => reflex.freeze(),
+        }
+        reflex.wake_the_run();
+        hits.push((reflex.node.clone(), sentence, aim.blow, aim.lasts));
+    });
+}
+
+/// The steps that follow from the hits since the last call. `now` is by the plan's clock.
+pub(crate) fn follow_up(world: &World, now: Duration) -> Vec<(Duration, Step)> {
+    let mut steps = Vec::new();
+    for (node, sentence, blow, lasts) in AIMS.with_borrow_mut(|aims| std::mem::take(&mut aims.hits)) {
+        crate::fired::fire("aimed", 1);
+        world.note(&format!("{blow:?} strikes {node} where {sentence}"));
+        let (at, fault) = match blow {
+            Blow::Kill => (now, Fault::Kill { node }),
+            Blow::Freeze => (now, Fault::Freeze { node }),
+            Blow::PowerLoss(0) => (now, Fault::PowerLoss { node }),
+            Blow::PowerLoss(_) => (now + lasts, Fault::PowerLoss { node }),
+            Blow::CutFromPeers => {
+                steps.push((now, Step::Thaw("aimed", node.clone())));
+                (now, Fault::CutFromPeers { node })
+            }
+            Blow::DiskError(fault) => {
+                steps.extend(
+                    [Step::MendDisk(node.clone(), fault), Step::Restart(node.clone())]
+                        .map(|step| (now + lasts, step)),
+                );
+                (now + 3 * lasts, Fault::PowerLoss { node })
+            }
+        };
+        steps.extend(fault.steps(at, lasts, &world.nodes(), &world.clients()));
+    }
+    steps
+}

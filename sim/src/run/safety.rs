@@ -1,0 +1,71 @@
+//! The first phase of a run: the plan's faults and operations, until its time is over.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::Run;
+use crate::faults::{Step, aimed};
+use crate::workload::{Program, keys};
+
+impl Run<'_> {
+    pub(super) fn safety(&mut self) {
+        let (nodes, clients) = (self.plan.node_names(), self.plan.client_names());
+        let ms = Duration::from_millis;
+        let (begin, start, end) = (self.world.now(), self.world.instant(), ms(self.plan.time_ms));
+        self.times.safety = begin;
+        for (number, client) in clients.iter().enumerate() {
+            let ops = self.plan.ops.iter().filter(|op| op.client == number).cloned();
+            let (beside, own): (Vec<_>, Vec<_>) = ops.partition(crate::workload::PlannedOp::is_of_actors);
+            let program = |ops| Program::new(keys(self.plan.keys), ops, start);
+            self.programs.push((client.clone(), program(own).prompt(self.plan.prompt())));
+            if !beside.is_empty() {
+                self.programs.push((client.clone(), program(beside).of_actors(self.actors.clone())));
+            }
+            self.spawn_programs(client);
+        }
+        let faults = self.plan.faults.iter();
+        let mut steps: VecDeque<_> = faults
+            .flat_map(|fault| fault.fault.steps(ms(fault.at_ms), ms(fault.lasts_ms), &nodes, &clients))
+            .collect();
+        steps.make_contiguous().sort_by_key(|(at, _)| *at);
+        loop {
+            let now = self.world.now() - begin;
+            for (at, step) in aimed::follow_up(&self.world, now) {
+                steps.insert(steps.partition_point(|(other, _)| *other <= at), (at, step));
+            }
+            match steps.pop_front_if(|(at, _)| *at <= now.min(end)) {
+                Some((_, step)) => self.take(step),
+                None if now >= end => break,
+                None => self.world.drive(begin + steps.front().map_or(end, |(at, _)| end.min(*at))),
+            }
+        }
+        aimed::disarm();
+    }
+
+    fn take(&mut self, step: Step) {
+        step.apply(&mut self.world);
+        match step {
+            Step::ReplaceClient(client) => {
+                self.jobs.retain(|(name, _)| *name != client);
+                self.spawn_programs(&client);
+            }
+            Step::Restore => {
+                self.jobs.clear();
+                self.plan.client_names().iter().for_each(|client| self.spawn_programs(client));
+            }
+            Step::Storm(storm, client) => {
+                let program = self.programs[0].1.clone();
+                let job = self.world.spawn(&client, move |client| program.storm(client, storm));
+                self.jobs.push((client, job));
+            }
+            _ => {}
+        }
+    }
+
+    fn spawn_programs(&mut self, client: &str) {
+        for (_, program) in self.programs.iter().filter(|(name, _)| name == client).cloned() {
+            let job = self.world.spawn(client, move |client| program.run(client));
+            self.jobs.push((client.to_owned(), job));
+        }
+    }
+}

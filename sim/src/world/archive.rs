@@ -1,0 +1,92 @@
+//! An operator archives all data folders, and later restores them as `docs/backup.md` says. The oracles and the history go
+//! back with the folders: whatever was acknowledged in between is given up, and everything from before must be there.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{WHOLE_WITHIN, World};
+use crate::fired::fire;
+use crate::oracles::Oracles;
+
+/// A node removes it once the registry has accepted its folder.
+const MARK: &str = "accept-stale";
+
+/// All folders at one moment.
+pub(super) struct Archive {
+    folders: BTreeMap<String, BTreeMap<String, Vec<u8>>>,
+    oracles: Oracles,
+    at: Duration,
+}
+
+impl World {
+    pub(crate) fn archive(&mut self) {
+        self.nodes().iter().for_each(|node| self.kill(node));
+        let folders =
+            self.nodes().into_iter().map(|node| (node.clone(), self.disk(&node).contents())).collect();
+        self.archive = Some(Archive { folders, oracles: self.oracles.copy(), at: self.history.moment() });
+        self.nodes().iter().for_each(|node| self.restart(node));
+    }
+
+    /// Ends all faults, and all clients' programs. The operator first forgets to empty the registry, which the nodes must
+    /// refuse unless it does no harm.
+    pub(crate) fn restore(&mut self) {
+        let nodes = self.nodes();
+        let Some(archive) = self.archive.take() else { return };
+        self.clients().iter().for_each(|client| self.bury(self.host(client), false));
+        self.fabric.drop_calls();
+        self.history.roll_back(archive.at);
+        let ended_before = self.ended_for_nothing.clone();
+        self.unpack(&archive);
+        self.heal_nodes(&nodes);
+        self.supervise(false);
+        self.until_accepted_or_refused();
+        fire("restore", 1);
+        if !nodes.iter().all(|node| self.is_running(node)) {
+            fire("restore-refused", 1);
+            self.ended_for_nothing = ended_before;
+            self.unpack(&archive);
+            self.registry.lock().empty();
+            // The others would be refused if their layout were newer than its.
+            let version =
+                |node: &&String| node::stored_layout(&*self.disk(node).attach()).map(|layout| layout.version);
+            let first = nodes.iter().max_by_key(version).expect("there are nodes").clone();
+            self.restart(&first);
+            self.until_accepted_or_refused();
+            self.heal_nodes(&nodes);
+            self.until_accepted_or_refused();
+        }
+        self.clients().iter().for_each(|client| self.start_client(client));
+    }
+
+    fn until_accepted_or_refused(&mut self) {
+        let limit = self.now() + WHOLE_WITHIN;
+        let is_waiting = |world: &Self, node: &String| {
+            world.is_running(node) && world.disk(node).files().iter().any(|file| file == MARK)
+        };
+        while self.nodes().iter().any(|node| is_waiting(self, node)) && self.now() < limit {
+            self.step();
+        }
+    }
+
+    fn unpack(&mut self, archive: &Archive) {
+        self.restarts.clear();
+        for (node, files) in &archive.folders {
+            self.power_loss(node);
+            let disk = self.disk(node);
+            disk.replace();
+            disk.heal();
+            disk.power_on();
+            let folder = disk.attach();
+            for (path, bytes) in
+                files.iter().map(|(path, bytes)| (&**path, &**bytes)).chain([(MARK, &[][..])])
+            {
+                let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+                let made = if parent.is_empty() { Ok(()) } else { folder.create_dir(parent) };
+                let file = made.and_then(|()| folder.open(path, true)).expect("a new disk has no faults");
+                let written = file.write_at(0, bytes).and_then(|()| file.sync_data());
+                written.and_then(|()| folder.sync_dir(parent)).expect("a new disk has no faults");
+            }
+        }
+        self.oracles.roll_back(&archive.oracles);
+    }
+}
