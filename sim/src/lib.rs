@@ -50,6 +50,7 @@ pub mod reach;
 pub mod real_world;
 pub mod registry;
 pub mod relayout;
+mod released;
 pub mod report;
 pub mod run;
 pub mod shrink;

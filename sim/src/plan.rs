@@ -18,6 +18,7 @@ pub use crate::finale::LastAct;
 use crate::net::LinkOptions;
 use crate::random::Random;
 use crate::registry::RegistryFault;
+use crate::released::{self, Released};
 use crate::workload::{PlannedOp, keys, random_ops};
 use crate::world::{Mode, REGISTRY, WorldOptions};
 
@@ -111,6 +112,9 @@ pub struct Plan {
     /// Objects that are written before the first fault, and read after the last.
     #[serde(default)]
     pub cold_keys: usize,
+    /// The nodes start from the folders of this released format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub released: Option<u8>,
     /// How many of the clients, the last ones, are pages in browsers.
     #[serde(default)]
     pub browsers: usize,
@@ -311,6 +315,16 @@ impl Plan {
                     .to_owned(),
             ));
         }
+        if let Some(format) = self.released
+            && !(released::FORMATS.contains(&format)
+                && self.nodes == released::NODES
+                && (format == 5 || self.enforced))
+        {
+            return Err(PlanError(
+                "released folders need three nodes, and are of format 5, or of 7 with access enforced"
+                    .to_owned(),
+            ));
+        }
         self.check_roles()?;
         self.check_destroyed()?;
         for gone in &self.without {
@@ -439,7 +453,8 @@ impl Plan {
         if !self.enforced && (!self.secured || has_upgrades) {
             return Security::default();
         }
-        let mut security = crate::cluster_node::secured(self.enforced);
+        let inherited = self.released.and_then(|format| Released::of(format).security());
+        let mut security = inherited.unwrap_or_else(|| crate::cluster_node::secured(self.enforced));
         security.limits.requests = crate::actors::USER_REQUESTS;
         security
     }

@@ -30,6 +30,7 @@ use crate::picture::picture;
 use crate::plan::{Phase, Plan};
 use crate::played::{self, Played, plays};
 use crate::random::Random;
+use crate::released::Released;
 use crate::trace::Trace;
 use crate::workload::{PlannedOp, Program, keys};
 use crate::world::{Job, World, zone_of};
@@ -133,7 +134,10 @@ struct Run<'p> {
 
 impl<'p> Run<'p> {
     fn new(plan: &'p Plan, trace: &Trace) -> Self {
-        let world = World::new(plan.seed, &plan.world_options(), trace.clone());
+        let mut world = World::new(plan.seed, &plan.world_options(), trace.clone());
+        if let Some(format) = plan.released {
+            world.inherit(Released::of(format));
+        }
         let random = Random::new(plan.seed, "run");
         Self {
             plan,

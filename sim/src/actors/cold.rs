@@ -12,6 +12,7 @@ use super::{list, patiently};
 use crate::disk::KEYS_BEGIN;
 use crate::plan::Plan;
 use crate::random::Random;
+use crate::released::Released;
 use crate::workload::keys;
 use crate::world::partition_of;
 
@@ -84,4 +85,22 @@ impl Cold {
         };
         stream::iter(self.0.clone()).map(Ok).try_for_each_concurrent(AT_ONCE, check).await
     }
+}
+
+/// Every object of the released folders reads as its writer saw it. Errors count as in [`Cold::check`].
+pub(super) async fn check_released(
+    client: &Client,
+    released: &Released,
+    is_sound: bool,
+) -> Result<(), String> {
+    for (bucket, key, written) in Vec::from_iter(released.objects()) {
+        let got = patiently(|| client.get(&bucket, &key, GetOptions::default())).await;
+        match got.map(|object| hex::encode(ring::digest::digest(&ring::digest::SHA256, &object.body))) {
+            Ok(sha256) if written.as_ref().is_some_and(|written| written.sha256 == sha256) => {}
+            Err(error) if error.is_not_found() && written.is_none() => {}
+            Err(error) if !error.is_not_found() && !is_sound => break,
+            got => return Err(format!("{bucket}/{key} is not as the released version wrote it: {got:?}")),
+        }
+    }
+    Ok(())
 }

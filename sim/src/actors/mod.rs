@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 use crate::client::SimClient;
 use crate::plan::Plan;
 use crate::random::Random;
+use crate::released::Released;
 use crate::run::Failure;
 use crate::workload::{PlannedOp, Verb};
 use crate::world::World;
@@ -35,6 +36,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
 /// All of one run.
 pub(crate) struct Actors {
     cold: Cold,
+    released: Option<&'static Released>,
     watchers: Watchers,
     uploads: Option<Uploads>,
     users: Option<Users>,
@@ -48,6 +50,7 @@ impl Actors {
         let has_uploads = !plan.enforced && plan.ops.iter().any(|op| op.verb == Verb::Multipart);
         Arc::new(Self {
             cold: Cold::new(plan),
+            released: plan.released.map(Released::of),
             watchers: Watchers::default(),
             uploads: has_uploads.then(|| Uploads::new(plan)),
             users: plan.enforced.then(Users::default),
@@ -125,6 +128,9 @@ impl Actors {
             let (patient, of) =
                 (client.only("n0"), |oracle| move |sentence| Failure::of_oracle(oracle, sentence));
             this.cold.check(&patient, is_sound).await.map_err(of("cold"))?;
+            if let Some(released) = this.released {
+                cold::check_released(&patient, released, is_sound).await.map_err(of("cold"))?;
+            }
             if let (Some(uploads), true) = (&this.uploads, is_sound) {
                 uploads.check_freed(&patient).await.map_err(of("multipart"))?;
             }

@@ -130,6 +130,7 @@ pub fn sources(root: &Path, catalog: &Catalog) -> Result<BTreeMap<PathBuf, Vec<u
     for folder in all_crates() {
         collect(root, Path::new(folder), &mut paths)?;
     }
+    collect(root, Path::new("tests/released"), &mut paths)?;
     let mut files = BTreeMap::new();
     for path in paths {
         let bytes = read(&root.join(&path))?;

@@ -121,6 +121,8 @@ struct State {
     violation: Option<Violation>,
     /// An operator goes on without what is lost.
     accepts_loss: bool,
+    /// What a host holds at its first start was proposed before the run.
+    inherits: bool,
 }
 
 /// A machine. Its disk may be emptied: then another node lives there.
@@ -173,6 +175,11 @@ impl Oracles {
         let mut state = self.0.lock();
         state.terms.values_mut().for_each(Terms::forget_majorities);
         state.accepts_loss = true;
+    }
+
+    /// The nodes start from folders that another version wrote.
+    pub(crate) fn inherit(&self) {
+        self.0.lock().inherits = true;
     }
 
     /// What the node on `host` finds when it opens its store, it may not be able to read: it has to say so.
@@ -477,6 +484,9 @@ impl State {
             let Some((ballot, record)) = held else { continue };
             let key = self.keys.entry(name.clone()).or_insert_with(|| Key::new(name));
             replica.holds.insert(name.clone(), *ballot);
+            if self.inherits && host.lives == 1 {
+                key.on_proposed(*ballot, record)?;
+            }
             key.on_held(node, *ballot, record).map_err(|Wrong { oracle, sentence }| {
                 wrong(oracle, format!("comes back with {name} and {sentence}"))
             })?;

@@ -1,10 +1,12 @@
-//! What a seed draws beyond the register's operations and single faults: small limits, cold keys, moves, restores, chains of faults,
-//! aimed faults, watchers, multipart uploads and users. Each is drawn by itself, so that all combinations come up.
+//! What a seed draws beyond the register's operations and single faults: small limits, cold keys, moves, restores, released
+//! folders, chains of faults, aimed faults, watchers, multipart uploads and users. Each is drawn by itself, so that all
+//! combinations come up.
 
 use super::{LastAct, Phase, Plan, PlannedFault, TIME_MS};
 use crate::disk::{DiskFault, FileKind};
 use crate::faults::{Blow, Fault};
 use crate::random::Random;
+use crate::released;
 use crate::workload::{PlannedOp, Verb, When};
 
 /// Small pages and streams need more round trips than a client in a hurry has time for.
@@ -23,9 +25,13 @@ impl Breadth {
     /// Sets what the plan's faults and operations depend on.
     pub(super) fn draw(plan: &mut Plan, random: Random) -> Self {
         let is_patient = plan.timeout_ms >= TIMEOUT_MS_MIN;
+        if is_patient && random.fork("no act").one_in(4) {
+            plan.last_act = None;
+        }
         // A final phase that the plan names needs the world that was set up for it.
         let has = |part, one_in| is_patient && plan.last_act.is_none() && random.fork(part).one_in(one_in);
-        let (has_moves, has_users) = (has("moves", 4), has("users", 3));
+        let (has_moves, has_users) = (has("moves", 3), has("users", 3));
+        let is_released = !has_moves && has("released", if has_users { 4 } else { 8 });
         let has_uploads = !has_users && has("uploads", 2);
         if is_patient && random.fork("limits").one_in(2) || has_uploads {
             plan.limits =
@@ -37,6 +43,10 @@ impl Breadth {
         if has_moves {
             plan.nodes = random.fork("nodes").pick(&[5, 6]);
         }
+        if is_released {
+            // The folders of format 7 have rules.
+            (plan.released, plan.nodes) = (Some(if has_users { 7 } else { 5 }), released::NODES);
+        }
         if has_users {
             // A change of the settings takes a second.
             (plan.enforced, plan.time_ms) = (true, plan.time_ms.max(TIME_MS));
@@ -44,7 +54,7 @@ impl Breadth {
         if has_uploads {
             plan.upload_expiry_ms = random.fork("expiry").pick(&[10_000, 30_000]);
         }
-        if has_users || has_uploads || has_moves {
+        if has_users || has_uploads || has_moves || is_released {
             plan.without.insert(Phase::LastAct);
         }
         Self { random, has_moves, has_uploads }

@@ -41,6 +41,7 @@ impl Plan {
             enforced: false,
             limits: 0,
             cold_keys: 0,
+            released: None,
             browsers: random.fork("browsers").index(2),
             doubled_percent: random.fork("doubled").pick(&[0, 20, 60]),
             doubled_apart: random.fork("doubled apart").one_in(2),
@@ -157,7 +158,7 @@ impl Plan {
     fn focus(&mut self, act: LastAct) {
         (self.last_act, self.browsers, self.timeout_ms) = (Some(act), 0, timeout_ms());
         // Peer requests are recorded in plaintext.
-        (self.secured, self.enforced, self.cold_keys) = (false, false, 0);
+        (self.secured, self.enforced, self.cold_keys, self.released) = (false, false, 0, None);
         if act == LastAct::Compaction {
             self.checkpoint_log = 32 << 10;
         }

@@ -42,6 +42,7 @@ pub const LAST: &[Edit] = &[
     |plan, _| plan.doubled_percent = 0,
     |plan, _| plan.last_act = None,
     |plan, _| plan.browsers = 0,
+    |plan, _| plan.released = None,
     |plan, _| plan.limits = 0,
     |plan, _| plan.cold_keys = 0,
     |plan, _| plan.cold_keys /= 4,

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{WHOLE_WITHIN, World};
+use crate::disk::SimDisk;
 use crate::fired::fire;
 use crate::oracles::Oracles;
+use crate::released::Released;
 
 /// A node removes it once the registry has accepted its folder.
 const MARK: &str = "accept-stale";
@@ -19,6 +21,13 @@ pub(super) struct Archive {
 }
 
 impl World {
+    /// Before any node has run: gives them the folders of a released version.
+    pub(crate) fn inherit(&mut self, released: &Released) {
+        fire("released-folders", 1);
+        self.oracles.inherit();
+        self.nodes().iter().for_each(|node| fill(&self.disk(node), released.folder(node)));
+    }
+
     pub(crate) fn archive(&mut self) {
         self.nodes().iter().for_each(|node| self.kill(node));
         let folders =
@@ -76,17 +85,20 @@ impl World {
             disk.replace();
             disk.heal();
             disk.power_on();
-            let folder = disk.attach();
-            for (path, bytes) in
-                files.iter().map(|(path, bytes)| (&**path, &**bytes)).chain([(MARK, &[][..])])
-            {
-                let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-                let made = if parent.is_empty() { Ok(()) } else { folder.create_dir(parent) };
-                let file = made.and_then(|()| folder.open(path, true)).expect("a new disk has no faults");
-                let written = file.write_at(0, bytes).and_then(|()| file.sync_data());
-                written.and_then(|()| folder.sync_dir(parent)).expect("a new disk has no faults");
-            }
+            fill(&disk, files.iter().map(|(path, bytes)| (&**path, &**bytes)).chain([(MARK, &[][..])]));
         }
         self.oracles.roll_back(&archive.oracles);
+    }
+}
+
+/// Copies files to a new disk, durably.
+pub(super) fn fill<'a>(disk: &SimDisk, files: impl Iterator<Item = (&'a str, &'a [u8])>) {
+    let folder = disk.attach();
+    for (path, bytes) in files {
+        let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+        let made = if parent.is_empty() { Ok(()) } else { folder.create_dir(parent) };
+        let file = made.and_then(|()| folder.open(path, true)).expect("a new disk has no faults");
+        let written = file.write_at(0, bytes).and_then(|()| file.sync_data());
+        written.and_then(|()| folder.sync_dir(parent)).expect("a new disk has no faults");
     }
 }

@@ -41,7 +41,7 @@ use crate::trace::Trace;
 /// The registry's host.
 pub const REGISTRY: &str = "registry";
 /// The registry's key of the layout.
-pub(crate) const LAYOUT: &str = "/holdfast/sim/layout";
+pub(crate) const LAYOUT: &str = "/holdfast/bar/layout";
 /// A cluster that takes longer to become whole is broken.
 const WHOLE_WITHIN: Duration = Duration::from_secs(30);
 /// A job that takes longer hangs.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use super::archive::fill;
 use super::{Job, World, WorldOptions, zone_of};
 use crate::ambient::WallClock;
 use crate::cluster_node::{NodePlace, ProcessEnd, SCRUBS_EVERY, settings};
@@ -20,6 +21,7 @@ impl World {
         let host = self.fabric.add_machine(&name, options.link);
         let mut random = self.random.fork(&name);
         let mut settings = settings(options.nodes, &zone_of(&name), options.lease_ttl);
+        crate::released::CLUSTER.clone_into(&mut settings.cluster);
         settings.fsync = options.fsync;
         settings.checkpoint_log = options.checkpoint_log;
         settings.reserve = Some(options.reserve);
@@ -63,12 +65,7 @@ impl World {
         let (host, random) =
             (self.fabric.add_machine(name, crate::LinkOptions::default()), self.random.fork(name));
         let disk = SimDisk::new(name, random.fork("disk"), self.trace.clone());
-        let folder = disk.attach();
-        for (path, bytes) in files {
-            let made = path.rsplit_once('/').map_or(Ok(()), |(parent, _)| folder.create_dir(parent));
-            made.and_then(|()| folder.open(path, true)?.write_at(0, bytes))
-                .expect("a new disk has no faults");
-        }
+        fill(&disk, files.iter().map(|(path, bytes)| (&**path, &**bytes)));
         let net = SimNet::new(self.fabric.clone(), host);
         // The world's oracles know one disk for each node id. What clients see is checked all the same.
         let (name, end, oracles) = (name.to_owned(), Arc::default(), Oracles::new());

@@ -11,8 +11,8 @@ use sim::{Job, World, WorldOptions};
 use tokio::time::{sleep, timeout};
 
 pub(crate) const S: Duration = Duration::from_secs(1);
-pub(crate) const LAYOUT: &str = "/holdfast/sim/layout";
-pub(crate) const NODES: &str = "/holdfast/sim/nodes/";
+pub(crate) const LAYOUT: &str = "/holdfast/bar/layout";
+pub(crate) const NODES: &str = "/holdfast/bar/nodes/";
 
 /// Leases are short, so that they run out within a scenario.
 pub(crate) fn short_leases() -> WorldOptions {

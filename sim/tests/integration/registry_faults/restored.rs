@@ -27,7 +27,7 @@ fn next_version(world: &mut World) {
     let nodes = world.nodes();
     world.call("c0", |client| async move {
         let registry = Arc::new(client.registry());
-        let registry = Registry::start(registry, "sim", RegistryTiming::default()).unwrap();
+        let registry = Registry::start(registry, "bar", RegistryTiming::default()).unwrap();
         let (layout, revision) = registry.layout().await.unwrap().unwrap();
         let next = Layout { version: layout.version + 1, ..Layout::clone(&layout) };
         let written = registry.replace_layout(revision, &next).await.unwrap();
