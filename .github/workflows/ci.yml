@@ -1,0 +1,44 @@
+# Runs all checks and tests, as `.ci/run` does on any Debian machine.
+name: CI
+
+on:
+  push:
+    branches: ["**"]
+  pull_request:
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+permissions:
+  contents: read
+
+env:
+  # `rust-version` in Cargo.toml.
+  RUSTUP_TOOLCHAIN: "1.95"
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      # xtask/prerequisites names Debian's packages: Ubuntu has its browsers only as snaps. The image brings rustup.
+      image: rust:1.95-bookworm
+      # Tests wait for killed processes to be reaped, browsers need shared memory, and the full-disk tests mount a tmpfs.
+      options: --init --shm-size 2g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - name: Let git read a checkout that another user owns
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Install Rust
+        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - name: Install nextest, which applies the timeouts and test groups of .config/nextest.toml
+        run: cargo install --locked --version 0.9.143 cargo-nextest
+      - name: Run all checks and tests
+        # Firefox refuses to run as root in a home folder that another user owns.
+        run: HOME=/root .ci/run
