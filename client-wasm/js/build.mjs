@@ -1,5 +1,5 @@
 // Builds dist/ from src/ (or, with --tests, dist-test/). The wasm core must be in src/generated: `cargo xtask wasm` makes it
-// and then runs this.
+// and then runs this. Building dist/ also generates the protobuf codecs there, which `tsc` and the tests need.
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -8,6 +8,7 @@ import { brotliCompressSync, gzipSync } from "node:zlib";
 import { build } from "esbuild";
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
+const node = (script, ...args) => execFileSync(process.execPath, [here(script), ...args], { cwd: here("."), stdio: "inherit" });
 const common = { bundle: true, format: "esm", target: "es2022", logLevel: "warning", absWorkingDir: here(".") };
 if (process.argv.includes("--tests")) {
   const specs = readdirSync(here("src")).filter((name) => name.endsWith(".spec.ts")).map((name) => `src/${name}`);
@@ -16,6 +17,7 @@ if (process.argv.includes("--tests")) {
 } else if (process.argv.includes("--sizes")) {
   writeSizes();
 } else {
+  generateCodecs();
   const wasm = readFileSync(here("src/generated/core_bg.wasm"));
   writeFileSync(here("src/generated/core-base64.js"), `export const base64 = "${wasm.toString("base64")}";\n`);
   rmSync(here("dist"), { recursive: true, force: true });
@@ -27,7 +29,24 @@ if (process.argv.includes("--tests")) {
   await build({ ...common, ...minify, entryPoints: ["src/index.ts", "src/admin.ts", "src/hash-worker.ts"], outdir: "dist" });
   await build({ ...common, ...minify, entryPoints: ["src/inline.ts"], outdir: "dist", splitting: true });
   await build({ ...common, ...minify, entryPoints: ["src/workerd.ts"], outdir: "dist", external: ["./core_bg.wasm"] });
-  execFileSync(process.execPath, [here("node_modules/typescript/bin/tsc"), "-p", here("tsconfig.types.json")], { stdio: "inherit" });
+  writeDeclarations();
+}
+
+/** For `holdfast/admin`. As .js and .d.ts, because tsc would publish the declarations of .ts files. */
+function generateCodecs() {
+  const local = [process.execPath, here("node_modules/@bufbuild/protoc-gen-es/bin/protoc-gen-es")];
+  const template = { version: "v2", plugins: [{ local, out: "src/generated", opt: ["target=js+dts", "import_extension=js"] }] };
+  rmSync(here("src/generated/holdfast"), { recursive: true, force: true });
+  node("node_modules/@bufbuild/buf/bin/buf", "generate", "../../proto/proto", "--template", JSON.stringify(template));
+}
+
+/** protobuf-es is bundled, so users have neither its types nor the generated ones. */
+function writeDeclarations() {
+  node("node_modules/typescript/bin/tsc", "-p", "tsconfig.types.json");
+  for (const internal of ["codec", "connection", "replies"]) rmSync(here(`dist/admin/${internal}.d.ts`));
+  const leaks = readdirSync(here("dist"), { recursive: true })
+    .filter((name) => name.endsWith(".d.ts") && /@bufbuild\/|_pb\.js/.test(readFileSync(here(`dist/${name}`), "utf8")));
+  if (leaks.length > 0) throw new Error(`published declarations refer to protobuf-es or its output: ${leaks.join(", ")}`);
 }
 
 /** Sizes as they travel, in bytes: committed, so that a change shows up in review. */

@@ -131,6 +131,20 @@ test("idle compaction differs from a version without compaction", async () => {
   );
 });
 
+test("a key keeps its leading U+FEFF", async () => {
+  const { uploads } = await scripted([reply([1, encode([[2, "\uFEFFa"]])])]).admin.listUploads("b");
+  assert.equal(uploads[0]?.key, "\uFEFFa");
+});
+
+test("a value that does not fit its field is not sent", async () => {
+  const { admin, requests } = scripted([]);
+  for (const scope of ["bucket", "prefix"]) {
+    await assert.rejects(admin.createKey({ name: "backup", [scope]: null }), { code: "invalid" });
+  }
+  await assert.rejects(admin.planLayout({ replication: 2 ** 32 }), { code: "invalid" });
+  assert.equal(requests.length, 0);
+});
+
 test("metrics are parsed, and quantiles interpolated", () => {
   assert.deepEqual(parseMetrics('# HELP a b\na{x="\\"} \\n"} 1e3\n'), [
     { name: "a", labels: { x: '"} \n' }, value: 1_000 },

@@ -1,5 +1,7 @@
+import { Access } from "../generated/holdfast/v1/access_pb.js";
+import { Cluster } from "../generated/holdfast/v1/cluster_pb.js";
+import { Usage } from "../generated/holdfast/v1/usage_pb.js";
 import { bytesOf, hexOf } from "../hex.js";
-import { encode, type Field } from "../protobuf.js";
 import { Connection } from "./connection.js";
 import { AdminError } from "./error.js";
 import { parseMetrics, type Sample } from "./metrics.js";
@@ -21,8 +23,6 @@ import type {
 } from "./types.js";
 
 const ALL_VERBS = ["read", "list", "create", "replace", "delete"];
-/** Field 1, as a fixed64. */
-const SCRUB_ID_TAG = 0x09;
 
 /** Administers a cluster. On a secured one, `status` and `metrics` need a monitor or admin key, the rest an admin key. */
 export class Admin {
@@ -34,8 +34,8 @@ export class Admin {
 
   /** The cluster as one node sees it. `places` adds every partition's replicas. Later calls fail over to its nodes. */
   async status(options: AdminCallOptions & { readonly places?: boolean } = {}): Promise<FullStatus> {
-    const request = encode([[1, options.places ? 1 : 0]]);
-    const status = statusOf(await this.#connection.call("read", "Cluster/Status", request, options));
+    const request = { withPlaces: Boolean(options.places) };
+    const status = statusOf(await this.#connection.call("read", Cluster.method.status, request, options));
     this.#connection.onAdvertised(status.nodes.filter((node) => node.registered).map((node) => node.url));
     return status;
   }
@@ -46,7 +46,7 @@ export class Admin {
   }
 
   async listKeys(options?: AdminCallOptions): Promise<AccessKey[]> {
-    return keysOf(await this.#connection.call("read", "Access/ListKeys", encode([]), options));
+    return keysOf(await this.#connection.call("read", Access.method.listKeys, {}, options));
   }
 
   async createKey(key: KeyRequest, options?: AdminCallOptions): Promise<CreatedKey> {
@@ -54,97 +54,95 @@ export class Admin {
     // Ignoring a misspelt scope would widen access.
     const [unknown] = Object.keys(rest);
     if (unknown !== undefined) throw new AdminError("invalid", `a key has no field "${unknown}"`);
-    const fields = encode([[2, name], [3, role], [4, bucket], [5, prefix], ...repeated(6, verbs)]);
-    const request = encode([requestId(), [2, fields]]);
-    const reply = await this.#connection.call("change", "Access/CreateKey", request, options);
-    return { id: reply.text(1), token: reply.text(2) };
+    const request = { requestId: requestId(), key: { ...texts({ name, role, bucket, prefix }), verbs: list(verbs, "verbs") } };
+    const reply = await this.#connection.call("change", Access.method.createKey, request, options);
+    return { id: reply.id, token: reply.token };
   }
 
   /** Also ends the URLs that the key has signed. */
   async revokeKey(id: string, options?: AdminCallOptions): Promise<void> {
-    await this.#connection.call("change", "Access/RevokeKey", encode([requestId(), [2, id]]), options);
+    const request = { requestId: requestId(), name: text(id, "the key's id") };
+    await this.#connection.call("change", Access.method.revokeKey, request, options);
   }
 
   /** Why a request would be allowed or denied. Quota usage and origins are not checked. */
   async explain(request: ExplainRequest, options?: AdminCallOptions): Promise<Explanation> {
     const { bucket, key, verb, token = "", claims, issuer = "", size = 0, contentType = "", config } = request;
-    const fields: Field[] = [
-      [1, bucket],
-      [2, key],
-      [3, verb],
-      [4, token],
-      [5, claims ? JSON.stringify(claims) : ""],
-      [6, issuer],
-      [7, unsigned(size, "size")],
-      [8, contentType],
-    ];
-    if (config !== undefined) fields.push([9, config]);
-    const reply = await this.#connection.call("read", "Access/Explain", encode(fields), options);
-    return { allowed: reply.number(1) === 1, lines: reply.texts(2) };
+    const fields = {
+      ...texts({ bucket, key, verb, token, issuer, contentType }),
+      ...(config !== undefined && texts({ config })),
+      claims: claims ? JSON.stringify(claims) : "",
+      size: BigInt(unsigned(size, "size")),
+    };
+    const { allowed, lines } = await this.#connection.call("read", Access.method.explain, fields, options);
+    return { allowed, lines };
   }
 
   /** The unfinished uploads of all users under a prefix, including S3 multipart uploads. */
   async listUploads(bucket: string, prefix = "", options?: AdminCallOptions): Promise<UploadList> {
-    const request = encode([
-      [1, text(bucket, "the bucket")],
-      [2, text(prefix, "the prefix")],
-    ]);
-    return uploadsOf(await this.#connection.call("read", "Usage/ListUploads", request, options));
+    const request = { bucket: text(bucket, "the bucket"), prefix: text(prefix, "the prefix") };
+    return uploadsOf(await this.#connection.call("read", Usage.method.listUploads, request, options));
   }
 
   /** Frees the space of an entry of {@link listUploads}. Succeeds also if it has ended, and never changes an object. */
   async abortUpload(upload: Omit<OpenUpload, "bytes" | "idleMs">, options?: AdminCallOptions): Promise<void> {
-    const request = encode([
-      [1, text(upload.bucket, "the upload's bucket")],
-      [2, text(upload.key, "the upload's key")],
-      [3, text(upload.id, "the upload's id")],
-      [6, upload.multipart ? 1 : 0],
-    ]);
-    await this.#connection.call("change", "Usage/AbortUpload", request, options);
+    const request = {
+      bucket: text(upload.bucket, "the upload's bucket"),
+      key: text(upload.key, "the upload's key"),
+      id: text(upload.id, "the upload's id"),
+      multipart: Boolean(upload.multipart),
+    };
+    await this.#connection.call("change", Usage.method.abortUpload, request, options);
   }
 
   /** What a change, such as a drain, would move. Changes nothing. */
   async planLayout(change: LayoutChange, options?: AdminCallOptions): Promise<LayoutPlan> {
-    const request = encode([...layoutFields(change), [5, 1]]);
-    return planOf(change, await this.#connection.call("read", "Cluster/ChangeLayout", request, options));
+    const request = { ...layoutFields(change), dryRun: true };
+    return planOf(change, await this.#connection.call("read", Cluster.method.changeLayout, request, options));
   }
 
   /** Starts a planned change. Rejects with `invalid` if the layout has changed since the plan. */
   async applyLayout(plan: LayoutPlan, options?: AdminCallOptions): Promise<void> {
-    const request = encode([...layoutFields(plan.change), [4, unsigned(plan.layoutVersion, "layoutVersion")]]);
-    await this.#connection.call("change", "Cluster/ChangeLayout", request, options);
+    const request = { ...layoutFields(plan.change), layoutVersion: BigInt(unsigned(plan.layoutVersion, "layoutVersion")) };
+    await this.#connection.call("change", Cluster.method.changeLayout, request, options);
   }
 
   /** Pauses or resumes rebalancing. */
   async setPaused(paused: boolean, options?: AdminCallOptions): Promise<void> {
-    await this.#connection.call("change", "Cluster/ChangeLayout", encode([[6, paused ? 1 : 0]]), options);
+    await this.#connection.call("change", Cluster.method.changeLayout, { paused: Boolean(paused) }, options);
   }
 
   /** Starts a scrub on all nodes. Call it again with the result's `id` until it is `sound`. */
   async scrub(id = hexOf(crypto.getRandomValues(new Uint8Array(8))), options?: AdminCallOptions): Promise<ScrubStatus> {
     if (!/^[0-9a-f]{16}$/.test(id)) throw new AdminError("invalid", "a scrub id has 16 hex digits");
-    const request = Uint8Array.of(SCRUB_ID_TAG, ...bytesOf(id));
-    return scrubOf(id, await this.#connection.call("read", "Cluster/Scrub", request, options));
+    const request = { id: new DataView(bytesOf(id).buffer).getBigUint64(0, true) };
+    return scrubOf(id, await this.#connection.call("read", Cluster.method.scrub, request, options));
   }
 }
 
-function layoutFields({ drain = [], undrain = [], replication = 0, shareZones }: LayoutChange): Field[] {
-  return [
-    ...repeated(1, drain),
-    ...repeated(2, undrain),
-    [3, unsigned(replication, "replication")],
-    [8, shareZones ? 1 : 0],
-  ];
+function layoutFields({ drain = [], undrain = [], replication = 0, shareZones }: LayoutChange) {
+  return {
+    drain: list(drain, "drain"),
+    undrain: list(undrain, "undrain"),
+    replication: unsigned(replication, "replication"),
+    shareZones: Boolean(shareZones),
+  };
 }
 
-function repeated(field: number, values: readonly string[]): Field[] {
-  return values.map((value) => [field, value]);
+function requestId(): Uint8Array {
+  return crypto.getRandomValues(new Uint8Array(16));
 }
 
-function requestId(): Field {
-  return [1, crypto.getRandomValues(new Uint8Array(16))];
+function texts<Fields extends Record<string, string>>(fields: Fields): Fields {
+  for (const [name, value] of Object.entries(fields)) text(value, name);
+  return fields;
 }
 
+function list(values: readonly string[], name: string): string[] {
+  return values.map((value) => text(value, `each of ${name}`));
+}
+
+/** protobuf-es would send null as an empty string, which as a key's bucket or prefix means all. */
 function text(value: unknown, name: string): string {
   if (typeof value !== "string") throw new AdminError("invalid", `${name} must be a string`);
   return value;

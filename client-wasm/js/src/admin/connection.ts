@@ -1,14 +1,19 @@
 /** Sends a call to one node after another until one answers. Admin calls are rare, so there is no hedging or queue. */
 
+import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+
 import { endpointsOf, isDowngrade } from "../endpoints.js";
 import type { ErrorCode } from "../errors.js";
+import { FetchTransport } from "../fetch-transport.js";
+import { ErrorDetailSchema } from "../generated/holdfast/v1/objects_pb.js";
 import { CONTENT_TYPE, frame, parseReply } from "../grpc-web.js";
 import { Message } from "../protobuf.js";
 import { grpcRefusal, httpRefusal } from "../refusal.js";
 import { requestIdOf } from "../request-id.js";
+import { NoReplyError, type Transport, type TransportRequest } from "../transport.js";
 import { ANONYMOUS, changeOfUser, userOf } from "../user.js";
+import { decode, encode } from "./codec.js";
 import { AdminError } from "./error.js";
-import { nested } from "./replies.js";
 import type { AdminCallOptions, AdminOptions } from "./types.js";
 
 /** A change takes a second, and a plan waits for nodes that are down. */
@@ -23,12 +28,15 @@ interface CallState extends AdminCallOptions {
   user: string;
 }
 
+type Attempt = Pick<TransportRequest, "headers" | "signal">;
+
 /** The node is too old for the call. During an upgrade, another may know it. */
 class UnimplementedError extends AdminError {}
 
 export class Connection {
   readonly #options: AdminOptions;
   readonly #endpoints: readonly [string, ...string[]];
+  readonly #transport: Transport;
   #advertised: readonly string[] = [];
   #preferred: string;
 
@@ -38,6 +46,8 @@ export class Connection {
     this.#options = options;
     this.#endpoints = [first, ...others];
     this.#preferred = first;
+    // Unlike a Store's requests, these keep fetch's defaults for cookies and redirects, as /metrics does.
+    this.#transport = new FetchTransport((url, { credentials, redirect, ...init } = {}) => this.#fetch(url, init));
   }
 
   /** Replaces the addresses to fail over to. */
@@ -47,17 +57,21 @@ export class Connection {
   }
 
   /** A change must be safe to repeat: by its request id, by its layout version, or by nature. */
-  async call(
+  async call<Input extends DescMessage, Output extends DescMessage>(
     kind: "read" | "change",
-    method: string,
-    request: Uint8Array,
+    method: DescMethodUnary<Input, Output>,
+    fields: MessageInitShape<Input>,
     options: AdminCallOptions = {},
-  ): Promise<Message> {
+  ): Promise<MessageShape<Output>> {
+    const path = `${method.parent.typeName}/${method.name}`;
+    const request = encode(method.input, fields);
     const failures: AdminError[] = [];
     const state = { ...options, user: ANONYMOUS };
     for (const url of new Set([this.#preferred, ...this.#endpoints, ...this.#advertised])) {
       try {
-        const reply = await this.#authorized(state, (init) => this.#rpc(`${url}/holdfast.v1.${method}`, request, init));
+        const reply = await this.#authorized(state, async (attempt) =>
+          decode(method.output, await this.#rpc(`${url}/${path}`, request, attempt)),
+        );
         this.#preferred = url;
         return reply;
       } catch (error) {
@@ -84,8 +98,8 @@ export class Connection {
     if (![...this.#endpoints, ...this.#advertised].includes(url)) {
       throw new AdminError("invalid", `${url} is neither an endpoint nor a usable address from status()`);
     }
-    return this.#authorized({ ...options, user: ANONYMOUS }, async (init) => {
-      const response = await (this.#options.fetch ?? fetch)(`${url}/metrics`, init);
+    return this.#authorized({ ...options, user: ANONYMOUS }, async (attempt) => {
+      const response = await this.#fetch(`${url}/metrics`, attempt);
       const text = await response.text();
       if (response.ok) return text;
       const code = response.status === 401 ? "unauthenticated" : response.status === 403 ? "forbidden" : "unavailable";
@@ -94,27 +108,23 @@ export class Connection {
     });
   }
 
-  async #rpc(url: string, request: Uint8Array, init: RequestInit): Promise<Message> {
-    const headers = new Headers(init.headers);
-    headers.set("content-type", CONTENT_TYPE);
-    headers.set("x-grpc-web", "1");
-    const response = await (this.#options.fetch ?? fetch)(url, {
-      ...init,
-      method: "POST",
-      headers,
-      body: frame([request], () => 0).body,
-    });
-    const body = new Uint8Array(await response.arrayBuffer());
-    const header = (name: string) => response.headers.get(name);
+  #fetch(url: RequestInfo | URL, init: RequestInit): Promise<Response> {
+    return (this.#options.fetch ?? fetch)(url, { ...init, headers: new Headers(init.headers) });
+  }
+
+  async #rpc(url: string, request: Uint8Array, attempt: Attempt): Promise<Uint8Array> {
+    const headers = { ...attempt.headers, "content-type": CONTENT_TYPE, "x-grpc-web": "1" };
+    const response = await this.#transport.send({ ...attempt, url, headers, body: frame([request], () => 0).body });
     const failure = (code: ErrorCode, message: string, kind = AdminError) =>
-      new kind(code, message, undefined, requestIdOf(header));
+      new kind(code, message, undefined, requestIdOf(response.header));
     const refusal = httpRefusal(url, response.status);
     if (refusal !== undefined) throw failure(refusal.code, refusal.message);
-    const reply = parseReply({ status: response.status, header, body });
-    if (reply.status === 0 && reply.body !== undefined) return new Message(reply.body);
-    // google.rpc.Status.details, then google.protobuf.Any.value, which is an ErrorDetail.
-    const detail = nested(nested(new Message(reply.details), 3), 2);
-    if (detail.text(1) !== "") throw failure(detail.text(1) as ErrorCode, detail.text(2));
+    const reply = parseReply(response);
+    if (reply.status === 0 && reply.body !== undefined) return reply.body;
+    // google.rpc.Status.details, then google.protobuf.Any.value. Neither message is in our .proto files.
+    const [any = new Uint8Array()] = new Message(reply.details).repeated(3);
+    const detail = decode(ErrorDetailSchema, new Message(any).repeated(2)[0] ?? new Uint8Array());
+    if (detail.code !== "") throw failure(detail.code as ErrorCode, detail.message);
     if (reply.status === PERMISSION_DENIED) throw failure("forbidden", reply.message);
     if (reply.status === UNIMPLEMENTED)
       throw failure("invalid", `the node is too old for ${url}: upgrade it`, UnimplementedError);
@@ -123,7 +133,7 @@ export class Connection {
   }
 
   /** One request with the credentials and the timeout; a second one if a refused token can be refreshed. */
-  async #authorized<T>(options: CallState, send: (init: RequestInit) => Promise<T>, refresh = false): Promise<T> {
+  async #authorized<T>(options: CallState, send: (attempt: Attempt) => Promise<T>, refresh = false): Promise<T> {
     const { headers, user } = await this.#credentials(refresh);
     const change = changeOfUser(options.user, user);
     if (change !== undefined) throw new AdminError(change.code, change.message);
@@ -136,20 +146,20 @@ export class Connection {
       if (!(error instanceof AdminError)) {
         throw timeout.aborted
           ? new AdminError("timeout", "no node answered in time")
-          : new AdminError("network", "no node could be reached", error);
+          : new AdminError("network", "no node could be reached", error instanceof NoReplyError ? error.cause : error);
       }
       if (error.code !== "unauthenticated" || refresh || typeof this.#options.token !== "function") throw error;
       return this.#authorized(options, send, true);
     }
   }
 
-  async #credentials(refresh: boolean): Promise<{ headers: Headers; user: string }> {
+  async #credentials(refresh: boolean): Promise<{ headers: Attempt["headers"]; user: string }> {
     const { headers, token } = this.#options;
     try {
       const result = new Headers(typeof headers === "function" ? await headers() : headers);
       const bearer = typeof token === "function" ? await token({ refresh }) : token;
       if (bearer) result.set("authorization", `Bearer ${bearer}`);
-      return { headers: result, user: userOf(bearer || undefined) };
+      return { headers: Object.fromEntries(result), user: userOf(bearer || undefined) };
     } catch (cause) {
       // The cause may quote a credential, so it stays out of the message.
       throw new AdminError("unauthenticated", "the token or a header is malformed, or its function threw", cause);
