@@ -14,6 +14,7 @@ fn info(key: &str, body: &[u8]) -> v1::ObjectInfo {
         size: body.len() as u64,
         content_type: "text/plain".into(),
         headers: Default::default(),
+        attributes: Default::default(),
         metadata: [("a".to_string(), "\"ü\"".to_string())].into(),
         hash: Bytes::copy_from_slice(blake3::hash(body).as_bytes()),
         modified_unix_ms: 1_700_000_000_000,

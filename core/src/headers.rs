@@ -3,6 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
+use crate::attribute::{check_attributes, is_attribute};
 use crate::error::Invalid;
 use crate::feature_level::FeatureLevel;
 
@@ -42,10 +43,9 @@ pub fn check_headers<'a>(
     Ok(())
 }
 
-/// Begins the name of an attribute: what S3 keeps about an object, such as its ETag and tags. Attributes are stored among
-/// the headers, where no header can have such a name. Native clients neither see nor set them.
+/// Begins the names of the [attributes](crate::attribute) that S3 keeps about an object, such as its ETag and tags.
 pub const ATTRIBUTE_PREFIX: &str = "s3:";
-/// The limit for all attributes of one object. A listing page of the largest heads must fit a peer frame of 16 MiB.
+/// The limit for all S3 attributes of one object. A listing page of the largest heads must fit a peer frame of 16 MiB.
 pub const ATTRIBUTES_BYTES_MAX: usize = 8192;
 /// With this request header an administrator's gets and listings show attributes, and its puts may set them. For
 /// backups, from feature level 3.
@@ -55,24 +55,12 @@ pub const MODIFIED_ATTRIBUTE: &str = "s3:modified";
 
 /// The stored headers without the attributes.
 pub fn without_attributes(mut headers: BTreeMap<String, String>) -> BTreeMap<String, String> {
-    headers.retain(|name, _| !name.starts_with(ATTRIBUTE_PREFIX));
+    headers.retain(|name, _| !is_attribute(name));
     headers
 }
 
 /// As [`check_headers`], for headers with attributes among them.
 pub fn check_stored(headers: &BTreeMap<String, String>, level: FeatureLevel) -> Result<(), Invalid> {
-    let is_attribute = |(name, _): &(&String, &String)| name.starts_with(ATTRIBUTE_PREFIX);
-    let bytes: usize = headers
-        .iter()
-        .filter(is_attribute)
-        .filter(|(name, _)| *name != MODIFIED_ATTRIBUTE)
-        .map(|(name, value)| name.len() + value.len())
-        .sum();
-    if bytes > ATTRIBUTES_BYTES_MAX {
-        return Err(Invalid::new("the S3 attributes are over 8192 bytes"));
-    }
-    if bytes > 0 && level < FeatureLevel::HEADERS {
-        return Err(Invalid::new("S3 writes need cluster feature level 2: upgrade every node"));
-    }
-    check_headers(headers.iter().filter(|header| !is_attribute(header)), level)
+    check_attributes(headers, level)?;
+    check_headers(headers.iter().filter(|(name, _)| !is_attribute(name)), level)
 }

@@ -10,6 +10,7 @@ extern crate alloc;
 
 pub mod access;
 pub mod admission;
+pub mod attribute;
 pub mod background;
 pub mod body_prefix;
 pub mod byte_range;
@@ -19,6 +20,7 @@ pub mod condition;
 pub mod error;
 pub mod feature_level;
 pub mod hash_tree;
+pub mod head;
 pub mod headers;
 pub mod history;
 pub mod ids;

@@ -6,6 +6,7 @@ use alloc::string::String;
 use bytes::Bytes;
 
 use crate::error::Invalid;
+use crate::head::Head;
 use crate::history::History;
 use crate::ids::UploadId;
 use crate::term::Version;
@@ -63,6 +64,20 @@ pub struct Object {
     pub upload: Option<UploadId>,
     /// The body; `None` in a copy that carries only the head, and where an upload has it.
     pub body: Option<Bytes>,
+}
+
+crate::has_head!(Object);
+
+impl Object {
+    /// Without a body or an upload.
+    pub fn new(
+        Head { content_type, metadata, headers }: Head,
+        size: u64,
+        hash: [u8; 32],
+        modified_unix_ms: u64,
+    ) -> Self {
+        Self { size, content_type, metadata, headers, hash, modified_unix_ms, upload: None, body: None }
+    }
 }
 
 impl Record {

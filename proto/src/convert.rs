@@ -2,12 +2,16 @@
 
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::hash_tree::Hash;
+use holdfast_core::head::{HasHead as _, Head};
 use holdfast_core::history::{Effect, History};
-use holdfast_core::ids::{NodeId, OpId, UploadId};
+use holdfast_core::ids::{NodeId, ObjectKey, OpId, UploadId};
 use holdfast_core::record::{Object, Record, State};
 use holdfast_core::term::{Ballot, ConfigVersion, Term, Version};
 
 use crate::v1;
+
+holdfast_core::has_head!(v1::PutRequest, v1::BeginRequest, v1::CompleteRequest, v1::ObjectInfo, v1::Object);
 
 fn id_bytes(bytes: [u8; 16]) -> bytes::Bytes {
     bytes::Bytes::copy_from_slice(&bytes)
@@ -86,16 +90,17 @@ impl TryFrom<v1::History> for History {
 impl From<&Record> for v1::Record {
     fn from(record: &Record) -> Self {
         let state = match &record.state {
-            State::Object(object) => v1::record::State::Object(v1::Object {
-                size: object.size,
-                content_type: object.content_type.clone(),
-                metadata: object.metadata.clone(),
-                headers: object.headers.clone(),
-                hash: bytes::Bytes::copy_from_slice(&object.hash),
-                modified_unix_ms: object.modified_unix_ms,
-                upload: upload_to_wire(object.upload),
-                inline_body: object.body.clone(),
-            }),
+            State::Object(object) => {
+                let wire = v1::Object {
+                    size: object.size,
+                    hash: bytes::Bytes::copy_from_slice(&object.hash),
+                    modified_unix_ms: object.modified_unix_ms,
+                    upload: upload_to_wire(object.upload),
+                    inline_body: object.body.clone(),
+                    ..v1::Object::default()
+                };
+                v1::record::State::Object(wire.with_head(Head::of(object)))
+            }
             State::Tombstone { deleted_unix_ms } => {
                 v1::record::State::Tombstone(v1::Tombstone { deleted_unix_ms: *deleted_unix_ms })
             }
@@ -114,16 +119,19 @@ impl TryFrom<v1::Record> for Record {
     fn try_from(record: v1::Record) -> Result<Self, Invalid> {
         let version = record.version.ok_or(Invalid::new("a record without a version"))?;
         let state = match record.state.ok_or(Invalid::new("a record without a state"))? {
-            v1::record::State::Object(object) => State::Object(Object {
-                size: object.size,
-                content_type: object.content_type,
-                metadata: object.metadata,
-                headers: object.headers,
-                hash: hash_from_slice(&object.hash)?,
-                modified_unix_ms: object.modified_unix_ms,
-                upload: upload_from_wire(&object.upload)?,
-                body: object.inline_body,
-            }),
+            v1::record::State::Object(mut wire) => {
+                let object = Object::new(
+                    wire.take_head(),
+                    wire.size,
+                    hash_from_slice(&wire.hash)?,
+                    wire.modified_unix_ms,
+                );
+                State::Object(Object {
+                    upload: upload_from_wire(&wire.upload)?,
+                    body: wire.inline_body,
+                    ..object
+                })
+            }
             v1::record::State::Tombstone(tombstone) => {
                 State::Tombstone { deleted_unix_ms: tombstone.deleted_unix_ms }
             }
@@ -131,6 +139,42 @@ impl TryFrom<v1::Record> for Record {
         let history = record.history.map(History::try_from).transpose()?.unwrap_or_default();
         Ok(Self { version: Version(version.try_into()?), state, history })
     }
+}
+
+/// An object's head as it is stored: its attributes are among the headers.
+pub fn info_to_wire(key: &ObjectKey, version: Version, object: &Object) -> v1::ObjectInfo {
+    info_of(key, version, object.clone(), bytes::Bytes::copy_from_slice(&object.hash))
+}
+
+/// The same of a listing's objects.
+pub fn infos_to_wire(objects: Vec<(ObjectKey, Version, Object)>) -> impl Iterator<Item = v1::ObjectInfo> {
+    // In one piece of memory: one for each would be two, once it is shared with the encoder.
+    let hashes: Vec<_> = objects.iter().map(|(_, _, object)| object.hash).collect();
+    let mut hashes = bytes::Bytes::from(hashes.into_flattened());
+    objects
+        .into_iter()
+        .map(move |(key, version, object)| info_of(&key, version, object, hashes.split_to(size_of::<Hash>())))
+}
+
+fn info_of(key: &ObjectKey, version: Version, mut object: Object, hash: bytes::Bytes) -> v1::ObjectInfo {
+    let (key, version, Object { size, modified_unix_ms, .. }) =
+        (key.as_str().to_owned(), version.to_text(), &object);
+    v1::ObjectInfo {
+        key,
+        version,
+        size: *size,
+        hash,
+        modified_unix_ms: *modified_unix_ms,
+        ..v1::ObjectInfo::default()
+    }
+    .with_head(object.take_head())
+}
+
+/// The same back, without a body or an upload.
+pub fn info_from_wire(mut info: v1::ObjectInfo) -> Result<(Version, Object), Invalid> {
+    let object =
+        Object::new(info.take_head(), info.size, hash_from_slice(&info.hash)?, info.modified_unix_ms);
+    Ok((info.version.parse()?, object))
 }
 
 /// A BLAKE3 hash from the wire. Errors when there are not exactly 32 bytes.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use blake3::Hash;
 use holdfast::ObjectInfo;
-use holdfast_core::headers::ATTRIBUTE_PREFIX;
+use holdfast_core::attribute::take_attributes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::error::{At as _, Error};
@@ -38,7 +38,7 @@ impl Entry {
     pub(crate) fn new(bucket: &str, info: ObjectInfo) -> Self {
         let ObjectInfo { key, size, content_type, metadata, mut headers, hash, modified_unix_ms, version: _ } =
             info;
-        let attributes = headers.extract_if(.., |name, _| name.starts_with(ATTRIBUTE_PREFIX)).collect();
+        let attributes = take_attributes(&mut headers);
         let (bucket, blake3) = (bucket.to_owned(), hash.into());
         Self { bucket, key, size, blake3, content_type, modified_unix_ms, metadata, headers, attributes }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::attribute::{Attribute, is_attribute};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
@@ -158,7 +159,7 @@ impl Copier {
             op: copy.op,
             retry: copy.retry,
             condition,
-            object: new_object(object, upload),
+            object: new_object(Head::of(object), object, upload),
         };
         let writer = self.writer.clone();
         let written = permit.during(async move { writer.put(put, deadline).await }).await;
@@ -194,9 +195,10 @@ impl Copier {
     pub(crate) async fn replace_head(
         &self,
         put: StreamedPut,
+        replaced: &[Attribute],
         context: &RequestContext,
     ) -> Result<Record, Error> {
-        let (StreamedPut { name, op, retry, condition, head }, deadline) = (put, context.deadline);
+        let (StreamedPut { name, op, retry, condition, mut head }, deadline) = (put, context.deadline);
         let checked = async {
             let record = self.writer.backend.get(name.clone(), deadline).await?;
             if !condition.holds(Some(record.version)) {
@@ -206,15 +208,12 @@ impl Copier {
                 ));
             }
             let (old, condition) = (object_of(&record)?, Condition::IfVersion(record.version));
-            let Head { content_type, metadata, headers } = head;
-            let intent = Intent { name: &name, condition, size: old.size, content_type: Some(&content_type) };
+            let intent =
+                Intent { name: &name, condition, size: old.size, content_type: Some(&head.content_type) };
             self.authorizer.check_write(context, intent, None).await?;
-            let object = NewObject {
-                content_type,
-                metadata,
-                headers,
-                ..new_object(old, old.upload.zip(Some(old.size)))
-            };
+            let is_kept = |name: &str| is_attribute(name) && !replaced.iter().any(|other| other.name == name);
+            head.headers.extend(old.headers.clone().into_iter().filter(|(name, _)| is_kept(name)));
+            let object = new_object(head, old, old.upload.zip(Some(old.size)));
             Ok(Put { name: name.clone(), op, retry, condition, object })
         };
         match (checked.await, op) {
@@ -320,14 +319,7 @@ fn not_yet(why: &str) -> Error {
     Error::owned(Code::Unavailable, format!("copy incomplete; retry to resume: {why}"))
 }
 
-/// The same object once more.
-fn new_object(object: &Object, upload: Option<(UploadId, u64)>) -> NewObject {
-    NewObject {
-        content_type: object.content_type.clone(),
-        metadata: object.metadata.clone(),
-        headers: object.headers.clone(),
-        body: object.body.clone().unwrap_or_default(),
-        upload,
-        hash: object.hash,
-    }
+/// The same body once more.
+fn new_object(head: Head, object: &Object, upload: Option<(UploadId, u64)>) -> NewObject {
+    NewObject::new(head, object.body.clone().unwrap_or_default(), upload, object.hash)
 }

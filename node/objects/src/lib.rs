@@ -9,9 +9,11 @@ mod buckets;
 mod byte_count;
 mod context;
 mod copier;
+mod info;
 pub mod media_type;
 mod multipart;
 mod object_api;
+mod opened;
 mod operations;
 mod page_token;
 mod principal;
@@ -35,16 +37,18 @@ pub use buckets::Buckets;
 pub use byte_count::ByteCount;
 pub use context::{DEADLINE_DEFAULT, DEADLINE_MAX, RequestContext};
 pub use copier::CopyObject;
+pub use info::{info_for, infos_for, object_info, object_infos};
 pub use multipart::{Completion, Multipart, MultipartUpload, OpenUpload, PARTS_MAX, Parts};
 pub use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
 pub use node_storage::{LargeBody, Proved};
 pub use object_api::ObjectApi;
+pub use opened::Opened;
 pub use operations::Operations;
 pub use page_token::{PAGE_TOKEN_BYTES_MAX, decode_page_token, encode_page_token};
 pub use principal::{Principal, network_of};
 pub use request::{
-    Head, Put, Uploaded, check_hash, check_head, list_query, new_object, new_upload, object_info,
-    object_infos, object_of, object_too_large, op_id, range_from_wire, stored_infos,
+    Head, Put, Uploaded, check_hash, check_head, list_query, new_object, new_upload, object_of,
+    object_too_large, op_id, range_from_wire,
 };
 pub use stream_writer::{NewBody, StreamedPut, Trailer};
 pub use usage::bucket_totals::BucketUsage;

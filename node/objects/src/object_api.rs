@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use holdfast_core::access::{Caller, Verb};
+use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
@@ -27,6 +28,7 @@ use crate::buckets::Buckets;
 use crate::context::RequestContext;
 use crate::copier::{Copier, CopyObject};
 use crate::multipart::Multipart;
+use crate::opened::Opened;
 use crate::operations::Operations;
 use crate::principal::Principal;
 use crate::request::Put;
@@ -195,6 +197,22 @@ impl ObjectApi {
         self.backend.get(name, context.deadline).await
     }
 
+    /// As [`Self::get`], with a reader of its body.
+    pub async fn open(self: &Arc<Self>, context: &RequestContext, name: ObjectName) -> Result<Opened, Error> {
+        let record = self.get(context, name.clone()).await?;
+        Opened::new(self.clone(), context.clone(), name, record)
+    }
+
+    /// As [`Self::open`], for an answer without a body. A small one cannot be read from it.
+    pub async fn open_head(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        name: ObjectName,
+    ) -> Result<Opened, Error> {
+        let record = self.head(context, name.clone()).await?;
+        Opened::new(self.clone(), context.clone(), name, record)
+    }
+
     /// As [`Self::get`], without the body.
     pub async fn head(&self, context: &RequestContext, name: ObjectName) -> Result<Record, Error> {
         self.check(context, &name, &[Verb::Read]).await?;
@@ -277,13 +295,27 @@ impl ObjectApi {
         }
     }
 
-    /// Gives an object another head and a new version, and keeps its body. Errors with `ConditionFailed` if the object
-    /// changes meanwhile.
+    /// Gives an object another head and a new version, and keeps its body and attributes. Errors with `ConditionFailed` if
+    /// the object changes meanwhile.
+    pub async fn edit_head(&self, context: &RequestContext, put: StreamedPut) -> Result<Record, Error> {
+        self.replace_head_and(context, put, &[]).await
+    }
+
+    /// As [`Self::edit_head`], but the tags are those of the new head.
     pub async fn replace_head(&self, context: &RequestContext, put: StreamedPut) -> Result<Record, Error> {
+        self.replace_head_and(context, put, &[Attribute::TAGS]).await
+    }
+
+    async fn replace_head_and(
+        &self,
+        context: &RequestContext,
+        put: StreamedPut,
+        replaced: &[Attribute],
+    ) -> Result<Record, Error> {
         self.check(context, &put.name, &[Verb::Read]).await?;
         self.check(context, &put.name, &[Verb::Replace]).await?;
         self.check_op_id(context, &put.name, put.op).await?;
-        self.copier.replace_head(put, context).await
+        self.copier.replace_head(put, replaced, context).await
     }
 
     /// Errors if a put of `size` bytes would be denied, to spare the client an upload. The put checks again.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use holdfast_core::access::Caller;
 use holdfast_core::admission::Account;
-use holdfast_core::headers::ATTRIBUTE_PREFIX;
+use holdfast_core::attribute::take_attributes;
 use holdfast_core::ids::UploadId;
 
 use crate::access::AUDIT;
@@ -107,14 +107,14 @@ impl Principal {
         self.identity.is_some()
     }
 
-    /// Whether it sees and sets attributes among the stored headers.
-    pub fn has_attributes(&self) -> bool {
-        self.has_attributes
+    /// Whether it is a user or a key. Anybody may hold a signed URL.
+    pub(crate) fn is_signed_in(&self) -> bool {
+        !matches!(self.caller(), Caller::Anonymous | Caller::Link(_))
     }
 
     /// Takes the attributes out of the headers of a put, if it may set them. Otherwise they stay, and are refused.
     pub fn take_attributes(&self, headers: &mut BTreeMap<String, String>) -> BTreeMap<String, String> {
-        headers.extract_if(.., |name, _| self.has_attributes && name.starts_with(ATTRIBUTE_PREFIX)).collect()
+        if self.has_attributes { take_attributes(headers) } else { BTreeMap::new() }
     }
 
     pub(crate) fn caller(&self) -> &Caller {

@@ -8,13 +8,13 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
-use holdfast_core::headers::{check_headers, without_attributes};
-use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, UploadId};
+pub use holdfast_core::head::Head;
+use holdfast_core::headers::check_headers;
+use holdfast_core::ids::{BucketName, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
 use holdfast_core::record::{
     BODY_BYTES_MAX, CONTENT_TYPE_DEFAULT, Object, Record, check_content_type, check_metadata,
 };
-use holdfast_core::term::Version;
 use holdfast_core::upload::OBJECT_BYTES_MAX;
 use holdfast_proto::convert::condition_from_wire;
 use holdfast_proto::v1;
@@ -50,34 +50,13 @@ impl Put {
     }
 }
 
-/// What a new object has beside its body, checked.
-#[allow(missing_docs, reason = "the fields are those of `NewObject`")]
-#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-pub struct Head {
-    pub content_type: String,
-    pub metadata: BTreeMap<String, String>,
-    pub headers: BTreeMap<String, String>,
-}
-
-impl Head {
-    /// Of a stored object, with its attributes.
-    pub fn of(object: &Object) -> Self {
-        Self {
-            content_type: object.content_type.clone(),
-            metadata: object.metadata.clone(),
-            headers: object.headers.clone(),
-        }
-    }
-}
-
 /// Checks a new object's body against the hash that came with it.
 pub fn new_object(head: Head, body: Bytes, hash: Option<&[u8]>) -> Result<NewObject, Error> {
-    let Head { content_type, metadata, headers } = head;
     if body.len() > BODY_BYTES_MAX {
         return Err(body_too_large());
     }
     let hash = check_hash(&body, hash)?;
-    Ok(NewObject { content_type, metadata, headers, body, upload: None, hash })
+    Ok(NewObject::new(head, body, None, hash))
 }
 
 /// Checks what an object has beside its body. An empty content type is guessed from the key.
@@ -107,9 +86,8 @@ pub struct Uploaded {
 }
 
 /// An object whose body an upload has brought.
-pub fn new_upload(Head { content_type, metadata, headers }: Head, uploaded: Uploaded) -> NewObject {
-    let Uploaded { upload, size, hash } = uploaded;
-    NewObject { content_type, metadata, headers, body: Bytes::new(), upload: Some((upload, size)), hash }
+pub fn new_upload(head: Head, Uploaded { upload, size, hash }: Uploaded) -> NewObject {
+    NewObject::new(head, Bytes::new(), Some((upload, size)), hash)
 }
 
 /// The refusal of an object over the limit.
@@ -195,50 +173,6 @@ pub fn list_query(
     };
     let delimiter = (!delimiter.is_empty()).then_some(delimiter);
     Ok(Query::new(bucket, prefix, delimiter, after.as_deref(), limit)?)
-}
-
-/// An object's head on the wire.
-pub fn object_info(key: &ObjectKey, version: Version, object: &Object) -> v1::ObjectInfo {
-    v1::ObjectInfo {
-        key: key.as_str().to_owned(),
-        version: version.to_text(),
-        size: object.size,
-        content_type: object.content_type.clone(),
-        metadata: object.metadata.clone(),
-        headers: without_attributes(object.headers.clone()),
-        hash: Bytes::copy_from_slice(&object.hash),
-        modified_unix_ms: object.modified_unix_ms,
-    }
-}
-
-/// The same of a listing's objects.
-pub fn object_infos(objects: Vec<(ObjectKey, Version, Object)>) -> Vec<v1::ObjectInfo> {
-    infos_with(objects, without_attributes)
-}
-
-/// The same with their attributes among the headers.
-pub fn stored_infos(objects: Vec<(ObjectKey, Version, Object)>) -> Vec<v1::ObjectInfo> {
-    infos_with(objects, std::convert::identity)
-}
-
-fn infos_with(
-    objects: Vec<(ObjectKey, Version, Object)>,
-    shown: impl Fn(BTreeMap<String, String>) -> BTreeMap<String, String>,
-) -> Vec<v1::ObjectInfo> {
-    // In one piece of memory: one for each would be two, once it is shared with the encoder.
-    let hashes: Vec<_> = objects.iter().map(|(_, _, object)| object.hash).collect();
-    let mut hashes = Bytes::from(hashes.into_flattened());
-    let info = |(key, version, object): (ObjectKey, Version, Object)| v1::ObjectInfo {
-        key: key.as_str().to_owned(),
-        version: version.to_text(),
-        size: object.size,
-        content_type: object.content_type,
-        metadata: object.metadata,
-        headers: shown(object.headers),
-        hash: hashes.split_to(object.hash.len()),
-        modified_unix_ms: object.modified_unix_ms,
-    };
-    objects.into_iter().map(info).collect()
 }
 
 /// The object of a record that an operation answered. Errors with `NotFound` for a tombstone.

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::head::{HasHead as _, Head};
 use holdfast_core::history::History;
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::{Object, Record, State};
-use holdfast_core::term::Version;
 use holdfast_proto::convert::{
-    condition_from_wire, condition_to_wire, hash_from_slice, optional_version, upload_from_wire,
-    upload_to_wire,
+    condition_from_wire, condition_to_wire, hash_from_slice, info_from_wire, info_to_wire, optional_version,
+    upload_from_wire, upload_to_wire,
 };
 use holdfast_proto::v1;
 use holdfast_proto::v1::forward::Operation as Wire;
@@ -38,38 +38,44 @@ pub(crate) fn request(
     let key = name.key.as_str().to_owned();
     let mut head_only = false;
     let operation = match operation {
-        Operation::Put { op, condition, retry, object } if object.upload.is_some() => {
-            let (upload, size) = object.upload.unzip();
-            Wire::Complete(v1::CompleteRequest {
-                bucket,
-                key,
-                op_id: op.to_bytes().to_vec().into(),
-                condition: condition_to_wire(*condition),
-                content_type: object.content_type.clone(),
-                metadata: object.metadata.clone(),
-                headers: object.headers.clone(),
-                hash: object.hash.to_vec().into(),
-                retry: *retry || astray,
-                to_life: None,
-                attempt: 0,
-                upload: upload_to_wire(upload),
-                size: size.unwrap_or_default(),
-            })
+        Operation::Put { op, condition, retry, object } => {
+            let (op_id, hash) = (op.to_bytes().to_vec().into(), object.hash.to_vec().into());
+            let (condition, retry, head) =
+                (condition_to_wire(*condition), *retry || astray, Head::of(object));
+            match object.upload {
+                Some((upload, size)) => {
+                    let upload = upload_to_wire(Some(upload));
+                    let complete = v1::CompleteRequest {
+                        bucket,
+                        key,
+                        op_id,
+                        condition,
+                        hash,
+                        retry,
+                        upload,
+                        size,
+                        ..Default::default()
+                    };
+                    Wire::Complete(complete.with_head(head))
+                }
+                None => {
+                    let body = object.body.clone();
+                    Wire::Put(
+                        v1::PutRequest {
+                            bucket,
+                            key,
+                            op_id,
+                            condition,
+                            hash,
+                            retry,
+                            body,
+                            ..Default::default()
+                        }
+                        .with_head(head),
+                    )
+                }
+            }
         }
-        Operation::Put { op, condition, retry, object } => Wire::Put(v1::PutRequest {
-            bucket,
-            key,
-            op_id: op.to_bytes().to_vec().into(),
-            condition: condition_to_wire(*condition),
-            content_type: object.content_type.clone(),
-            metadata: object.metadata.clone(),
-            headers: object.headers.clone(),
-            hash: object.hash.to_vec().into(),
-            retry: *retry || astray,
-            to_life: None,
-            attempt: 0,
-            body: object.body.clone(),
-        }),
         Operation::Delete { op, condition, retry } => Wire::Delete(v1::DeleteRequest {
             bucket,
             key,
@@ -109,16 +115,9 @@ fn millis(duration: Duration) -> u32 {
 pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Invalid> {
     let head_only = forward.head_only;
     match forward.operation.ok_or(Invalid::new("a forward without an operation"))? {
-        Wire::Put(put) => {
+        Wire::Put(mut put) => {
             let name = ObjectName::new(&put.bucket, &put.key)?;
-            let object = NewObject {
-                content_type: put.content_type,
-                metadata: put.metadata,
-                headers: put.headers,
-                hash: hash_from_slice(&put.hash)?,
-                upload: None,
-                body: put.body,
-            };
+            let object = NewObject::new(put.take_head(), put.body, None, hash_from_slice(&put.hash)?);
             let operation = Operation::Put {
                 op: OpId::from_slice(&put.op_id)?,
                 condition: condition_from_wire(put.condition.as_ref())?,
@@ -127,16 +126,15 @@ pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
             };
             Ok((name, Arrived::Operation(operation)))
         }
-        Wire::Complete(complete) => {
+        Wire::Complete(mut complete) => {
             let name = ObjectName::new(&complete.bucket, &complete.key)?;
-            let object = NewObject {
-                content_type: complete.content_type,
-                metadata: complete.metadata,
-                headers: complete.headers,
-                hash: hash_from_slice(&complete.hash)?,
-                upload: Some((UploadId::from_slice(&complete.upload)?, complete.size)),
-                body: bytes::Bytes::new(),
-            };
+            let (upload, hash) = (UploadId::from_slice(&complete.upload)?, hash_from_slice(&complete.hash)?);
+            let object = NewObject::new(
+                complete.take_head(),
+                bytes::Bytes::new(),
+                Some((upload, complete.size)),
+                hash,
+            );
             let operation = Operation::Put {
                 op: OpId::from_slice(&complete.op_id)?,
                 condition: condition_from_wire(complete.condition.as_ref())?,
@@ -224,17 +222,7 @@ pub(crate) fn get_result(name: &ObjectName, with_body: bool, get: v1::GetRespons
 
 /// What clients are told of an object.
 pub(crate) fn info(name: &ObjectName, record: &Record) -> Option<v1::ObjectInfo> {
-    let object = record.object()?;
-    Some(v1::ObjectInfo {
-        key: name.key.as_str().to_owned(),
-        version: record.version.to_text(),
-        size: object.size,
-        content_type: object.content_type.clone(),
-        metadata: object.metadata.clone(),
-        headers: object.headers.clone(),
-        hash: object.hash.to_vec().into(),
-        modified_unix_ms: object.modified_unix_ms,
-    })
+    Some(info_to_wire(&name.key, record.version, record.object()?))
 }
 
 fn record(
@@ -247,18 +235,12 @@ fn record(
     if info.key != name.key.as_str() {
         return Err(Invalid::new("a peer answered for another key"));
     }
-    let version: Version = info.version.parse()?;
-    let object = Object {
-        size: info.size,
-        content_type: info.content_type,
-        metadata: info.metadata,
-        headers: info.headers,
-        hash: hash_from_slice(&info.hash)?,
-        modified_unix_ms: info.modified_unix_ms,
-        upload,
-        body,
-    };
-    Ok(Record { version, state: State::Object(object), history: History::default() })
+    let (version, object) = info_from_wire(info)?;
+    Ok(Record {
+        version,
+        state: State::Object(Object { upload, body, ..object }),
+        history: History::default(),
+    })
 }
 
 fn outcome_to_wire(outcome: OutcomeAnswer) -> v1::OutcomeResponse {

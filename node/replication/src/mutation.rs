@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::head::Head;
 use holdfast_core::headers::MODIFIED_ATTRIBUTE;
 use holdfast_core::history::History;
 use holdfast_core::ids::{OpId, UploadId};
@@ -30,20 +31,21 @@ pub struct NewObject {
     pub hash: [u8; 32],
 }
 
+holdfast_core::has_head!(NewObject);
+
 impl NewObject {
+    /// `body` is empty if there is an `upload`.
+    pub fn new(head: Head, body: Bytes, upload: Option<(UploadId, u64)>, hash: [u8; 32]) -> Self {
+        let Head { content_type, metadata, headers } = head;
+        Self { content_type, metadata, headers, body, upload, hash }
+    }
+
     pub(crate) fn to_object(&self, modified_unix_ms: u64) -> Object {
-        let ((upload, size), mut headers) = (self.upload.unzip(), self.headers.clone());
-        let restored_unix_ms = headers.remove(MODIFIED_ATTRIBUTE).and_then(|time| time.parse().ok());
-        Object {
-            size: size.unwrap_or(self.body.len() as u64),
-            content_type: self.content_type.clone(),
-            metadata: self.metadata.clone(),
-            headers,
-            hash: self.hash,
-            modified_unix_ms: restored_unix_ms.unwrap_or(modified_unix_ms),
-            upload,
-            body: upload.is_none().then(|| self.body.clone()),
-        }
+        let ((upload, size), mut head) = (self.upload.unzip(), Head::of(self));
+        let restored_unix_ms = head.headers.remove(MODIFIED_ATTRIBUTE).and_then(|time| time.parse().ok());
+        let size = size.unwrap_or(self.body.len() as u64);
+        let object = Object::new(head, size, self.hash, restored_unix_ms.unwrap_or(modified_unix_ms));
+        Object { upload, body: upload.is_none().then(|| self.body.clone()), ..object }
     }
 
     /// The record of this object, without its body.

@@ -258,6 +258,7 @@ fn info(stored: &Stored) -> v1::ObjectInfo {
         size: stored.put.body.len() as u64,
         content_type: stored.put.content_type.clone(),
         headers: Default::default(),
+        attributes: Default::default(),
         metadata: stored.put.metadata.clone(),
         hash: stored.put.hash.clone(),
         modified_unix_ms: 1,

@@ -6,11 +6,10 @@ use bytes::Bytes;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
 use http::{Response, StatusCode};
-use node_objects::{ObjectApi, RequestContext, encode_page_token, list_query};
+use node_objects::{ObjectApi, RequestContext, encode_page_token, infos_for, list_query};
 use serde_json::json;
 use tonic::body::Body;
 
-use super::read::hex;
 use super::reply;
 
 /// Answers with `{"objects": […], "prefixes": […], "next_page_token": …}`. The query holds `prefix`, `delimiter`,
@@ -40,20 +39,21 @@ pub(super) async fn list(
     }
     let query = list_query(bucket.as_str(), &prefix, &delimiter, &page_token, page_size)?;
     let page = api.list(context, query).await?;
-    let objects: Vec<_> = page
-        .objects
-        .iter()
-        .map(|(key, version, object)| {
-            json!({
-                "key": key.as_str(),
-                "version": version.to_text(),
-                "size": object.size,
-                "content_type": object.content_type,
-                "metadata": object.metadata,
-                "headers": holdfast_core::headers::without_attributes(object.headers.clone()),
-                "hash": hex(&object.hash),
-                "modified_unix_ms": object.modified_unix_ms,
-            })
+    let objects: Vec<_> = infos_for(&context.principal, page.objects)
+        .into_iter()
+        .map(|info| {
+            let mut object = json!({
+                "key": info.key,
+                "version": info.version,
+                "size": info.size,
+                "content_type": info.content_type,
+                "metadata": info.metadata,
+                "headers": info.headers,
+                "hash": hex::encode(info.hash),
+                "modified_unix_ms": info.modified_unix_ms,
+            });
+            info.attributes.into_iter().for_each(|(name, value)| object[name] = value.into());
+            object
         })
         .collect();
     let next = page.next_after.map(|after| encode_page_token(bucket.as_str(), &prefix, &delimiter, &after));

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use futures_util::stream::{BoxStream, FuturesOrdered};
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::byte_range::ByteRange;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
@@ -16,25 +16,21 @@ use holdfast_core::ids::{ObjectKey, ObjectName};
 use holdfast_core::record::{BODY_BYTES_MAX, Object, Record};
 use http::header::{
     ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE,
-    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, EXPIRES, HeaderName, IF_MATCH, IF_MODIFIED_SINCE,
-    IF_NONE_MATCH, IF_RANGE, IF_UNMODIFIED_SINCE, LAST_MODIFIED, RANGE, X_CONTENT_TYPE_OPTIONS,
+    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, EXPIRES, HeaderName, IF_MATCH, IF_NONE_MATCH, IF_RANGE,
+    LAST_MODIFIED, RANGE, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderValue, Response, StatusCode, request};
 use http_body::Frame;
 use http_body_util::{Full, StreamBody};
-use node_objects::{Budget, Charge, LargeBody, ObjectApi, Proved, RequestContext, object_of};
+use node_objects::{Charge, ObjectApi, Opened, RequestContext};
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 use tonic::body::Body;
 
-use super::conditional::{Tags, is_modified_since};
+use super::conditional::{Tags, is_modified};
 use super::range::{Multipart, content_range, parse_ranges, wanted};
 use super::reply;
 use super::reply::ascii;
-use crate::service::slice_body;
 
-/// A chunk of a large object is read while the one before is sent, unless all such answers hold more than this. So
-/// many keep the disk busy as it is, and each that is taken slowly would hold twice the memory.
-const READ_AHEAD_BYTES_MAX: usize = 32 << 20;
 /// What a request sets aside before it reads an object, which may be in its record.
 pub(super) const OBJECT_BYTES: usize = BODY_BYTES_MAX + (64 << 10);
 /// The same before it reads a page of 1,000 of the largest heads.
@@ -65,11 +61,11 @@ pub(super) async fn read(
 ) -> Result<Response<Body>, Error> {
     let if_match = Tags::parse(&parts.headers, &IF_MATCH)?;
     let if_none_match = Tags::parse(&parts.headers, &IF_NONE_MATCH)?;
-    let record = match head {
-        true => api.head(context, name.clone()).await?,
-        false => api.get(context, name.clone()).await?,
+    let opened = match head {
+        true => api.open_head(context, name.clone()).await?,
+        false => api.open(context, name.clone()).await?,
     };
-    let object = object_of(&record)?;
+    let (record, object) = (opened.record(), opened.object());
     let version = record.version.to_text();
     // Any other value is a page's own way to defeat caches.
     let pinned = parameter(parts.uri.query(), "version").and_then(|text| text.parse().ok());
@@ -79,17 +75,18 @@ pub(super) async fn read(
             "the object no longer has this version: old versions are not kept",
         ));
     }
-    // A date counts only where there is no tag.
-    let is_newer = |than| is_modified_since(&parts.headers, &than, object.modified_unix_ms);
-    let is_other = if_match.map(|tags| !tags.matches(&version, false));
-    if is_other.or_else(|| is_newer(IF_UNMODIFIED_SINCE)) == Some(true) {
+    let (is_expected, is_known) = (
+        if_match.map(|tags| tags.matches(&version, false)),
+        if_none_match.map(|tags| tags.matches(&version, true)),
+    );
+    let Some(is_modified) = is_modified(&parts.headers, "", is_expected, is_known, object.modified_unix_ms)
+    else {
         let message = "the object's version does not satisfy If-Match or If-Unmodified-Since";
         return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
-    }
-    let is_known = if_none_match.map(|tags| tags.matches(&version, true));
-    if is_known.unwrap_or_else(|| is_newer(IF_MODIFIED_SINCE) == Some(false)) {
+    };
+    if !is_modified {
         let mut response = reply::empty(StatusCode::NOT_MODIFIED);
-        cache_headers(response.headers_mut(), &record, object, pinned.is_some());
+        cache_headers(response.headers_mut(), record, object, pinned.is_some());
         keep_private(response.headers_mut(), context);
         return Ok(response);
     }
@@ -100,23 +97,21 @@ pub(super) async fn read(
     let all =
         ranges.as_deref().map_or(object.size, |ranges| ranges.iter().map(|one| one.end - one.start).sum());
     let leaving = charge_for(api, context, charge, object, if head { 0 } else { all }).await?;
-    let source =
-        Source { api: api.clone(), context: context.clone(), name: name.clone(), object: object.clone() };
     let mut response = match ranges.as_deref() {
         _ if head => sized(Body::empty(), object.size),
-        None => sized(source.body(0..object.size)?, object.size),
+        None => sized(body_of(&opened, 0..object.size)?, object.size),
         Some([range]) => {
-            let mut response = sized(source.body(range.clone())?, range.end - range.start);
+            let mut response = sized(body_of(&opened, range.clone())?, range.end - range.start);
             response.headers_mut().insert(CONTENT_RANGE, ascii(content_range(range, object.size)));
             response
         }
-        Some(ranges) => source.multipart(ranges),
+        Some(ranges) => multipart(opened.clone(), ranges),
     };
     if ranges.is_some() {
         *response.status_mut() = StatusCode::PARTIAL_CONTENT;
     }
     object_headers(response.headers_mut(), &name.key, object, parts.uri.query());
-    cache_headers(response.headers_mut(), &record, object, pinned.is_some());
+    cache_headers(response.headers_mut(), record, object, pinned.is_some());
     keep_private(response.headers_mut(), context);
     response.extensions_mut().insert(leaving);
     Ok(response)
@@ -150,91 +145,26 @@ fn wanted_spans(headers: &HeaderMap, version: &str) -> Option<Vec<ByteRange>> {
     }
 }
 
-/// Where the bytes of an object come from.
-#[derive(Clone)]
-struct Source {
-    api: Arc<ObjectApi>,
-    context: RequestContext,
-    name: ObjectName,
-    object: Object,
+fn body_of(opened: &Opened, bytes: Range<u64>) -> Result<Body, Error> {
+    Ok(opened
+        .at_hand(bytes.clone())?
+        .map_or_else(|| streamed(opened.bytes(bytes)), |bytes| Body::new(Full::new(bytes))))
 }
 
-type Pieces = BoxStream<'static, Result<Bytes, Error>>;
-
-impl Source {
-    /// Some of them, as the body of an answer.
-    fn body(&self, bytes: Range<u64>) -> Result<Body, Error> {
-        Ok(match self.object.upload {
-            Some(_) => streamed(self.bytes(bytes)),
-            None => Body::new(Full::new(slice_body(self.object.body.as_ref(), bytes)?)),
-        })
-    }
-
-    /// Some of them: of a large object a chunk at a time, each verified before it leaves.
-    fn bytes(&self, bytes: Range<u64>) -> Pieces {
-        let Some(body) = LargeBody::of(&self.name, &self.object) else {
-            return stream::iter([slice_body(self.object.body.as_ref(), bytes)]).boxed();
-        };
-        read_chunks(self.api.clone(), self.context.clone(), body, bytes).map_ok(|chunk| chunk.bytes).boxed()
-    }
-
-    fn multipart(self, ranges: &[Range<u64>]) -> Response<Body> {
-        let texts =
-            Multipart::new(ranges, self.object.size, &self.object.content_type, &hex(&self.object.hash));
-        let length = texts.text_bytes() + ranges.iter().map(|range| range.end - range.start).sum::<u64>();
-        let content_type = ascii(texts.content_type());
-        let text = |text: String| stream::iter([Ok(Bytes::from(text))]);
-        let parts = stream::iter(texts.heads.into_iter().zip(ranges.to_vec()));
-        let pieces = parts.flat_map(move |(head, range)| text(head).chain(self.bytes(range)));
-        let mut response = sized(streamed(pieces.chain(text(texts.tail)).boxed()), length);
-        response.headers_mut().insert(CONTENT_TYPE, content_type);
-        response
-    }
+fn multipart(opened: Opened, ranges: &[Range<u64>]) -> Response<Body> {
+    let object = opened.object();
+    let texts = Multipart::new(ranges, object.size, &object.content_type, &hex(&object.hash));
+    let length = texts.text_bytes() + ranges.iter().map(|range| range.end - range.start).sum::<u64>();
+    let content_type = ascii(texts.content_type());
+    let text = |text: String| stream::iter([Ok(Bytes::from(text))]);
+    let parts = stream::iter(texts.heads.into_iter().zip(ranges.to_vec()));
+    let pieces = parts.flat_map(move |(head, range)| text(head).chain(opened.bytes(range)));
+    let mut response = sized(streamed(pieces.chain(text(texts.tail)).boxed()), length);
+    response.headers_mut().insert(CONTENT_TYPE, content_type);
+    response
 }
 
-/// Some bytes of a large object, a chunk at a time, each verified. One that the range cuts has no proof.
-pub(super) fn read_chunks(
-    api: Arc<ObjectApi>,
-    context: RequestContext,
-    body: LargeBody,
-    bytes: Range<u64>,
-) -> impl Stream<Item = Result<Proved, Error>> + Send + 'static {
-    let (all, shape, body) = (api.budgets().large_reads.clone(), body.shape(), Arc::new(body));
-    let chunks = shape.chunks_with(bytes.clone());
-    let read = move |index| {
-        let (api, context, body, bytes) = (api.clone(), context.clone(), body.clone(), bytes.clone());
-        async move {
-            let chunk = match api.read_chunk(&context.renewed(), &body, index).await {
-                // Nobody goes on with one that is read ahead while its client is slow, and its time runs all the same.
-                // Now it is its turn.
-                Err(error) if error.code.is_transient() => {
-                    api.read_chunk(&context.renewed(), &body, index).await?
-                }
-                chunk => chunk?,
-            };
-            let place = shape.bytes_of(index);
-            let wanted = bytes.start.max(place.start)..bytes.end.min(place.end);
-            if wanted == place {
-                return Ok(chunk);
-            }
-            let bytes = slice_body(Some(&chunk.bytes), wanted.start - place.start..wanted.end - place.start)?;
-            Ok(Proved { bytes, proof: Vec::new() })
-        }
-    };
-    read_ahead(chunks.map(read), all)
-}
-
-/// The results of `reads`, in order. See [`READ_AHEAD_BYTES_MAX`].
-fn read_ahead<F: Future>(reads: impl Iterator<Item = F>, all: Budget) -> impl Stream<Item = F::Output> {
-    stream::unfold((reads, FuturesOrdered::new()), move |(mut reads, mut under_way)| {
-        let width = if all.held_bytes() <= READ_AHEAD_BYTES_MAX { 2 } else { 1 };
-        // The one that was read ahead is the only one left.
-        under_way.extend(reads.by_ref().take(width - under_way.len()));
-        async move { Some((under_way.next().await?, (reads, under_way))) }
-    })
-}
-
-fn streamed(pieces: Pieces) -> Body {
+fn streamed(pieces: BoxStream<'static, Result<Bytes, Error>>) -> Body {
     Body::new(StreamBody::new(pieces.map_ok(Frame::data)))
 }
 
@@ -378,20 +308,6 @@ pub(super) fn hex(hash: &Hash) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[tokio::test]
-    async fn a_chunk_is_read_ahead_only_while_little_is_held() {
-        let (all, begun) = (Budget::new("test", 2 * READ_AHEAD_BYTES_MAX, false), std::cell::Cell::new(0));
-        let reads = (0..9).inspect(|_| begun.set(begun.get() + 1)).map(std::future::ready);
-        let mut chunks = Box::pin(read_ahead(reads, all.clone()));
-        let mut next = async || (chunks.next().await.unwrap(), begun.get());
-        assert_eq!([next().await, next().await], [(0, 2), (1, 3)]);
-        let others = all.charge(&node_objects::Principal::default());
-        others.add(READ_AHEAD_BYTES_MAX + 1).unwrap();
-        assert_eq!([next().await, next().await], [(2, 3), (3, 4)]);
-        drop(others);
-        assert_eq!(next().await, (4, 6));
-    }
 
     #[test]
     fn metadata_survives_headers() {

@@ -17,8 +17,7 @@ use holdfast_proto::v1::put_stream_request::Part;
 use http_body::Frame;
 use http_body_util::StreamBody;
 use node_objects::{
-    LargeBody, ObjectApi, Proved, RequestContext, StreamedPut, check_head, object_info, object_of, op_id,
-    range_from_wire,
+    ObjectApi, Proved, RequestContext, StreamedPut, check_head, info_for, op_id, range_from_wire,
 };
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
@@ -26,10 +25,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::body::{BEHIND_MAX, MESSAGE_BYTES_MAX, Refused, stalled, too_large};
 use super::pieces::{FRAME_BYTES, Room, in_pieces};
-use super::read::read_chunks;
 use super::streamed_put::store_pieces;
 use crate::metrics::Metrics;
-use crate::service::{context_of, slice_body, to_status};
+use crate::service::{context_of, to_status};
 
 /// Largest message of a put: a body as a connection hands it over, or a head. Nobody sees a message move before it is
 /// whole, and the slowest line that is allowed brings one of these in time.
@@ -71,7 +69,7 @@ impl StreamsService {
             self.api.check_condition(&context.renewed(), &put.name, put.condition).await?;
         }
         let record = store_pieces(&self.api, &context, put, first, pieces, &|| hash.get().copied()).await?;
-        Ok(v1::PutResponse { info: Some(object_info(&key, record.version, object_of(&record)?)) })
+        Ok(v1::PutResponse { info: Some(info_for(&context.principal, &key, &record)?) })
     }
 
     async fn get(
@@ -81,25 +79,17 @@ impl StreamsService {
     ) -> Result<impl Stream<Item = Result<v1::GetStreamResponse, Error>> + use<>, Error> {
         let name = ObjectName::new(&request.bucket, &request.key)?;
         let (range, if_version) = (range_from_wire(request.range)?, optional_version(&request.if_version)?);
-        let record = self.api.get(&context, name.clone()).await?;
-        let object = object_of(&record)?;
+        let opened = self.api.open(&context, name).await?;
+        let (record, object) = (opened.record(), opened.object());
         if if_version.is_some_and(|version| version != record.version) {
             let message = "the object changed: read it again from the start";
             return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
         }
         let bytes = bytes_wanted(range, object.size)?;
-        let (info, mut offset) = (Some(object_info(&name.key, record.version, object)), bytes.start);
+        let (info, mut offset) = (Some(opened.info()?), bytes.start);
         let head = v1::GetStreamResponse { info, offset, ..v1::GetStreamResponse::default() };
-        let chunks = match LargeBody::of(&name, object) {
-            Some(body) => read_chunks(self.api.clone(), context, body, bytes).boxed(),
-            None if bytes.is_empty() => stream::empty().boxed(),
-            None => {
-                let bytes = slice_body(object.body.as_ref(), bytes)?;
-                stream::iter([Ok(Proved { bytes, proof: Vec::new() })]).boxed()
-            }
-        };
         let metrics = self.metrics.clone();
-        let messages = chunks.map_ok(move |Proved { bytes: body, proof }| {
+        let messages = opened.chunks(bytes).map_ok(move |Proved { bytes: body, proof }| {
             metrics.count_bytes_out(body.len());
             let message = v1::GetStreamResponse { info: None, offset, proof: proof.concat().into(), body };
             offset += message.body.len() as u64;

@@ -7,8 +7,8 @@ use holdfast_core::upload::OBJECT_BYTES_MAX;
 use holdfast_proto::convert::{condition_from_wire, hash_from_slice};
 use holdfast_proto::v1;
 use node_objects::{
-    LargeBody, NewChunk, Put, RequestContext, StreamedPut, Uploaded, check_head, new_upload, object_info,
-    object_of, object_too_large, op_id,
+    LargeBody, NewChunk, Put, RequestContext, StreamedPut, Uploaded, check_head, info_for, new_upload,
+    object_too_large, op_id,
 };
 use tonic::{Request, Response, Status};
 
@@ -36,7 +36,7 @@ impl<O: 'static> ObjectsService<O> {
             put.object.headers.extend(attributes);
             let key = put.name.key.clone();
             let record = self.api.put(context, put).await?;
-            Ok(v1::PutResponse { info: Some(object_info(&key, record.version, object_of(&record)?)) })
+            Ok(v1::PutResponse { info: Some(info_for(&context.principal, &key, &record)?) })
         };
         arrival.settle(carried_out.await, |_| false)
     }

@@ -2,11 +2,10 @@
 
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Error, Invalid};
-use holdfast_core::headers::ATTRIBUTE_PREFIX;
 use holdfast_core::ids::ObjectName;
 use holdfast_proto::convert::condition_from_wire;
 use holdfast_proto::v1;
-use node_objects::{ObjectApi, RequestContext, StreamedPut, check_head, object_info, object_of, op_id};
+use node_objects::{ObjectApi, RequestContext, StreamedPut, check_head, info_for, op_id};
 use tonic::{Request, Response, Status};
 
 use super::objects::{ObjectsService, answer, open};
@@ -35,25 +34,13 @@ async fn replace(
         )
         .into());
     }
-    let mut head = check_head(&name, request.content_type, request.metadata, request.headers)?;
-    // The S3 ETag and tags stay. If this is another version than the request names, the condition fails.
-    match api.head(context, name.clone()).await {
-        Ok(old) => head.headers.extend(
-            object_of(&old)?
-                .headers
-                .clone()
-                .into_iter()
-                .filter(|(name, _)| name.starts_with(ATTRIBUTE_PREFIX)),
-        ),
-        Err(error) if error.code == holdfast_core::error::Code::NotFound => {}
-        Err(error) => return Err(error),
-    }
+    let head = check_head(&name, request.content_type, request.metadata, request.headers)?;
     let key = name.key.clone();
     let record = api
-        .replace_head(
+        .edit_head(
             context,
             StreamedPut { name, op: op_id(&request.op_id)?, retry: request.retry, condition, head },
         )
         .await?;
-    Ok(v1::PutResponse { info: Some(object_info(&key, record.version, object_of(&record)?)) })
+    Ok(v1::PutResponse { info: Some(info_for(&context.principal, &key, &record)?) })
 }

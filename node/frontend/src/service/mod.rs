@@ -29,7 +29,7 @@ pub use status::{grpc_code, http_status, to_status};
 pub(crate) use access::AccessService;
 pub(crate) use answer_room::AnswerRoom;
 pub(crate) use chunk_body::with_chunk_body;
-pub(crate) use objects::{context_of, slice_body};
+pub(crate) use objects::context_of;
 pub(crate) use status::told;
 pub(crate) use usage::UsageService;
 pub(crate) use watch::WatchService;

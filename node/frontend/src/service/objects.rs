@@ -3,7 +3,6 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use holdfast_core::byte_range::bytes_wanted;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
@@ -12,8 +11,8 @@ use holdfast_proto::convert::{condition_from_wire, upload_to_wire};
 use holdfast_proto::v1;
 use node_env::Ambient;
 use node_objects::{
-    CopyObject, ObjectApi, Operations, OutcomeAnswer, Put, RequestContext, encode_page_token, list_query,
-    object_info, object_infos, object_of, op_id, range_from_wire, stored_infos,
+    CopyObject, ObjectApi, Operations, OutcomeAnswer, Put, RequestContext, encode_page_token, info_for,
+    infos_for, list_query, op_id, range_from_wire,
 };
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
@@ -61,7 +60,7 @@ impl<O: 'static> ObjectsService<O> {
             put.object.headers.extend(attributes);
             let key = put.name.key.clone();
             let record = self.api.put(context, put).await?;
-            Ok(object_info(&key, record.version, object_of(&record)?))
+            info_for(&context.principal, &key, &record)
         };
         arrival.settle(carried_out.await, |_| false)
     }
@@ -108,30 +107,24 @@ impl<O: 'static> ObjectsService<O> {
             "" => None,
             version => Some(version.parse()?),
         };
-        let key = name.key.clone();
-        let record = self.api.get(context, name).await?;
-        let object = object_of(&record)?;
-        let mut info = object_info(&key, record.version, object);
-        if context.principal.has_attributes() {
-            info.headers.clone_from(&object.headers);
-        }
-        let info = Some(info);
-        if if_none_match == Some(record.version) {
+        let opened = self.api.open(context, name).await?;
+        let (object, info) = (opened.object(), Some(opened.info()?));
+        if if_none_match == Some(opened.record().version) {
             return Ok(v1::GetResponse { info, not_modified: true, ..v1::GetResponse::default() });
         }
         let span = bytes_wanted(range, object.size)?;
         let offset = span.start;
-        if object.upload.is_some() {
+        let Some(body) = opened.at_hand(span)? else {
             let upload = upload_to_wire(object.upload);
             return Ok(v1::GetResponse { info, offset, upload, ..v1::GetResponse::default() });
-        }
-        if span.end - span.start > body_bytes_max {
+        };
+        if body.len() as u64 > body_bytes_max {
             return Err(Error::new(
                 Code::TooLarge(body_bytes_max),
                 "the body is over body_bytes_max: get it separately",
             ));
         }
-        let body = room.take_in(slice_body(object.body.as_ref(), span)?)?;
+        let body = room.take_in(body)?;
         self.metrics.count_bytes_out(body.len());
         Ok(v1::GetResponse { info, offset, body, ..v1::GetResponse::default() })
     }
@@ -152,7 +145,7 @@ impl<O: 'static> ObjectsService<O> {
                 Original::Stays => self.api.copy(context, copy).await?,
                 Original::Goes => self.api.rename(context, copy).await?,
             };
-            Ok(v1::PutResponse { info: Some(object_info(&key, record.version, object_of(&record)?)) })
+            Ok(v1::PutResponse { info: Some(info_for(&context.principal, &key, &record)?) })
         };
         arrival.settle(carried_out.await, |_| false)
     }
@@ -166,9 +159,7 @@ impl<O: 'static> ObjectsService<O> {
         let query = list_query(&bucket, &prefix, &delimiter, &page_token, page_size)?;
         let page = self.api.list(context, query).await?;
         Ok(v1::ListResponse {
-            objects: if context.principal.has_attributes() { stored_infos } else { object_infos }(
-                page.objects,
-            ),
+            objects: infos_for(&context.principal, page.objects),
             prefixes: page.prefixes,
             next_page_token: page
                 .next_after
@@ -183,21 +174,6 @@ impl<O: 'static> ObjectsService<O> {
 enum Original {
     Stays,
     Goes,
-}
-
-/// A span of a body. Errors with `Internal` when the engine gave a head where a body was asked for.
-pub(crate) fn slice_body(body: Option<&Bytes>, span: std::ops::Range<u64>) -> Result<Bytes, Error> {
-    const NO_BODY: Error =
-        Error::new(Code::Internal, "internal error: the record has no body; please report this");
-    let body = body.ok_or(NO_BODY)?;
-    let start = usize::try_from(span.start).map_err(|_| NO_BODY)?;
-    let end = usize::try_from(span.end).map_err(|_| NO_BODY)?;
-    if start > end || end > body.len() {
-        return Err(NO_BODY);
-    }
-    // A few bytes of a large body must not keep all of it in memory.
-    let is_small = (end - start) * 2 < body.len();
-    Ok(if is_small { Bytes::copy_from_slice(&body[start..end]) } else { body.slice(start..end) })
 }
 
 /// The context of a request, from its extensions, with the default deadline.
@@ -240,7 +216,7 @@ impl<O: 'static> v1::objects_server::Objects for ObjectsService<O> {
                 let replicas = self.api.replicas(&name);
                 let key = name.key.clone();
                 let record = self.api.head(context, name).await?;
-                let info = object_info(&key, record.version, object_of(&record)?);
+                let info = info_for(&context.principal, &key, &record)?;
                 let replicas = replicas.iter().map(ToString::to_string).collect();
                 Ok(v1::HeadResponse { info: Some(info), replicas })
             }

@@ -15,7 +15,8 @@ use tokio::time::Instant;
 
 use crate::backend::Backend;
 use crate::context::DEADLINE_DEFAULT;
-use crate::request::{object_info, object_infos, object_of};
+use crate::info::{info_for, infos_for};
+use crate::principal::Principal;
 
 /// Heads and pages that a node reads at a time for all watches, and entries for one.
 const HEADS_MAX: usize = 64;
@@ -40,21 +41,29 @@ impl Reader {
     }
 
     /// One page of a listing. Sets `next` to the one after it.
-    pub(super) async fn page(&self, query: &Query, next: &mut Option<Query>) -> Result<WatchResponse, Error> {
+    pub(super) async fn page(
+        &self,
+        principal: &Principal,
+        query: &Query,
+        next: &mut Option<Query>,
+    ) -> Result<WatchResponse, Error> {
         let Listing { objects, prefixes, next_after } = self.list(query).await?;
         *next = next_after.map(|after| query.continued(after));
-        let present = ListResponse { objects: object_infos(objects), prefixes, ..ListResponse::default() };
+        let present =
+            ListResponse { objects: infos_for(principal, objects), prefixes, ..ListResponse::default() };
         Ok(WatchResponse { listed: next.is_none(), present: Some(present), ..WatchResponse::default() })
     }
 
     /// The current state of these entries.
     pub(super) async fn entries(
         &self,
+        principal: &Principal,
         bucket: &BucketName,
         entries: BTreeSet<Entry>,
     ) -> Result<WatchResponse, Error> {
-        let mut reads =
-            stream::iter(entries).map(|entry| self.read(bucket, entry)).buffered(ENTRIES_OF_ONE_MAX.get());
+        let mut reads = stream::iter(entries)
+            .map(|entry| self.read(principal, bucket, entry))
+            .buffered(ENTRIES_OF_ONE_MAX.get());
         let (mut present, mut absent) = (ListResponse::default(), Vec::new());
         while let Some(found) = reads.next().await {
             match found? {
@@ -66,7 +75,7 @@ impl Reader {
         Ok(WatchResponse { present: Some(present), absent, ..WatchResponse::default() })
     }
 
-    async fn read(&self, bucket: &BucketName, entry: Entry) -> Result<Found, Error> {
+    async fn read(&self, principal: &Principal, bucket: &BucketName, entry: Entry) -> Result<Found, Error> {
         match entry {
             Entry::Key(key) => {
                 let _turn = self.heads.acquire().await;
@@ -78,7 +87,7 @@ impl Reader {
                     )
                     .await
                 {
-                    Ok(record) => Ok(Found::Object(object_info(&key, record.version, object_of(&record)?))),
+                    Ok(record) => Ok(Found::Object(info_for(principal, &key, &record)?)),
                     Err(error) if error.code == Code::NotFound => Ok(Found::Nothing(key.to_string())),
                     Err(error) => Err(error),
                 }

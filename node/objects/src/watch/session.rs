@@ -141,13 +141,13 @@ impl Session {
         let mut message = None;
         if let Some(page) = scope.next_page.take() {
             reserve(PAGE_ENTRIES.get()).await?;
-            message = Some(reader.page(&page, &mut scope.next_page).await?);
+            message = Some(reader.page(&self.context.principal, &page, &mut scope.next_page).await?);
         } else if let Some(due) = self.subscription.take(index, scope.last_read.as_ref()) {
             message = Some(match due {
                 Due::Entries(entries) => {
                     scope.last_read = entries.last().cloned();
                     reserve(entries.len()).await?;
-                    reader.entries(query.bucket(), entries).await?
+                    reader.entries(&self.context.principal, query.bucket(), entries).await?
                 }
                 Due::Listing => {
                     if std::mem::replace(&mut scope.was_listed, true) && !std::mem::replace(has_paused, true)
@@ -157,7 +157,10 @@ impl Session {
                         sleep(Duration::from_millis(u64::from_le_bytes(random) % RELIST_SPREAD_MS)).await;
                     }
                     reserve(PAGE_ENTRIES.get()).await?;
-                    WatchResponse { listing: true, ..reader.page(query, &mut scope.next_page).await? }
+                    WatchResponse {
+                        listing: true,
+                        ..reader.page(&self.context.principal, query, &mut scope.next_page).await?
+                    }
                 }
             });
         }

@@ -1,8 +1,9 @@
-//! The stored form of what S3 keeps about an object, among its headers. See [`holdfast_core::headers`].
+//! The stored form of what S3 keeps about an object, among its headers. See [`holdfast_core::attribute`].
 
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
+use holdfast_core::attribute::Attribute;
 use holdfast_core::record::Object;
 use s3s::dto::{ETag, Timestamp};
 
@@ -16,7 +17,7 @@ pub(super) const ETAG: &str = "s3:etag";
 /// `ALGORITHM VALUE`. In an unfinished multipart upload, the checksum type stands in place of the value.
 pub(super) const CHECKSUM: &str = "s3:checksum";
 /// A line `KEY TAB VALUE` for each tag.
-pub(super) const TAGS: &str = "s3:tags";
+pub(super) const TAGS: &str = Attribute::TAGS.name;
 /// `SIZE*COUNT` for each run of parts with one size, separated by spaces.
 const PART_SIZES: &str = "s3:part-sizes";
 /// The checksum of each part, separated by spaces.

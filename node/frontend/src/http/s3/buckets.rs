@@ -132,7 +132,7 @@ pub(super) async fn get_bucket_acl(call: &Call, input: GetBucketAclInput) -> S3R
 }
 
 pub(super) async fn get_object_acl(call: &Call, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
-    call.read(&ObjectName::new(&input.bucket, &input.key).or_s3()?, false).await?;
+    call.head(&ObjectName::new(&input.bucket, &input.key).or_s3()?).await?;
     Ok(GetObjectAclOutput { grants: Some(owner_only()), owner: Some(owner()), ..Default::default() })
 }
 

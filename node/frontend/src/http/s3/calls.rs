@@ -5,10 +5,10 @@ use std::sync::Arc;
 use holdfast_core::access::Verb;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
-use holdfast_core::record::{Object, Record, State};
+use holdfast_core::record::Object;
 use holdfast_core::term::Version;
 use http::HeaderMap;
-use node_objects::{Buckets, Charge, ObjectApi, RequestContext};
+use node_objects::{Buckets, Charge, ObjectApi, Opened, RequestContext, object_of};
 use s3s::{S3, S3Request, S3Response, S3Result, TrailingHeaders, dto, s3_error};
 
 use super::error::OrS3 as _;
@@ -182,20 +182,21 @@ impl Call {
         Ok(name)
     }
 
-    pub(super) async fn read(&self, name: &ObjectName, with_body: bool) -> S3Result<(Version, Object)> {
-        let (api, context) = (self.api(), &self.context.renewed());
-        match if with_body {
-            api.get(context, name.clone()).await
-        } else {
-            api.head(context, name.clone()).await
-        } {
-            Ok(Record { version, state: State::Object(object), .. }) => Ok((version, object)),
-            Err(error) if error.code != Code::NotFound => Err(error).or_s3(),
-            _ => self
-                .check_exists(&name.bucket)
-                .await
-                .and(Err(s3_error!(NoSuchKey, "The specified key does not exist."))),
+    pub(super) async fn open(&self, name: &ObjectName) -> S3Result<Opened> {
+        self.found(name, self.backend.api.open(&self.context.renewed(), name.clone()).await).await
+    }
+
+    pub(super) async fn head(&self, name: &ObjectName) -> S3Result<(Version, Object)> {
+        let record = self.api().head(&self.context.renewed(), name.clone()).await;
+        self.found(name, record.and_then(|record| Ok((record.version, object_of(&record)?.clone())))).await
+    }
+
+    async fn found<T>(&self, name: &ObjectName, result: Result<T, Error>) -> S3Result<T> {
+        if result.as_ref().is_err_and(|error| error.code == Code::NotFound) {
+            self.check_exists(&name.bucket).await?;
+            return Err(s3_error!(NoSuchKey, "The specified key does not exist."));
         }
+        result.or_s3()
     }
 }
 

@@ -7,28 +7,18 @@ use http::HeaderMap;
 use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
-use super::attributes::{etag, timestamp};
+use super::attributes::etag;
 use super::calls::Call;
 use super::text;
+use crate::http::conditional;
 
 /// Checks the conditions of a read, in the headers with this prefix. Returns whether the client lacks this version.
 pub(super) fn is_modified(headers: &HeaderMap, prefix: &str, object: &Object) -> S3Result<bool> {
     let header = |name| text(headers, &[prefix, name].concat()).filter(|value| !value.is_empty());
-    let is_newer = |name| {
-        Some(
-            timestamp(object.modified_unix_ms)
-                > Timestamp::parse(TimestampFormat::HttpDate, header(name)?).ok()?,
-        )
-    };
-    if header("if-match").map(|tags| !matches(tags, object)).or_else(|| is_newer("if-unmodified-since"))
-        == Some(true)
-    {
-        return Err(failed());
-    }
-    Ok(header("if-none-match")
-        .map(|tags| !matches(&tags.replace("W/", ""), object))
-        .or_else(|| is_newer("if-modified-since"))
-        .unwrap_or(true))
+    let is_expected = header("if-match").map(|tags| matches(tags, object));
+    let is_known = header("if-none-match").map(|tags| matches(&tags.replace("W/", ""), object));
+    conditional::is_modified(headers, prefix, is_expected, is_known, object.modified_unix_ms)
+        .ok_or_else(failed)
 }
 
 /// HTTP ignores such dates and ranges, and s3s refuses them. Those that are `signed` have to stay.
@@ -63,7 +53,7 @@ pub(super) async fn resolve(
         (None, Some("*")) => return Ok(Condition::IfAbsent),
         _ => {}
     }
-    let (version, object) = match call.read(name, false).await {
+    let (version, object) = match call.head(name).await {
         Err(error) if *error.code() == S3ErrorCode::NoSuchKey && if_match.is_none() => {
             return Ok(Condition::IfAbsent);
         }

@@ -3,10 +3,10 @@
 use std::ops::Range as Bytes;
 
 use futures_util::StreamExt as _;
-use holdfast_core::headers::{ATTRIBUTE_PREFIX, without_attributes};
+use holdfast_core::headers::without_attributes;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Object;
-use node_objects::Head;
+use node_objects::{Head, Opened};
 use s3s::dto::*;
 use s3s::{S3Result, s3_error};
 
@@ -17,7 +17,7 @@ use super::error::OrS3 as _;
 use super::payload::{Payload, Target};
 use super::put::{self, head_in};
 use super::unsupported::check_version;
-use super::{conditions, get, multipart, tags};
+use super::{conditions, multipart, tags};
 
 const SOURCE_CONDITIONS: &str = "x-amz-copy-source-";
 
@@ -48,25 +48,18 @@ pub(super) async fn copy_object(call: &Call, input: CopyObjectInput) -> S3Result
         }
         put::edit_head(call, &to, |source| {
             check(call, "", source)?;
-            let (mut head, mut of_body) = (head_from(source)?, source.headers.clone());
-            of_body.retain(|name, _| name.starts_with(ATTRIBUTE_PREFIX) && name != super::attributes::TAGS);
-            head.headers.extend(of_body);
-            Ok(head)
+            head_from(source)
         })
         .await?
     } else {
-        let (_, source) = call.read(&from, true).await?;
+        let opened = call.open(&from).await?;
+        let source = opened.object();
         let mut digests = Digests::default();
         algorithm
             .or(checksum(&source.headers).map(|sum| sum.algorithm))
             .map_or(Ok(()), |algorithm| digests.require(algorithm))?;
-        put::store(
-            call,
-            to.clone(),
-            head_from(&source)?,
-            payload(call, &from, &source, 0..source.size, digests),
-        )
-        .await?
+        put::store(call, to.clone(), head_from(source)?, payload(call, &opened, 0..source.size, digests))
+            .await?
     };
     let result = CopyObjectResult {
         e_tag: Some(etag(&object)),
@@ -86,8 +79,9 @@ pub(super) async fn upload_part_copy(
     let (from, number) = (source_name(&input.copy_source)?, multipart::part_number(input.part_number)?);
     let (upload, digests) =
         multipart::open(call, [&input.bucket, &input.key, &input.upload_id], Digests::default()).await?;
-    let (_, source) = call.read(&from, true).await?;
-    check(call, SOURCE_CONDITIONS, &source)?;
+    let opened = call.open(&from).await?;
+    let source = opened.object();
+    check(call, SOURCE_CONDITIONS, source)?;
     let range = match input.copy_source_range.as_deref().map(Range::parse) {
         None => 0..source.size,
         Some(Ok(Range::Int { first, last: Some(last) })) if last < source.size => first..last + 1,
@@ -98,8 +92,7 @@ pub(super) async fn upload_part_copy(
             return Err(s3_error!(InvalidArgument, "x-amz-copy-source-range must be bytes=FIRST-LAST"));
         }
     };
-    let part =
-        payload(call, &from, &source, range, digests).store(call, Target::Part(&upload, number)).await?;
+    let part = payload(call, &opened, range, digests).store(call, Target::Part(&upload, number)).await?;
     let result = CopyPartResult {
         e_tag: Some(etag(&part)),
         last_modified: Some(timestamp(part.modified_unix_ms)),
@@ -111,15 +104,10 @@ pub(super) async fn upload_part_copy(
     })
 }
 
-fn payload(call: &Call, name: &ObjectName, source: &Object, range: Bytes<u64>, digests: Digests) -> Payload {
+fn payload(call: &Call, source: &Opened, range: Bytes<u64>, digests: Digests) -> Payload {
     call.intake.begin_slow_work();
     let size = range.end - range.start;
-    Payload::new(
-        call,
-        get::bytes_of(call, name, source, range).map(|piece| piece.or_s3()).boxed(),
-        Some(size),
-        digests,
-    )
+    Payload::new(call, source.bytes(range).map(|piece| piece.or_s3()).boxed(), Some(size), digests)
 }
 
 fn source_name(source: &CopySource) -> S3Result<ObjectName> {

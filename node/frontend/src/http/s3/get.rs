@@ -2,16 +2,13 @@
 
 use std::ops::Range as Bytes;
 
-use futures_util::stream::BoxStream;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use holdfast_core::error::Error;
+use futures_util::TryStreamExt as _;
 use holdfast_core::headers::STORED_HEADERS;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Object;
 use http::header::{ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, ETAG};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::StreamBody;
-use node_objects::LargeBody;
 use s3s::dto::*;
 use s3s::{S3Result, s3_error};
 
@@ -22,33 +19,31 @@ use super::error::OrS3 as _;
 use super::list::page_size;
 use super::{conditions, parameters, tags, text};
 use crate::http::range::content_range;
-use crate::http::read::{HASH, charge_for, hex, make_private, read_chunks};
+use crate::http::read::{HASH, charge_for, hex, make_private};
 use crate::http::reply::ascii;
-use crate::service::slice_body;
 
 pub(super) async fn get_object(call: &mut Call, input: GetObjectInput) -> S3Result<GetObjectOutput> {
     let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
-    let (_, object) = call.read(&name, true).await?;
-    let range = describe(call, &object, input.range, input.part_number)?;
-    let charge = charge_for(call.api(), &call.context, &call.charge, &object, range.end - range.start)
-        .await
-        .or_s3()?;
+    let opened = call.open(&name).await?;
+    let object = opened.object();
+    let range = describe(call, object, input.range, input.part_number)?;
+    let charge =
+        charge_for(call.api(), &call.context, &call.charge, object, range.end - range.start).await.or_s3()?;
     call.response_extensions.insert(charge);
     let metrics = call.backend.metrics.clone();
-    let pieces =
-        bytes_of(call, &name, &object, range).inspect_ok(move |data| metrics.count_bytes_out(data.len()));
+    let pieces = opened.bytes(range).inspect_ok(move |data| metrics.count_bytes_out(data.len()));
     Ok(GetObjectOutput {
         body: Some(
             s3s::Body::http_body_unsync(StreamBody::new(pieces.map_ok(http_body::Frame::data))).into(),
         ),
         last_modified: Some(timestamp(object.modified_unix_ms)),
-        metadata: Some(object.metadata.into_iter().collect()),
+        metadata: Some(object.metadata.clone().into_iter().collect()),
         ..Default::default()
     })
 }
 
 pub(super) async fn head_object(call: &mut Call, input: HeadObjectInput) -> S3Result<HeadObjectOutput> {
-    let (_, object) = call.read(&ObjectName::new(&input.bucket, &input.key).or_s3()?, false).await?;
+    let (_, object) = call.head(&ObjectName::new(&input.bucket, &input.key).or_s3()?).await?;
     describe(call, &object, input.range, input.part_number)?;
     Ok(HeadObjectOutput {
         last_modified: Some(timestamp(object.modified_unix_ms)),
@@ -61,7 +56,7 @@ pub(super) async fn get_object_attributes(
     call: &mut Call,
     input: GetObjectAttributesInput,
 ) -> S3Result<GetObjectAttributesOutput> {
-    let (_, object) = call.read(&ObjectName::new(&input.bucket, &input.key).or_s3()?, false).await?;
+    let (_, object) = call.head(&ObjectName::new(&input.bucket, &input.key).or_s3()?).await?;
     call.response_extensions.insert(BareEtag);
     let wants = |name| {
         input
@@ -122,22 +117,6 @@ pub(super) fn unquote_etag(response: s3s::HttpResponse) -> s3s::HttpResponse {
             .replace("\"</ETag>", "</ETag>")
             .into()
     })
-}
-
-/// A range of an object, each chunk verified.
-pub(super) fn bytes_of(
-    call: &Call,
-    name: &ObjectName,
-    object: &Object,
-    range: Bytes<u64>,
-) -> BoxStream<'static, Result<bytes::Bytes, Error>> {
-    match LargeBody::of(name, object) {
-        _ if range.is_empty() => stream::empty().boxed(),
-        Some(body) => read_chunks(call.backend.api.clone(), call.context.clone(), body, range)
-            .map_ok(|chunk| chunk.bytes)
-            .boxed(),
-        None => stream::iter([slice_body(object.body.as_ref(), range)]).boxed(),
-    }
 }
 
 /// Checks the conditions and sets the response's headers. Returns the bytes to send.

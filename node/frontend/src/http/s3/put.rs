@@ -116,7 +116,7 @@ pub(super) async fn edit_head(
     edit: impl Fn(&Object) -> S3Result<Head>,
 ) -> S3Result<Object> {
     for _ in 0..EDITS_MAX {
-        let (version, object) = call.read(name, false).await?;
+        let (version, object) = call.head(name).await?;
         let put = StreamedPut::new(name.clone(), Condition::IfVersion(version), edit(&object)?);
         match call.api().replace_head(&call.context, put).await {
             Err(error) if matches!(error.code, Code::ConditionFailed(_)) => {}

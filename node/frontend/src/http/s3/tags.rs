@@ -27,7 +27,7 @@ pub(super) async fn get_object_tagging(
     call: &Call,
     input: GetObjectTaggingInput,
 ) -> S3Result<GetObjectTaggingOutput> {
-    let (_, object) = call.read(&ObjectName::new(&input.bucket, &input.key).or_s3()?, false).await?;
+    let (_, object) = call.head(&ObjectName::new(&input.bucket, &input.key).or_s3()?).await?;
     Ok(GetObjectTaggingOutput { tag_set: of_object(&object), version_id: None })
 }
 
