@@ -4,7 +4,6 @@
 mod access;
 mod admin_api;
 mod admission;
-mod backend;
 mod buckets;
 mod byte_count;
 mod context;
@@ -43,7 +42,7 @@ pub use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer
 pub use node_storage::{LargeBody, Proved};
 pub use object_api::ObjectApi;
 pub use opened::Opened;
-pub use operations::Operations;
+pub use operations::{Extensions, Operations};
 pub use page_token::{PAGE_TOKEN_BYTES_MAX, decode_page_token, encode_page_token};
 pub use principal::{Principal, network_of};
 pub use request::{

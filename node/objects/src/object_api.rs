@@ -23,13 +23,12 @@ use crate::access::authorizer::{Authorizer, Intent};
 use crate::access::open_uploads::OpenUploads;
 use crate::admission::Budgets;
 use crate::admission::limiter::{Admission, Limiter};
-use crate::backend::Backend;
 use crate::buckets::Buckets;
 use crate::context::RequestContext;
 use crate::copier::{Copier, CopyObject};
 use crate::multipart::Multipart;
 use crate::opened::Opened;
-use crate::operations::Operations;
+use crate::operations::{Backend, Operations};
 use crate::principal::Principal;
 use crate::request::Put;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
@@ -125,7 +124,7 @@ impl ObjectApi {
             self.authorizer.check_role(&RequestContext::new(principal.clone()), &Caller::Admin)?;
         }
         self.backend.ready()?;
-        if self.backend.feature_level() < FeatureLevel::USAGE {
+        if self.backend.extensions().feature_level() < FeatureLevel::USAGE {
             return Err(Error::new(
                 Code::Invalid,
                 "backup and restore need feature level 3: upgrade every node first",

@@ -1,7 +1,9 @@
 //! The backend beneath the two APIs. The engine implements it; front-end tests use an in-memory one.
+//!
+//! [`Operations`] is released, so its calls are fixed. One list declares them, and macros derive the trait, its object-safe
+//! form and the engine's implementation. A new call goes on [`Extensions`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -13,120 +15,13 @@ use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
-use node_replication::{ChangeFeed, UsageReader};
-use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
+use node_env::trail::{Stage, timed};
+use node_replication::{ChangeFeed, Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer, UsageReader};
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
 
-/// The engine's operations. See `node::engine::Engine` for what each does.
-pub trait Operations: Clone + Send + Sync + 'static {
-    /// See `node::engine::Engine::put`.
-    fn put(
-        &self,
-        name: ObjectName,
-        mutation: Mutation,
-        object: NewObject,
-        deadline: Instant,
-    ) -> impl Future<Output = Result<Record, Error>> + Send;
-
-    /// See `node::engine::Engine::delete`.
-    fn delete(
-        &self,
-        name: ObjectName,
-        mutation: Mutation,
-        deadline: Instant,
-    ) -> impl Future<Output = Result<Deleted, Error>> + Send;
-
-    /// See `node::engine::Engine::get`.
-    fn get(&self, name: ObjectName, deadline: Instant) -> impl Future<Output = Result<Record, Error>> + Send;
-
-    /// See `node::engine::Engine::head`.
-    fn head(&self, name: ObjectName, deadline: Instant)
-    -> impl Future<Output = Result<Record, Error>> + Send;
-
-    /// See `node::engine::Engine::list`.
-    fn list(&self, query: Query, deadline: Instant) -> impl Future<Output = Result<Listing, Error>> + Send;
-
-    /// See `node::engine::Engine::outcome`.
-    fn outcome(
-        &self,
-        name: ObjectName,
-        op: OpId,
-        deadline: Instant,
-    ) -> impl Future<Output = Result<OutcomeAnswer, Error>> + Send;
-
-    /// See `node::engine::Engine::write_chunk`.
-    fn write_chunk(
-        &self,
-        name: ObjectName,
-        upload: UploadId,
-        chunk: NewChunk,
-        deadline: Instant,
-    ) -> impl Future<Output = Result<Hash, Error>> + Send;
-
-    /// See `node::engine::Engine::uploaded`.
-    fn uploaded(
-        &self,
-        name: ObjectName,
-        upload: UploadId,
-        deadline: Instant,
-    ) -> impl Future<Output = Result<Vec<Range<u64>>, Error>> + Send;
-
-    /// See `node::engine::Engine::abort`.
-    fn abort(
-        &self,
-        name: ObjectName,
-        upload: UploadId,
-        deadline: Instant,
-    ) -> impl Future<Output = Result<(), Error>> + Send;
-
-    /// See `node::engine::Engine::read_chunk`.
-    fn read_chunk(
-        &self,
-        body: &LargeBody,
-        index: u64,
-        deadline: Instant,
-    ) -> impl Future<Output = Result<Proved, Error>> + Send;
-
-    /// See `node::engine::Engine::replicas`.
-    fn replicas(&self, name: &ObjectName) -> Vec<NodeId>;
-
-    /// See `node::engine::Engine::topology`.
-    fn topology(&self) -> Option<v1::TopologyResponse>;
-
-    /// See `node::engine::Engine::status`.
-    fn status(&self, with_places: bool) -> impl Future<Output = v1::StatusResponse> + Send;
-
-    /// See `node::engine::Engine::scrub`.
-    fn scrub(&self, request: u64) -> impl Future<Output = Result<v1::ScrubResponse, Error>> + Send;
-
-    /// See `node::engine::Engine::change_layout`.
-    fn change_layout(
-        &self,
-        change: v1::ChangeLayoutRequest,
-    ) -> impl Future<Output = Result<v1::ChangeLayoutResponse, Error>> + Send;
-
-    /// See `node::engine::Engine::check_headers`.
-    fn check_headers(&self, _headers: &BTreeMap<String, String>) -> Result<(), Error> {
-        Ok(())
-    }
-
-    /// See `node::engine::Engine::ready`.
-    fn ready(&self) -> Result<(), Error>;
-
-    /// The buckets that have a record, perhaps only a tombstone.
-    fn buckets(
-        &self,
-        _deadline: Instant,
-    ) -> impl Future<Output = Result<BTreeSet<BucketName>, Error>> + Send {
-        ready(Ok(BTreeSet::new()))
-    }
-
-    /// The source of hints for watches. `None`: this backend cannot be watched.
-    fn changes(&self) -> Option<Arc<ChangeFeed>> {
-        None
-    }
-
+/// The calls that [`Operations`] lacks. Each has a default, for backends that were written before it.
+pub trait Extensions: Send + Sync {
     /// The cluster's feature level.
     fn feature_level(&self) -> FeatureLevel {
         FeatureLevel::SUPPORTED
@@ -136,7 +31,76 @@ pub trait Operations: Clone + Send + Sync + 'static {
     fn usage(&self) -> Option<Arc<UsageReader>> {
         None
     }
-
-    /// This process's number, as the topology tells it.
-    fn life(&self) -> u64;
 }
+
+impl Extensions for () {}
+
+/// Gives the calls of [`Operations`] to the macro `$then`. The types that they name must be in scope.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! with_operations {
+    ($then:ident) => {
+        $then! {
+            async fn put(name: ObjectName, mutation: Mutation, object: NewObject, deadline: Instant) -> Result<Record, Error>;
+            async fn delete(name: ObjectName, mutation: Mutation, deadline: Instant) -> Result<Deleted, Error>;
+            async fn get(name: ObjectName, deadline: Instant) -> Result<Record, Error>;
+            async fn head(name: ObjectName, deadline: Instant) -> Result<Record, Error>;
+            async fn list(query: Query, deadline: Instant) -> Result<Listing, Error>;
+            async fn outcome(name: ObjectName, op: OpId, deadline: Instant) -> Result<OutcomeAnswer, Error>;
+            async fn write_chunk(name: ObjectName, upload: UploadId, chunk: NewChunk, deadline: Instant) -> Result<Hash, Error>;
+            async fn uploaded(name: ObjectName, upload: UploadId, deadline: Instant) -> Result<Vec<Range<u64>>, Error>;
+            async fn abort(name: ObjectName, upload: UploadId, deadline: Instant) -> Result<(), Error>;
+            async fn read_chunk(body: &LargeBody, index: u64, deadline: Instant) -> Result<Proved, Error>;
+            async fn buckets(_deadline: Instant) -> Result<BTreeSet<BucketName>, Error> { ready(Ok(BTreeSet::new())) };
+            async fn status(with_places: bool) -> v1::StatusResponse;
+            async fn scrub(request: u64) -> Result<v1::ScrubResponse, Error>;
+            async fn change_layout(change: v1::ChangeLayoutRequest) -> Result<v1::ChangeLayoutResponse, Error>;
+            fn replicas(name: &ObjectName) -> Vec<NodeId>;
+            fn topology() -> Option<v1::TopologyResponse>;
+            fn check_headers(_headers: &BTreeMap<String, String>) -> Result<(), Error> { Ok(()) };
+            fn ready() -> Result<(), Error>;
+            fn life() -> u64;
+            fn changes() -> Option<Arc<ChangeFeed>> { None };
+            fn extensions() -> &dyn Extensions { &() };
+        }
+    };
+}
+
+/// One method of [`Operations`], with or without a default.
+macro_rules! method {
+    ([$($signature:tt)*]) => { $($signature)*; };
+    ([$($signature:tt)*] $default:block) => { $($signature)* $default };
+}
+
+macro_rules! declare {
+    (
+        $(async fn $call:ident($($argument:ident: $type:ty),*) -> $answer:ty $($answered:block)?;)*
+        $(fn $get:ident($($parameter:ident: $of:ty),*) -> $value:ty $($default:block)?;)*
+    ) => {
+        /// The engine's operations. Each is documented at the method of its name of `node::engine::Engine`.
+        #[allow(missing_docs, reason = "see the engine")]
+        pub trait Operations: Clone + Send + Sync + 'static {
+            $(method!([fn $call(&self, $($argument: $type),*) -> impl Future<Output = $answer> + Send] $($answered)?);)*
+            $(method!([fn $get(&self, $($parameter: $of),*) -> $value] $($default)?);)*
+        }
+
+        /// [`Operations`] as a trait object, so that the APIs and the front ends are not generic and compile once.
+        #[async_trait::async_trait]
+        pub(crate) trait Backend: Send + Sync {
+            $(async fn $call(&self, $($argument: $type),*) -> $answer;)*
+            $(fn $get(&self, $($parameter: $of),*) -> $value;)*
+        }
+
+        #[async_trait::async_trait]
+        impl<O: Operations> Backend for O {
+            $(async fn $call(&self, $($argument: $type),*) -> $answer {
+                timed(Stage::Storage, stringify!($call), Operations::$call(self, $($argument),*)).await
+            })*
+            $(fn $get(&self, $($parameter: $of),*) -> $value {
+                Operations::$get(self, $($parameter),*)
+            })*
+        }
+    };
+}
+
+with_operations!(declare);

@@ -13,8 +13,8 @@ use node_env::{Ambient, tasks};
 use node_replication::{Deleted, Mutation};
 use tokio::time::Instant;
 
-use crate::backend::Backend;
 use crate::context::DEADLINE_DEFAULT;
+use crate::operations::Backend;
 use crate::request::Put;
 
 /// Attempts with a fresh op id for a client that sent none, when a key's history has moved past the node's clock.

@@ -238,7 +238,7 @@ impl SettingsEditor<'_> {
 
     /// Below feature level 3 there are no backups, and no older node may meet the field.
     fn remember_removal(&self, document: &mut Document, name: String) {
-        if self.writer.backend.feature_level() >= FeatureLevel::USAGE {
+        if self.writer.backend.extensions().feature_level() >= FeatureLevel::USAGE {
             remember_removal(document, name, self.writer.ambient.unix_ms());
         }
     }

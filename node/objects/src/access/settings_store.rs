@@ -227,7 +227,7 @@ impl SettingsStore {
 
     fn put_of(&self, document: &Document, version: Option<Version>) -> Result<Put, Error> {
         let document = serde_json::to_value(document).expect("it is text and numbers");
-        check_level(&document, self.writer.backend.feature_level())?;
+        check_level(&document, self.writer.backend.extensions().feature_level())?;
         let mut body = document.to_string().into_bytes();
         if let Some(key) = &self.data_key {
             body = key.seal(body, &*self.writer.ambient);

@@ -36,7 +36,7 @@ impl UnfinishedUploads {
         let (bucket, prefix) = (&BucketName::new(&request.bucket)?, request.prefix.clone());
         check_not_reserved(bucket)?;
         Query::new(bucket.clone(), &prefix, None, None, 1)?;
-        let reader = self.ledger.writer.backend.usage().ok_or_else(|| {
+        let reader = self.ledger.writer.backend.extensions().usage().ok_or_else(|| {
             invalid(format!(
                 "listing uploads needs feature level {}: upgrade every node first",
                 FeatureLevel::USAGE

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 use super::meters::Scope;
 use crate::access::authorizer::Authorizer;
 use crate::access::settings_store::SYSTEM_BUCKET;
-use crate::backend::Backend;
+use crate::operations::Backend;
 
 /// Each is a set of time series. Created buckets come first.
 const BUCKETS_MAX: usize = 1000;
@@ -62,7 +62,8 @@ impl BucketTotals {
         let (now, this) = (Instant::now(), self.clone());
         let is_due = {
             let mut state = self.state.lock();
-            let is_due = state.next_at.is_none_or(|at| at <= now) && self.backend.usage().is_some();
+            let is_due =
+                state.next_at.is_none_or(|at| at <= now) && self.backend.extensions().usage().is_some();
             if is_due {
                 state.next_at = Some(now + 2 * ROUND_TIMEOUT);
             }

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::meters::{Cell, Meters, Scope};
 use super::rivals::Rivals;
 use crate::access::authorizer::Intent;
-use crate::backend::Backend;
+use crate::operations::Backend;
 
 /// How often a write looks again whether other uploads have given way, and the pause between. Then its client retries.
 const YIELD_LOOKS_MAX: u32 = 5;

@@ -13,9 +13,9 @@ use holdfast_proto::v1::{ListResponse, ObjectInfo, WatchResponse};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use crate::backend::Backend;
 use crate::context::DEADLINE_DEFAULT;
 use crate::info::{info_for, infos_for};
+use crate::operations::Backend;
 use crate::principal::Principal;
 
 /// Heads and pages that a node reads at a time for all watches, and entries for one.
