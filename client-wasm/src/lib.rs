@@ -9,6 +9,7 @@
 
 extern crate alloc;
 
+mod batch;
 mod calls;
 mod chunks;
 mod fault;

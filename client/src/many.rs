@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use holdfast_core::body_prefix::REQUEST_BYTES_MAX;
-use holdfast_core::client::{Answer, Kind, Slot, Transfer};
+use holdfast_core::client::{Answer, Kind, SentPut, Slot, Transfer, Verdict, judge_get, judge_put};
 use holdfast_core::error::{Code, Error as CoreError};
 use holdfast_core::headers::HEADERS_BYTES_MAX;
 use holdfast_core::ids::{ObjectName, OpId, Partition};
@@ -187,11 +187,16 @@ impl Client {
                 return failed.collect();
             }
         };
-        let steps = results.into_iter().zip(&op_ids).map(|(result, op_id)| match result {
-            Ok(info) => Step::Done(Ok(info)),
-            Err(error) => judge_put(error, *op_id, attempts > 1),
-        });
-        batch.iter().map(|(at, _)| *at).zip(steps).collect()
+        let policy = self.state().router.policy().clone();
+        let step = |(((at, _), op_id), result): ((&(usize, Partition), OpId), Result<ObjectInfo, Error>)| {
+            let is_pinned = items[*at].options.op_id.is_some();
+            let sent = SentPut { is_repeated: attempts > 1, is_pinned, is_retry: is_pinned, took_ms: 0 };
+            let refused = |error: Error| {
+                Step::refused(judge_put(&policy, error.code(), sent), error.with_op_id(Some(op_id)), op_id)
+            };
+            (*at, result.map_or_else(refused, |info| Step::Done(Ok(info))))
+        };
+        batch.iter().zip(op_ids).zip(results).map(step).collect()
     }
 
     async fn get_batch(
@@ -220,14 +225,13 @@ impl Client {
     }
 }
 
-/// An item of a batch was refused. What other attempts of the batch did is not known here, so only a refusal that
-/// holds for all of them is its result; anything else is asked alone.
-fn judge_put(error: Error, op_id: OpId, sent_twice: bool) -> Step<ObjectInfo> {
-    match error.code() {
-        Code::Invalid | Code::TooLarge(_) | Code::Range(_) => Step::Done(Err(error)),
-        Code::ConditionFailed(_) if !sent_twice => Step::Done(Err(error)),
-        Code::Timeout | Code::OutcomeUnknown | Code::Internal => Step::Alone(op_id, true),
-        _ => Step::Alone(op_id, sent_twice),
+impl<T> Step<T> {
+    fn refused(verdict: Verdict, error: Error, op_id: OpId) -> Self {
+        match verdict {
+            Verdict::Final => Self::Done(Err(error)),
+            Verdict::Again => Self::Alone(op_id, false),
+            Verdict::Doubtful => Self::Alone(op_id, true),
+        }
     }
 }
 
@@ -282,11 +286,12 @@ async fn send_gets(mut attempt: Attempt, message: v1::GetManyRequest) -> Attempt
             Err(_) => Step::Alone(OpId::default(), false),
         },
         Some(Kind::Error(detail)) => match CoreError::try_from(detail) {
-            Ok(error) if matches!(error.code, Code::NotFound | Code::Invalid) => {
-                Step::Done(Err(Error::from(error).in_response(&headers)))
-            }
-            // Too large for what was left of the answer, or something that passes.
-            Ok(_) | Err(_) => Step::Alone(OpId::default(), false),
+            Ok(error) => Step::refused(
+                judge_get(&error.code),
+                Error::from(error).in_response(&headers),
+                OpId::default(),
+            ),
+            Err(_) => Step::Alone(OpId::default(), false),
         },
         None => Step::Alone(OpId::default(), false),
     });

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { judge } from "./batch-verdict.js";
 import type { StoreError } from "./inline.js";
 import { fetchError, TestBed, times, until } from "./test-bed.js";
 
@@ -126,24 +125,4 @@ test("calls whose batch exceeds a proxy's limit succeed alone", async (context) 
   bed.intercept = ({ bytes, forward }) => (bytes > 5_000 ? new Response("", { status: 413 }) : forward());
   const puts = [3_000, 3_000, 6_000].map((size, at) => codeOf(store.put(`k${at}`, new Uint8Array(size))));
   assert.deepEqual(await Promise.all(puts), ["ok", "ok", "too-large"]);
-});
-
-test("an item's refusal is final only if no other request can have taken effect", () => {
-  const once = { repeated: false, retry: false, tookMs: 5 };
-  for (const [code, history, verdict] of [
-    ["condition-failed", once, "final"],
-    ["condition-failed", { ...once, repeated: true }, "doubtful"],
-    ["condition-failed", { ...once, tookMs: 31_000 }, "doubtful"],
-    ["invalid", { ...once, repeated: true }, "final"],
-    ["unavailable", once, "again"],
-    ["unavailable", { ...once, repeated: true }, "doubtful"],
-    ["stale-op-id", once, "again"],
-    ["stale-op-id", { ...once, retry: true }, "doubtful"],
-    ["timeout", once, "doubtful"],
-    ["overloaded", once, "doubtful"],
-    ["not-found", undefined, "final"],
-    ["too-large", undefined, "again"],
-  ] as const) {
-    assert.equal(judge(code, history), verdict, `${code} after ${JSON.stringify(history)}`);
-  }
 });

@@ -5,7 +5,6 @@
 
 import { onAbort, unless } from "./abort.js";
 import { authorizedCall } from "./authorized-call.js";
-import { judge } from "./batch-verdict.js";
 import type { Client } from "./client.js";
 import type { Core } from "./core-host.js";
 import { errorOf, type Fault, StoreError } from "./errors.js";
@@ -192,7 +191,7 @@ export class Batch<T> {
     const { mutation } = member.operation;
     const attempts = this.#attempts.size;
     const repeated = member.wasDoubtful || attempts - this.#attemptsWithoutEffect > 1;
-    const verdict = judge(result.error.code, mutation && { repeated, retry, tookMs });
+    const verdict = this.#client.handle.use((core) => core.judgeItem(result.error.code, mutation !== undefined, repeated, retry, tookMs));
     if (mutation !== undefined) {
       mutation.doubtful = verdict === "doubtful";
     }

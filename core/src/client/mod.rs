@@ -20,6 +20,7 @@
 //! Times are milliseconds of any clock that never goes back. Randomness comes as a parameter.
 
 mod attempt;
+mod batch;
 mod effect;
 mod flow;
 mod latency;
@@ -42,6 +43,7 @@ mod operation_steps;
 #[cfg(test)]
 mod router_tests;
 
+pub use batch::{SentPut, Verdict, judge_get, judge_put};
 pub use effect::{Answer, Effect, Ending, Failure, Kind, Spec};
 pub use flow::{Flow, SMALL_BODY_BYTES, Ticket, Transfer};
 pub use latency::LARGE_BODY_BYTES;

@@ -159,13 +159,8 @@ impl Operation {
             Answer::NotSent | Answer::Foreign | Answer::Lost => router.suspect(slot, now_ms),
         }
         let leaves_open = match answer {
-            Answer::Lost | Answer::Refused(Code::Timeout | Code::OutcomeUnknown | Code::Internal) => true,
-            Answer::Refused(code) if router.policy().is_doubled => match code {
-                Code::Overloaded => true,
-                // Of a copy, perhaps, whose first took effect and was forgotten.
-                Code::StaleOpId(_) if retry => true,
-                _ => took > COPIES_MS_MAX,
-            },
+            Answer::Lost => true,
+            Answer::Refused(code) => router.policy().leaves_open(code, retry, took),
             Answer::Unchanged | Answer::Foreign => router.policy().is_doubled && took > COPIES_MS_MAX,
             _ => false,
         };

@@ -1,5 +1,7 @@
 //! The numbers of the client's decisions, in one place.
 
+use crate::error::Code;
+
 /// When to hedge, retry, suspect and refresh. All times in milliseconds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Policy {
@@ -78,6 +80,18 @@ impl Policy {
         is_doubled: true,
         ..Self::NEAR
     };
+
+    /// Whether a mutation may take effect although a request for it was refused after `took_ms`.
+    pub(super) fn leaves_open(&self, code: &Code, is_retry: bool, took_ms: u64) -> bool {
+        match code {
+            Code::Timeout | Code::OutcomeUnknown | Code::Internal => true,
+            _ if !self.is_doubled => false,
+            Code::Overloaded => true,
+            // Of a copy, perhaps, whose first took effect and was forgotten.
+            Code::StaleOpId(_) if is_retry => true,
+            _ => took_ms > COPIES_MS_MAX,
+        }
+    }
 }
 
 impl Default for Policy {

@@ -8,10 +8,10 @@ use std::time::Duration;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures_util::future::join_all;
 use holdfast::{Condition, Error, OpId, Version};
-use holdfast_core::error::{Code, Error as CoreError};
+use holdfast_core::error::Error as CoreError;
 use holdfast_proto::v1::put_many_response::result::Result as Kind;
 use holdfast_proto::v1::{self, PutManyResponse};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::web::Reply;
 use super::{Browser, PutParts, condition_text};
@@ -92,7 +92,7 @@ impl Browser {
             message.put_slice(&head.expect("the item keeps the rules"));
             message.put_slice(body);
         }
-        let limit = SILENCE.min(self.timeout / 2);
+        let (limit, began) = (SILENCE.min(self.timeout / 2), Instant::now());
         let limit_ms = u64::try_from(self.timeout.as_millis()).expect("seconds");
         let sent =
             timeout(limit, self.web.post(url, "holdfast.v1.Objects/PutMany", &message, limit_ms)).await;
@@ -101,23 +101,21 @@ impl Browser {
         };
         let answer: PutManyResponse = super::decode(message);
         assert_eq!(answer.results.len(), batch.len(), "each item has a result");
-        answer.results.into_iter().map(judge).collect()
-    }
-}
-
-fn judge(result: v1::put_many_response::Result) -> Said {
-    let error: CoreError = match result.result {
-        Some(Kind::Info(info)) => {
-            return Said::Done(Ok(info.version.parse().expect("nodes write versions")));
-        }
-        Some(Kind::Error(detail)) => detail.try_into().expect("nodes write errors"),
-        None => panic!("a result is a version or an error"),
-    };
-    match &error.code {
-        Code::Unavailable | Code::Overloaded | Code::StaleOpId(_) | Code::Fenced | Code::TooLarge(_) => {
-            Said::Alone(false)
-        }
-        Code::Timeout | Code::OutcomeUnknown | Code::Integrity | Code::Internal => Said::Alone(true),
-        _ => Said::Done(Err(error.into())),
+        let took_ms = began.elapsed().as_secs_f64() * 1e3;
+        let said = |result: v1::put_many_response::Result| match result
+            .result
+            .expect("a result is a version or an error")
+        {
+            Kind::Info(info) => Said::Done(Ok(info.version.parse().expect("nodes write versions"))),
+            Kind::Error(detail) => {
+                match &*self.core.lock().judge_item(&detail.code, true, false, false, took_ms) {
+                    "final" => {
+                        Said::Done(Err(CoreError::try_from(detail).expect("nodes write errors").into()))
+                    }
+                    verdict => Said::Alone(verdict == "doubtful"),
+                }
+            }
+        };
+        answer.results.into_iter().map(said).collect()
     }
 }
