@@ -22,19 +22,16 @@ use node_cluster::Cluster;
 use node_env::Ambient;
 use node_replication::{Acceptor, Proposer};
 use node_storage::storage_key;
-use node_storage::store::{Store, Tombstone, TombstonePage};
+use node_storage::store::{Store, Tombstone};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::fencer::Fencer;
+use crate::led_scan::LedScan;
 
 /// A round begins so often within the time that tombstones are kept for.
 const ROUNDS: u32 = 4;
 const EVERY_MIN: Duration = Duration::from_millis(500);
-/// After a look at some records it rests so many times as long.
-const RESTS: u32 = 10;
-/// Tombstones that are seen to together, about: what is kept of them in memory.
-const KEYS_MAX: usize = 100_000;
 /// Keys in one message: what one commit of the store is held up by.
 const KEYS_AT_ONCE: Limit = Limit::new("purged keys", 128, 1);
 /// Partitions that are seen to at the same time.
@@ -73,19 +70,16 @@ impl GarbageCollector {
         let expiry_ms = u64::try_from(expiry.as_millis()).unwrap_or(u64::MAX);
         let until = OpId::from_parts(self.ambient.unix_ms().saturating_sub(expiry_ms), [u8::MAX; 10]);
         let is_there = |node: &NodeId| *node == self.cluster.me || self.cluster.peers.links.is_healthy(*node);
-        let is_possible = |partition: &Partition| {
-            let led = self.proposer.leads(*partition);
-            led.is_some_and(|(_, quorum)| !quorum.is_moving() && quorum.voters().iter().all(is_there))
+        let is_possible = |quorum: &Quorum| !quorum.is_moving() && quorum.voters().iter().all(is_there);
+        let page = move |store: &Store, partitions: &PartitionSet, after: &[u8]| {
+            store.tombstones(partitions, after, until).map(|page| (page.entries, page.reached))
         };
-        let (mut after, mut purged) = (Some(Bytes::new()), 0);
-        while let Some(from) = after {
-            let held = self.cluster.view().map(|view| view.held_by(self.cluster.me)).unwrap_or_default();
-            let partitions: PartitionSet = held.iter().filter(is_possible).collect();
-            if partitions.is_empty() {
-                break;
+        let (mut scan, mut purged) = (LedScan::new(&self.cluster, &self.proposer, &self.store), 0);
+        while let Some(tombstones) = scan.next(is_possible, page).await {
+            let mut old = Old::new();
+            for tombstone in tombstones {
+                old.entry(tombstone.name.partition()).or_default().push(tombstone);
             }
-            let mut old;
-            (old, after) = self.old_tombstones(&partitions, from, until).await;
             for left in (0..TRIES).rev() {
                 self.begin_terms(&old, left == 1);
                 purged += self.purge(&mut old).await;
@@ -99,30 +93,6 @@ impl GarbageCollector {
         if purged > 0 {
             tracing::info!(keys = purged, "garbage-collected expired tombstones");
         }
-    }
-
-    /// What the own replica holds of them after a stored key. And how far it has looked; `None`: to the end.
-    async fn old_tombstones(
-        &self,
-        partitions: &PartitionSet,
-        mut after: Bytes,
-        until: OpId,
-    ) -> (Old, Option<Bytes>) {
-        let (mut old, mut found) = (Old::new(), 0);
-        while found < KEYS_MAX {
-            let began = Instant::now();
-            let partitions = partitions.clone();
-            let page = self.store.ask_aside(move |store| store.tombstones(&partitions, &after, until)).await;
-            let Ok(Ok(TombstonePage { entries, reached })) = page else { return (old, None) };
-            found += entries.len();
-            for tombstone in entries {
-                old.entry(tombstone.name.partition()).or_default().push(tombstone);
-            }
-            let Some(reached) = reached else { return (old, None) };
-            after = reached;
-            sleep(RESTS * began.elapsed()).await;
-        }
-        (old, Some(after))
     }
 
     /// Tombstones go in a later term than they were written in. Where that still lasts, another one begins: when

@@ -11,6 +11,7 @@ mod fencer;
 mod garbage_collector;
 mod layout_editor;
 mod leader_balancer;
+mod led_scan;
 mod members;
 mod presence;
 mod progress;
