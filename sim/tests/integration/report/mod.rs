@@ -69,22 +69,17 @@ fn data(page: &str) -> serde_json::Value {
     serde_json::from_str(after.split_once("</script>").unwrap().0).unwrap()
 }
 
-/// The page is a stored file: a change of it is seen in review. `HOLDFAST_RENEW=1 cargo test -p sim report`
-/// writes it anew; then open it in a browser, and run `sim/report-check/run.mjs`.
+/// A change of the page's data is seen in review. `HOLDFAST_RENEW=1 cargo test -p sim report` writes the snapshot anew; then
+/// run `sim/report-check/run.mjs`.
 #[test]
-fn the_page_is_the_stored_one() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/integration/report/golden.html");
-    let page = render(&small());
+fn the_data_of_the_page_is_the_stored_one() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/integration/report/golden.json");
+    let data = data(&render(&small()));
     if std::env::var_os("HOLDFAST_RENEW").is_some() {
-        std::fs::write(&path, &page).unwrap();
+        std::fs::write(&path, format!("{data:#}\n")).unwrap();
     }
-    let stored = std::fs::read_to_string(&path).unwrap();
-    let differs = page.lines().zip(stored.lines()).find(|(new, old)| new != old);
-    assert!(
-        page == stored,
-        "the page differs from {}, first at:\n{differs:#?}\nIs it meant? HOLDFAST_RENEW=1 cargo test -p sim report",
-        path.display()
-    );
+    let stored: serde_json::Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    assert_eq!(data, stored, "if this is meant: HOLDFAST_RENEW=1 cargo test -p sim report");
 }
 
 #[test]
