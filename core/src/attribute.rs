@@ -34,8 +34,11 @@ impl Attribute {
         level: FeatureLevel::HEADERS,
         bytes_max: ATTRIBUTES_BYTES_MAX,
     };
+    /// Who put it: `user:ISSUER:SUBJECT`, `key:ID` or `root`. An issuer's name has 63 bytes at most, and a subject 255.
+    pub const OWNER: Self =
+        Self { name: "hf:owner", public_name: Some("owner"), level: FeatureLevel::USAGE, bytes_max: 324 };
     /// Those that the layers beneath the front ends know. S3 has more, under [`ATTRIBUTE_PREFIX`].
-    pub const ALL: &[Self] = &[Self::TAGS];
+    pub const ALL: &[Self] = &[Self::TAGS, Self::OWNER];
 
     /// Its value.
     pub fn of(self, headers: &Headers) -> Option<&str> {

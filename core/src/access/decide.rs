@@ -2,6 +2,7 @@
 
 use crate::access::{Action, BucketPolicy, Caller, Claims, Limits, Rule, Verb};
 use crate::condition::Condition;
+use crate::term::{Ballot, Version};
 
 /// Why an action is allowed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -10,6 +11,8 @@ pub struct Permit {
     pub rule: Option<usize>,
     /// The rule's quota in bytes, and the length of the key's prefix that it applies to.
     pub quota: Option<(u64, usize)>,
+    /// Only if the caller owns the object. See [`pin`].
+    pub is_own_only: bool,
 }
 
 /// Why an action is denied. Later variants came closer to being allowed.
@@ -40,7 +43,7 @@ pub enum Miss<'a> {
     Limit(Denial),
 }
 
-/// Decides an action. Of several rules that allow it, the one with the largest quota counts.
+/// Decides an action. Of several rules that allow it, one without `owner` counts, and then the one with the largest quota.
 pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {
     let origins = &policy.cors_origins;
     // An administrator can change the list, and the console must reach every bucket.
@@ -74,16 +77,20 @@ fn by_rules(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Resu
     let mut denial = Denial::NoGrant;
     let permits =
         policy.rules.iter().enumerate().rev().filter_map(|(at, rule)| match rule.judge(caller, action) {
-            Ok(prefix) => {
-                Some(Permit { rule: Some(at), quota: rule.limits.quota.map(|bytes| (bytes, prefix)) })
-            }
+            Ok(prefix) => Some(Permit {
+                rule: Some(at),
+                quota: rule.limits.quota.map(|bytes| (bytes, prefix)),
+                is_own_only: rule.owner && action.verb != Verb::Create,
+            }),
             Err(Miss::Limit(limit)) => {
                 denial = denial.max(limit);
                 None
             }
             Err(_) => None,
         });
-    permits.max_by_key(|permit| permit.quota.map_or(u64::MAX, |(bytes, _)| bytes)).ok_or(denial)
+    permits
+        .max_by_key(|permit| (!permit.is_own_only, permit.quota.map_or(u64::MAX, |(bytes, _)| bytes)))
+        .ok_or(denial)
 }
 
 /// Decides a put, given the decisions on creating and on replacing. A caller with only one of the two gets the condition
@@ -102,11 +109,23 @@ pub fn restrict(
     }
 }
 
+/// Narrows a write's condition to the state that was just read, and found to be the caller's: an object with the version
+/// `own`, or none. The write then cannot touch an object that anybody has put since.
+pub fn pin(condition: Condition, own: Option<Version>) -> Condition {
+    match own {
+        // Not the caller's condition, which may hold of a later object. No object has this version, and the write is still
+        // sent, because its refusal fences the earlier attempts.
+        _ if !condition.holds(own) => Condition::IfVersion(Version(Ballot::ZERO)),
+        Some(version) => Condition::IfVersion(version),
+        None => Condition::IfAbsent,
+    }
+}
+
 impl Rule {
     /// If it allows the action: the length of its expanded prefix.
     pub fn judge(&self, caller: &Caller, action: &Action<'_>) -> Result<usize, Miss<'_>> {
         let prefix = self.covers(caller, action.key)?;
-        if !self.verbs.contains(&action.verb) {
+        if !self.verbs.contains(&action.verb) || self.owner && action.verb == Verb::List {
             return Err(Miss::Verb);
         }
         self.limits.check(action).map(|()| prefix).map_err(Miss::Limit)

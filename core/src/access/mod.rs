@@ -13,7 +13,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 pub use allowance::{Allowance, allowance};
-pub use decide::{Denial, Miss, Permit, decide, restrict};
+pub use decide::{Denial, Miss, Permit, decide, pin, restrict};
 pub use pattern::Pattern;
 pub use rate::TokenBucket;
 pub use review::{Review, review};
@@ -62,6 +62,8 @@ pub struct Rule {
     pub issuer: Option<String>,
     /// Each of these claims must have one of the listed values.
     pub claims: Claims,
+    /// It covers only objects that the caller owns, and so no listing.
+    pub owner: bool,
     /// Bounds on its writes.
     pub limits: Limits,
 }

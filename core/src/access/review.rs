@@ -78,6 +78,9 @@ fn describe(rule: &Rule) -> String {
     let who = rule.issuer.as_ref().map_or("anyone".to_string(), |issuer| format!("users of {issuer:?}"));
     let verbs: Vec<_> = rule.verbs.iter().map(|verb| verb.name()).collect();
     let mut text = format!("{who} may {} under {:?}", verbs.join(", "), rule.prefix.to_string());
+    if rule.owner {
+        text += "; own objects only";
+    }
     if !rule.claims.is_empty() {
         text += &format!("; claims {:?}", rule.claims);
     }

@@ -1,7 +1,7 @@
 //! Properties of access rules.
 
 use holdfast_core::access::{
-    Action, BucketPolicy, Caller, Claims, Denial, Limits, Link, Permit, Rule, TokenBucket, Verb, decide,
+    Action, BucketPolicy, Caller, Claims, Denial, Limits, Link, Permit, Rule, TokenBucket, Verb, decide, pin,
     restrict,
 };
 use holdfast_core::condition::Condition;
@@ -19,6 +19,7 @@ fn rule(prefix: &str, verbs: &[Verb]) -> Rule {
         verbs: verbs.to_vec(),
         issuer: Some("default".into()),
         claims: Claims::new(),
+        owner: false,
         limits: Limits::default(),
     }
 }
@@ -115,6 +116,38 @@ fn a_put_takes_effect_exactly_where_its_verb_is_granted() {
             };
             assert_eq!(writes(None), create.is_ok() && asked.holds(None));
             assert_eq!(writes(Some(version)), replace.is_ok() && asked.holds(Some(version)));
+        }
+    }
+}
+
+#[test]
+fn an_owner_rule_narrows_only_what_no_other_rule_allows() {
+    let policy = policy(vec![rule("open/", &[Verb::Delete]), Rule { owner: true, ..rule("", &Verb::ALL) }]);
+    let own_only = |verb, key| {
+        decide(&policy, &user("default", "ann"), &action(verb, key)).map(|permit| permit.is_own_only)
+    };
+    assert_eq!(
+        Verb::ALL.map(|verb| own_only(verb, "k")),
+        [Ok(true), Err(Denial::NoGrant), Ok(false), Ok(true), Ok(true)]
+    );
+    assert_eq!(own_only(Verb::Delete, "open/k"), Ok(false));
+}
+
+#[test]
+fn a_pinned_write_takes_effect_only_on_the_state_that_was_read() {
+    let [own, later] = [1, 2].map(|seq| Version(Ballot { seq, ..Ballot::ZERO }));
+    let of_versions = [own, later].map(Condition::IfVersion);
+    for asked in [Condition::Always, Condition::IfAbsent, Condition::IfPresent].into_iter().chain(of_versions)
+    {
+        for (read, now) in [None, Some(own)]
+            .into_iter()
+            .flat_map(|read| [None, Some(own), Some(later)].map(|now| (read, now)))
+        {
+            assert_eq!(
+                pin(asked, read).holds(now),
+                now == read && asked.holds(now),
+                "{asked:?} {read:?} {now:?}"
+            );
         }
     }
 }

@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::access::authorizer::{Authorizer, Intent};
 use crate::access::open_uploads::OpenUploads;
+use crate::access::reach::Reach;
 use crate::context::{DEADLINE_DEFAULT, RequestContext};
 use crate::request::Head;
 use crate::request::{Put, object_of, op_id};
@@ -77,7 +78,13 @@ impl Copier {
     }
 
     /// What somebody else writes to the old key meanwhile stays.
-    pub(crate) async fn rename(&self, copy: CopyObject, context: &RequestContext) -> Result<Record, Error> {
+    pub(crate) async fn rename(
+        &self,
+        copy: CopyObject,
+        read: &Reach,
+        delete: &Reach,
+        context: &RequestContext,
+    ) -> Result<Record, Error> {
         let deadline = context.deadline;
         let version = match (copy.from_version, copy.op) {
             (Some(version), _) => version,
@@ -90,14 +97,12 @@ impl Copier {
             }
         };
         let copy = CopyObject { from_version: Some(version), ..copy };
-        let record = self.copy(&copy, true, context).await?;
+        let record = self.copy(&copy, read, Some(delete), context).await?;
         // Its condition makes it the same however often it comes, so it needs no op id of the client's.
-        match self
-            .writer
-            .delete(copy.from.clone(), None, Condition::IfVersion(version), false, deadline)
-            .await
-        {
-            Err(error) if !matches!(error.code, Code::ConditionFailed(_)) => {
+        let remove = |condition| self.writer.delete(copy.from.clone(), None, condition, false, deadline);
+        match delete.guard(&copy.from, Condition::IfVersion(version), deadline, remove).await {
+            // Either way the key holds another object now.
+            Err(error) if !matches!(error.code, Code::ConditionFailed(_) | Code::Forbidden) => {
                 let (from, to) = (copy.from.key.as_str(), copy.to.key.as_str());
                 let message = format!("{to} was written, but {from} may still exist: {}", error.message);
                 Err(Error::owned(Code::OutcomeUnknown, message))
@@ -106,15 +111,16 @@ impl Copier {
         }
     }
 
-    /// `is_moved`: the source is deleted next, so only the net change counts towards a quota.
+    /// With `delete` the source is deleted next: it keeps its owner, and only the net change counts towards a quota.
     pub(crate) async fn copy(
         &self,
         copy: &CopyObject,
-        is_moved: bool,
+        read: &Reach,
+        delete: Option<&Reach>,
         context: &RequestContext,
     ) -> Result<Record, Error> {
         let deadline = context.deadline;
-        let source = match self.source(copy, deadline).await {
+        let source = match self.source(copy, read, delete, deadline).await {
             Ok(source) => source,
             Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
         };
@@ -130,7 +136,7 @@ impl Copier {
             body.map(|body| (body, context.principal.own_upload(self.upload_id(copy, source.version))));
         let growth = Growth {
             upload: body.as_ref().map(|(_, upload)| *upload).filter(|_| copy.retry),
-            moved: is_moved.then_some(&copy.from),
+            moved: delete.map(|_| &copy.from),
             ..Step::Body.into()
         };
         let permit = match self.authorizer.check_write(context, intent, Some(growth)).await {
@@ -143,6 +149,7 @@ impl Copier {
             Some((body, upload)) => {
                 // A retry has to fence the tries before it.
                 if !copy.retry {
+                    permit.reach.pin(&copy.to, condition, deadline).await?;
                     self.writer.check_condition(&copy.to, condition, deadline).await?;
                 }
                 if let Some(account) = account {
@@ -154,15 +161,24 @@ impl Copier {
                 }
             }
         };
+        let mut head = Head::of(object);
+        if delete.is_none() {
+            self.authorizer.record_owner(&context.principal, &mut head.headers);
+        }
         let put = Put {
             name: copy.to.clone(),
             op: copy.op,
             retry: copy.retry,
             condition,
-            object: new_object(Head::of(object), object, upload),
+            object: new_object(head, object, upload),
         };
         let writer = self.writer.clone();
-        let written = permit.during(async move { writer.put(put, deadline).await }).await;
+        let written = permit
+            .put(put, deadline, move |put| {
+                let writer = writer.clone();
+                async move { writer.put(put, deadline).await }
+            })
+            .await;
         let written = written.map_err(|error| match error.code {
             // What a replica lacks of the bytes is copied once more.
             Code::Invalid | Code::ChecksumMismatch if upload.is_some() => not_yet(&error.message),
@@ -196,11 +212,13 @@ impl Copier {
         &self,
         put: StreamedPut,
         replaced: &[Attribute],
+        read: &Reach,
         context: &RequestContext,
     ) -> Result<Record, Error> {
         let (StreamedPut { name, op, retry, condition, mut head }, deadline) = (put, context.deadline);
         let checked = async {
             let record = self.writer.backend.get(name.clone(), deadline).await?;
+            read.check(&name, &record)?;
             if !condition.holds(Some(record.version)) {
                 return Err(Error::new(
                     Code::ConditionFailed(Some(record.version)),
@@ -210,7 +228,7 @@ impl Copier {
             let (old, condition) = (object_of(&record)?, Condition::IfVersion(record.version));
             let intent =
                 Intent { name: &name, condition, size: old.size, content_type: Some(&head.content_type) };
-            self.authorizer.check_write(context, intent, None).await?;
+            self.authorizer.check_write(context, intent, None).await?.reach.check(&name, &record)?;
             let is_kept = |name: &str| is_attribute(name) && !replaced.iter().any(|other| other.name == name);
             head.headers.extend(old.headers.clone().into_iter().filter(|(name, _)| is_kept(name)));
             let object = new_object(head, old, old.upload.zip(Some(old.size)));
@@ -225,8 +243,15 @@ impl Copier {
     }
 
     /// What is to be copied. Errors when there is no such object.
-    async fn source(&self, copy: &CopyObject, deadline: Instant) -> Result<Record, Error> {
+    async fn source(
+        &self,
+        copy: &CopyObject,
+        read: &Reach,
+        delete: Option<&Reach>,
+        deadline: Instant,
+    ) -> Result<Record, Error> {
         let record = self.writer.backend.get(copy.from.clone(), deadline).await?;
+        [read].into_iter().chain(delete).try_for_each(|reach| reach.check(&copy.from, &record))?;
         if copy.from_version.is_some_and(|version| version != record.version) {
             let message = "the object to be copied has changed: its version does not match";
             return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));

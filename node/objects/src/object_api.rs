@@ -21,6 +21,7 @@ use node_storage::{LargeBody, Proved};
 use crate::access::AccessOptions;
 use crate::access::authorizer::{Authorizer, Intent};
 use crate::access::open_uploads::OpenUploads;
+use crate::access::reach::Reach;
 use crate::admission::Budgets;
 use crate::admission::limiter::{Admission, Limiter};
 use crate::buckets::Buckets;
@@ -30,7 +31,7 @@ use crate::multipart::Multipart;
 use crate::opened::Opened;
 use crate::operations::{Backend, Operations};
 use crate::principal::Principal;
-use crate::request::Put;
+use crate::request::{Put, object_of};
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Step};
 use crate::watch::Watches;
@@ -192,8 +193,9 @@ impl ObjectApi {
 
     /// The whole object, linearizable. Errors with `NotFound` when there is none.
     pub async fn get(&self, context: &RequestContext, name: ObjectName) -> Result<Record, Error> {
-        self.check(context, &name, &[Verb::Read]).await?;
-        self.backend.get(name, context.deadline).await
+        let reach = self.authorizer.reach(context, &name, Verb::Read).await?;
+        let record = self.backend.get(name.clone(), context.deadline).await?;
+        reach.check(&name, &record).map(|()| record)
     }
 
     /// As [`Self::get`], with a reader of its body.
@@ -214,8 +216,9 @@ impl ObjectApi {
 
     /// As [`Self::get`], without the body.
     pub async fn head(&self, context: &RequestContext, name: ObjectName) -> Result<Record, Error> {
-        self.check(context, &name, &[Verb::Read]).await?;
-        self.backend.head(name, context.deadline).await
+        let reach = self.authorizer.reach(context, &name, Verb::Read).await?;
+        let record = self.backend.head(name.clone(), context.deadline).await?;
+        reach.check(&name, &record).map(|()| record)
     }
 
     /// One verified chunk of a large object. The replica checks that the upload belongs to the name.
@@ -225,7 +228,12 @@ impl ObjectApi {
         body: &LargeBody,
         index: u64,
     ) -> Result<Proved, Error> {
-        self.check(context, &body.name, &[Verb::Read]).await?;
+        if !self.authorizer.reach(context, &body.name, Verb::Read).await?.is_all() {
+            let record = self.head(context, body.name.clone()).await?;
+            if object_of(&record)?.upload != Some(body.upload) {
+                return Err(Error::new(Code::NotFound, "the object was replaced"));
+            }
+        }
         self.backend.read_chunk(body, index, context.deadline).await
     }
 
@@ -255,9 +263,8 @@ impl ObjectApi {
             }
         };
         self.check_op_id(context, &put.name, put.op).await?;
-        put.condition = permit.condition;
-        let (writer, deadline) = (self.writer.clone(), context.deadline);
-        let record = permit.during(Box::pin(async move { writer.put_uploaded(put, deadline).await })).await?;
+        self.authorizer.record_owner(&context.principal, &mut put.object.headers);
+        let record = self.writer.put_permitted(permit, put, context.deadline).await?;
         if let Some((account, upload)) = self.authorizer.account(&context.principal).zip(upload) {
             self.open_uploads.on_ended(account, upload).await;
         }
@@ -269,7 +276,7 @@ impl ObjectApi {
     pub async fn put_body(
         &self,
         context: &RequestContext,
-        put: StreamedPut,
+        mut put: StreamedPut,
         body: NewBody<'_>,
         trailer: &(dyn Fn() -> Trailer + Sync),
     ) -> Result<Record, Error> {
@@ -285,6 +292,7 @@ impl ObjectApi {
             Intent { name: &name, condition: put.condition, size: 0, content_type: Some(&content_type) };
         self.authorizer.check_write(context, intent, None).await?;
         self.check_op_id(&context.renewed(), &name, put.op).await?;
+        self.authorizer.record_owner(&context.principal, &mut put.head.headers);
         let admit = |size, growth| async move {
             self.authorizer.check_write(&context.renewed(), Intent { size, ..intent }, Some(growth)).await
         };
@@ -311,10 +319,10 @@ impl ObjectApi {
         put: StreamedPut,
         replaced: &[Attribute],
     ) -> Result<Record, Error> {
-        self.check(context, &put.name, &[Verb::Read]).await?;
+        let reach = self.authorizer.reach(context, &put.name, Verb::Read).await?;
         self.check(context, &put.name, &[Verb::Replace]).await?;
         self.check_op_id(context, &put.name, put.op).await?;
-        self.copier.replace_head(put, replaced, context).await
+        self.copier.replace_head(put, replaced, &reach, context).await
     }
 
     /// Errors if a put of `size` bytes would be denied, to spare the client an upload. The put checks again.
@@ -347,6 +355,7 @@ impl ObjectApi {
             .authorizer
             .check_write(context, Intent { name, condition, size: 0, content_type: None }, None)
             .await?;
+        permit.reach.pin(name, permit.condition, context.deadline).await?;
         self.writer.check_condition(name, permit.condition, context.deadline).await
     }
 
@@ -359,23 +368,24 @@ impl ObjectApi {
         condition: Condition,
         retry: bool,
     ) -> Result<Deleted, Error> {
-        self.check(context, &name, &[Verb::Delete]).await?;
+        let reach = self.authorizer.reach(context, &name, Verb::Delete).await?;
         self.check_op_id(context, &name, op).await?;
         trail::note(|notes| notes.deletes += 1);
-        self.writer.delete(name, op, condition, retry, context.deadline).await
+        let delete = |condition| self.writer.delete(name.clone(), op, condition, retry, context.deadline);
+        reach.guard(&name, condition, context.deadline, delete).await
     }
 
     /// Copies an object within its bucket.
     pub async fn copy(&self, context: &RequestContext, copy: CopyObject) -> Result<Record, Error> {
-        self.check_copy(context, &copy).await?;
-        self.copier.copy(&copy, false, context).await
+        let read = self.check_copy(context, &copy).await?;
+        self.copier.copy(&copy, &read, None, context).await
     }
 
     /// Copies an object, then deletes the version that was copied.
     pub async fn rename(&self, context: &RequestContext, copy: CopyObject) -> Result<Record, Error> {
-        self.check(context, &copy.from, &[Verb::Delete]).await?;
-        self.check_copy(context, &copy).await?;
-        self.copier.rename(copy, context).await
+        let delete = self.authorizer.reach(context, &copy.from, Verb::Delete).await?;
+        let read = self.check_copy(context, &copy).await?;
+        self.copier.rename(copy, &read, &delete, context).await
     }
 
     /// Settles what became of `op`. That writes a fence, so it needs a right to change the key.
@@ -467,15 +477,16 @@ impl ObjectApi {
         self.backend.life()
     }
 
+    /// For a call that touches no object, or whose later step checks the owner.
     async fn check(&self, context: &RequestContext, name: &ObjectName, verbs: &[Verb]) -> Result<(), Error> {
-        self.authorizer.check(context, &name.bucket, name.key.as_str(), verbs).await
+        self.authorizer.permit(context, &name.bucket, name.key.as_str(), verbs).await.map(drop)
     }
 
     /// The copier checks the size, type and quota once it has read the source.
-    async fn check_copy(&self, context: &RequestContext, copy: &CopyObject) -> Result<(), Error> {
-        self.check(context, &copy.from, &[Verb::Read]).await?;
+    async fn check_copy(&self, context: &RequestContext, copy: &CopyObject) -> Result<Reach, Error> {
+        let read = self.authorizer.reach(context, &copy.from, Verb::Read).await?;
         self.check(context, &copy.to, WRITES).await?;
-        self.check_op_id(context, &copy.to, copy.op).await
+        self.check_op_id(context, &copy.to, copy.op).await.map(|()| read)
     }
 
     /// Clients take a refusal by size or quota as final. If a retry meets one, an earlier attempt must be found or fenced.

@@ -47,13 +47,15 @@ pub(crate) struct Identity {
     pub(crate) id: u128,
     /// What vouches for it: `root:ID`, `key:ID` or `issuer:ID`.
     pub(crate) authority: String,
+    /// The owner of the objects that it puts. A signed URL has its signer's, if it needs one.
+    pub(crate) owner: Option<String>,
     /// When its token expires.
     pub(crate) expires_unix_ms: u64,
 }
 
 impl Identity {
-    pub(crate) fn new(caller: Caller, label: String, authority: String) -> Self {
-        Self { caller, id: hash128(&[label.as_bytes()]), label, authority, expires_unix_ms: u64::MAX }
+    pub(crate) fn new(caller: Caller, label: String, authority: String, owner: Option<String>) -> Self {
+        Self { caller, id: hash128(&[label.as_bytes()]), label, authority, owner, expires_unix_ms: u64::MAX }
     }
 
     /// About the memory that it takes.
@@ -64,7 +66,7 @@ impl Identity {
             Caller::Key { prefix, .. } => prefix.len(),
             Caller::Anonymous | Caller::Monitor | Caller::Admin => 0,
         };
-        size_of::<Self>() + 256 + self.label.len() + rights
+        size_of::<Self>() + 256 + 2 * self.label.len() + rights
     }
 }
 
@@ -119,6 +121,10 @@ impl Principal {
 
     pub(crate) fn caller(&self) -> &Caller {
         self.identity.as_ref().map_or(&Caller::Anonymous, |identity| &identity.caller)
+    }
+
+    pub(crate) fn owner(&self) -> Option<&str> {
+        self.identity.as_ref()?.owner.as_deref()
     }
 
     pub(crate) fn label(&self) -> &str {

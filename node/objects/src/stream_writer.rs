@@ -148,9 +148,8 @@ impl StreamWriter {
             return Err(damaged_body());
         }
         let permit = admit(uploaded.size, Step::Commit.into()).await?;
-        let (writer, deadline) = (writer.clone(), Instant::now() + seal_timeout(uploaded.size));
         let put = Put { name, op, retry, condition: permit.condition, object: new_upload(head, uploaded) };
-        permit.during(async move { writer.put_uploaded(put, deadline).await }).await
+        writer.put_permitted(permit, put, Instant::now() + seal_timeout(uploaded.size)).await
     }
 
     /// Writes the chunks of an upload. Each piece is 1 MiB, but for the last. Those that are `present` are only hashed;

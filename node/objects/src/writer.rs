@@ -13,6 +13,7 @@ use node_env::{Ambient, tasks};
 use node_replication::{Deleted, Mutation};
 use tokio::time::Instant;
 
+use crate::access::authorizer::WritePermit;
 use crate::context::DEADLINE_DEFAULT;
 use crate::operations::Backend;
 use crate::request::Put;
@@ -189,9 +190,20 @@ impl Writer {
         Err(Error::owned(Code::ConditionFailed(current), message).with_tombstone(tombstone))
     }
 
+    /// Makes a put within its permit.
+    pub(crate) async fn put_permitted(
+        &self,
+        permit: WritePermit,
+        put: Put,
+        deadline: Instant,
+    ) -> Result<Record, Error> {
+        let writer = self.clone();
+        permit.put(put, deadline, move |put| writer.clone().put_uploaded(put, deadline)).await
+    }
+
     /// Makes an upload an object. An attempt before this one may have done so with an upload of its own: then this one
     /// is given up, and nobody waits for that.
-    pub(crate) async fn put_uploaded(&self, put: Put, deadline: Instant) -> Result<Record, Error> {
+    async fn put_uploaded(self, put: Put, deadline: Instant) -> Result<Record, Error> {
         let repeated = put.object.upload.filter(|_| put.retry).map(|(upload, _)| (put.name.clone(), upload));
         let record = self.put(put, deadline).await?;
         if let Some((name, upload)) = repeated {

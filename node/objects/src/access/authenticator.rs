@@ -54,7 +54,12 @@ impl Authenticator {
                 format!("root:{}", &data_key.mac("holdfast root key id", token.as_bytes()).to_hex()[..16]);
             (
                 blake3::hash(token.as_bytes()),
-                Arc::new(Identity::new(Caller::Admin, "root key".to_owned(), authority)),
+                Arc::new(Identity::new(
+                    Caller::Admin,
+                    "root key".to_owned(),
+                    authority,
+                    Some("root".to_owned()),
+                )),
             )
         };
         let roots = options.admin_keys.iter().map(root).collect();
@@ -146,7 +151,7 @@ impl Authenticator {
         }
         let key =
             settings.document.keys.get(id).ok_or_else(|| unauthenticated("the access key was revoked"))?;
-        Ok(Identity::new(key.caller()?, format!("key {id}"), format!("key:{id}")))
+        Ok(Identity::new(key.caller()?, format!("key {id}"), format!("key:{id}"), Some(format!("key:{id}"))))
     }
 
     fn link(&self, token: &str, now: u64) -> Result<(Identity, u64), Error> {
@@ -189,6 +194,7 @@ impl Authenticator {
                         user,
                         format!("user {name}:{subject}"),
                         self.issuer_authority(name, issuer),
+                        Some(format!("user:{name}:{subject}")),
                     ),
                     expires_unix_ms,
                 ));

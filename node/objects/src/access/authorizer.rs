@@ -1,23 +1,30 @@
 //! Checks each call against the current settings, and logs denials.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_core::access::{Action, Caller, Denial, TokenBucket, Verb, decide, restrict};
+use futures_util::FutureExt as _;
+use holdfast_core::access::{Action, Caller, Denial, Permit, TokenBucket, Verb, decide, restrict};
+use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::record::Record;
 use node_env::tasks;
 use node_env::trail::{self, Stage, timed};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::access::authenticator::Authenticator;
+use crate::access::reach::Reach;
 use crate::access::settings::Snapshot;
 use crate::access::settings_store::{SYSTEM_BUCKET, SettingsStore};
 use crate::access::{AUDIT, AccessOptions, invalid};
 use crate::context::RequestContext;
+use crate::operations::Backend;
 use crate::principal::Principal;
+use crate::request::Put;
 use crate::usage::quota::{Growth, Quotas, Reservation};
 use crate::writer::Writer;
 
@@ -35,19 +42,41 @@ pub(crate) struct Intent<'a> {
 
 /// An allowed write. It holds its room in the quotas until it is dropped.
 pub(crate) struct WritePermit {
-    /// It must be made under this condition.
+    /// It must be made under this condition, and within this reach.
     pub(crate) condition: Condition,
+    pub(crate) reach: Reach,
     reservations: Vec<Reservation>,
 }
 
 impl WritePermit {
     /// For a write to the reserved bucket, on behalf of a call that was checked.
     pub(crate) fn internal() -> Self {
-        Self { condition: Condition::Always, reservations: Vec::new() }
+        Self { condition: Condition::Always, reach: Reach::default(), reservations: Vec::new() }
     }
 
     pub(crate) fn has_quota(&self) -> bool {
         !self.reservations.is_empty()
+    }
+
+    /// Has `write` make the put, as it is permitted.
+    pub(crate) async fn put<F: Future<Output = Result<Record, Error>> + Send + 'static>(
+        self,
+        put: Put,
+        deadline: Instant,
+        write: impl Fn(Put) -> F + Send + Sync + 'static,
+    ) -> Result<Record, Error> {
+        let (put, reach) = (Put { condition: self.condition, ..put }, self.reach.clone());
+        let written = match reach.is_all() {
+            true => write(put).boxed(),
+            false => Box::pin(async move {
+                reach
+                    .guard(&put.name, put.condition, deadline, |condition| {
+                        write(Put { condition, ..put.clone() })
+                    })
+                    .await
+            }),
+        };
+        self.during(written).await
     }
 
     /// Keeps the room until the write has ended, also if its caller hangs up: the write goes on then.
@@ -69,6 +98,7 @@ impl WritePermit {
 /// Decides for [`crate::ObjectApi`] and [`crate::AdminApi`].
 pub(crate) struct Authorizer {
     pub(crate) is_enforced: bool,
+    pub(crate) backend: Arc<dyn Backend>,
     pub(crate) settings: Arc<SettingsStore>,
     pub(crate) authenticator: Option<Authenticator>,
     /// Off for a bare backend, which is then never asked for settings on behalf of an object.
@@ -88,6 +118,7 @@ impl Authorizer {
         ));
         Self {
             is_enforced,
+            backend: writer.backend.clone(),
             authenticator: options
                 .and_then(|options| Authenticator::new(options, settings.clone(), writer.ambient.clone())),
             settings,
@@ -98,7 +129,7 @@ impl Authorizer {
         }
     }
 
-    /// Errors unless the caller has one of `verbs` on the key, or on the whole prefix for a listing.
+    /// Errors unless the caller has one of `verbs` on the key whoever owns it, or on the whole prefix for a listing.
     pub(crate) async fn check(
         &self,
         context: &RequestContext,
@@ -106,6 +137,42 @@ impl Authorizer {
         key: &str,
         verbs: &[Verb],
     ) -> Result<(), Error> {
+        if !self.permit(context, bucket, key, verbs).await?.is_own_only {
+            return Ok(());
+        }
+        Err(self.logged(
+            &context.principal,
+            Error::new(Code::Forbidden, "a rule with owner = true does not allow this call"),
+        ))
+    }
+
+    /// Errors unless the caller has `verb` on the key. Answers for which objects.
+    pub(crate) async fn reach(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        name: &ObjectName,
+        verb: Verb,
+    ) -> Result<Reach, Error> {
+        let permit = self.permit(context, &name.bucket, name.key.as_str(), &[verb]).await?;
+        Ok(Reach::new(permit.is_own_only, self, &context.principal, verb))
+    }
+
+    /// Makes the caller the owner of a new object. A restore brings the owner along.
+    pub(crate) fn record_owner(&self, principal: &Principal, headers: &mut BTreeMap<String, String>) {
+        if !principal.has_attributes {
+            let is_kept = |_: &&str| self.backend.extensions().feature_level() >= Attribute::OWNER.level;
+            Attribute::OWNER.set(headers, principal.owner().filter(is_kept));
+        }
+    }
+
+    /// Errors unless the caller has one of `verbs` on the key, perhaps only for its own objects.
+    pub(crate) async fn permit(
+        &self,
+        context: &RequestContext,
+        bucket: &BucketName,
+        key: &str,
+        verbs: &[Verb],
+    ) -> Result<Permit, Error> {
         note_key(bucket, key);
         let settings = self.settings_for(&context.principal, bucket).await?;
         let action = Action {
@@ -122,13 +189,12 @@ impl Authorizer {
         decisions
             .reduce(Result::or)
             .unwrap_or(Err(Denial::NoGrant))
-            .map(drop)
             .map_err(|denial| self.refuse(context, &action, denial))
     }
 
     /// Errors unless the caller may make this write. Without `growth` the quotas are not asked.
     pub(crate) async fn check_write(
-        &self,
+        self: &Arc<Self>,
         context: &RequestContext,
         intent: Intent<'_>,
         growth: Option<Growth<'_>>,
@@ -150,7 +216,8 @@ impl Authorizer {
             .map(|verb| decide(policy, self.caller(context), &Action { verb, ..action }));
         let (condition, [first, second]) =
             restrict(condition, create, replace).map_err(|denial| self.refuse(context, &action, denial))?;
-        let mut permit = WritePermit { condition, reservations: Vec::new() };
+        let reach = Reach::new(second.is_own_only, self, &context.principal, Verb::Replace);
+        let mut permit = WritePermit { condition, reach, reservations: Vec::new() };
         let Some(growth) = growth else { return Ok(permit) };
         // The longest prefix first, so that no two writes wait for each other; and of each prefix the lowest limit.
         let mut quotas: Vec<_> = [first.quota, second.quota, policy.limits.quota.map(|limit| (limit, 0))]

@@ -74,6 +74,8 @@ struct RuleConfig {
     verbs: Vec<Parsed<Verb>>,
     #[serde(default)]
     anonymous: bool,
+    #[serde(default)]
+    owner: bool,
     issuer: Option<String>,
     #[serde(default)]
     claims: serde_json::Map<String, Value>,
@@ -110,10 +112,18 @@ impl<'de> serde::de::Visitor<'de> for RuleVisitor {
 
 impl RuleConfig {
     fn checked(self) -> Result<Rule, &'static str> {
-        let Self { prefix: Parsed(prefix), anonymous, issuer, .. } = self;
+        let Self { prefix: Parsed(prefix), anonymous, owner, issuer, .. } = self;
         let claims = flatten_claims(self.claims);
         if anonymous && (prefix.has_placeholder() || issuer.is_some() || !claims.is_empty()) {
             return Err("an anonymous rule cannot have a placeholder, claims or issuer");
+        }
+        if owner && anonymous {
+            return Err("an anonymous rule cannot have owner = true: anonymous callers own nothing");
+        }
+        if owner && self.verbs.iter().any(|verb| verb.0 == Verb::List) {
+            return Err(
+                "a rule with owner = true cannot list, since a listing shows every key under its prefix: allow list in another rule, or give each user a prefix",
+            );
         }
         if self.verbs.is_empty() {
             return Err("a rule needs at least one verb");
@@ -128,7 +138,15 @@ impl RuleConfig {
             *blake3::hash(content.as_bytes()).as_bytes().first_chunk().expect("a hash is longer"),
         );
         let verbs = self.verbs.into_iter().map(|verb| verb.0).collect();
-        Ok(Rule { id, prefix, verbs, issuer, claims, limits: limits(self.max_size, self.types, self.quota) })
+        Ok(Rule {
+            id,
+            prefix,
+            verbs,
+            issuer,
+            claims,
+            owner,
+            limits: limits(self.max_size, self.types, self.quota),
+        })
     }
 }
 
@@ -203,6 +221,9 @@ mod tests {
             ("prefix = ''\nverbs = ['read']\nquota = 'much'", 7, "bytes"),
             ("prefix = ''\nverbs = ['read']\ntypes = ['png']", 7, "not a type"),
             ("prefix = '{sub}/'\nverbs = ['read']\nanonymous = true", 4, "anonymous rule"),
+            ("prefix = ''\nverbs = ['read']\nanonymous = true\nowner = true", 4, "own nothing"),
+            ("prefix = ''\nverbs = ['list']\nowner = true", 4, "cannot list"),
+            ("prefix = ''\nverbs = ['read']\nowner = 'ann'", 7, "boolean"),
             ("verbs = ['read']", 4, "prefix"),
         ] {
             let message = parse_bucket_config(&format!("{RULE}[[allow]]\n{mistake}")).unwrap_err().message;

@@ -44,6 +44,9 @@ pub(crate) async fn explain(
     };
     let decision = decide(&policy, &caller, &action);
     let mut lines = vec![match decision {
+        Ok(Permit { rule: Some(at), is_own_only: true, .. }) => {
+            format!("allowed by rule {}, if the caller owns the object", at + 1)
+        }
         Ok(Permit { rule: Some(at), .. }) => format!("allowed by rule {}", at + 1),
         Ok(_) if policy.public_read && verb == Verb::Read => "allowed by public_read".to_owned(),
         Ok(_) => "allowed by the token's own scope".to_owned(),
@@ -84,6 +87,9 @@ async fn caller_of(authorizer: &Authorizer, request: &v1::ExplainRequest) -> Res
 fn verdict(rule: &Rule, caller: &Caller, action: &Action<'_>) -> String {
     let claims = if let Caller::User { claims, .. } = caller { claims } else { &Claims::new() };
     match rule.judge(caller, action) {
+        Ok(_) if rule.owner && action.verb != Verb::Create => {
+            "allows it for the caller's own objects".to_owned()
+        }
         Ok(_) => "allows it".to_owned(),
         Err(Miss::Issuer(issuer)) => format!("is only for users of the issuer {issuer:?}"),
         Err(Miss::Claim(name)) => format!("needs the claim {name:?} to be one of {:?}", rule.claims[name]),

@@ -38,6 +38,8 @@ pub(crate) struct LinkToken {
     pub(crate) rests_on_rules: bool,
     #[prost(btree_map = "fixed64, uint32", tag = "9")]
     pub(crate) rules: BTreeMap<u64, u32>,
+    #[prost(string, optional, tag = "10")]
+    pub(crate) owner: Option<String>,
 }
 
 impl LinkToken {
@@ -66,6 +68,6 @@ impl LinkToken {
             rules,
         };
         let label = format!("signed URL of {}", UploadId::from_slice(&self.signer)?);
-        Ok(Identity::new(Caller::Link(link), label, self.authority))
+        Ok(Identity::new(Caller::Link(link), label, self.authority, self.owner))
     }
 }

@@ -14,6 +14,7 @@ pub(crate) mod issuer;
 pub(crate) mod jwt;
 pub(crate) mod link;
 pub(crate) mod open_uploads;
+pub(crate) mod reach;
 pub(crate) mod settings;
 pub(crate) mod settings_level;
 pub(crate) mod settings_store;

@@ -31,8 +31,10 @@ pub(crate) async fn sign(
         return Err(invalid("a signed URL lasts at most 7 days, and cannot list"));
     }
     let expires_unix_ms = now_unix_ms + 1000 * if expires_in_s == 0 { LINK_S_DEFAULT } else { expires_in_s };
+    // Its holder can read it, so a link names its signer only where it must.
+    let mut needs_owner = wanted.iter().any(|verb| matches!(verb, Verb::Create | Verb::Replace));
     for verb in &wanted {
-        authorizer.check(context, &name.bucket, &key, &[*verb]).await?;
+        needs_owner |= authorizer.permit(context, &name.bucket, &key, &[*verb]).await?.is_own_only;
     }
     // What an anonymous caller may do needs no token.
     let Some((authenticator, signer)) =
@@ -65,6 +67,7 @@ pub(crate) async fn sign(
         signer: signer.id.to_be_bytes().into(),
         rests_on_rules,
         rules,
+        owner: signer.owner.clone().filter(|_| needs_owner),
     };
     Ok(v1::SignResponse { token: link.sign(&authenticator.data_key), expires_unix_ms })
 }

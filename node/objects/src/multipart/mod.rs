@@ -66,10 +66,11 @@ impl Multipart {
         &self,
         context: &RequestContext,
         name: &ObjectName,
-        head: Head,
+        mut head: Head,
     ) -> Result<UploadId, Error> {
         self.check(context, name).await?;
         self.check_write(context, name, &head, (Condition::Always, 0), Some(Step::Announce.into())).await?;
+        self.authorizer.record_owner(&context.principal, &mut head.headers);
         self.ledger.create(name, head).await
     }
 

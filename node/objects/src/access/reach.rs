@@ -1,0 +1,98 @@
+//! Enforces rules with `owner = true`, which cover only the caller's own objects.
+//!
+//! A read is checked against the record that it returns. A write first reads the head, and is then made on the condition that
+//! the key is still in that state, so the register decides every race.
+
+use std::sync::Arc;
+
+use holdfast_core::access::{Verb, pin};
+use holdfast_core::attribute::Attribute;
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::ObjectName;
+use holdfast_core::record::Record;
+use holdfast_core::sometimes;
+use tokio::time::Instant;
+
+use crate::access::authorizer::Authorizer;
+use crate::principal::Principal;
+
+/// Writes that may lose a race, before the client is asked to back off.
+const ATTEMPTS_MAX: u32 = 8;
+
+/// Which objects a grant covers. The default: all.
+#[derive(Clone, Default)]
+#[must_use = "the grant may cover only the caller's own objects"]
+pub(crate) struct Reach(Option<Box<OwnOnly>>);
+
+#[derive(Clone)]
+struct OwnOnly {
+    authorizer: Arc<Authorizer>,
+    principal: Principal,
+    verb: Verb,
+}
+
+impl Reach {
+    pub(crate) fn new(
+        is_own_only: bool,
+        authorizer: &Arc<Authorizer>,
+        principal: &Principal,
+        verb: Verb,
+    ) -> Self {
+        Self(is_own_only.then(|| {
+            Box::new(OwnOnly { authorizer: authorizer.clone(), principal: principal.clone(), verb })
+        }))
+    }
+
+    pub(crate) fn is_all(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Errors unless it covers the record's object. One without an owner is nobody's.
+    pub(crate) fn check(&self, name: &ObjectName, record: &Record) -> Result<(), Error> {
+        let Some((own, object)) = self.0.as_ref().zip(record.object()) else { return Ok(()) };
+        if own.principal.owner().is_some_and(|owner| Attribute::OWNER.of(&object.headers) == Some(owner)) {
+            return Ok(());
+        }
+        let message = format!("only its owner may {} {name}", own.verb.name());
+        Err(own.authorizer.logged(&own.principal, Error::owned(Code::Forbidden, message)))
+    }
+
+    /// The condition under which a write stays within it. Errors unless it covers the key's current object.
+    pub(crate) async fn pin(
+        &self,
+        name: &ObjectName,
+        condition: Condition,
+        deadline: Instant,
+    ) -> Result<Condition, Error> {
+        let Some(own) = &self.0 else { return Ok(condition) };
+        match own.authorizer.backend.head(name.clone(), deadline).await {
+            Ok(record) => self.check(name, &record).map(|()| pin(condition, Some(record.version))),
+            Err(error) if error.code == Code::NotFound => Ok(pin(condition, None)),
+            // Nothing was written.
+            Err(error) if error.code == Code::Timeout => Err(Error { code: Code::Unavailable, ..error }),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Makes a write under [`Self::pin`], and again if only that has failed it.
+    pub(crate) async fn guard<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        name: &ObjectName,
+        condition: Condition,
+        deadline: Instant,
+        write: impl Fn(Condition) -> F,
+    ) -> Result<T, Error> {
+        for _ in 0..ATTEMPTS_MAX {
+            match write(self.pin(name, condition, deadline).await?).await {
+                Err(Error { code: Code::ConditionFailed(now), .. })
+                    if !self.is_all() && condition.holds(now) =>
+                {
+                    sometimes!("a key changes between the check of its owner and the write");
+                }
+                written => return written,
+            }
+        }
+        Err(Error::new(Code::Overloaded, "other writers keep changing this key: retry later"))
+    }
+}
