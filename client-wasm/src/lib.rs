@@ -387,6 +387,7 @@ impl Core {
         bucket: &str,
         from: &str,
         from_version: &str,
+        to_bucket: &str,
         key: &str,
         op: &[u8],
         condition: &str,
@@ -397,7 +398,10 @@ impl Core {
         let life = self.calls.life(url);
         let encode = || {
             let op = OpId::from_slice(op)?;
-            request::copy(bucket, from, from_version, key, op, condition, retry, life, attempt)
+            if bucket != to_bucket {
+                self.calls.router.feature_level().map_or(Ok(()), FeatureLevel::check_copy_between_buckets)?;
+            }
+            request::copy((bucket, from), from_version, (to_bucket, key), op, condition, retry, life, attempt)
         };
         encode().map_err(thrown)
     }

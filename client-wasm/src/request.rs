@@ -153,25 +153,27 @@ pub(crate) fn delete(
 /// A copy of `from` under `key`; `from_version` is empty where any will do, the rest as of a delete.
 #[allow(clippy::too_many_arguments, reason = "a flat list is what crosses to wasm with the least code")]
 pub(crate) fn copy(
-    bucket: &str,
-    from: &str,
+    (from_bucket, from): (&str, &str),
     from_version: &str,
-    key: &str,
+    (bucket, key): (&str, &str),
     op: OpId,
     condition: &str,
     retry: bool,
     to_life: u64,
     attempt: u32,
 ) -> Result<Vec<u8>, Fault> {
-    ObjectName::new(bucket, from)?;
+    let source = named(from_bucket, from)?;
     let mut request = named(bucket, key)?;
     request.bytes(3, &op.to_bytes());
     write_condition(&mut request, condition)?;
     request.number(8, retry.into());
     request.present(9, to_life);
     request.number(10, attempt.into());
-    request.bytes(11, from.as_bytes());
+    request.bytes(11, if from_bucket == bucket { from.as_bytes() } else { &[] });
     request.bytes(12, from_version.as_bytes());
+    if from_bucket != bucket {
+        request.message(13, &source.finish());
+    }
     Ok(request.finish())
 }
 

@@ -100,10 +100,16 @@ fn the_other_requests_are_written_as_prost_writes_them() {
         attempt: 9,
         from_key: "old".into(),
         from_version: VERSION.into(),
+        from: None,
     };
     assert_eq!(
-        request::copy("b", "old", VERSION, "new", op(), "", true, 7, 9).unwrap(),
+        request::copy(("b", "old"), VERSION, ("b", "new"), op(), "", true, 7, 9).unwrap(),
         copy.encode_to_vec()
+    );
+    let from = Some(v1::HeadRequest { bucket: "a".into(), key: "old".into() });
+    assert_eq!(
+        request::copy(("a", "old"), VERSION, ("b", "new"), op(), "", true, 7, 9).unwrap(),
+        v1::CopyRequest { from, from_key: String::new(), ..copy }.encode_to_vec()
     );
     let head = v1::HeadRequest { bucket: "b".into(), key: "k".into() };
     assert_eq!(request::head("b", "k").unwrap(), head.encode_to_vec());

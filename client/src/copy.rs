@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_core::client::{Kind, Transfer};
 use holdfast_core::condition::Condition;
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{ObjectName, OpId};
 use holdfast_core::term::Version;
 use holdfast_proto::convert::condition_to_wire;
@@ -52,22 +53,38 @@ impl Client {
         to: &str,
         options: CopyOptions,
     ) -> Result<ObjectInfo, Error> {
+        self.copy_between((bucket, from), (bucket, to), options).await
+    }
+
+    /// As [`Self::copy`], from one bucket and key to another. Two buckets need feature level 3.
+    pub async fn copy_between(
+        &self,
+        from: (&str, &str),
+        to: (&str, &str),
+        options: CopyOptions,
+    ) -> Result<ObjectInfo, Error> {
         // For how long it may take. Whether there is anything to copy is the copy's own to say.
-        let head = timeout(self.timeout_or(options.timeout).time, self.head(bucket, from)).await;
+        let head = timeout(self.timeout_or(options.timeout).time, self.head(from.0, from.1)).await;
         let size = head.ok().and_then(Result::ok).map_or(0, |head| head.info.size);
-        self.copy_sized(Verb::Copy, bucket, from, to, options, size).await
+        self.copy_sized(Verb::Copy, from, to, options, size).await
     }
 
     async fn copy_sized(
         &self,
         verb: Verb,
-        bucket: &str,
-        from: &str,
-        to: &str,
+        (from_bucket, from): (&str, &str),
+        (bucket, to): (&str, &str),
         options: CopyOptions,
         size: u64,
     ) -> Result<ObjectInfo, Error> {
         let name = ObjectName::new(bucket, to)?;
+        let is_foreign = from_bucket != bucket;
+        if is_foreign && self.state().router.feature_level() < Some(FeatureLevel::USAGE) {
+            let level = Box::pin(self.learn_topology(self.timeout_or(options.timeout))).await;
+            level
+                .and_then(|level| Ok(level.check_copy_between_buckets()?))
+                .map_err(|error| put::unsent(error, options.op_id))?;
+        }
         let work_ms = size / COPIED_BYTES_PER_MS;
         let call = Call {
             kind: Kind::Mutation,
@@ -84,7 +101,9 @@ impl Client {
             bucket: bucket.to_owned(),
             key: to.to_owned(),
             condition: condition_to_wire(options.condition),
-            from_key: from.to_owned(),
+            from_key: if is_foreign { String::new() } else { from.to_owned() },
+            from: is_foreign
+                .then(|| v1::HeadRequest { bucket: from_bucket.to_owned(), key: from.to_owned() }),
             from_version: options.from_version.map(|version| version.to_text()).unwrap_or_default(),
             ..v1::CopyRequest::default()
         };
@@ -103,18 +122,28 @@ impl Client {
         to: &str,
         options: CopyOptions,
     ) -> Result<ObjectInfo, Error> {
+        self.rename_between((bucket, from), (bucket, to), options).await
+    }
+
+    /// As [`Self::rename`], from one bucket and key to another. Two buckets need feature level 3.
+    pub async fn rename_between(
+        &self,
+        from: (&str, &str),
+        to: (&str, &str),
+        options: CopyOptions,
+    ) -> Result<ObjectInfo, Error> {
         if options.op_id.is_some() && options.from_version.is_none() {
             // The copy that took effect may be of an older version than the old key has now.
             let message = "retrying a rename with an op id needs the source version: set from_version";
             return Err(Error::invalid(message.to_owned()));
         }
-        let head = self.head(bucket, from).await;
+        let head = self.head(from.0, from.1).await;
         let (version, size) = match (options.from_version, head) {
             (Some(version), head) => (version, head.map_or(0, |head| head.info.size)),
             (None, head) => head.map(|head| (head.info.version, head.info.size))?,
         };
         let options = CopyOptions { from_version: Some(version), ..options };
-        self.copy_sized(Verb::Rename, bucket, from, to, options, size).await
+        self.copy_sized(Verb::Rename, from, to, options, size).await
     }
 }
 

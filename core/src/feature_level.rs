@@ -5,6 +5,8 @@
 
 use core::fmt;
 
+use crate::error::Invalid;
+
 /// A level of features. Each includes the lower ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct FeatureLevel(u32);
@@ -27,6 +29,13 @@ impl FeatureLevel {
     /// Its number, from 1.
     pub fn number(self) -> u32 {
         self.0
+    }
+
+    /// Errors unless every node can copy between buckets.
+    pub fn check_copy_between_buckets(self) -> Result<(), Invalid> {
+        let refusal =
+            Invalid::new("copying between buckets needs cluster feature level 3: upgrade every node");
+        if self < Self::USAGE { Err(refusal) } else { Ok(()) }
     }
 
     /// The level that members with these supported levels can use together with this version.

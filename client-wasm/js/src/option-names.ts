@@ -6,7 +6,7 @@ const CALL = ["signal", "timeout"];
 const CONDITION = ["ifMatch", "ifNoneMatch"];
 const ATTRIBUTES = ["contentType", "metadata", ...STORED_HEADERS.map(([option]) => option)];
 const OBJECT = [...ATTRIBUTES, ...CONDITION];
-const COPY = ["fromVersion", ...CONDITION, ...CALL];
+const COPY = ["fromVersion", "toBucket", ...CONDITION, ...CALL];
 const GET = ["range", ...CONDITION, ...CALL];
 
 const KNOWN = {
@@ -40,6 +40,7 @@ const KNOWN = {
 const ALIASES: Readonly<Record<string, readonly string[]>> = {
   endpoints: ["url", "baseurl", "host", "node", "server"],
   bucket: ["bucketname"],
+  toBucket: ["bucket", "destinationbucket"],
   token: ["accesstoken", "accesskey", "apikey", "auth", "jwt"],
   expiresIn: ["expires", "expiry", "ttl"],
   verbs: ["method", "action"],

@@ -220,15 +220,16 @@ export class BaseStore {
     const { handle } = this.#client;
     const fromVersion = versionOf(options.fromVersion ?? (method === "Rename" ? version : ""), "fromVersion");
     const condition = conditionOf(options);
+    const bucket = text(options.toBucket ?? this.bucket, "toBucket");
     const workMs = size / COPIED_BYTES_PER_MS;
     return run(this.#client, {
       path: `holdfast.v1.Objects/${method}`,
-      bucket: this.bucket,
+      bucket,
       key: to,
       mutation: new Mutation(),
       workMs,
       encode: (core, { op, retry, url, attempt }) =>
-        core.copyRequest(this.bucket, from, fromVersion, to, op, condition, retry, url, attempt),
+        core.copyRequest(this.bucket, from, fromVersion, bucket, to, op, condition, retry, url, attempt),
       read: (message) => infoOf(readWhole<{ info: WireInfo }>(handle, Method.Put, message).info),
     }, atLeast(this.#limits(options), 4 * workMs));
   }

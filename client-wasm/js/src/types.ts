@@ -170,6 +170,8 @@ export type Updater = (current: ObjectResponse | null) => PutBody | undefined | 
 export interface CopyOptions extends CallOptions, ConditionOptions {
   /** The version or ETag that the old key must have. Null means absent, so it never holds. */
   readonly fromVersion?: string | null;
+  /** The bucket of the new key. Default: the store's. */
+  readonly toBucket?: string;
 }
 
 /** Bytes of an object: from `start` up to, but not with, `end` (to its end by default), or the last `suffix`. */

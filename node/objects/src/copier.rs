@@ -1,4 +1,4 @@
-//! `Objects.Copy` and `Objects.Rename`: an object under another key of its bucket, without its bytes coming to the client.
+//! `Objects.Copy` and `Objects.Rename`: an object under another name, without its bytes coming to the client.
 
 use std::sync::Arc;
 
@@ -48,7 +48,11 @@ impl CopyObject {
     /// Checks a request.
     pub fn from_wire(request: &v1::CopyRequest, retry: bool) -> Result<Self, Error> {
         let to = ObjectName::new(&request.bucket, &request.key)?;
-        let from = ObjectName::new(&request.bucket, &request.from_key)?;
+        let from = match &request.from {
+            None => ObjectName::new(&request.bucket, &request.from_key)?,
+            Some(from) if request.from_key.is_empty() => ObjectName::new(&from.bucket, &from.key)?,
+            Some(_) => return Err(Invalid::new("give either from or from_key").into()),
+        };
         if from == to {
             return Err(Invalid::new("the source and destination keys must differ").into());
         }
@@ -136,7 +140,7 @@ impl Copier {
             body.map(|body| (body, context.principal.own_upload(self.upload_id(copy, source.version))));
         let growth = Growth {
             upload: body.as_ref().map(|(_, upload)| *upload).filter(|_| copy.retry),
-            moved: delete.map(|_| &copy.from),
+            moved: delete.map(|_| &copy.from).filter(|from| from.bucket == copy.to.bucket),
             ..Step::Body.into()
         };
         let permit = match self.authorizer.check_write(context, intent, Some(growth)).await {
@@ -304,6 +308,9 @@ impl Copier {
         }
         let mut hasher = blake3::Hasher::new();
         hasher.update(&seed).update(version.to_text().as_bytes()).update(copy.from.key.as_str().as_bytes());
+        if copy.from.bucket != copy.to.bucket {
+            hasher.update(b"\0").update(copy.from.bucket.as_str().as_bytes());
+        }
         let bytes = *hasher.finalize().as_bytes().first_chunk().expect("a hash is longer");
         UploadId(u128::from_be_bytes(bytes)).of_object(&copy.to)
     }

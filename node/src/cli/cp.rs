@@ -16,7 +16,7 @@ pub struct Cp {
     /// The source object
     #[arg(value_name = "BUCKET/KEY")]
     from: Target,
-    /// The destination, in the same bucket. With a trailing slash the object keeps its name
+    /// The destination, in any bucket. With a trailing slash the object keeps its name
     #[arg(value_name = "BUCKET/NEW-KEY")]
     to: Scope,
     /// Only if the destination does not exist
@@ -35,10 +35,6 @@ impl Cp {
     pub(super) async fn run(&self, moves: bool) -> Result<(), Failure> {
         let Self { connection, from, to, .. } = self;
         let to = &to.destination_of(from)?;
-        if from.bucket() != to.bucket() {
-            let message = "both keys must be in one bucket: to copy between buckets, use get and put";
-            return Err(Failure::usage(message.to_owned()));
-        }
         let condition = match self.if_version {
             Some(version) => Condition::IfVersion(version),
             None if self.if_absent => Condition::IfAbsent,
@@ -46,9 +42,9 @@ impl Cp {
         };
         let (client, options) = (connection.client()?, CopyOptions { condition, ..CopyOptions::default() });
         let done = if moves {
-            client.rename(from.bucket(), from.key(), to.key(), options).await
+            client.rename_between((from.bucket(), from.key()), (to.bucket(), to.key()), options).await
         } else {
-            client.copy(from.bucket(), from.key(), to.key(), options).await
+            client.copy_between((from.bucket(), from.key()), (to.bucket(), to.key()), options).await
         };
         let about = |error: holdfast::Error| {
             // Without a condition of the user's, a rename asks that the old key stays as it was.

@@ -87,7 +87,7 @@ pub enum ClientCommand {
     /// A missing object is not an error unless --must-exist is given.
     #[command(after_help = EXIT_CODES)]
     Rm(rm::Rm),
-    /// Copy an object to another key of its bucket
+    /// Copy an object
     ///
     /// The copy is server-side: no data is downloaded.
     #[command(after_help = EXIT_CODES)]
