@@ -385,6 +385,7 @@ struct Info<'a> {
     hash: &'a [u8],
     metadata: String,
     headers: Option<String>,
+    attributes: Option<String>,
 }
 
 impl<'a> Info<'a> {
@@ -401,16 +402,22 @@ impl<'a> Info<'a> {
     }
 
     fn read(message: &'a [u8]) -> Result<Self, Fault> {
-        let mut info =
-            Self { texts: ("", "", ""), numbers: (0, 0), hash: &[], metadata: String::new(), headers: None };
-        let (mut metadata, mut headers) = (JsonObject::new(), None);
+        let mut info = Self {
+            texts: ("", "", ""),
+            numbers: (0, 0),
+            hash: &[],
+            metadata: String::new(),
+            headers: None,
+            attributes: None,
+        };
+        let (mut metadata, mut headers, mut attributes) = (JsonObject::new(), None, None);
         walk(message, |field| {
             match field.number {
                 1 => info.texts.0 = field.text()?,
                 2 => info.texts.1 = field.text()?,
                 3 => info.numbers.0 = field.number()?,
                 4 => info.texts.2 = field.text()?,
-                5 | 8 => {
+                5 | 8 | 9 => {
                     let (mut name, mut value) = ("", "");
                     walk(field.bytes()?, |entry| {
                         match entry.number {
@@ -420,10 +427,10 @@ impl<'a> Info<'a> {
                         }
                         Ok::<(), Stop>(())
                     })?;
-                    let map = if field.number == 5 {
-                        &mut metadata
-                    } else {
-                        headers.get_or_insert_with(JsonObject::new)
+                    let map = match field.number {
+                        5 => &mut metadata,
+                        8 => headers.get_or_insert_with(JsonObject::new),
+                        _ => attributes.get_or_insert_with(JsonObject::new),
                     };
                     map.add_string(name, value);
                 }
@@ -435,6 +442,7 @@ impl<'a> Info<'a> {
         })?;
         info.metadata = metadata.finish();
         info.headers = headers.map(JsonObject::finish);
+        info.attributes = attributes.map(JsonObject::finish);
         if info.hash.len() == 32 { Ok(info) } else { Err(malformed()) }
     }
 
@@ -447,6 +455,9 @@ impl<'a> Info<'a> {
             .json("metadata", &self.metadata)
             .string("hash", &hex(self.hash))
             .number("modified", self.numbers.1);
-        self.headers.iter().fold(json, |json, headers| json.json("headers", headers)).finish()
+        let maps = [("headers", &self.headers), ("attributes", &self.attributes)];
+        maps.into_iter()
+            .fold(json, |json, (name, map)| map.iter().fold(json, |json, map| json.json(name, map)))
+            .finish()
     }
 }

@@ -18,7 +18,7 @@ use crate::drive::{Attempt, Attempted, Call, drive};
 use crate::error::Error;
 use crate::large::Large;
 use crate::many::GetItem;
-use crate::object::ObjectInfo;
+use crate::object::{Details, ObjectInfo};
 use crate::wire;
 
 /// What [`Client::get`] gives at once, at most.
@@ -174,6 +174,11 @@ impl Client {
     ///
     /// Errors: as [`Client::get`].
     pub async fn head(&self, bucket: &str, key: &str) -> Result<Head, Error> {
+        self.details(bucket, key).await.map(|Details { info, replicas, .. }| Head { info, replicas })
+    }
+
+    /// As [`Client::head`], with its owner.
+    pub async fn details(&self, bucket: &str, key: &str) -> Result<Details, Error> {
         let call = self.read_call(bucket, key, None)?;
         let message = v1::HeadRequest { bucket: bucket.to_owned(), key: key.to_owned() };
         drive(self, call, move |attempt| send_head(attempt, message.clone())).await.result
@@ -227,14 +232,13 @@ pub(crate) fn from_wire(answer: v1::GetResponse) -> Attempted<Object> {
     wire::answered(Answer::Ok, object)
 }
 
-async fn send_head(mut attempt: Attempt, message: v1::HeadRequest) -> Attempted<Head> {
+async fn send_head(mut attempt: Attempt, message: v1::HeadRequest) -> Attempted<Details> {
     let answer = match attempt.node.objects.head(attempt.request(message)).await {
         Ok(answer) => answer.into_inner(),
         Err(status) => return wire::failed(&status),
     };
-    let replicas = answer.replicas.iter().map(|id| id.parse()).collect::<Result<_, _>>();
-    match (ObjectInfo::from_wire(answer.info), replicas) {
-        (Ok(info), Ok(replicas)) => wire::answered(Answer::Ok, Head { info, replicas }),
-        (Err(invalid), _) | (_, Err(invalid)) => wire::senseless(Answer::Damaged, &invalid.to_string()),
+    match Details::from_wire(answer.info, &answer.replicas) {
+        Ok(details) => wire::answered(Answer::Ok, details),
+        Err(invalid) => wire::senseless(Answer::Damaged, &invalid.to_string()),
     }
 }

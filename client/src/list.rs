@@ -10,7 +10,7 @@ use holdfast_proto::v1;
 use crate::client::Client;
 use crate::drive::{Attempt, Attempted, Call, drive};
 use crate::error::Error;
-use crate::object::ObjectInfo;
+use crate::object::{Details, ObjectInfo};
 use crate::wire;
 
 /// What to list.
@@ -33,6 +33,18 @@ pub struct ListOptions {
 pub struct Page {
     /// In the byte order of their keys.
     pub objects: Vec<ObjectInfo>,
+    /// Common prefixes, in byte order.
+    pub prefixes: Vec<String>,
+    /// Empty on the last page.
+    pub next_page_token: String,
+}
+
+/// A [`Page`] with its objects' owners.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct DetailedPage {
+    /// In the byte order of their keys.
+    pub objects: Vec<Details>,
     /// Common prefixes, in byte order.
     pub prefixes: Vec<String>,
     /// Empty on the last page.
@@ -92,6 +104,15 @@ impl Client {
 impl Lister {
     /// The next page; `None` after the last. After an error the same page can be asked for again.
     pub async fn next_page(&mut self) -> Result<Option<Page>, Error> {
+        Ok(self.next_detailed_page().await?.map(|DetailedPage { objects, prefixes, next_page_token }| Page {
+            objects: objects.into_iter().map(|details| details.info).collect(),
+            prefixes,
+            next_page_token,
+        }))
+    }
+
+    /// As [`Self::next_page`], with the objects' owners.
+    pub async fn next_detailed_page(&mut self) -> Result<Option<DetailedPage>, Error> {
         if self.ended {
             return Ok(None);
         }
@@ -133,15 +154,16 @@ impl Page {
     }
 }
 
-async fn send(mut attempt: Attempt, message: v1::ListRequest) -> Attempted<Page> {
+async fn send(mut attempt: Attempt, message: v1::ListRequest) -> Attempted<DetailedPage> {
     let answer = match attempt.node.objects.list(attempt.request(message)).await {
         Ok(answer) => answer.into_inner(),
         Err(status) => return wire::failed(&status),
     };
-    let objects = answer.objects.into_iter().map(|info| ObjectInfo::from_wire(Some(info)));
+    let objects = answer.objects.into_iter().map(|info| Details::from_wire(Some(info), &[]));
     match objects.collect() {
         Ok(objects) => {
-            let page = Page { objects, prefixes: answer.prefixes, next_page_token: answer.next_page_token };
+            let page =
+                DetailedPage { objects, prefixes: answer.prefixes, next_page_token: answer.next_page_token };
             wire::answered(Answer::Ok, page)
         }
         Err(invalid) => wire::senseless(Answer::Damaged, &invalid.to_string()),

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_core::attribute::Attribute;
 use holdfast_core::error::Invalid;
+use holdfast_core::ids::NodeId;
 use holdfast_core::term::Version;
 use holdfast_proto::convert::hash_from_slice;
 use holdfast_proto::v1;
@@ -46,5 +48,30 @@ impl ObjectInfo {
             hash: hash_from_slice(&info.hash)?,
             modified_unix_ms: info.modified_unix_ms,
         })
+    }
+}
+
+/// An object's head with what the server has recorded about it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Details {
+    /// The head.
+    pub info: ObjectInfo,
+    /// By name, such as `owner`. Anonymous callers and signed URLs are told none.
+    pub attributes: BTreeMap<String, String>,
+    /// As [`Head::replicas`](crate::Head::replicas). Empty in a listing.
+    pub replicas: Vec<NodeId>,
+}
+
+impl Details {
+    /// Who put it: `user:ISSUER:SUBJECT`, `key:ID` or `root`.
+    pub fn owner(&self) -> Option<&str> {
+        self.attributes.get(Attribute::OWNER.public_name?).map(String::as_str)
+    }
+
+    pub(crate) fn from_wire(mut info: Option<v1::ObjectInfo>, replicas: &[String]) -> Result<Self, Invalid> {
+        let attributes = info.as_mut().map(|info| std::mem::take(&mut info.attributes)).unwrap_or_default();
+        let replicas = replicas.iter().map(|id| id.parse()).collect::<Result<_, _>>()?;
+        Ok(Self { info: ObjectInfo::from_wire(info)?, attributes, replicas })
     }
 }

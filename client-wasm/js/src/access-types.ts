@@ -71,6 +71,8 @@ export interface Rule extends WriteLimits {
   readonly verbs: readonly Verb[];
   /** Applies to callers without a token. */
   readonly anonymous?: boolean;
+  /** Covers only the caller's own objects. Not with `list` or `anonymous`. */
+  readonly owner?: boolean;
   /** The name of the issuer whose users it applies to. Default: `default`. */
   readonly issuer?: string;
   /** Claims that the token must have. */

@@ -3,10 +3,11 @@
 import { type Core, type CoreHandle, Method, parse } from "./core-host.js";
 import type { Fault } from "./errors.js";
 import { headerFieldsOf } from "./stored-headers.js";
-import type { ObjectInfo, StoredHeaders } from "./types.js";
+import type { ObjectInfo, RecordedAttributes, StoredHeaders } from "./types.js";
 
 /** An ObjectInfo as the core writes it. */
-export interface WireInfo extends Omit<ObjectInfo, "modified" | keyof StoredHeaders> {
+export interface WireInfo extends Omit<ObjectInfo, "modified" | keyof StoredHeaders | keyof RecordedAttributes> {
+  readonly attributes?: RecordedAttributes;
   /** Stored HTTP headers by lower-case name, if there are any. */
   readonly headers?: Readonly<Record<string, string>>;
   /** Unix milliseconds. */
@@ -33,8 +34,8 @@ export interface WireList {
 export type WireResult<T> = T | { readonly error: Fault };
 
 /** An object's info, for applications. */
-export function infoOf({ headers, ...wire }: WireInfo): ObjectInfo {
-  return { ...wire, ...(headers && headerFieldsOf(headers)), modified: new Date(wire.modified) };
+export function infoOf({ headers, attributes, ...wire }: WireInfo): ObjectInfo {
+  return { ...attributes, ...wire, ...(headers && headerFieldsOf(headers)), modified: new Date(wire.modified) };
 }
 
 /** Reads an answer that fits into the scratch: all but the ones below. */

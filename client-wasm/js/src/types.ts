@@ -72,8 +72,14 @@ export interface StoredHeaderOptions extends Omit<StoredHeaders, "expires"> {
   readonly expires?: string | Date;
 }
 
+/** What the server records about an object. Anonymous callers and signed URLs are told none of it. */
+export interface RecordedAttributes {
+  /** Who put it: `user:ISSUER:SUBJECT`, `key:ID` or `root`. Absent if it was put without a token. */
+  readonly owner?: string;
+}
+
 /** An object, without its bytes. */
-export interface ObjectInfo extends StoredHeaders {
+export interface ObjectInfo extends StoredHeaders, RecordedAttributes {
   readonly key: string;
   /** Changes with every write; what `ifMatch` compares; the ETag. */
   readonly version: string;

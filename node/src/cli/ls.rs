@@ -1,15 +1,14 @@
 //! `node ls`.
 
-use std::fmt::Write as _;
+use std::collections::BTreeMap;
 
 use clap::Args;
-use futures_util::TryStreamExt as _;
-use holdfast::{Entry, ListOptions};
+use holdfast::{Details, ListOptions};
 use serde_json::json;
 
 use super::Connection;
 use super::failure::Failure;
-use super::output::{info_json, print, time_text};
+use super::output::{details_json, print, time_text};
 use super::target::Scope;
 
 /// What `ls` takes.
@@ -23,7 +22,7 @@ pub struct Ls {
     /// List all keys, without grouping by prefix
     #[arg(short, long)]
     recursive: bool,
-    /// Print JSON: one line for each entry
+    /// Print JSON: one line for each entry, with an object's owner
     #[arg(long)]
     json: bool,
 }
@@ -36,30 +35,23 @@ impl Ls {
             delimiter: if self.recursive { String::new() } else { "/".to_owned() },
             ..ListOptions::default()
         };
-        let lister = client.list(self.scope.bucket.as_str(), options)?;
+        let mut lister = client.list(self.scope.bucket.as_str(), options)?;
         // All of it before the first line: half a listing must not look like a whole one.
-        let entries: Vec<Entry> = lister.entries().try_collect().await?;
-        let mut text = String::new();
-        let width = entries.iter().map(|entry| size_text(entry).len()).max().unwrap_or(0);
-        for entry in &entries {
-            let written = match entry {
-                Entry::Object(info) if self.json => writeln!(text, "{}", info_json(info)),
-                Entry::Prefix(prefix) if self.json => writeln!(text, "{}", json!({ "prefix": prefix })),
-                Entry::Object(info) => {
-                    let (size, time) = (size_text(entry), time_text(info.modified_unix_ms));
-                    writeln!(text, "{size:>width$}  {time}  {}", info.key)
-                }
-                Entry::Prefix(prefix) => writeln!(text, "{:>width$}  {:20}  {prefix}", "", ""),
-            };
-            written.expect("writing to a String cannot fail");
+        let mut entries = BTreeMap::new();
+        while let Some(page) = lister.next_detailed_page().await? {
+            entries.extend(page.objects.into_iter().map(|details| (details.info.key.clone(), Some(details))));
+            entries.extend(page.prefixes.into_iter().map(|prefix| (prefix, None)));
         }
-        print(text.as_bytes())
-    }
-}
-
-fn size_text(entry: &Entry) -> String {
-    match entry {
-        Entry::Object(info) => info.size.to_string(),
-        Entry::Prefix(_) => String::new(),
+        let width =
+            entries.values().flatten().map(|details| details.info.size.to_string().len()).max().unwrap_or(0);
+        let line = |(name, entry): (&String, &Option<Details>)| match entry {
+            Some(details) if self.json => format!("{}\n", details_json(details)),
+            None if self.json => format!("{}\n", json!({ "prefix": name })),
+            Some(Details { info, .. }) => {
+                format!("{:>width$}  {}  {name}\n", info.size, time_text(info.modified_unix_ms))
+            }
+            None => format!("{:>width$}  {:20}  {name}\n", "", ""),
+        };
+        print(entries.iter().map(line).collect::<String>().as_bytes())
     }
 }

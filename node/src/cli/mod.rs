@@ -95,7 +95,7 @@ pub enum ClientCommand {
     /// Rename an object
     #[command(after_help = EXIT_CODES)]
     Mv(cp::Cp),
-    /// Show an object's metadata and replicas
+    /// Show an object's metadata, owner and replicas
     #[command(after_help = EXIT_CODES)]
     Stat(stat::Stat),
     /// Resolve a put or rm whose outcome is unknown

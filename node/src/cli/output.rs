@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 use std::time::{Duration, UNIX_EPOCH};
 
-use holdfast::ObjectInfo;
+use holdfast::{Details, ObjectInfo};
 use serde_json::{Value, json};
 
 use super::failure::Failure;
@@ -53,6 +53,13 @@ pub(super) fn info_json(info: &ObjectInfo) -> Value {
         "blake3": info.hash_hex(),
         "modified_unix_ms": info.modified_unix_ms,
     })
+}
+
+/// The same with its attributes, such as `owner`.
+pub(super) fn details_json(details: &Details) -> Value {
+    let mut object = info_json(&details.info);
+    details.attributes.iter().for_each(|(name, value)| object[name] = json!(value));
+    object
 }
 
 /// `2026-11-22T15:20:26Z`.

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::Connection;
 use super::failure::Failure;
-use super::output::{info_json, print, print_json, time_text};
+use super::output::{details_json, print, print_json, time_text};
 use super::target::Target;
 
 /// What `stat` takes.
@@ -27,13 +27,13 @@ impl Stat {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let client = self.connection.client()?;
         let head = client
-            .head(self.target.bucket(), self.target.key())
+            .details(self.target.bucket(), self.target.key())
             .await
             .map_err(|error| Failure::of(&self.target, &error))?;
         let replicas: Vec<_> = head.replicas.iter().map(ToString::to_string).collect();
         let info = &head.info;
         if self.json {
-            let mut value = info_json(info);
+            let mut value = details_json(&head);
             value["bucket"] = json!(self.target.bucket());
             value["replicas"] = json!(replicas);
             return print_json(&value);
@@ -47,6 +47,9 @@ impl Stat {
             time_text(info.modified_unix_ms),
             info.hash_hex(),
         );
+        for (name, value) in &head.attributes {
+            writeln!(text, "{name:8}  {}", value.escape_debug()).expect("writing to a String cannot fail");
+        }
         for (name, value) in &info.headers {
             writeln!(text, "header    {name}: {value}").expect("writing to a String cannot fail");
         }

@@ -65,6 +65,7 @@ export function Details({ store, info, onShare, onEdit, onRename, onDelete, onCl
             info.size < 1_024 ? plural(info.size, "byte") : `${formatBytes(info.size)} (${plural(info.size, "byte")})`,
           Type: info.contentType,
           Modified: formatDate(info.modified),
+          Owner: info.owner,
           Version: info.version,
           BLAKE3: info.hash,
           Caching: info.cacheControl,
