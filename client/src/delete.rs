@@ -1,10 +1,12 @@
-//! Deleting an object.
+//! Deleting an object, or all under a prefix.
 
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use holdfast_core::client::{Answer, Kind, Transfer};
 use holdfast_core::condition::Condition;
+use holdfast_core::error::Code;
 use holdfast_core::ids::{ObjectName, OpId};
 use holdfast_core::term::Version;
 use holdfast_proto::convert::{condition_to_wire, optional_version};
@@ -13,7 +15,11 @@ use holdfast_proto::v1;
 use crate::client::Client;
 use crate::drive::{Attempt, Attempted, Call, drive};
 use crate::error::Error;
+use crate::list::ListOptions;
 use crate::wire;
+
+/// The objects of a prefix that are deleted at a time. Few, so that a denial stops it soon.
+const PAGE_SIZE: u32 = 200;
 
 /// How an object is deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -39,7 +45,7 @@ pub struct Deleted {
 impl Client {
     /// Deletes an object. That there was none is no error.
     ///
-    /// Errors: `ConditionFailed`, `Invalid`, and what [`Code`](crate::Code) says of all calls.
+    /// Errors: `ConditionFailed`, `Invalid`, and what [`Code`] says of all calls.
     pub async fn delete(&self, bucket: &str, key: &str, options: DeleteOptions) -> Result<Deleted, Error> {
         let name = ObjectName::new(bucket, key)?;
         let call = Call {
@@ -63,6 +69,43 @@ impl Client {
             attempt: 0,
         };
         drive(self, call, move |attempt| send(attempt, message.clone())).await.result
+    }
+
+    /// Deletes every object whose key begins with `prefix`, and returns how many. That is not atomic: after an error some
+    /// are gone, and objects that are put meanwhile may stay.
+    ///
+    /// Errors: `Invalid` for an empty prefix (see [`Client::delete_all`]), and those of [`Client::delete`].
+    pub async fn delete_prefix(&self, bucket: &str, prefix: &str) -> Result<u64, Error> {
+        if prefix.is_empty() {
+            return Err(Error::invalid(
+                "an empty prefix deletes every object in the bucket: call delete_all".to_owned(),
+            ));
+        }
+        self.delete_listed(bucket, prefix).await
+    }
+
+    /// As [`Client::delete_prefix`], of every object in the bucket. Its settings stay.
+    pub async fn delete_all(&self, bucket: &str) -> Result<u64, Error> {
+        self.delete_listed(bucket, "").await
+    }
+
+    async fn delete_listed(&self, bucket: &str, prefix: &str) -> Result<u64, Error> {
+        let options =
+            ListOptions { prefix: prefix.to_owned(), page_size: PAGE_SIZE, ..ListOptions::default() };
+        let (mut lister, mut deleted) = (self.list(bucket, options)?, 0);
+        while let Some(page) = lister.next_page().await? {
+            let deletes =
+                page.objects.iter().map(|info| self.delete(bucket, &info.key, DeleteOptions::default()));
+            let mut results = join_all(deletes).await;
+            // An unknown outcome first: it must not hide behind a definite refusal.
+            results.sort_by_key(|result| {
+                !result.as_ref().is_err_and(|error| *error.code() == Code::OutcomeUnknown)
+            });
+            for result in results {
+                deleted += u64::from(result?.found);
+            }
+        }
+        Ok(deleted)
     }
 }
 

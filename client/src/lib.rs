@@ -81,6 +81,7 @@ pub mod tasks;
 mod tcp;
 mod topology;
 mod trust;
+mod update;
 mod usage;
 mod watch;
 mod wire;
@@ -117,6 +118,7 @@ pub use status::{ClusterStatus, NodeReport, NodeStatus, PartitionCounts};
 #[cfg(feature = "tcp")]
 pub use tcp::Tcp;
 pub use trust::Trust;
+pub use update::MetadataChange;
 pub use usage::{Quota, UnfinishedUpload, UnfinishedUploads, Usage};
 pub use watch::{Change, WatchOptions, Watcher};
 pub use wire::detail as node_error;

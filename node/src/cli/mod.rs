@@ -37,6 +37,7 @@ mod sign;
 mod stat;
 mod target;
 mod unchanged;
+mod update;
 mod upload;
 mod watch;
 
@@ -95,6 +96,14 @@ pub enum ClientCommand {
     /// Rename an object
     #[command(after_help = EXIT_CODES)]
     Mv(cp::Cp),
+    /// Change an object's type, metadata or headers without uploading it again
+    #[command(after_help = EXIT_CODES)]
+    SetMetadata(update::SetMetadata),
+    /// Pass an object through a program, and store its output
+    ///
+    /// If another writer comes first, the program runs again on the new content. If it fails, nothing is stored.
+    #[command(after_help = EXIT_CODES)]
+    Update(update::Update),
     /// Show an object's metadata, owner and replicas
     #[command(after_help = EXIT_CODES)]
     Stat(stat::Stat),
@@ -295,6 +304,8 @@ pub async fn run(command: ClientCommand) -> ExitCode {
         ClientCommand::Rm(rm) => rm.run().await,
         ClientCommand::Cp(copy) => copy.run(false).await,
         ClientCommand::Mv(copy) => copy.run(true).await,
+        ClientCommand::SetMetadata(set) => set.run().await,
+        ClientCommand::Update(update) => update.run().await,
         ClientCommand::Stat(stat) => stat.run().await,
         ClientCommand::Outcome(settle) => settle.run().await,
         ClientCommand::Cluster(ClusterCommand::Status(status)) => status.run().await,

@@ -248,13 +248,13 @@ async fn is_stored(client: &Client, target: &Target, path: &Path, size: u64) -> 
     head.info.size == size && progress::hash_of(path).await.is_ok_and(|hash| hash == head.info.hash)
 }
 
-fn parse_header(text: &str) -> Result<(String, String), String> {
+pub(super) fn parse_header(text: &str) -> Result<(String, String), String> {
     let (name, value) =
         text.split_once([':', '=']).ok_or_else(|| format!("{} is not NAME: VALUE", output::quoted(text)))?;
     Ok((name.trim().to_owned(), value.trim().to_owned()))
 }
 
-fn parse_meta(text: &str) -> Result<(String, String), String> {
+pub(super) fn parse_meta(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err(format!("{} is not NAME=VALUE", output::quoted(text))),
