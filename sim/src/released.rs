@@ -43,7 +43,8 @@ impl Released {
         let mut files = BTreeMap::new();
         for entry in tar::Archive::new(XzReader::new(archive, false)).entries()? {
             let mut entry = entry?;
-            if entry.header().entry_type().is_file() {
+            // Sparse files have a type of their own.
+            if !entry.header().entry_type().is_dir() {
                 let mut bytes = Vec::with_capacity(usize::try_from(entry.size()).unwrap_or(0));
                 entry.read_to_end(&mut bytes)?;
                 files.insert(entry.path()?.to_string_lossy().into_owned(), bytes);
