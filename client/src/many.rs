@@ -188,15 +188,15 @@ impl Client {
             }
         };
         let policy = self.state().router.policy().clone();
-        let step = |(((at, _), op_id), result): ((&(usize, Partition), OpId), Result<ObjectInfo, Error>)| {
+        let steps = batch.iter().zip(op_ids).zip(results).map(|(((at, _), op_id), result)| {
             let is_pinned = items[*at].options.op_id.is_some();
             let sent = SentPut { is_repeated: attempts > 1, is_pinned, is_retry: is_pinned, took_ms: 0 };
             let refused = |error: Error| {
                 Step::refused(judge_put(&policy, error.code(), sent), error.with_op_id(Some(op_id)), op_id)
             };
             (*at, result.map_or_else(refused, |info| Step::Done(Ok(info))))
-        };
-        batch.iter().zip(op_ids).zip(results).map(step).collect()
+        });
+        steps.collect()
     }
 
     async fn get_batch(

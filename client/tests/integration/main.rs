@@ -6,4 +6,5 @@ mod etcd;
 mod faults;
 mod faulty;
 mod lost_connections;
+mod released_types;
 mod verbs;
