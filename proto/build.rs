@@ -13,6 +13,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(&files, ["proto"])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    let services = descriptors.file.iter().flat_map(|file| &file.service);
+    let rpcs = services.flat_map(|service| {
+        service.method.iter().map(move |rpc| format!("{}/{}", service.name(), rpc.name()))
+    });
+    std::fs::write(out.join("rpcs.rs"), format!("&{:?}", rpcs.collect::<Vec<_>>()))?;
     tonic_prost_build::configure()
         .bytes(".")
         .btree_map(".")

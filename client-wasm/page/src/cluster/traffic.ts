@@ -8,7 +8,7 @@ export const INTERVAL_MS = 2_000;
 const STALE_MS = 4 * INTERVAL_MS;
 const HISTORY_MS = 300_000;
 /** The console's own polling, and streams that stay open, would distort the charts. */
-const IGNORED_METHODS = /^other-|unknown|watch/i;
+const IGNORED_METHODS = /^(other-|Cluster\/|Access\/|Usage\/)|unknown|watch/i;
 
 /** Rates are per second. A value is undefined where nothing was measured. */
 export type Point = { readonly unixMs: number } & Partial<Record<Measure, number | undefined>>;

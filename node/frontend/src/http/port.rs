@@ -1,5 +1,6 @@
 //! The client port's service: sorts requests, counts them, adds CORS.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::net::IpAddr;
@@ -137,6 +138,7 @@ impl ClientPort {
                 .prepare(),
             proxies,
             rpcs: Rpc::ALL.map(|(_, name)| metrics.method(name)),
+            other_rpcs: holdfast_proto::RPCS.iter().map(|name| (*name, OnceLock::new())).collect(),
             other_grpc: metrics.method("other-grpc"),
             http: metrics.method("http"),
             other_http: metrics.method("other-http"),
@@ -264,6 +266,9 @@ struct Parts {
     /// Empty: connections are not limited.
     connections: Arc<OnceLock<Arc<ConnectionLimit>>>,
     rpcs: [MethodMetrics; Rpc::ALL.len()],
+    /// By `Service/Method`. Each gets its time series with its first call.
+    other_rpcs: BTreeMap<&'static str, OnceLock<MethodMetrics>>,
+    /// Health, reflection, and what is unknown.
     other_grpc: MethodMetrics,
     /// Probes, metrics and the console's files.
     other_http: MethodMetrics,
@@ -316,7 +321,9 @@ impl Parts {
                     (Route::Objects(rpc), Some(dialect)) => {
                         (grpc::refuse(dialect, refusal), &self.rpcs[rpc as usize])
                     }
-                    (Route::OtherGrpc, Some(dialect)) => (grpc::refuse(dialect, refusal), &self.other_grpc),
+                    (Route::OtherGrpc, Some(dialect)) => {
+                        (grpc::refuse(dialect, refusal), self.other_rpc(parts.uri.path()))
+                    }
                     _ => (reply::error(refusal), &self.http),
                 }
             }
@@ -351,7 +358,8 @@ impl Parts {
                 (response, &self.rpcs[rpc as usize])
             }
             Route::OtherGrpc => {
-                (grpc::call(self.others.clone(), request, MESSAGE_BYTES_MAX, &charge).await, &self.other_grpc)
+                let method = self.other_rpc(request.uri().path());
+                (grpc::call(self.others.clone(), request, MESSAGE_BYTES_MAX, &charge).await, method)
             }
             // Boxed, or every gRPC call would allocate and copy their 10 kB of state.
             Route::Plain => (Box::pin(self.plain(request, &charge)).await, &self.http),
@@ -371,6 +379,11 @@ impl Parts {
             response.extensions_mut().insert(charge);
         }
         until_sent(response, admitted.ok().flatten())
+    }
+
+    fn other_rpc(&self, path: &str) -> &MethodMetrics {
+        let known = path.strip_prefix("/holdfast.v1.").and_then(|name| self.other_rpcs.get_key_value(name));
+        known.map_or(&self.other_grpc, |(name, method)| method.get_or_init(|| self.metrics.method(name)))
     }
 
     /// Authenticates a request before its body is read, puts its principal among its extensions, and waits for its shares.

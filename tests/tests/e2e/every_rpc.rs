@@ -1,0 +1,113 @@
+//! A new RPC reaches the metrics and every client, or this file says why not.
+
+use std::process::Command;
+
+use holdfast_proto::RPCS;
+use holdfast_tests::place::{node_binary, repository};
+
+use crate::scene::{ask, one_node};
+
+const INTERNAL: &str = "-a step of other calls";
+const FOR_GRPC: &str = "-for programs without a Holdfast library; Chunks resumes and fails over";
+const FOR_BACKUPS: &str = "-for backups, which only the CLI makes";
+const BY_OPERATORS: &str = "-issuers are set by operators, with the CLI";
+
+/// Each RPC with its method in the npm package, its method in the Rust client and its command. A `-` begins a reason.
+#[rustfmt::skip]
+const CLIENTS: &[[&str; 4]] = &[
+    ["Objects/Put", "put", "put", "put"],
+    ["Objects/Get", "get", "get", "get"],
+    ["Objects/Head", "head", "head", "stat"],
+    ["Objects/Delete", "delete", "delete", "rm"],
+    ["Objects/Copy", "copy", "copy_between", "cp"],
+    ["Objects/Rename", "rename", "rename_between", "mv"],
+    ["Objects/List", "list", "list", "ls"],
+    ["Objects/Outcome", "outcome", "outcome", "outcome"],
+    ["Objects/PutMany", "putMany", "put_many", "put"],
+    ["Objects/GetMany", "getMany", "get_many", "get"],
+    ["Metadata/Replace", "setMetadata", "set_metadata", "set-metadata"],
+    ["Chunks/Begin", INTERNAL, INTERNAL, INTERNAL],
+    ["Chunks/Write", INTERNAL, INTERNAL, INTERNAL],
+    ["Chunks/List", INTERNAL, INTERNAL, INTERNAL],
+    ["Chunks/Complete", INTERNAL, INTERNAL, INTERNAL],
+    ["Chunks/Abort", INTERNAL, INTERNAL, INTERNAL],
+    ["Chunks/Read", INTERNAL, INTERNAL, INTERNAL],
+    ["Streams/Put", FOR_GRPC, FOR_GRPC, FOR_GRPC],
+    ["Streams/Get", FOR_GRPC, FOR_GRPC, FOR_GRPC],
+    ["Watch/Watch", "watch", "watch", "watch"],
+    ["Usage/Get", "usage", "usage", "du"],
+    ["Usage/ListUploads", "listUploads", "unfinished_uploads", "upload list"],
+    ["Usage/AbortUpload", "abortUpload", "abort_upload", "upload abort"],
+    ["Cluster/Topology", INTERNAL, INTERNAL, INTERNAL],
+    ["Cluster/Status", "status", "cluster_status", "cluster status"],
+    ["Cluster/ChangeLayout", "applyLayout", "change_layout", "cluster apply"],
+    ["Cluster/Scrub", "scrub", "scrub", "cluster scrub"],
+    ["Access/ListBuckets", "list", "buckets", "bucket list"],
+    ["Access/PutBucket", "configure", "put_bucket", "bucket set"],
+    ["Access/DeleteBucket", "delete", "delete_bucket", "bucket delete"],
+    ["Access/CreateKey", "createKey", "create_key", "key create"],
+    ["Access/ListKeys", "listKeys", "keys", "key list"],
+    ["Access/RevokeKey", "revokeKey", "revoke_key", "key revoke"],
+    ["Access/PutIssuer", BY_OPERATORS, "set_issuer", "issuer set"],
+    ["Access/ListIssuers", BY_OPERATORS, "issuers", "issuer list"],
+    ["Access/DeleteIssuer", BY_OPERATORS, "delete_issuer", "issuer delete"],
+    ["Access/ExportSettings", FOR_BACKUPS, "export_settings", "backup"],
+    ["Access/ImportSettings", FOR_BACKUPS, "import_settings", "restore"],
+    ["Access/Explain", "explain", "explain", "explain"],
+    ["Access/Sign", "signedUrl", "sign", "sign"],
+];
+
+fn sources(paths: impl IntoIterator<Item = std::path::PathBuf>) -> String {
+    paths.into_iter().map(|path| std::fs::read_to_string(path).unwrap()).collect()
+}
+
+#[test]
+fn every_rpc_is_in_every_client() {
+    let npm = sources(
+        ["store.ts", "access-types.ts", "admin/admin.ts"]
+            .map(|file| repository().join("client-wasm/js/src").join(file)),
+    );
+    let rust = sources(repository().join("client/src").read_dir().unwrap().map(|file| file.unwrap().path()));
+    let binary = node_binary().unwrap();
+    assert_eq!(CLIENTS.len(), RPCS.len(), "CLIENTS needs one row for each RPC");
+    for rpc in RPCS {
+        let [_, js, method, command] =
+            CLIENTS.iter().find(|row| row[0] == *rpc).unwrap_or_else(|| panic!("{rpc} has no row"));
+        let has = |source: &str, begins: [&str; 2], name: &str| {
+            name.starts_with('-') || begins.iter().any(|begin| source.contains(&format!("{begin}{name}(")))
+        };
+        assert!(has(&npm, ["\n  ", "\n  async "], js), "{rpc}: the npm package has no {js}");
+        assert!(has(&rust, ["pub fn ", "pub async fn "], method), "{rpc}: the Rust client has no {method}");
+        let has_help = || {
+            Command::new(&binary).args(command.split(' ')).arg("--help").output().unwrap().status.success()
+        };
+        assert!(command.starts_with('-') || has_help(), "{rpc}: the CLI has no {command}");
+    }
+}
+
+#[test]
+fn every_rpc_has_a_metric_label() {
+    let cluster = one_node();
+    let node = &cluster.nodes[0];
+    for rpc in RPCS {
+        let label =
+            format!("holdfast_requests_total{{method=\"{}\",", rpc.strip_prefix("Objects/").unwrap_or(rpc));
+        let count = || -> u64 {
+            let metrics = ask(node, "GET", "/metrics", &[], &[]).text();
+            metrics
+                .lines()
+                .filter_map(|line| line.strip_prefix(&label)?.split(' ').nth(1)?.parse::<u64>().ok())
+                .sum()
+        };
+        let before = count();
+        // A message that cannot be decoded, so that no call has an effect.
+        ask(
+            node,
+            "POST",
+            &format!("/holdfast.v1.{rpc}"),
+            &[("content-type", "application/grpc-web+proto")],
+            &[0, 0, 0, 0, 1, 0xff],
+        );
+        assert_eq!(count(), before + 1, "{rpc}");
+    }
+}
