@@ -5,6 +5,7 @@
 
 mod cold;
 mod multipart;
+mod owners;
 mod settings;
 mod users;
 mod watchers;

@@ -19,6 +19,7 @@ use ring::hmac;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{sleep, timeout};
 
+use super::owners::{self, Owners};
 use super::settings::{Setting, Span};
 use super::{list, patiently};
 use crate::client::SimClient;
@@ -52,7 +53,7 @@ pub(crate) fn on_point(sentence: &str) {
 }
 
 #[derive(Default)]
-pub(super) struct Users(Mutex<Model>);
+pub(super) struct Users(Mutex<Model>, Owners);
 
 struct Model {
     /// Which users the bucket's rules allow.
@@ -207,6 +208,11 @@ impl Users {
         user.set_token(&token).expect("it is plain text");
         let (key, began) = (format!("{folder}{}", random.index(KEYS)), client.moment());
         let hangs_up_after = if random.one_in(6) { random.log_ms(1, 50) } else { Duration::from_secs(8) };
+        if let (Caller::User { user: number, .. }, true) = (caller, random.one_in(4)) {
+            return timeout(hangs_up_after, self.1.call(&user, BUCKET, number, &mut random))
+                .await
+                .unwrap_or(Ok(()));
+        }
         let calling = async {
             match choice {
                 0 => watch(client, &user, folder, &note).await,
@@ -400,7 +406,7 @@ fn rules(index: usize, allowed: [bool; 2]) -> String {
             "[[allow]]\nprefix = 'users/{{sub}}/'\nclaims = {{ sub = '{user}' }}\nverbs = {VERBS:?}\nquota = {quota}\n"
         )
     };
-    format!("#{index}#\n") + &users.map(rule).collect::<String>()
+    format!("#{index}#\n{}", owners::RULES) + &users.map(rule).collect::<String>()
 }
 
 fn issuer(index: usize) -> Issuer {

@@ -2,6 +2,7 @@
 
 mod abuse;
 mod matrix;
+mod owners;
 mod quotas;
 mod rolling;
 mod rules;
