@@ -116,12 +116,15 @@ scenario!(who_is_refused_by_a_full_queue_is_told_the_truth, WorldOptions::defaul
         world.freeze(&leader);
         let job = world.spawn("c0", |client| async move {
             let write = || client.put_plain("key", Condition::Always, 0, Course::once(&others[0], 5000 * MS));
-            join_all((0..1400).map(|_| write())).await;
+            join_all((0..1400).map(|_| write())).await
         });
         world.run_for(300 * MS);
         world.thaw(&leader);
-        world.wait(job);
+        assert!(world.wait(job).iter().any(Option::is_some), "no write succeeded while {leader} hung");
     }
+    // The oracle `never` and the history's check then show that none of these took effect.
+    let refused = world.history().ops().iter().filter(|op| op.seen == sim::history::Seen::Nothing).count();
+    assert!(refused > 0, "no queue was full");
 });
 
 /// Disks on which a write to one key takes some milliseconds.
