@@ -22,9 +22,11 @@ pub(crate) fn node() -> Result<PathBuf, String> {
     Ok(workspace::target()?.join("release/node"))
 }
 
-/// The node in the dev profile; its binary.
+/// The node that the tests run; its binary.
 pub(crate) fn debug_node() -> Result<PathBuf, String> {
-    run(&mut workspace::cargo(["build", "--package", "node"]))?;
+    // Cargo chooses features by the selected packages, and counts their dev-dependencies only if it builds an example or a
+    // test. With both as for the tests, they compile none of these crates again.
+    run(&mut workspace::cargo(["build", "--workspace", "--bin", "node", "--example", "first_steps"]))?;
     Ok(workspace::target()?.join("debug/node"))
 }
 

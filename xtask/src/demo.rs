@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
+use std::{fs, io};
 
 use clap::Args;
 use holdfast_tests::etcd::Etcd;
@@ -71,7 +72,7 @@ pub(crate) fn demo(arguments: &DemoArguments) -> Result<(), String> {
     for node in &mut nodes {
         node.wait_ready(READY_MAX).map_err(|error| error.to_string())?;
     }
-    explain(&nodes, etcd.as_ref(), &folder);
+    explain(&nodes, etcd.as_ref(), &folder, &binary)?;
     watch(&mut nodes, &interrupted);
 
     println!("\nStopping ...");
@@ -101,7 +102,7 @@ fn free_or_other(port: u16) -> u16 {
     if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() { port } else { ports::free() }
 }
 
-fn explain(nodes: &[Node], etcd: Option<&Etcd>, folder: &Path) {
+fn explain(nodes: &[Node], etcd: Option<&Etcd>, folder: &Path, binary: &Path) -> Result<(), String> {
     println!("\nHoldfast runs on this machine: {} nodes.", nodes.len());
     if let Some(etcd) = etcd {
         println!(
@@ -126,14 +127,30 @@ fn explain(nodes: &[Node], etcd: Option<&Etcd>, folder: &Path) {
         println!("  kill -STOP {:<8}        a node hangs; kill -CONT {} wakes it", third.id(), third.id());
         println!("The page shows which nodes are up. Uploads, downloads and the list go on.");
     }
-    println!("\nFrom a terminal:");
-    println!("  curl -T README.md {}/o/demo/README.md", nodes[0].url());
-    println!("  curl {}/o/demo/README.md", nodes[nodes.len() - 1].url());
-    println!(
-        "  AWS_ACCESS_KEY_ID=demo AWS_SECRET_ACCESS_KEY=demo aws --region us-east-1 --endpoint-url {} s3 ls",
-        nodes[0].url()
-    );
     println!("\nCtrl-C stops everything; the data stays in {}", folder.display());
+    let programs = folder.join("bin");
+    link(binary, &programs).map_err(|error| format!("cannot make {}: {error}", programs.display()))?;
+    let (first, last) = (nodes[0].url(), nodes[nodes.len() - 1].url());
+    let quoted = programs.display().to_string().replace('\'', r"'\''");
+    println!(
+        "\nPaste into another terminal:\n
+  export PATH='{quoted}':\"$PATH\" HOLDFAST_ENDPOINT={first}
+  echo meow | holdfast put demo/cat.txt
+  holdfast ls demo/
+  curl {last}/o/demo/cat.txt
+  holdfast cluster status"
+    );
+    Ok(())
+}
+
+/// Gives the binary its installed name in a folder of its own: on the `PATH`, `node` would hide Node.js.
+fn link(binary: &Path, programs: &Path) -> io::Result<()> {
+    fs::create_dir_all(programs)?;
+    let link = programs.join("holdfast");
+    if link.is_symlink() {
+        fs::remove_file(&link)?;
+    }
+    std::os::unix::fs::symlink(binary, link)
 }
 
 /// Keeps an eye on the nodes until Ctrl-C. One that was killed is started again after a while; one that ended by

@@ -69,7 +69,7 @@ fn pack(built: &Path, packages: &Path) -> Result {
     let binary = archive.join("holdfast");
     copy(built, &binary, 0o755)?;
     run(Command::new("strip").arg(&binary))?;
-    for file in ["LICENSE", "README.md"] {
+    for file in ["LICENSE", "README.md", "CHANGELOG.md", "SECURITY.md"] {
         copy(&repository().join(file), &archive.join(file), 0o644)?;
     }
     let generator = repository().join("client-wasm/server/notices.mjs");

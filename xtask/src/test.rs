@@ -131,6 +131,8 @@ fn work(name: Name, arguments: &TestArguments) -> Result<Counts, String> {
         Name::Clippy => done(clippy()),
         Name::Docs => {
             let mut docs = cargo(["doc", "--quiet", "--workspace", "--no-deps", "--document-private-items"]);
+            // With examples cargo chooses the features of the clippy step, and reuses what that has checked.
+            docs.args(["--lib", "--bins", "--examples"]);
             done(build::run(docs.env("RUSTDOCFLAGS", "-D warnings")))
         }
         Name::Crates => run_tests(&mut rust_tests(if arguments.quick { "quick" } else { "crates" })),

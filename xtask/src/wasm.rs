@@ -40,7 +40,8 @@ pub(crate) fn build_wasm(repository: &Path) -> Result<(), String> {
             optimise(&js, &generated.join("core_bg.wasm"))
         },
     )?;
-    let inputs = ["src", "build.mjs", "tsconfig.json", "tsconfig.types.json"].map(|name| js.join(name));
+    let inputs = ["src", "build.mjs", "tsconfig.json", "tsconfig.types.json", "../../proto/proto"]
+        .map(|name| js.join(name));
     unless_fresh(&js.join("dist"), &inputs, || run(Command::new("node").arg("build.mjs").current_dir(&js)))
 }
 
