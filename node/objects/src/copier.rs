@@ -104,7 +104,7 @@ impl Copier {
         let record = self.copy(&copy, read, Some(delete), context).await?;
         // Its condition makes it the same however often it comes, so it needs no op id of the client's.
         let remove = |condition| self.writer.delete(copy.from.clone(), None, condition, false, deadline);
-        match delete.guard(&copy.from, Condition::IfVersion(version), deadline, remove).await {
+        match delete.guard(&copy.from, Condition::IfVersion(version), false, deadline, remove).await {
             // Either way the key holds another object now.
             Err(error) if !matches!(error.code, Code::ConditionFailed(_) | Code::Forbidden) => {
                 let (from, to) = (copy.from.key.as_str(), copy.to.key.as_str());

@@ -372,7 +372,7 @@ impl ObjectApi {
         self.check_op_id(context, &name, op).await?;
         trail::note(|notes| notes.deletes += 1);
         let delete = |condition| self.writer.delete(name.clone(), op, condition, retry, context.deadline);
-        reach.guard(&name, condition, context.deadline, delete).await
+        reach.guard(&name, condition, retry, context.deadline, delete).await
     }
 
     /// Copies an object within its bucket.
@@ -486,6 +486,11 @@ impl ObjectApi {
     async fn check_copy(&self, context: &RequestContext, copy: &CopyObject) -> Result<Reach, Error> {
         let read = self.authorizer.reach(context, &copy.from, Verb::Read).await?;
         self.check(context, &copy.to, WRITES).await?;
+        if copy.from.bucket != copy.to.bucket {
+            // A retry could reach an older node, whose refusal would hide that this attempt took effect.
+            let checked = self.backend.extensions().feature_level().check_copy_between_buckets();
+            checked.map_err(|invalid| Error::owned(Code::Unavailable, invalid.to_string()))?;
+        }
         self.check_op_id(context, &copy.to, copy.op).await.map(|()| read)
     }
 

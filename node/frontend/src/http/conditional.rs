@@ -75,24 +75,21 @@ fn parse_list(mut line: &str, list: &mut Vec<(String, bool)>) -> Option<()> {
     }
 }
 
-/// Judges the conditions of a read, given whether the object is among the tags of `If-Match` and of `If-None-Match`. A date,
-/// in the header with `prefix`, counts only where there is no tag. `None`: a precondition has failed.
+/// Judges the conditions of a read, given whether the object is among the tags of `If-Match` and of `If-None-Match`. A date
+/// counts only where there is no tag: `is_newer` compares the object with that of a header. `None`: a precondition has failed.
 pub(super) fn is_modified(
-    headers: &HeaderMap,
-    prefix: &str,
     is_expected: Option<bool>,
     is_known: Option<bool>,
-    modified_unix_ms: u64,
+    is_newer: impl Fn(&str) -> Option<bool>,
 ) -> Option<bool> {
-    let is_unchanged =
-        |name| is_modified_since(headers, &[prefix, name].concat(), modified_unix_ms).map(|is| !is);
+    let is_unchanged = |name| is_newer(name).map(|is| !is);
     let holds = is_expected.or_else(|| is_unchanged("if-unmodified-since")) != Some(false);
     holds.then(|| is_known.or_else(|| is_unchanged("if-modified-since")) != Some(true))
 }
 
 /// Whether an object was written after the date of the header `name`, by whole seconds. `None`: there is no such header,
 /// or it is not one date, and counts for nothing.
-fn is_modified_since(headers: &HeaderMap, name: &str, modified_unix_ms: u64) -> Option<bool> {
+pub(super) fn is_modified_since(headers: &HeaderMap, name: &str, modified_unix_ms: u64) -> Option<bool> {
     let mut lines = headers.get_all(name).iter();
     let line = lines.next().filter(|_| lines.next().is_none())?;
     let since = httpdate::parse_http_date(line.to_str().ok()?).ok()?.duration_since(UNIX_EPOCH).ok()?;

@@ -26,7 +26,7 @@ use node_objects::{Charge, ObjectApi, Opened, RequestContext};
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 use tonic::body::Body;
 
-use super::conditional::{Tags, is_modified};
+use super::conditional::{Tags, is_modified, is_modified_since};
 use super::range::{Multipart, content_range, parse_ranges, wanted};
 use super::reply;
 use super::reply::ascii;
@@ -79,8 +79,8 @@ pub(super) async fn read(
         if_match.map(|tags| tags.matches(&version, false)),
         if_none_match.map(|tags| tags.matches(&version, true)),
     );
-    let Some(is_modified) = is_modified(&parts.headers, "", is_expected, is_known, object.modified_unix_ms)
-    else {
+    let is_newer = |than: &str| is_modified_since(&parts.headers, than, object.modified_unix_ms);
+    let Some(is_modified) = is_modified(is_expected, is_known, is_newer) else {
         let message = "the object's version does not satisfy If-Match or If-Unmodified-Since";
         return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
     };

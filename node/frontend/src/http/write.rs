@@ -70,7 +70,7 @@ pub(super) async fn put(
         api.check_headers(&put.head.headers)?;
         // A retry has to fence the tries before it.
         if !put.retry
-            && let Err(refusal @ Error { code: Code::ConditionFailed(_), .. }) =
+            && let Err(refusal @ Error { code: Code::ConditionFailed(_) | Code::Forbidden, .. }) =
                 api.check_condition(&context.renewed(), &put.name, put.condition).await
         {
             return Err(refusal);

@@ -70,7 +70,7 @@ impl WritePermit {
             true => write(put).boxed(),
             false => Box::pin(async move {
                 reach
-                    .guard(&put.name, put.condition, deadline, |condition| {
+                    .guard(&put.name, put.condition, put.retry, deadline, |condition| {
                         write(Put { condition, ..put.clone() })
                     })
                     .await
@@ -160,9 +160,12 @@ impl Authorizer {
     /// Makes the caller the owner of a new object. A restore brings the owner along.
     pub(crate) fn record_owner(&self, principal: &Principal, headers: &mut BTreeMap<String, String>) {
         if !principal.has_attributes {
-            let is_kept = |_: &&str| self.backend.extensions().feature_level() >= Attribute::OWNER.level;
-            Attribute::OWNER.set(headers, principal.owner().filter(is_kept));
+            Attribute::OWNER.set(headers, principal.owner().filter(|_| self.records_owners()));
         }
+    }
+
+    fn records_owners(&self) -> bool {
+        self.backend.extensions().feature_level() >= Attribute::OWNER.level
     }
 
     /// Errors unless the caller has one of `verbs` on the key, perhaps only for its own objects.
@@ -216,9 +219,17 @@ impl Authorizer {
             .map(|verb| decide(policy, self.caller(context), &Action { verb, ..action }));
         let (condition, [first, second]) =
             restrict(condition, create, replace).map_err(|denial| self.refuse(context, &action, denial))?;
+        // The level rises at a slightly different time on each node. An object put here now would be nobody's for good.
+        if !self.records_owners() && policy.rules.iter().any(|rule| rule.owner) {
+            return Err(Error::new(
+                Code::Unavailable,
+                "this node has not reached feature level 3 yet, which the bucket's rules need",
+            ));
+        }
         let reach = Reach::new(second.is_own_only, self, &context.principal, Verb::Replace);
         let mut permit = WritePermit { condition, reach, reservations: Vec::new() };
         let Some(growth) = growth else { return Ok(permit) };
+        let growth = Growth { reach: Some(&permit.reach), ..growth };
         // The longest prefix first, so that no two writes wait for each other; and of each prefix the lowest limit.
         let mut quotas: Vec<_> = [first.quota, second.quota, policy.limits.quota.map(|limit| (limit, 0))]
             .into_iter()

@@ -12,6 +12,7 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
+use holdfast_core::term::{Ballot, Version};
 use tokio::time::Instant;
 
 use crate::access::authorizer::Authorizer;
@@ -48,12 +49,16 @@ impl Reach {
         self.0.is_none()
     }
 
-    /// Errors unless it covers the record's object. One without an owner is nobody's.
+    /// Whether it covers the record. An object without an owner is nobody's.
+    pub(crate) fn covers(&self, record: &Record) -> bool {
+        self.0.as_ref().zip(record.object()).is_none_or(|(own, object)| {
+            own.principal.owner().is_some_and(|owner| Attribute::OWNER.of(&object.headers) == Some(owner))
+        })
+    }
+
+    /// Errors unless it covers the record.
     pub(crate) fn check(&self, name: &ObjectName, record: &Record) -> Result<(), Error> {
-        let Some((own, object)) = self.0.as_ref().zip(record.object()) else { return Ok(()) };
-        if own.principal.owner().is_some_and(|owner| Attribute::OWNER.of(&object.headers) == Some(owner)) {
-            return Ok(());
-        }
+        let Some(own) = self.0.as_ref().filter(|_| !self.covers(record)) else { return Ok(()) };
         let message = format!("only its owner may {} {name}", own.verb.name());
         Err(own.authorizer.logged(&own.principal, Error::owned(Code::Forbidden, message)))
     }
@@ -80,11 +85,22 @@ impl Reach {
         &self,
         name: &ObjectName,
         condition: Condition,
+        is_retry: bool,
         deadline: Instant,
         write: impl Fn(Condition) -> F,
     ) -> Result<T, Error> {
         for _ in 0..ATTEMPTS_MAX {
-            match write(self.pin(name, condition, deadline).await?).await {
+            let pinned = match self.pin(name, condition, deadline).await {
+                // An earlier attempt may have taken effect, or still might. A write that cannot apply finds or fences it.
+                Err(denial) if is_retry && denial.code == Code::Forbidden => {
+                    let is_fenced =
+                        |error: &Error| matches!(error.code, Code::ConditionFailed(_) | Code::Fenced);
+                    let written = write(Condition::IfVersion(Version(Ballot::ZERO))).await;
+                    return written.map_err(|error| if is_fenced(&error) { denial } else { error });
+                }
+                pinned => pinned?,
+            };
+            match write(pinned).await {
                 Err(Error { code: Code::ConditionFailed(now), .. })
                     if !self.is_all() && condition.holds(now) =>
                 {

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::meters::{Cell, Meters, Scope};
 use super::rivals::Rivals;
 use crate::access::authorizer::Intent;
+use crate::access::reach::Reach;
 use crate::operations::Backend;
 
 /// How often a write looks again whether other uploads have given way, and the pause between. Then its client retries.
@@ -40,6 +41,8 @@ pub(crate) struct Growth<'a> {
     pub(crate) part: Option<&'a ObjectName>,
     /// The source of a rename.
     pub(crate) moved: Option<&'a ObjectName>,
+    /// Which objects it may replace. `None`: all.
+    pub(crate) reach: Option<&'a Reach>,
 }
 
 /// Which step of a write is admitted.
@@ -76,7 +79,7 @@ enum Room {
 
 impl From<Step> for Growth<'_> {
     fn from(step: Step) -> Self {
-        Self { step, upload: None, part: None, moved: None }
+        Self { step, upload: None, part: None, moved: None, reach: None }
     }
 }
 
@@ -220,7 +223,7 @@ impl Quotas {
     ) -> Result<Demand, Error> {
         let (mut net, replaced) = (gross, (intent.condition != Condition::IfAbsent).then_some(intent.name));
         for name in replaced.into_iter().chain(growth.part) {
-            net.replaces += self.charged_bytes(name, deadline).await?;
+            net.replaces += self.charged_bytes(name, growth.reach, deadline).await?;
         }
         if growth.moved.is_some_and(|from| from.key.as_str().starts_with(prefix)) {
             net.moves = gross.size;
@@ -245,8 +248,14 @@ impl Quotas {
         Ok(chunks * CHUNK_BYTES)
     }
 
-    async fn charged_bytes(&self, name: &ObjectName, deadline: Instant) -> Result<u64, Error> {
+    async fn charged_bytes(
+        &self,
+        name: &ObjectName,
+        reach: Option<&Reach>,
+        deadline: Instant,
+    ) -> Result<u64, Error> {
         match self.backend.head(name.clone(), deadline).await {
+            Ok(record) if reach.is_some_and(|reach| !reach.covers(&record)) => Ok(0),
             Ok(record) => Ok(record.object().map_or(0, |object| object.size.max(OBJECT_BYTES_MIN))),
             Err(error) if error.code == Code::NotFound => Ok(0),
             Err(error) => Err(error),

@@ -68,6 +68,13 @@ fn members_change_only_their_own_objects() {
         let forged = ann.with_object_headers([("hf:owner", BOB)]);
         assert_eq!(put(&forged, "team/forged", 1).await, Some(Code::Invalid));
 
+        // A retry gets its first result, although the key is another user's by now.
+        let once = DeleteOptions { op_id: Some(bob.fresh_op_id()), ..Default::default() };
+        let first = bob.delete("b", "team/moved", once).await.unwrap();
+        assert_eq!(put(ann, "team/moved", 1).await, None);
+        assert_eq!(bob.delete("b", "team/moved", once).await, Ok(first));
+        assert_eq!(owner(bob, "team/moved").await, ANN);
+
         // A link acts for its signer.
         for (signer, status) in [(bob, 403), (ann, 200)] {
             let verbs = vec![Verb::Read, Verb::Create, Verb::Replace];

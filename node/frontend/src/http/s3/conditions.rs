@@ -7,18 +7,24 @@ use http::HeaderMap;
 use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
-use super::attributes::etag;
+use super::attributes::{etag, timestamp};
 use super::calls::Call;
 use super::text;
 use crate::http::conditional;
 
 /// Checks the conditions of a read, in the headers with this prefix. Returns whether the client lacks this version.
 pub(super) fn is_modified(headers: &HeaderMap, prefix: &str, object: &Object) -> S3Result<bool> {
-    let header = |name| text(headers, &[prefix, name].concat()).filter(|value| !value.is_empty());
+    let header = |name: &str| text(headers, &[prefix, name].concat()).filter(|value| !value.is_empty());
     let is_expected = header("if-match").map(|tags| matches(tags, object));
     let is_known = header("if-none-match").map(|tags| matches(&tags.replace("W/", ""), object));
-    conditional::is_modified(headers, prefix, is_expected, is_known, object.modified_unix_ms)
-        .ok_or_else(failed)
+    // As s3s reads dates: also before 1970, and with a wrong weekday.
+    let is_newer = |name: &str| {
+        Some(
+            timestamp(object.modified_unix_ms)
+                > Timestamp::parse(TimestampFormat::HttpDate, header(name)?).ok()?,
+        )
+    };
+    conditional::is_modified(is_expected, is_known, is_newer).ok_or_else(failed)
 }
 
 /// HTTP ignores such dates and ranges, and s3s refuses them. Those that are `signed` have to stay.
