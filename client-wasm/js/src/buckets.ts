@@ -10,7 +10,7 @@ import { warnOfUnknown } from "./option-names.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { run } from "./run.js";
 import type { CallOptions } from "./types.js";
-import { text } from "./words.js";
+import { record, text } from "./words.js";
 
 /** A node answers a change once all cached settings have expired, after about a second. */
 const CHANGE_WORK_MS = 1_500;
@@ -56,7 +56,7 @@ function configText(config: BucketConfig | string): string {
   const { allow } = config;
   return JSON.stringify({ ...snakeCased(config), allow: Array.isArray(allow) ? allow.map(snakeCased) : allow }, (name, value: unknown) => {
     // JSON would turn NaN into null, and drop a claim whose value is undefined.
-    if (Number.isNaN(value) || (name === "claims" && Object.values(value ?? {}).includes(undefined))) {
+    if (Number.isNaN(value) || (name === "claims" && Object.values(record(value ?? {}, "the claims")).includes(undefined))) {
       throw errorOf({ code: "invalid", message: `the config's ${name} has an undefined or NaN value` });
     }
     return value;
@@ -64,7 +64,7 @@ function configText(config: BucketConfig | string): string {
 }
 
 function snakeCased(settings: object): object {
-  return Object.fromEntries(Object.entries({ ...settings }).map(([name, value]) => [name.replace(/[A-Z]/g, "_$&").toLowerCase(), value]));
+  return Object.fromEntries(Object.entries(record(settings, "a config or rule")).map(([name, value]) => [name.replace(/[A-Z]/g, "_$&").toLowerCase(), value]));
 }
 
 async function change(client: Client, method: string, name: string, fields: readonly Field[], limits: Limits): Promise<Message> {

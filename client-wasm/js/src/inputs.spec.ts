@@ -8,6 +8,7 @@ import { conditionOf } from "./conditions.js";
 import { endpointsOf } from "./endpoints.js";
 import type { PutBody } from "./inline.js";
 import { TestBed } from "./test-bed.js";
+import { metadataOf } from "./words.js";
 
 test("ifMatch takes a version, an ETag, * and null, and nothing becomes unconditional", () => {
   for (const [ifMatch, condition] of [["1-a", "1-a"], ['"1-a"', "1-a"], ['W/"1-a"', "1-a"], ["*", "present"], [null, "absent"], ['""', '""']] as const) {
@@ -66,4 +67,36 @@ test("an unknown option gets one warning that names the right one", async (conte
     assert.equal(warn.mock.callCount(), index + 1);
     assert.match(String(warn.mock.calls[index]?.arguments[0]), warning);
   }
+});
+
+test("an argument of the wrong type is named, and nothing is written", async (context) => {
+  const bed = await TestBed.start(context, 1);
+  const store = await bed.warmStore();
+  const refuses = (call: Promise<unknown>, message: RegExp) => assert.rejects(call, { name: "InvalidError", message });
+  for (const metadata of ["abc", 1, ["a"], new Set("a"), new Headers({ a: "1" }), Promise.resolve({})] as never[]) {
+    const message = /^the metadata must be a plain object, not (string|number|Array|Set|Headers|Promise)/;
+    await refuses(store.put("k", "x", { metadata }), message);
+    await refuses(store.putMany([{ key: "k", body: "x", metadata }]).then(([put]) => put?.ok || Promise.reject(put?.error)), message);
+    await refuses(store.setMetadata("k", { metadata }), message);
+    await refuses(store.update("k", () => "x", { metadata }), message);
+  }
+  for (const changes of [undefined, null, "abc", new Map()] as never[]) {
+    await refuses(store.setMetadata("k", changes), /^the changes must be a plain object/);
+  }
+  await refuses(store.update("k", "x" as never), /^the updater must be a function, not string/);
+  await refuses(store.delete("k", null as never), /^the options of delete must be a plain object, not null/);
+  const map = new Map([["a", "1"]]) as never;
+  await refuses(store.put("k", "x", { cacheControl: map }), /^cacheControl must be a string, not Map/);
+  await refuses(bed.store({ headers: "abc" as never }).head("k"), /headers option/);
+  for (const config of [map, { allow: [map] }, { allow: [{ prefix: "", verbs: [], claims: map }] }]) {
+    await refuses(store.buckets.configure("b", config), /must be a plain object, not Map/);
+  }
+  assert.deepEqual(new Set(bed.requests.map(({ method }) => method)), new Set(["Head", "Get"]));
+});
+
+test("metadata may be a Map or any object of strings, and empty values mean none", () => {
+  for (const source of ["new Map([['a', '1']])", "({ __proto__: null, a: '1' })", "new (class { a = '1' })()"]) {
+    assert.deepEqual(metadataOf(runInNewContext(source)), ["a", "1"], source);
+  }
+  assert.deepEqual([undefined, null, false, "", [], {}].flatMap(metadataOf), []);
 });

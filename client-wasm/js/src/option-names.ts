@@ -1,6 +1,7 @@
-/** Warns about options that would be ignored. It does not throw: working programs may pass objects with extra fields. */
+/** Warns about options that would be ignored. It does not refuse them: working programs may pass objects with extra fields. */
 
 import { STORED_HEADERS } from "./stored-headers.js";
+import { wrongType } from "./words.js";
 
 const CALL = ["signal", "timeout"];
 const CONDITION = ["ifMatch", "ifNoneMatch"];
@@ -58,8 +59,11 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
 
 const warned = new Set<string>();
 
-/** Warns once per call name and option. */
+/** Warns once per call name and option. Throws if `options` is null or undefined. */
 export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
+  if (options === null || options === undefined) {
+    throw wrongType(`the options of ${call}`, "a plain object", options);
+  }
   const known: readonly string[] = KNOWN[call];
   for (const name of Object.keys(options)) {
     if (!known.includes(name) && !warned.has(`${call} ${name}`)) {

@@ -25,6 +25,15 @@ export function isDate(value: unknown): value is Date {
   return hasTag(value, "Date");
 }
 
+export function isMap(value: unknown): value is ReadonlyMap<unknown, unknown> {
+  return hasTag(value, "Map");
+}
+
+/** The built-in type, such as `Object`, `Array` or `Promise`. */
+export function tagOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
+}
+
 function hasTag(value: unknown, tag: string): boolean {
-  return Object.prototype.toString.call(value) === `[object ${tag}]`;
+  return tagOf(value) === tag;
 }

@@ -39,7 +39,7 @@ import { UploadControl } from "./upload-control.js";
 import { usageRequest } from "./usage.js";
 import { Watches } from "./watch.js";
 import type { Watch, WatchOptions } from "./watch-types.js";
-import { text } from "./words.js";
+import { record, text } from "./words.js";
 
 /** Nodes copy at least so fast. */
 const COPIED_BYTES_PER_MS = 8_192;
@@ -190,7 +190,7 @@ export class BaseStore {
 
   /** Changes an object's content type, metadata or headers without uploading it again. It gets a new version. */
   async setMetadata(key: string, options: MetadataOptions): Promise<ObjectInfo> {
-    warnOfUnknown("setMetadata", options);
+    warnOfUnknown("setMetadata", record(options, "the changes"));
     const store = this[UNPROXIED]();
     const limits = store.#limits(options);
     return setMetadata(store.#client, this.bucket, key, () => store.#head(key, remaining(limits)), options, limits);

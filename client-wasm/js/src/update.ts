@@ -15,6 +15,7 @@ import { run } from "./run.js";
 import type { BaseStore } from "./store.js";
 import { STORED_HEADERS } from "./stored-headers.js";
 import type { MetadataOptions, ObjectAttributes, ObjectInfo, PutBody, UpdateOptions, Updater } from "./types.js";
+import { wrongType } from "./words.js";
 
 /** The first pause is about one write on a local network. */
 const [BACKOFF_MS_MIN, BACKOFF_MS_MAX] = [20, 1_000];
@@ -25,6 +26,9 @@ const ATTEMPTS_MAX = 64;
 export function update(
   store: Pick<BaseStore, "get" | "head" | "put">, key: string, updater: Updater, options: UpdateOptions, limits: Limits,
 ): Promise<ObjectInfo | null> {
+  if (typeof updater !== "function") {
+    throw wrongType("the updater", "a function", updater);
+  }
   return untilSwapped(key, limits, async () => {
     const current = await store.get(key, remaining(limits))
       .catch((error: unknown) => (error instanceof NotFoundError ? null : Promise.reject(error)));
