@@ -188,12 +188,16 @@ export class BaseStore {
     return deletePrefix(this, prefix, this[UNPROXIED]().#bound(options));
   }
 
-  /** Changes an object's content type, metadata or headers without uploading it again. It gets a new version. */
-  async setMetadata(key: string, options: MetadataOptions): Promise<ObjectInfo> {
-    warnOfUnknown("setMetadata", record(options, "the changes"));
+  /**
+   * Changes an object's content type, metadata or headers without uploading it again. It gets a new version. `ifMatch`, `signal`
+   * and `timeout` may be in either argument; `options` takes precedence.
+   */
+  async setMetadata(key: string, changes: MetadataOptions, options?: MetadataOptions): Promise<ObjectInfo> {
+    const merged = overlaid(record(changes, "the changes"), record(options ?? {}, "the options"));
+    warnOfUnknown("setMetadata", { ...changes, ...options });
     const store = this[UNPROXIED]();
-    const limits = store.#limits(options);
-    return setMetadata(store.#client, this.bucket, key, () => store.#head(key, remaining(limits)), options, limits);
+    const limits = store.#limits(merged);
+    return setMetadata(store.#client, this.bucket, key, () => store.#head(key, remaining(limits)), merged, limits);
   }
 
   /**
@@ -381,6 +385,11 @@ export class BaseStore {
   #bound<Options extends CallOptions>(options: Options & StepOptions): Options & StepOptions {
     return { ...options, [CALLER]: options[CALLER] ?? this.#client.newCaller() };
   }
+}
+
+/** Reads `top`, then `base`. A spread would lose inherited getters, and let `ifMatch: undefined` remove a condition. */
+function overlaid(base: MetadataOptions, top: MetadataOptions): MetadataOptions {
+  return new Proxy({}, { get: (_, name: keyof MetadataOptions) => (top[name] === undefined ? base : top)[name] });
 }
 
 /** Writes into a file, and keeps nothing of what was written. */

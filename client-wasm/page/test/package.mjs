@@ -70,6 +70,17 @@ test("the package on a secured node", async (t) => {
     assert.throws(() => new Admin({ endpoints: [""] }), { code: "invalid" });
   });
 
+  await t.test("setMetadata takes options in either argument", async () => {
+    const stale = { ifMatch: (await store.put("tagged", "x")).version };
+    assert.deepEqual((await store.setMetadata("tagged", { metadata: { a: "1" } }, stale)).metadata, { a: "1" });
+    const [erase, failed] = [{ metadata: {} }, { code: "condition-failed" }];
+    await assert.rejects(store.setMetadata("tagged", erase, stale), failed);
+    await assert.rejects(store.setMetadata("tagged", { ...erase, ...stale }), failed);
+    await assert.rejects(store.setMetadata("tagged", { ...erase, ...stale }, Object({ ifMatch: undefined })), failed);
+    await assert.rejects(store.setMetadata("tagged", erase, { signal: AbortSignal.abort() }), { name: "AbortError" });
+    assert.deepEqual((await store.head("tagged"))?.metadata, { a: "1" });
+  });
+
   await t.test("an error without a response has no id", async () => {
     await assert.rejects(store.deletePrefix(""), { requestId: undefined, message: /confirm$/ });
   });
