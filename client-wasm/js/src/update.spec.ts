@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { errorOf, type Fault } from "./errors.js";
 import { limitsOf } from "./limits.js";
 import { speedUp, TestBed } from "./test-bed.js";
+import type { ObjectResponse } from "./types.js";
 import { update } from "./update.js";
 
 const CASES: readonly [string, Fault, number][] = [
@@ -35,4 +36,19 @@ test("an updater that declines, throws or is aborted writes nothing", async (con
   await assert.rejects(store.update("k", () => Promise.reject(reason)), reason);
   await assert.rejects(store.update("k", () => new Promise(() => controller.abort(reason)), { signal: controller.signal }), reason);
   assert.deepEqual([...new Set(bed.requests.map(({ method }) => method))], ["Get"]);
+});
+
+test("the timeout ends an updater that hangs or blocks, and nothing more is sent", async (context) => {
+  let clock = 0;
+  context.mock.method(performance, "now", () => clock);
+  const large = { bodyUsed: true, info: { size: 2 << 20, version: "1-a" } } as ObjectResponse;
+  const store = { get: async () => large, head: () => assert.fail("head"), put: () => assert.fail("put") };
+  const hang = (): Promise<string> => new Promise(() => undefined);
+  const block = (): string => {
+    clock += 3_000;
+    return "late";
+  };
+  for (const updater of [hang, block]) {
+    await assert.rejects(update(store, "k", updater, {}, limitsOf(5)), { name: "TimeoutError", key: "k" });
+  }
 });

@@ -1,12 +1,10 @@
 /** `update` and `setMetadata`: compare-and-swap loops. Only a failed condition is retried, since it alone proves a lost race. */
 
-import { unless } from "./abort.js";
 import type { Client } from "./client.js";
 import { conditionOf, holds } from "./conditions.js";
 import { Method } from "./core-host.js";
-import { endedBy } from "./ended-by.js";
-import { ConditionFailedError, errorOf, NotFoundError } from "./errors.js";
-import { backoffMs, type Limits, now, remaining, rest, signalsOf } from "./limits.js";
+import { ConditionFailedError, errorOf, NotFoundError, TimeoutError } from "./errors.js";
+import { backoffMs, type Limits, now, remaining, rest, signalsOf, within } from "./limits.js";
 import { infoOf, readWhole, type WireInfo } from "./messages.js";
 import { Mutation } from "./mutation.js";
 import { PIECE_BYTES } from "./pieces.js";
@@ -29,6 +27,7 @@ export function update(
   if (typeof updater !== "function") {
     throw wrongType("the updater", "a function", updater);
   }
+  const late = (): Error => errorOf({ code: "timeout", message: "the updater did not finish in time: nothing was changed" }, { key });
   return untilSwapped(key, limits, async () => {
     const current = await store.get(key, remaining(limits))
       .catch((error: unknown) => (error instanceof NotFoundError ? null : Promise.reject(error)));
@@ -36,15 +35,18 @@ export function update(
     const ifMatch = info?.version ?? null;
     let body: PutBody | undefined;
     try {
-      const end = new AbortController();
-      body = await endedBy(end, signalsOf(limits), () => unless(end.signal, Promise.resolve(updater(current))));
+      body = await within(limits.deadline, signalsOf(limits), Promise.resolve(updater(current)), late);
+      // An updater that blocks the thread finishes before the timer can fire.
+      if (body !== undefined && now() >= limits.deadline) {
+        throw late();
+      }
       return body === undefined ? info : await store.put(key, body, { ...attributesOf(info, options), ifMatch, ...remaining(limits) });
     } catch (error) {
       if (body !== undefined) {
         return lostRace(error, key, ifMatch);
       }
       // A chunked body breaks off when it is overwritten, and Chromium's `text()` hides why.
-      if (current?.bodyUsed === true && current.info.size > PIECE_BYTES) {
+      if (current?.bodyUsed === true && current.info.size > PIECE_BYTES && !(error instanceof TimeoutError)) {
         const currentVersion = (await store.head(key, remaining(limits)))?.version ?? null;
         if (currentVersion !== ifMatch) {
           return conflict(key, currentVersion);
