@@ -22,7 +22,7 @@ const KNOWN = {
   list: ["delimiter", "pageSize", ...CALL],
   listPage: ["delimiter", "pageSize", "cursor", ...CALL],
   watch: ["delimiter", "signal"],
-  update: [...ATTRIBUTES, ...CALL],
+  update: [...OBJECT, ...CALL],
   setMetadata: [...ATTRIBUTES, "ifMatch", ...CALL],
   deletePrefix: ["all", "onProgress", ...CALL],
   deleteMany: CALL,

@@ -166,8 +166,8 @@ export interface ObjectAttributes extends StoredHeaderOptions {
 /** Options of `setMetadata`. */
 export interface MetadataOptions extends CallOptions, ObjectAttributes, Pick<ConditionOptions, "ifMatch"> {}
 
-/** Options of `update`. */
-export interface UpdateOptions extends CallOptions, ObjectAttributes {}
+/** Options of `update`. The condition is checked before each run of the updater. */
+export interface UpdateOptions extends CallOptions, ConditionOptions, ObjectAttributes {}
 
 /** Computes a new body from the current object, which is null if there is none. Undefined writes nothing. */
 export type Updater = (current: ObjectResponse | null) => PutBody | undefined | Promise<PutBody | undefined>;

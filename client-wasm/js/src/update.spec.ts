@@ -52,3 +52,16 @@ test("the timeout ends an updater that hangs or blocks, and nothing more is sent
     await assert.rejects(update(store, "k", updater, {}, limitsOf(5)), { name: "TimeoutError", key: "k" });
   }
 });
+
+test("an update's condition is checked before the updater, and again after a lost race", async (context) => {
+  const store = (await TestBed.start(context, 1)).store();
+  const stale = (await store.put("k", "first")).version;
+  const currentVersion = (await store.update("k", () => "second", { ifMatch: stale }))?.version ?? null;
+  for (const condition of [{ ifMatch: stale }, { ifMatch: null }, { ifNoneMatch: "*" }] as const) {
+    await assert.rejects(store.update("k", () => assert.fail("ran"), condition), { code: "condition-failed", currentVersion });
+  }
+  await assert.rejects(store.update("none", () => "x", { ifMatch: "*" }), { currentVersion: null });
+  const overtaken = context.mock.fn(() => store.put("k", "theirs").then(() => "mine"));
+  await assert.rejects(store.update("k", overtaken, { ifMatch: currentVersion }), { code: "condition-failed" });
+  assert.deepEqual([overtaken.mock.callCount(), await (await store.get("k")).text()], [1, "theirs"]);
+});

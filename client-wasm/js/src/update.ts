@@ -27,12 +27,18 @@ export function update(
   if (typeof updater !== "function") {
     throw wrongType("the updater", "a function", updater);
   }
+  const condition = conditionOf(options);
   const late = (): Error => errorOf({ code: "timeout", message: "the updater did not finish in time: nothing was changed" }, { key });
   return untilSwapped(key, limits, async () => {
     const current = await store.get(key, remaining(limits))
       .catch((error: unknown) => (error instanceof NotFoundError ? null : Promise.reject(error)));
     const info = current?.info ?? null;
     const ifMatch = info?.version ?? null;
+    const release = (): void => void current?.body?.cancel().catch(() => undefined);
+    if (condition !== "" && !holds(condition, ifMatch)) {
+      release();
+      throw conflict(key, ifMatch);
+    }
     let body: PutBody | undefined;
     try {
       body = await within(limits.deadline, signalsOf(limits), Promise.resolve(updater(current)), late);
@@ -54,7 +60,7 @@ export function update(
       }
       throw error;
     } finally {
-      void current?.body?.cancel().catch(() => undefined);
+      release();
     }
   });
 }
@@ -109,7 +115,8 @@ function lostRace(error: unknown, key: string, version: string | null): Conditio
 }
 
 function conflict(key: string, currentVersion: string | null): ConditionFailedError {
-  return new ConditionFailedError({ code: "condition-failed", message: "the object has another version", currentVersion }, { key });
+  const message = currentVersion === null ? "there is no such object" : "the object has another version";
+  return new ConditionFailedError({ code: "condition-failed", message, currentVersion }, { key });
 }
 
 function attributesOf(current: ObjectInfo | null, given: ObjectAttributes): ObjectAttributes {
