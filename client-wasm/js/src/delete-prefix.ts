@@ -13,15 +13,15 @@ const PAGE_SIZE = 200;
 export async function deletePrefix(
   store: Pick<BaseStore, "list" | "deleteMany">, prefix: string, options: DeletePrefixOptions & StepOptions,
 ): Promise<number> {
-  const { all, onProgress, signal, timeout } = options;
+  const { all, dryRun, onProgress, signal, timeout } = options;
   if (text(prefix, "the prefix") === "" && all !== true) {
     throw errorOf({ code: "invalid", message: "an empty prefix deletes every object in the bucket: pass { all: true } to confirm" });
   }
   const call = { [CALLER]: options[CALLER], ...(signal && { signal }), ...(timeout !== undefined && { timeout }) };
   let deleted = 0;
   for await (const { objects } of store.list(prefix, { ...call, pageSize: PAGE_SIZE }).pages()) {
-    const results = await store.deleteMany(objects.map(({ key }) => key), call);
-    deleted += results.filter((result) => result.ok && result.value).length;
+    const results = dryRun ? [] : await store.deleteMany(objects.map(({ key }) => key), call);
+    deleted += dryRun ? objects.length : results.filter((result) => result.ok && result.value).length;
     onProgress?.({ deleted });
     const errors = results.flatMap((result) => (result.ok ? [] : [result.error]));
     if (errors.length > 0) {

@@ -24,7 +24,7 @@ const KNOWN = {
   watch: ["delimiter", "signal"],
   update: [...OBJECT, ...CALL],
   setMetadata: [...ATTRIBUTES, "ifMatch", ...CALL],
-  deletePrefix: ["all", "onProgress", ...CALL],
+  deletePrefix: ["all", "dryRun", "onProgress", ...CALL],
   deleteMany: CALL,
   cluster: ["places", ...CALL],
   url: ["version"],

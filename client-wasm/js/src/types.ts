@@ -152,6 +152,8 @@ export interface DeleteOptions extends CallOptions, ConditionOptions {}
 export interface DeletePrefixOptions extends CallOptions {
   /** Allows the empty prefix, which deletes every object in the bucket. */
   readonly all?: boolean;
+  /** Only counts the objects. It does not check the right to delete them. */
+  readonly dryRun?: boolean;
   /** Called after each page of keys, with the count so far. */
   readonly onProgress?: (progress: { readonly deleted: number }) => void;
 }

@@ -81,6 +81,13 @@ test("the package on a secured node", async (t) => {
     assert.deepEqual((await store.head("tagged"))?.metadata, { a: "1" });
   });
 
+  await t.test("a dry run of deletePrefix only counts", async () => {
+    await store.putMany(["dry/a", "dry/b/c"].map((key) => ({ key, body: "" })));
+    assert.equal(await store.deletePrefix("dry/", { dryRun: true }), 2);
+    assert.equal(await store.deletePrefix("dry/", { dryRun: false }), 2);
+    assert.equal(await store.deletePrefix("dry/", { dryRun: true }), 0);
+  });
+
   await t.test("an error without a response has no id", async () => {
     await assert.rejects(store.deletePrefix(""), { requestId: undefined, message: /confirm$/ });
   });
