@@ -44,6 +44,8 @@ export interface Fault {
 /** What is known about the operation that failed. */
 export interface ErrorContext {
   readonly key?: string | undefined;
+  /** The old key of a copy or rename, whose failure may concern either key. */
+  readonly source?: string | undefined;
   readonly endpoint?: string | undefined;
   readonly attempts?: number;
   readonly operation?: string | undefined;
@@ -79,7 +81,8 @@ export class StoreError extends Error {
 
   /** Made by the package only. */
   constructor(fault: Fault, context: ErrorContext = {}) {
-    const message = context.key ? `${fault.message} (key ${JSON.stringify(context.key)})` : fault.message;
+    const label = context.source === undefined ? "key" : `source ${JSON.stringify(context.source)}, target`;
+    const message = context.key ? `${fault.message} (${label} ${JSON.stringify(context.key)})` : fault.message;
     super(withRequestId(message, fault.requestId), context.cause === undefined ? undefined : { cause: context.cause });
     this.name = new.target.name;
     this.code = fault.code;

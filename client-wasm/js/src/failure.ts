@@ -31,7 +31,7 @@ export function isDenial(code: ErrorCode): boolean {
 }
 
 /** Adds the key and the op id. If an earlier request may have taken effect, any error becomes `outcome-unknown`. */
-export function attributed(error: unknown, key: string, mutation?: Mutation): unknown {
+export function attributed(error: unknown, key: string, mutation?: Mutation, source?: string): unknown {
   if (!(error instanceof StoreError)) {
     return error;
   }
@@ -46,7 +46,7 @@ export function attributed(error: unknown, key: string, mutation?: Mutation): un
   const { endpoint, attempts, hint, status, requestId } = error;
   const operation = mutation !== undefined && (attempts > 0 || mutation.doubtful) ? hexOf(mutation.op) : undefined;
   const cause = hidesDoubt ? error : error.cause;
-  const result = errorOf({ ...fault, requestId }, { key, operation, endpoint, attempts, hint, status, cause });
+  const result = errorOf({ ...fault, requestId }, { key, source, operation, endpoint, attempts, hint, status, cause });
   return isOutage(error) ? asOutage(result) : result;
 }
 

@@ -23,6 +23,8 @@ export interface Operation<T> {
   readonly bucket: string;
   /** Chooses the node. Empty where any node will do. */
   readonly key: string;
+  /** The old key of a copy or rename, for error messages. */
+  readonly source?: string;
   /** The chunk of a large object that it writes or reads, which decides the replica to ask first. */
   readonly chunk?: number;
   /** Undefined for a read. */

@@ -32,7 +32,7 @@ export async function run<T>(client: Client, operation: Operation<T>, given: Lim
     }
     return await authorizedCall(client, operation, limits, ticket);
   } catch (error) {
-    throw error === limits.signal?.reason ? error : attributed(error, key, operation.mutation);
+    throw error === limits.signal?.reason ? error : attributed(error, key, operation.mutation, operation.source);
   } finally {
     ticket?.release();
   }

@@ -230,6 +230,7 @@ export class BaseStore {
       path: `holdfast.v1.Objects/${method}`,
       bucket,
       key: to,
+      source: from,
       mutation: new Mutation(),
       workMs,
       encode: (core, { op, retry, url, attempt }) =>

@@ -88,6 +88,15 @@ test("the package on a secured node", async (t) => {
     assert.equal(await store.deletePrefix("dry/", { dryRun: true }), 0);
   });
 
+  await t.test("a refused copy or rename names both keys", async () => {
+    const stale = { fromVersion: (await store.put("old", "1")).version };
+    await store.put("old", "2");
+    const expected = { key: "moved", message: /\(source "old", target "moved"\) \(request id \w+\)$/ };
+    await assert.rejects(store.copy("old", "moved", stale), expected);
+    await assert.rejects(store.rename("old", "moved", stale), expected);
+    await assert.rejects(store.rename("absent", "moved"), { key: "absent", message: /\(key "absent"\)/ });
+  });
+
   await t.test("an error without a response has no id", async () => {
     await assert.rejects(store.deletePrefix(""), { requestId: undefined, message: /confirm$/ });
   });
