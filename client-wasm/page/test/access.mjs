@@ -168,6 +168,22 @@ test("access on a secured node", async (t) => {
     await tab.file("bob").waitFor();
   });
 
+  await tab.step("a refused bulk delete says that it has stopped", async () => {
+    await store.buckets.configure("photos", {
+      allow: [
+        { prefix: "", verbs: ["list"] },
+        { prefix: "users/bob/open/", verbs: ["delete"] },
+      ],
+    });
+    for (const name of ["a", "b"]) await store.put(`users/bob/open/${name}`, "x");
+    await tab.field("Select bob").click();
+    await tab.click("Delete");
+    await tab.click("Delete");
+    await tab.sees(/^Stopped: 2 files deleted\.$/);
+    await tab.sees("No rule allows this user to delete");
+    await tab.confirm("Close");
+  });
+
   await tab.step("no token was in a URL, and signing out leaves none", async () => {
     await tab.click("Sign out");
     assert(!requested.includes(token) && !requested.includes(scoped.token));

@@ -2,7 +2,6 @@ import type { Store } from "holdfast";
 import { useState } from "react";
 import { ActionDialog } from "../ui/dialog.js";
 import { formatNumber, plural } from "../ui/format.js";
-import { Notice } from "../ui/states.js";
 import { type Entry, keyOf } from "./entry.js";
 
 const NAMES_SHOWN = 6;
@@ -39,6 +38,7 @@ export function DeleteDialog({ store, entries, onDone, onClose }: Props) {
       title={`Delete ${plural(entries.length, "item")}?`}
       confirm="Delete"
       tone="danger"
+      progress={progress > 0 && `${plural(progress, "file")} deleted`}
       action={remove}
       onClose={onClose}
     >
@@ -49,9 +49,6 @@ export function DeleteDialog({ store, entries, onDone, onClose }: Props) {
         {entries.length > NAMES_SHOWN && <li>and {formatNumber(entries.length - NAMES_SHOWN)} more</li>}
       </ul>
       <p>{folders.length > 0 && "Folders are deleted with everything in them. "}This cannot be undone.</p>
-      {progress > 0 && (
-        <Notice tone="neutral">{plural(progress, "file")} deleted so far. Close this dialog to stop.</Notice>
-      )}
     </ActionDialog>
   );
 }

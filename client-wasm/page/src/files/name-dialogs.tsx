@@ -7,7 +7,6 @@ import { Field } from "../ui/controls.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { onConflict } from "../ui/errors.js";
 import { plural } from "../ui/format.js";
-import { Notice } from "../ui/states.js";
 import { type Entry, keyOf } from "./entry.js";
 
 interface Props {
@@ -40,6 +39,7 @@ export function RenameDialog({ store, entry, onDone, onClose }: Props & { entry:
       title={isFolder ? "Rename folder" : "Rename file"}
       confirm="Rename"
       disabled={to === from}
+      progress={isFolder && moved > 0 && `${plural(moved, "file")} moved`}
       action={rename}
       onClose={onClose}
     >
@@ -50,9 +50,6 @@ export function RenameDialog({ store, entry, onDone, onClose }: Props & { entry:
         onValue={setPath}
         hint="Change the folders in the path to move it. Existing files are not overwritten."
       />
-      {isFolder && moved > 0 && (
-        <Notice tone="neutral">{plural(moved, "file")} moved so far. Close this dialog to stop.</Notice>
-      )}
     </ActionDialog>
   );
 }

@@ -3,7 +3,7 @@
 import { useMutation } from "@tanstack/react-query";
 import { type ReactNode, useId, useLayoutEffect, useRef } from "react";
 import { Button, Form } from "./controls.js";
-import { ErrorNotice } from "./states.js";
+import { ErrorNotice, Notice } from "./states.js";
 
 interface DialogProps {
   title: string;
@@ -33,6 +33,8 @@ interface ActionDialogProps extends DialogProps {
   confirm: string;
   tone?: "primary" | "danger";
   disabled?: boolean;
+  /** The work done, such as "2 files deleted". */
+  progress?: string | false;
   /** The signal aborts when the dialog is closed. */
   action(signal: AbortSignal): Promise<unknown>;
 }
@@ -43,6 +45,7 @@ export function ActionDialog({
   confirm,
   tone = "primary",
   disabled,
+  progress,
   action,
   onClose,
   children,
@@ -59,9 +62,14 @@ export function ActionDialog({
     <Dialog title={title} onClose={onClose}>
       <Form onSubmit={() => run.mutate(undefined, { onSuccess: onClose })}>
         {children}
+        {progress && (
+          <Notice tone="neutral">
+            {run.isError ? `Stopped: ${progress}.` : `${progress} so far. Close this dialog to stop.`}
+          </Notice>
+        )}
         <ErrorNotice error={run.error} />
         <div className="row end">
-          <Button onClick={onClose}>{run.isPending ? "Close" : "Cancel"}</Button>
+          <Button onClick={onClose}>{run.isPending || progress ? "Close" : "Cancel"}</Button>
           <Button type="submit" tone={tone} busy={run.isPending} disabled={disabled}>
             {confirm}
           </Button>
