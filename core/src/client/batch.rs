@@ -30,9 +30,8 @@ pub struct SentPut {
 /// Judges a refused get.
 pub fn judge_get(code: &Code) -> Verdict {
     match code {
-        Code::Invalid | Code::Range(_) | Code::NotFound | Code::Unauthenticated | Code::Forbidden => {
-            Verdict::Final
-        }
+        Code::Invalid | Code::Range(_) | Code::NotFound => Verdict::Final,
+        Code::Unauthenticated | Code::Forbidden | Code::QuotaExceeded => Verdict::Final,
         // Too large for what was left of the answer, or transient.
         _ => Verdict::Again,
     }
@@ -89,8 +88,8 @@ mod tests {
             );
         }
         assert_eq!(
-            [Code::NotFound, Code::TooLarge(1), Code::Timeout].each_ref().map(judge_get),
-            [Final, Again, Again]
+            [Code::NotFound, Code::QuotaExceeded, Code::TooLarge(1), Code::Timeout].each_ref().map(judge_get),
+            [Final, Final, Again, Again]
         );
     }
 }
