@@ -130,7 +130,9 @@ fn the_command_line_transfers_files_and_folders() {
     assert_eq!(node(&["cp", "--if-absent", "films/one", "films/moved"]).status.code(), Some(4));
     assert_eq!(node(&["mv", "--if-absent", "films/one", "films/moved"]).status.code(), Some(4));
     done(&["stat", "films/one"]);
-    assert_eq!(node(&["mv", "films/one", "other/one"]).status.code(), Some(2));
+    done(&["mv", "films/one", "other/one"]);
+    assert_eq!(node(&["stat", "films/one"]).status.code(), Some(3));
+    assert!(node(&["get", "other/one"]).stdout == changed);
 
     for (name, size) in [("a.txt", 3), ("deep/b.bin", 3 << 20), ("deep/c", 0)] {
         fs::write(folder.join("many").join(name), &bytes[..size]).unwrap();
