@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast::{Client, Condition, PutOptions};
+use holdfast_core::register::leader::QUEUE_MAX;
 use sim::client::{BUCKET, Course, SimClient};
 use sim::disk::{DiskFault, FileKind, Latency, Strike};
+use sim::history::Seen;
 use sim::{LinkOptions, World, WorldOptions, scenario};
 use tokio::time::{Instant, sleep};
 
@@ -116,15 +118,19 @@ scenario!(who_is_refused_by_a_full_queue_is_told_the_truth, WorldOptions::defaul
         world.freeze(&leader);
         let job = world.spawn("c0", |client| async move {
             let write = || client.put_plain("key", Condition::Always, 0, Course::once(&others[0], 5000 * MS));
-            join_all((0..1400).map(|_| write())).await
+            join_all((0..1400).map(|_| write())).await;
         });
         world.run_for(300 * MS);
         world.thaw(&leader);
-        assert!(world.wait(job).iter().any(Option::is_some), "no write succeeded while {leader} hung");
+        world.wait(job);
     }
-    // The oracle `never` and the history's check then show that none of these took effect.
-    let refused = world.history().ops().iter().filter(|op| op.seen == sim::history::Seen::Nothing).count();
-    assert!(refused > 0, "no queue was full");
+    // A full queue refuses a write's only copy for certain, which the oracle `never` checks. If it refuses a second copy, the
+    // first may still wait on the hung leader, so the outcome is unknown.
+    let ops = world.history().ops();
+    let count = |is_wanted: fn(&Seen) -> bool| ops.iter().filter(|op| is_wanted(&op.seen)).count();
+    assert!(count(|seen| matches!(seen, Seen::Wrote(_))) > QUEUE_MAX, "queued writes were dropped");
+    assert!(count(|seen| *seen == Seen::Nothing) > 0, "no write met a full queue");
+    assert!(count(|seen| *seen == Seen::Unknown) > 0, "no second copy met a full queue");
 });
 
 /// Disks on which a write to one key takes some milliseconds.
