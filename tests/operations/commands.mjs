@@ -29,6 +29,18 @@ test("bucket set prints what changed, and warns of likely mistakes", async (t) =
   assert.match((await set(`${USER_RULES}issuer = "Default"`)).stderr, /warning: .*did you mean "default"/);
   const { warnings } = JSON.parse((await set(USER_RULES.replace('/"', '/ "'), "--json")).stdout);
   assert.match(warnings.join(), /has a space/);
+
+  const pair = async (shared, own) => {
+    const rules = `[[allow]]\nprefix = "s/"\n${shared}\n[[allow]]\nprefix = "s/"\nowner = true\n${own}\n`;
+    return JSON.parse((await set(rules, "--json")).stdout).warnings.join();
+  };
+  const [create, change] = ['verbs = ["read", "create"]\n', 'verbs = ["read", "replace", "delete"]\n'];
+  assert.equal(await pair(create, change), "");
+  assert.equal(await pair(`${create}max_size = 9`, `${change}max_size = 9`), "");
+  assert.equal(await pair(`${change}claims = { role = "editor" }`, change), "");
+  assert.match(await pair(`${create}max_size = 9\nquota = "1Mi"`, change), /^rule 1: rule 2 .* without its max_size, quota:/);
+  assert.match(await pair('verbs = ["replace"]', 'verbs = ["delete"]'), /^rule 2: rule 1 .* become its owner$/);
+  assert.match(await pair('verbs = ["delete"]', change), /^rule 2: rule 1 .* delete any object/);
 });
 
 test("a BOM, lower-case units and a loose endpoint are understood", async (t) => {

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::{BucketPolicy, Limits, Rule};
+use super::{BucketPolicy, Limits, Rule, Verb};
 
 /// Sentences for people.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -31,6 +31,10 @@ pub fn review(old: &BucketPolicy, new: &BucketPolicy, issuers: &[&str]) -> Revie
     }
     for (number, rule) in (1..).zip(&new.rules) {
         warnings.extend(mistakes(rule, issuers).map(|mistake| format!("rule {number}: {mistake}")));
+        for (wider_number, wider) in (1..).zip(&new.rules).filter(|(_, wider)| includes(wider, rule)) {
+            warnings
+                .extend(bypass(rule, wider).map(|how| format!("rule {number}: rule {wider_number} {how}")));
+        }
     }
     Review { changes, warnings }
 }
@@ -56,6 +60,38 @@ fn mistakes(rule: &Rule, issuers: &[&str]) -> impl Iterator<Item = String> {
         .starts_with('/')
         .then(|| format!("the prefix {prefix:?} covers only keys that begin with a slash"));
     [unknown, space, slash].into_iter().flatten()
+}
+
+/// Whether `wider` evidently covers all the callers and keys of `rule`.
+fn includes(wider: &Rule, rule: &Rule) -> bool {
+    (wider.issuer.is_none() || wider.issuer == rule.issuer)
+        && wider.claims.iter().all(|(name, values)| rule.claims.get(name) == Some(values))
+        && rule.prefix.to_string().starts_with(&wider.prefix.to_string())
+}
+
+/// How `wider` lets the callers of `rule` get around its `owner` or its limits.
+fn bypass(rule: &Rule, wider: &Rule) -> Option<String> {
+    let replaces = wider.verbs.contains(&Verb::Replace);
+    if rule.owner && !wider.owner {
+        // Reading everything and changing one's own is a usual pair of rules.
+        if replaces {
+            return Some("lets the same users replace any object and so become its owner".to_string());
+        }
+        if [rule, wider].iter().all(|each| each.verbs.contains(&Verb::Delete)) {
+            return Some("lets the same users delete any object, whoever owns it".to_string());
+        }
+    }
+    let lifted = limits(&rule.limits).into_iter().zip(limits(&wider.limits));
+    let lifted = lifted.filter(|((_, own), (_, other))| own != UNLIMITED && other == UNLIMITED);
+    let names: Vec<_> = lifted.map(|((name, _), _)| name).collect();
+    // A rule that also creates is an alternative with limits of its own.
+    let only_replaces = replaces && !wider.verbs.contains(&Verb::Create);
+    (only_replaces && rule.verbs.contains(&Verb::Create) && !names.is_empty()).then(|| {
+        format!(
+            "lets the same users replace objects without its {}: repeat the limits there",
+            names.join(", ")
+        )
+    })
 }
 
 fn settings(policy: &BucketPolicy) -> Vec<(&'static str, String)> {
