@@ -109,6 +109,17 @@ pub fn restrict(
     }
 }
 
+/// The size or type limit for which [`restrict`] has given an unconditional put a condition. If that condition fails, the
+/// limit is the cause.
+pub fn restricting_limit(
+    condition: Condition,
+    create: Result<Permit, Denial>,
+    replace: Result<Permit, Denial>,
+) -> Option<Denial> {
+    let denial = create.and(replace).err()?;
+    (condition == Condition::Always && matches!(denial, Denial::Type | Denial::Size(_))).then_some(denial)
+}
+
 /// Narrows a write's condition to the state that was just read, and found to be the caller's: an object with the version
 /// `own`, or none. The write then cannot touch an object that anybody has put since.
 pub fn pin(condition: Condition, own: Option<Version>) -> Condition {

@@ -13,7 +13,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 pub use allowance::{Allowance, allowance};
-pub use decide::{Denial, Miss, Permit, decide, pin, restrict};
+pub use decide::{Denial, Miss, Permit, decide, pin, restrict, restricting_limit};
 pub use pattern::Pattern;
 pub use rate::TokenBucket;
 pub use review::{Review, review};

@@ -154,7 +154,10 @@ impl Copier {
                 // A retry has to fence the tries before it.
                 if !copy.retry {
                     permit.reach.pin(&copy.to, condition, deadline).await?;
-                    self.writer.check_condition(&copy.to, condition, deadline).await?;
+                    self.writer
+                        .check_condition(&copy.to, condition, deadline)
+                        .await
+                        .map_err(permit.name_cause())?;
                 }
                 if let Some(account) = account {
                     self.open_uploads.on_chunk(account, &copy.to, upload, deadline).await?;

@@ -341,7 +341,14 @@ impl ObjectApi {
         // An earlier attempt may have met the size limit or used the quota up. Only the put finds that out.
         let intent = if put.retry { Intent { size: 0, ..intent } } else { intent };
         let growth = (!put.retry).then(|| Step::Announce.into());
-        self.authorizer.check_write(context, intent, growth).await.map(drop)
+        let permit = self.authorizer.check_write(context, intent, growth).await?;
+        if put.retry || permit.limit.is_none() {
+            return Ok(());
+        }
+        self.writer
+            .check_condition(&put.name, permit.condition, context.deadline)
+            .await
+            .map_err(permit.name_cause())
     }
 
     /// Errors if `condition` fails now, to spare the client an upload. The put checks again.

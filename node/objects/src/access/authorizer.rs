@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use holdfast_core::access::{Action, Caller, Denial, Permit, TokenBucket, Verb, decide, restrict};
+use holdfast_core::access::{
+    Action, Caller, Denial, Permit, TokenBucket, Verb, decide, restrict, restricting_limit,
+};
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
@@ -45,17 +47,25 @@ pub(crate) struct WritePermit {
     /// It must be made under this condition, and within this reach.
     pub(crate) condition: Condition,
     pub(crate) reach: Reach,
+    /// The refusal by a size or type limit that `condition` enforces.
+    pub(crate) limit: Option<Box<Error>>,
     reservations: Vec<Reservation>,
 }
 
 impl WritePermit {
     /// For a write to the reserved bucket, on behalf of a call that was checked.
     pub(crate) fn internal() -> Self {
-        Self { condition: Condition::Always, reach: Reach::default(), reservations: Vec::new() }
+        Self { condition: Condition::Always, reach: Reach::default(), limit: None, reservations: Vec::new() }
     }
 
     pub(crate) fn has_quota(&self) -> bool {
         !self.reservations.is_empty()
+    }
+
+    /// Turns a failure of its condition into the limit that the condition enforces, if there is one.
+    pub(crate) fn name_cause(&self) -> impl FnOnce(Error) -> Error + use<> {
+        let limit = self.limit.clone();
+        |error| limit.filter(|_| matches!(error.code, Code::ConditionFailed(_))).map_or(error, |limit| *limit)
     }
 
     /// Has `write` make the put, as it is permitted.
@@ -76,7 +86,8 @@ impl WritePermit {
                     .await
             }),
         };
-        self.during(written).await
+        let name_cause = self.name_cause();
+        self.during(written).await.map_err(name_cause)
     }
 
     /// Keeps the room until the write has ended, also if its caller hangs up: the write goes on then.
@@ -217,6 +228,8 @@ impl Authorizer {
         };
         let [create, replace] = [Verb::Create, Verb::Replace]
             .map(|verb| decide(policy, self.caller(context), &Action { verb, ..action }));
+        let limit = restricting_limit(condition, create, replace)
+            .map(|denial| Box::new(refusal(self.caller(context), &action, denial)));
         let (condition, [first, second]) =
             restrict(condition, create, replace).map_err(|denial| self.refuse(context, &action, denial))?;
         // The level rises at a slightly different time on each node. An object put here now would be nobody's for good.
@@ -227,7 +240,7 @@ impl Authorizer {
             ));
         }
         let reach = Reach::new(second.is_own_only, self, &context.principal, Verb::Replace);
-        let mut permit = WritePermit { condition, reach, reservations: Vec::new() };
+        let mut permit = WritePermit { condition, reach, limit, reservations: Vec::new() };
         let Some(growth) = growth else { return Ok(permit) };
         let growth = Growth { reach: Some(&permit.reach), ..growth };
         // The longest prefix first, so that no two writes wait for each other; and of each prefix the lowest limit.

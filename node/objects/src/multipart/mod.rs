@@ -178,7 +178,7 @@ impl Multipart {
             size,
             condition: permit.condition,
         };
-        completer.run().await?;
+        completer.run().await.map_err(permit.name_cause())?;
         if permit.has_quota() {
             // They are being deleted anyway. The client's next write must not meet them in its quota.
             drop(self.ledger.delete_parts(&upload.slot).await);

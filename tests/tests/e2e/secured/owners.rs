@@ -88,6 +88,29 @@ fn members_change_only_their_own_objects() {
 }
 
 #[test]
+fn a_limit_on_creating_alone_is_named_as_the_cause() {
+    play(async {
+        let rules = MEMBERS.replacen("'create']\n", "'create']\nmax_size = 10\n", 1);
+        let bed = Bed::start(1, &rules, &[]).await;
+        let (ann, too_large) = (&bed.user("ann"), Some(Code::TooLarge(10)));
+        for bytes in [11, 2 << 20] {
+            assert_eq!(
+                [put(ann, "team/new", bytes).await, put(ann, "drafts/a", bytes).await],
+                [too_large.clone(), None]
+            );
+            assert_eq!(code(ann.copy("b", "drafts/a", "team/new", Default::default()).await), too_large);
+            assert_eq!([put(ann, "team/old", 1).await, put(ann, "team/old", bytes).await], [None, None]);
+        }
+        assert_eq!(bed.ask(&jwt("ann"), "PUT", "/o/b/team/new", &[], &[0; 11]).status, 413);
+        let if_present = PutOptions { condition: Condition::IfPresent, ..Default::default() };
+        assert_eq!(
+            code(ann.put("b", "team/new", vec![0; 11], if_present).await),
+            Some(Code::ConditionFailed(None))
+        );
+    });
+}
+
+#[test]
 fn every_client_shows_the_owner_but_not_to_the_public() {
     play(async {
         let bed = Bed::start(1, MEMBERS, &[]).await;
