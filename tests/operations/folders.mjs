@@ -92,6 +92,25 @@ test("three folders are restored after the cluster grew to six", async (t) => {
   await assertHasAll(added[2]);
 });
 
+test("a forgotten node that starts first does not undo the restore", async (t) => {
+  const scope = openScope(t);
+  const servers = await startArchivedCluster(scope, 3, ["--registry-dir=registry"]);
+  await servers[0].cli.run("rm", "--recursive", "b/");
+  await stopAll(servers);
+  const [forgotten, ...restored] = servers;
+  unarchive(restored, { isMarked: true });
+  rmSync(join(scope.folder, "registry"), { recursive: true });
+  await forgotten.start();
+  await forgotten.untilLogged(({ message }) => /layout restored/.test(message));
+  await Promise.all(restored.map((server) => server.assertRefusesToStart(/without that mark.*empty the registry/)));
+
+  await forgotten.stop();
+  unarchive([forgotten], { isMarked: true });
+  rmSync(join(scope.folder, "registry"), { recursive: true });
+  await startAll(servers);
+  await assertHasAll(forgotten);
+});
+
 test("a secured folder needs its own secrets, unless a flag says otherwise", async (t) => {
   const scope = openScope(t);
   const [own, other] = [await createSecrets(scope), await createSecrets(scope, "other-keys")];

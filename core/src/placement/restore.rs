@@ -17,6 +17,9 @@ pub enum Restore {
     Join(u64),
     /// The same, but from an earlier time than this folder, which would undo the restore.
     Newer,
+    /// The registry was emptied, but a folder that is not marked as restored has filled it again. Its later writes and deletes
+    /// would mix with the restored ones.
+    Preempted,
     /// The registry is from after the backup, or of another cluster.
     Refuse,
 }
@@ -26,6 +29,9 @@ impl Layout {
     pub fn on_restore(&self, registry: Option<&Self>, is_node_known: bool) -> Restore {
         let Some(held) = registry else { return Restore::Found };
         if held.cluster == self.cluster {
+            if !is_node_known {
+                return Restore::Preempted;
+            }
             let has_moved = held.partitions != self.partitions && held.version >= self.version;
             return if has_moved { Restore::Refuse } else { Restore::Continue };
         }
@@ -91,7 +97,8 @@ mod tests {
         assert_eq!(stored.on_restore(Some(&paused), true), Restore::Continue);
         assert_eq!(done.on_restore(Some(&stored), true), Restore::Continue);
         assert_eq!(stored.on_restore(Some(&joint), true), Restore::Refuse);
-        assert_eq!(stored.on_restore(Some(&done), false), Restore::Refuse);
+        assert_eq!(stored.on_restore(Some(&done), true), Restore::Refuse);
+        assert_eq!(stored.on_restore(Some(&stored), false), Restore::Preempted);
         assert_eq!(stored.on_restore(Some(&refounded), false), Restore::Join(5));
         assert_eq!(done.on_restore(Some(&Layout { cluster: 5, ..stored.clone() }), false), Restore::Newer);
         assert_eq!(stored.on_restore(Some(&refounded), true), Restore::Refuse);

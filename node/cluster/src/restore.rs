@@ -45,6 +45,14 @@ pub async fn check_restored(env: &Env, registry: &Registry, node: NodeId) -> Res
                     remedy(registry)
                 ));
             }
+            Ok(Restore::Preempted) => {
+                return Err(format!(
+                    "this data folder is marked as restored ({ACCEPT_STALE_FILE}), but a node without that mark has filled \
+                     the emptied registry, and its later deletes would undo the restore: restore its folder too, or empty \
+                     it. {}",
+                    remedy(registry)
+                ));
+            }
             Ok(Restore::Newer) => {
                 return Err(format!(
                     "this data folder is marked as restored ({ACCEPT_STALE_FILE}), but its layout is newer than the one \
