@@ -195,6 +195,20 @@ test("damage is named, and never restored", async (t) => {
   assert.match(await offline.run("backup", "intact", "--verify"), /intact/);
 });
 
+test("a large object that is corrupt on every replica is named, and the rest is backed up", async (t) => {
+  const server = await Server.start(openScope(t), "node");
+  await server.put("b/large", randomBytes(2 * MIB));
+  await server.put("b/small", "small");
+  const uploads = join(server.folder, "uploads");
+  const file = join(uploads, readdirSync(uploads)[0]);
+  writeFileSync(file, readFileSync(file).map((byte, at) => (at === 500_000 ? byte ^ 1 : byte)), { flag: "r+" });
+  assertFails(await server.cli.attempt("cp", "b/large", "b/copy"), /integrity/);
+  assertFails(await server.cli.attempt("backup", "backup"), /b\/large: integrity/);
+  await server.cli.run("rm", "b/small");
+  await server.cli.attempt("restore", "backup");
+  assert.equal((await server.object("GET", "b/small")).text, "small");
+});
+
 test("a folder that is no backup is left alone", async (t) => {
   const scope = openScope(t);
   const { cli } = await Server.start(scope, "node");

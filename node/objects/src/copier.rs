@@ -296,7 +296,11 @@ impl Copier {
                 self.give_up_after(copy, upload, &error).await;
                 // That the object is another one by now, or that an earlier try has come to its end, the next one finds
                 // out.
-                Err(if error.code.retryable() { error } else { not_yet(&error.message) })
+                Err(if error.code.retryable() || error.code == Code::Integrity {
+                    error
+                } else {
+                    not_yet(&error.message)
+                })
             }
         }
     }

@@ -36,6 +36,8 @@ type AskReplica<'a> = dyn Fn(NodeId, Ask) -> Asked + Sync + 'a;
 #[derive(Default)]
 pub(crate) struct Lacks {
     pub(crate) nodes: BTreeSet<NodeId>,
+    /// Replicas that have the object's record, and a corrupt or missing file.
+    pub(crate) corrupt: BTreeSet<NodeId>,
     /// Somebody did not answer: ask again.
     is_any_silent: bool,
 }
@@ -128,6 +130,7 @@ impl ChunkFetcher {
                 Ok(Some((_, Ok(chunk)))) if chunk.proof.is_empty() && body.shape().chunks() > 1 => {}
                 Ok(Some((node, Ok(_)))) => self.on_wrong_chunk(node, body, index),
                 Ok(Some((node, Err(Some(Code::NotFound))))) => drop(lacks.nodes.insert(node)),
+                Ok(Some((node, Err(Some(Code::Integrity))))) => drop(lacks.corrupt.insert(node)),
                 Ok(Some((_, Err(None)))) => lacks.is_any_silent = true,
                 Ok(Some(_)) => {}
                 Ok(None) => return Err(lacks),

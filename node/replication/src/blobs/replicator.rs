@@ -19,7 +19,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep};
 
 use crate::blobs::asking::ask_majority;
-use crate::blobs::fetcher::{ChunkFetcher, Lacks};
+use crate::blobs::fetcher::ChunkFetcher;
 use crate::blobs::server::{Asker, BlobServer};
 use crate::blobs::{Asked, RETRY_PAUSE, RETRY_PAUSE_MAX};
 
@@ -182,10 +182,14 @@ impl BlobReplicator {
                 .await
             {
                 Ok(chunk) => return Ok(chunk),
-                Err(Lacks { nodes, .. }) => nodes,
+                Err(lacks) => lacks,
             };
-            if quorum.is_majority(|node| lacks.contains(&node)) {
+            if quorum.is_majority(|node| lacks.nodes.contains(&node)) {
                 return Err(gone());
+            }
+            if quorum.voters().iter().all(|node| lacks.corrupt.contains(node)) {
+                let message = format!("chunk {index} of {} is corrupt on every replica", body.name);
+                return Err(Error::owned(Code::Integrity, message));
             }
             if Instant::now() + pause >= deadline {
                 return Err(Error::new(
