@@ -67,7 +67,7 @@ test("refusals and deletes are logged by default, at a bounded rate", async (t) 
   assert.match(caller, /ann/);
   assert.equal(cause, JSON.parse(forbidden.text).message);
   const tooMuch = await server.object("PUT", "b/users/ann/a", { token, body: "more than ten bytes" });
-  await assertLogged(server, idOf(tooMuch), { caller, code: "quota-exceeded" });
+  await assertLogged(server, idOf(tooMuch), { caller, code: "quota-exceeded", level: "INFO" });
 
   const s3 = await new Wire(server.url, { accessKeyId: key.id, secretAccessKey: key.token }).send("GET", "/b/none");
   await assertLogged(server, s3.body.match(/(?<=<RequestId>)\w+/)[0], { method: "GetObject", key: "b/none", code: "NoSuchKey" });

@@ -73,9 +73,10 @@ pub fn http_status(code: &Code) -> StatusCode {
 
 /// Notes an error that the caller is about to be told, for the request's log line.
 pub(crate) fn told(error: &Error) -> &Error {
-    trail::note_failure(http_status(&error.code).as_u16(), || {
-        (error.code.name().into(), error.message.clone())
-    });
+    // A full quota is answered with 507, but is no fault of the node.
+    let status =
+        if error.code == Code::QuotaExceeded { StatusCode::FORBIDDEN } else { http_status(&error.code) };
+    trail::note_failure(status.as_u16(), || (error.code.name().into(), error.message.clone()));
     error
 }
 
