@@ -102,6 +102,8 @@ test("objects and settings return, as far as the secrets allow", async (t) => {
   });
 
   await t.test("a revoked key stays revoked", async () => {
+    const standby = await Server.start(scope, "standby", { secrets });
+    await standby.cli.run("restore", "backup");
     await source.cli.run("key", "revoke", key.id);
     const assertStaysRevoked = async (target) => {
       const told = await target.cli.run("restore", "backup", `--generation=${generation}`, "--overwrite");
@@ -111,6 +113,7 @@ test("objects and settings return, as far as the secrets allow", async (t) => {
     await assertStaysRevoked(source);
     await source.cli.run("backup", "backup");
     await assertStaysRevoked(await Server.start(scope, "new", { secrets }));
+    assert.match((await standby.cli.attempt("restore", "backup")).stderr, new RegExp(`still works here: .*key revoke ${key.id}`));
   });
 
   await t.test("an issuer that was deleted and set again returns", async () => {

@@ -133,7 +133,8 @@ fn open_marker(root: &Path) -> Result<File, Error> {
     let Some(marker) = if_there(opened).at(&path)? else {
         return Err(refused(match root.exists() {
             true => format!(
-                "is not a Holdfast backup: it has no {MARKER}. A new backup needs an empty or missing folder"
+                "is not a Holdfast backup: it has no {MARKER}. Name the top folder of a complete backup or, for a \
+                 new one, an empty or missing folder"
             ),
             false => "does not exist".to_owned(),
         }));

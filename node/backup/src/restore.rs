@@ -125,7 +125,8 @@ impl Restorer<'_> {
         });
         let outcomes =
             paired.map_ok(async |(entry, current)| Ok((self.restore_one(&entry, current).await?, entry)));
-        let (mut outcomes, mut done) = (pin!(outcomes.try_buffered(OBJECTS_MAX)), Restored::default());
+        let (mut outcomes, mut done) =
+            (pin!(outcomes.try_buffer_unordered(OBJECTS_MAX)), Restored::default());
         let observer = self.meter.observer;
         while let Some((outcome, entry)) = outcomes.try_next().await? {
             match outcome {

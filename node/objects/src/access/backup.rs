@@ -134,7 +134,14 @@ impl Export {
         } else {
             None
         };
-        v1::ImportSettingsResponse { items, warnings: warning.into_iter().map(str::to_owned).collect() }
+        let revoked = document.keys.keys().filter(|id| self.removed.contains_key(&format!("key {id}")));
+        let revoked = revoked.map(|id| {
+            format!("access key {id} is revoked in the backup, but still works here: run `holdfast key revoke {id}`")
+        });
+        v1::ImportSettingsResponse {
+            items,
+            warnings: warning.into_iter().map(str::to_owned).chain(revoked).collect(),
+        }
     }
 
     fn import_key(
