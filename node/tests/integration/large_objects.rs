@@ -211,7 +211,7 @@ async fn what_is_missing_everywhere_is_told_until_it_is_back() {
     let record = cluster.members[0].engine.get(film.name.clone(), soon()).await.unwrap();
     let body = LargeBody::of(&film.name, record.object().unwrap()).unwrap();
     let read = cluster.members[0].engine.read_chunk(&body, 1, Instant::now() + Duration::from_secs(1)).await;
-    assert_eq!(read.map(drop).unwrap_err().code, Code::Unavailable, "it was neither replaced nor deleted");
+    assert_eq!(read.map(drop).unwrap_err().code, Code::Integrity, "it was neither replaced nor deleted");
     // The news takes a moment to go round; from then on it must stay.
     let deadline = soon();
     for member in &cluster.members {
