@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 
 use crate::error::Code;
 use crate::ids::{NodeId, ObjectName, OpId};
+use crate::limit::Limit;
 use crate::register::counted::{Counted, Counts};
 use crate::register::decide::{Answer, Current, Decision, Request, decide};
 use crate::register::digest::Digest;
@@ -27,6 +28,7 @@ pub use crate::register::message::{AcceptReply, Effect, LearnReply, Token};
 /// Keys remembered per partition before the oldest idle ones are forgotten (and learnt again when needed). With 1024
 /// partitions and about 1 kB a key this stays below 60 MB on a node that leads everything.
 pub const SLOTS_REMEMBERED_MAX: usize = 48;
+const SLOTS_REMEMBERED: Limit = Limit::new("remembered keys", SLOTS_REMEMBERED_MAX, 1);
 /// Keys with unfinished business per partition; beyond it requests are refused as overload.
 pub const SLOTS_MAX: usize = 4096;
 /// Requests waiting on one key; beyond it they are refused as overload.
@@ -569,7 +571,7 @@ impl Leader {
     /// question would not fence it.
     fn forget_some(&mut self) {
         for _ in 0..self.arrival.len() {
-            if self.slots.len() < SLOTS_REMEMBERED_MAX {
+            if self.slots.len() < SLOTS_REMEMBERED.get() {
                 return;
             }
             let Some(name) = self.arrival.pop_front() else { return };

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_core::ids::Partition;
+use holdfast_core::limit::Limit;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::Quorum;
 use node_cluster::Cluster;
@@ -12,7 +13,7 @@ use tokio::time::{Instant, sleep};
 /// After each page it rests this many times as long as the page took.
 const RESTS: u32 = 10;
 /// About the entries of one batch, which bounds its memory.
-const ENTRIES_MAX: usize = 100_000;
+const ENTRIES_MAX: Limit = Limit::new("entries of a led scan", 100_000, 8);
 
 /// What a page has found, and the stored key that it has reached. `None`: the end.
 pub(crate) type Page<T> = (Vec<T>, Option<Bytes>);
@@ -47,7 +48,7 @@ impl<'a> LedScan<'a> {
             return None;
         }
         let mut found = Vec::new();
-        while let Some(after) = self.after.take_if(|_| found.len() < ENTRIES_MAX) {
+        while let Some(after) = self.after.take_if(|_| found.len() < ENTRIES_MAX.get()) {
             let (began, page, partitions) = (Instant::now(), page.clone(), partitions.clone());
             let Ok(Ok((entries, reached))) =
                 self.store.ask_aside(move |store| page(store, &partitions, &after)).await

@@ -102,6 +102,7 @@ impl Copier {
         };
         let copy = CopyObject { from_version: Some(version), ..copy };
         let record = self.copy(&copy, read, Some(delete), context).await?;
+        sometimes!("a rename has made its copy");
         // Its condition makes it the same however often it comes, so it needs no op id of the client's.
         let remove = |condition| self.writer.delete(copy.from.clone(), None, condition, false, deadline);
         match delete.guard(&copy.from, Condition::IfVersion(version), false, deadline, remove).await {

@@ -12,6 +12,7 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::Record;
+use holdfast_core::sometimes;
 use holdfast_core::upload::OBJECT_BYTES_MAX;
 use node_env::tasks;
 use node_replication::NewChunk;
@@ -147,6 +148,7 @@ impl StreamWriter {
         if trailer.hash.is_some_and(|expected| expected != uploaded.hash) {
             return Err(damaged_body());
         }
+        sometimes!("a streamed put has written its chunks");
         let permit = admit(uploaded.size, Step::Commit.into()).await?;
         let put = Put { name, op, retry, condition: permit.condition, object: new_upload(head, uploaded) };
         writer.put_permitted(permit, put, Instant::now() + seal_timeout(uploaded.size)).await

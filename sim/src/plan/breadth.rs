@@ -77,7 +77,10 @@ impl Breadth {
             plan.faults.extend(chain(plan, self.random.fork(&format!("chain {number}"))));
         }
         let mut random = self.random.fork("aimed");
-        for _ in 0..random.pick(&[0, 0, 1, 2]) {
+        // A plan without a final phase spends that time on more of them, and on longer ones.
+        let (counts, lasts_ms_max) =
+            if plan.has(Phase::LastAct) { ([0, 0, 1, 2], 500) } else { ([0, 2, 3, 5], plan.time_ms) };
+        for _ in 0..random.pick(&counts) {
             let (changes, error) = (random.below(4), random.pick(&DISK_ERRORS));
             let blows = [
                 Blow::Kill,
@@ -90,7 +93,7 @@ impl Breadth {
             let fault = Fault::Aimed { salt: random.below(1_000_000), blow: random.pick(&blows) };
             plan.faults.push(PlannedFault {
                 at_ms: random.below(plan.time_ms / 2),
-                lasts_ms: log_ms(&mut random, 5, 500),
+                lasts_ms: log_ms(&mut random, 5, lasts_ms_max),
                 fault,
             });
         }

@@ -11,6 +11,7 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{Hash, HashTree};
 use holdfast_core::ids::{OpId, UploadId};
 use holdfast_core::record::{BODY_BYTES_MAX, Object};
+use holdfast_core::sometimes;
 use node_replication::NewObject;
 use node_storage::LargeBody;
 use tokio::time::Instant;
@@ -69,6 +70,7 @@ impl Completer<'_> {
             Err(error) => return self.on_lost(upload, copy, Some(error)).await.map(|()| false),
         };
 
+        sometimes!("a completion has copied its parts");
         let (op, upload) = if let State::Committing { op, .. } = upload.stored.state {
             (OpId(op), upload)
         } else {
@@ -80,8 +82,10 @@ impl Completer<'_> {
                 None => return self.on_lost(upload, copy, None).await.map(|()| false),
             }
         };
+        sometimes!("a completion has recorded its op id");
         let put = Put { name: name.clone(), op: Some(op), retry: true, condition: self.condition, object };
         let Err(error) = writer.put(put, Instant::now() + seal_timeout(self.size)).await else {
+            sometimes!("a completion has put its object");
             // If this fails, a retry or the sweeper finds the op id in the key's history.
             drop(self.ledger.advance(upload, State::Completed { attributes: attributes() }).await);
             return Ok(true);
@@ -101,6 +105,7 @@ impl Completer<'_> {
         copy: UploadId,
         refusal: Option<Error>,
     ) -> Result<(), Error> {
+        sometimes!("a completion cannot commit its copy");
         let name = upload.name.clone();
         let stands = refusal.is_some() && self.ledger.advance(upload, State::Open).await?.is_some();
         let is_spare = match self.ledger.load(self.slot).await {

@@ -18,6 +18,7 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use holdfast_core::record::{Object, Record};
+use holdfast_core::sometimes;
 
 use crate::access::authorizer::{Authorizer, Intent, WritePermit};
 use crate::access::invalid;
@@ -136,6 +137,7 @@ impl Multipart {
             }
             NewBody::Chunks(chunks) => self.streams.put(put, chunks, trailer, admit).await?,
         };
+        sometimes!("a part is stored, and not yet acknowledged");
         if self.ledger.has_ended(&upload.slot).await? {
             self.ledger.delete_parts_soon(&upload.slot);
             return Err(no_such_upload());
@@ -205,6 +207,7 @@ impl Multipart {
         let upload = self.open(context, name, id).await?;
         let slot = upload.slot.clone();
         self.ledger.abort(upload).await?;
+        sometimes!("an aborted upload still has its parts");
         drop(self.ledger.delete_parts(&slot).await);
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
 use holdfast_core::error::Error;
+use holdfast_core::sometimes;
 
 use super::ledger::{Ledger, PARTS, Slot, UPLOADS};
 
@@ -37,6 +38,7 @@ async fn expire(ledger: &Ledger, slot: &Slot, before_unix_ms: u64) -> Result<(),
     if upload.result().is_some() {
         ledger.remove(&upload).await?;
     } else if ledger.parts(slot).await?.values().all(|part| part.modified_unix_ms < before_unix_ms) {
+        sometimes!("a multipart upload expires");
         ledger.abort(upload).await?;
         tracing::info!(upload = slot.0, "aborted an abandoned multipart upload");
     }
@@ -51,6 +53,7 @@ async fn delete_orphans(ledger: &Ledger) -> Result<(), Error> {
             if let Some(slot) = prefix.strip_prefix(PARTS).and_then(Slot::parse)
                 && ledger.has_ended(&slot).await == Ok(true)
             {
+                sometimes!("the parts of an ended upload are swept");
                 log(ledger.delete_parts(&slot).await);
             }
         }

@@ -8,6 +8,7 @@ use holdfast_core::access::Verb;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::limit::Limit;
 use holdfast_core::listing::Query;
+use holdfast_core::sometimes;
 use holdfast_core::watch::{Due, Entry};
 use holdfast_proto::v1::{self, WatchResponse};
 use node_replication::Subscription;
@@ -91,6 +92,7 @@ impl Session {
         if !session.scopes.is_empty() {
             session.check_covered().await?;
         }
+        sometimes!("a watch has subscribed");
         Ok((session, refusals))
     }
 
@@ -141,17 +143,20 @@ impl Session {
         let mut message = None;
         if let Some(page) = scope.next_page.take() {
             reserve(PAGE_ENTRIES.get()).await?;
+            sometimes!("a watch lists a further page");
             message = Some(reader.page(&self.context.principal, &page, &mut scope.next_page).await?);
         } else if let Some(due) = self.subscription.take(index, scope.last_read.as_ref()) {
             message = Some(match due {
                 Due::Entries(entries) => {
                     scope.last_read = entries.last().cloned();
+                    sometimes!("a watch reads changed keys");
                     reserve(entries.len()).await?;
                     reader.entries(&self.context.principal, query.bucket(), entries).await?
                 }
                 Due::Listing => {
                     if std::mem::replace(&mut scope.was_listed, true) && !std::mem::replace(has_paused, true)
                     {
+                        sometimes!("a watch lists again");
                         let mut random = [0; 8];
                         self.watches.writer.ambient.random(&mut random);
                         sleep(Duration::from_millis(u64::from_le_bytes(random) % RELIST_SPREAD_MS)).await;

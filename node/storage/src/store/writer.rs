@@ -25,7 +25,7 @@ use super::shared::{CheckpointPhase, Shared, count};
 use super::wal::{Wal, WalError};
 
 /// A batch takes no more submissions from this many bytes on: one write of a few milliseconds at most.
-const BATCH_BYTES: usize = 4 << 20;
+const BATCH_BYTES: Limit = Limit::new("bytes per commit", 4 << 20, 16 << 10);
 /// Or from this many submissions on.
 const BATCH_SUBMISSIONS: Limit = Limit::new("submissions per commit", 1024, 8);
 /// A writer that waits longer for a checkpoint looks again how far that has come.
@@ -125,7 +125,7 @@ impl Writer {
                     break;
                 }
             }
-            if log_bytes < BATCH_BYTES && batch.len() < BATCH_SUBMISSIONS.get() {
+            if log_bytes < BATCH_BYTES.get() && batch.len() < BATCH_SUBMISSIONS.get() {
                 next = commands.try_recv().ok();
             }
         }

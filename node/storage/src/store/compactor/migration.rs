@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use holdfast_core::compaction::ROUND_SEGMENTS;
+use holdfast_core::sometimes;
 use tokio::time::Instant;
 
 use super::Stall;
@@ -51,7 +52,7 @@ impl Migration {
             let (began, after) = (Instant::now(), reached.clone().unwrap_or_default());
             let batch = relocator
                 .blocking(move |shared| {
-                    Ok(next_batch(shared, &after, budget.min(BATCH_BYTES), free_bytes <= floor)?)
+                    Ok(next_batch(shared, &after, budget.min(BATCH_BYTES.get()), free_bytes <= floor)?)
                 })
                 .await?;
             if batch.last.is_none() {
@@ -67,7 +68,9 @@ impl Migration {
         }
         let last = reached.ok_or(StoreError::DiskFull)?;
         let pages = rows.into_iter().filter(|row| row.key <= last).flat_map(|row| row.pages).collect();
+        sometimes!("migrated bodies are in the log");
         relocator.checkpoint().await?;
+        sometimes!("migrated bodies are checkpointed, and their rows not yet removed");
         // A step without pages to free succeeds on any file system.
         self.frees_space &= relocator.index_job(IndexJob::RemoveLegacy { last, pages }).await?;
         Ok(())

@@ -22,7 +22,7 @@ use crate::store::shared::{CheckpointPhase, Shared};
 use crate::store::writer::{Command, relocate};
 
 /// A batch ends at this many bytes or keys: about what one client's put adds to a group commit.
-pub(super) const BATCH_BYTES: usize = 1 << 20;
+pub(super) const BATCH_BYTES: Limit = Limit::new("relocated bytes", 1 << 20, 4 << 10);
 pub(super) const BATCH_KEYS: Limit = Limit::new("relocated keys", 256, 1);
 /// Rows of the index per step of a scan.
 const SCAN_ROWS: Limit = Limit::new("relocator scan rows", 4096, 4);
@@ -117,7 +117,7 @@ impl Relocator {
             (keys, batch) = self
                 .blocking(move |shared| {
                     let (mut batch, mut bytes) = (Vec::new(), 0);
-                    while bytes < BATCH_BYTES
+                    while bytes < BATCH_BYTES.get()
                         && batch.len() < BATCH_KEYS.get()
                         && let Some(key) = keys.pop_front()
                     {
