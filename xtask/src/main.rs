@@ -2,6 +2,7 @@
 //!
 //! Each builds what it needs, says what it does, and names the command to repeat a step that failed.
 
+mod background;
 mod bench;
 mod build;
 mod demo;

@@ -6,10 +6,11 @@ use std::process::Command;
 use clap::{Args, ValueEnum};
 use holdfast_tests::place::{self, NODE_BINARY_VARIABLE};
 
+use crate::background::Background;
 use crate::build;
 use crate::install;
 use crate::steps::{Counts, Steps, run_tests};
-use crate::workspace::{cargo, repository};
+use crate::workspace::{cargo, repository, target};
 
 /// What `cargo xtask test` takes.
 #[derive(Args)]
@@ -54,14 +55,18 @@ const ALL: [Name; 11] = [
     Name::Deny,
 ];
 
+const LINTS: [Name; 2] = [Name::Clippy, Name::Docs];
 const QUICK: [Name; 3] = [Name::Format, Name::Clippy, Name::Crates];
 
 /// Runs the steps and sums up. A failed step does not stop the later ones, except those that need its result.
 pub(crate) fn test(arguments: &TestArguments) -> Result<(), String> {
     let steps = if arguments.quick { &QUICK[..] } else { &arguments.steps };
-    let chosen = |name| steps.is_empty() || steps.contains(&name);
+    // Nobody watches a run in CI, so its length counts for more than an early error.
+    let overlaps = steps.is_empty() && std::env::var_os("CI").is_some();
+    let chosen = |name| (steps.is_empty() || steps.contains(&name)) && !(overlaps && LINTS.contains(&name));
     let names: Vec<Name> = ALL.into_iter().filter(|&name| chosen(name)).collect();
-    let mut steps = Steps::new(names.len());
+    let mut steps = Steps::new(names.len() + usize::from(overlaps));
+    let mut lints = None;
     let mut broken: Option<&str> = None;
     for name in names {
         if let Some(cause) = broken.filter(|_| name == Name::E2e) {
@@ -72,6 +77,10 @@ pub(crate) fn test(arguments: &TestArguments) -> Result<(), String> {
             steps.skip(label(name), "cargo-deny is not installed: cargo install --locked cargo-deny");
             continue;
         }
+        // After the page is built, which the node embeds.
+        if overlaps && name == Name::Crates {
+            lints = Some(Background::start(&LINTS.map(label), &target()?.join("lints")));
+        }
         let passed = steps.run(label(name), about(name), || work(name, arguments));
         // Better now than after half an hour of building.
         if !passed && name == Name::Install {
@@ -80,6 +89,11 @@ pub(crate) fn test(arguments: &TestArguments) -> Result<(), String> {
         if !passed && matches!(name, Name::Page | Name::Node) {
             broken = Some(label(name));
         }
+    }
+    if let Some(lints) = lints {
+        steps.run("clippy docs", "clippy and rustdoc, which ran in the background", || {
+            lints.and_then(Background::finish).map(|()| Counts::default()).map_err(|error| error.to_string())
+        });
     }
     steps.finish()
 }
