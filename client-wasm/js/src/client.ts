@@ -3,6 +3,8 @@
 import { SharedBuffers } from "./buffers.js";
 import { Caller } from "./caller.js";
 import { Channel } from "./channel.js";
+import { ConnectionMonitor } from "./connection.js";
+import type { Connection } from "./connection-types.js";
 import { type CoreHandle, type CoreSource, loadCore } from "./core-host.js";
 import { Discovery } from "./discovery.js";
 import { errorOf } from "./errors.js";
@@ -17,6 +19,8 @@ import type { StoreOptions } from "./types.js";
 export class Client {
   readonly handle: CoreHandle;
   readonly hasher: Hasher;
+  readonly monitor: ConnectionMonitor;
+  readonly connection: Connection;
   readonly channel: Channel;
   readonly discovery: Discovery;
   readonly queue: FlowQueue;
@@ -34,7 +38,12 @@ export class Client {
     this.#source = source;
     this.handle = handle;
     this.hasher = hasher;
-    this.channel = new Channel(handle, transport, headers, token !== undefined);
+    this.monitor = new ConnectionMonitor(transport, {
+      urls: () => [...handle.endpoints, ...(handle.endpointsOnly ? [] : this.discovery.advertised)],
+      probe: (url, signal) => this.discovery.probe(url, signal),
+    }, this.closed);
+    this.connection = this.monitor.connection;
+    this.channel = new Channel(handle, this.monitor, headers, token !== undefined);
     this.tokens = token === undefined ? undefined : new Tokens(token, this.closed);
     this.discovery = new Discovery(handle, this.channel, this.closed);
     this.queue = new FlowQueue(handle);

@@ -32,13 +32,14 @@ export interface Transport {
   send(request: TransportRequest): Promise<TransportReply>;
 }
 
-/**
- * Whether the browser says that it reaches nobody at `url`. Browsers do not say why a request failed: there only having
- * been offline all the time is certain. The machine itself is reached without any network.
- */
+/** Whether the browser says that it has no network. False outside browsers. */
+export function isBrowserOffline(): boolean {
+  return globalThis.navigator?.onLine === false;
+}
+
+/** Whether the browser says that it reaches nobody at `url`. The machine itself is reached without any network. */
 export function isOffline(url: string): boolean {
-  return typeof navigator === "object" && navigator.onLine === false
-    && !/^https?:\/\/(localhost|[^/:]*\.localhost|127\.[\d.]+|\[::1\])(:|\/|$)/.test(url);
+  return isBrowserOffline() && !/^https?:\/\/(localhost|[^/:]*\.localhost|127\.[\d.]+|\[::1\])(:|\/|$)/.test(url);
 }
 
 /** No reply came. */
