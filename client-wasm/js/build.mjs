@@ -1,7 +1,7 @@
 // Builds dist/ from src/ (or, with --tests, dist-test/). The wasm core must be in src/generated: `cargo xtask wasm` makes it
 // and then runs this. Building dist/ also generates the protobuf codecs there, which `tsc` and the tests need.
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync, gzipSync } from "node:zlib";
 
@@ -29,7 +29,16 @@ if (process.argv.includes("--tests")) {
   await build({ ...common, ...minify, entryPoints: ["src/index.ts", "src/admin.ts", "src/hash-worker.ts"], outdir: "dist" });
   await build({ ...common, ...minify, entryPoints: ["src/inline.ts"], outdir: "dist", splitting: true });
   await build({ ...common, ...minify, entryPoints: ["src/workerd.ts"], outdir: "dist", external: ["./core_bg.wasm"] });
+  await buildIntegrations(minify);
   writeDeclarations();
+}
+
+/** They import the package by its name, so that an application has one copy of it, chosen by its own export conditions. */
+async function buildIntegrations(options) {
+  const external = ["holdfast", "react", "react/*", "@uppy/*"];
+  for (const [name, js] of [["react", '"use client";'], ["uppy", ""], ["next", ""]]) {
+    if (existsSync(here(`src/${name}.ts`))) await build({ ...common, ...options, entryPoints: [`src/${name}.ts`], outdir: "dist", external, banner: { js } });
+  }
 }
 
 /** For `holdfast/admin`. As .js and .d.ts, because tsc would publish the declarations of .ts files. */
