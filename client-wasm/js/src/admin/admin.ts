@@ -5,7 +5,7 @@ import { bytesOf, hexOf } from "../hex.js";
 import { Connection } from "./connection.js";
 import { AdminError } from "./error.js";
 import { parseMetrics, type Sample } from "./metrics.js";
-import { keysOf, planOf, scrubOf, statusOf, uploadsOf } from "./replies.js";
+import { issuersOf, keysOf, planOf, scrubOf, statusOf, uploadsOf } from "./replies.js";
 import type {
   AccessKey,
   AdminCallOptions,
@@ -14,6 +14,8 @@ import type {
   ExplainRequest,
   Explanation,
   FullStatus,
+  Issuer,
+  IssuerRequest,
   KeyRequest,
   LayoutChange,
   LayoutPlan,
@@ -63,6 +65,27 @@ export class Admin {
   async revokeKey(id: string, options?: AdminCallOptions): Promise<void> {
     const request = { requestId: requestId(), name: text(id, "the key's id") };
     await this.#connection.call("change", Access.method.revokeKey, request, options);
+  }
+
+  /** The sources of users' JWTs, without their shared secrets. */
+  async listIssuers(options?: AdminCallOptions): Promise<Issuer[]> {
+    return issuersOf(await this.#connection.call("read", Access.method.listIssuers, {}, options));
+  }
+
+  /** Adds an issuer, or replaces all settings of the one with this name, including its secret. */
+  async setIssuer(issuer: IssuerRequest, options?: AdminCallOptions): Promise<void> {
+    const { name = "default", url, audience, jwksUrl = "", publicKey = "", secret = "", algorithms = [], ...rest } = issuer;
+    // Ignoring a misspelt key source would trust the keys that OIDC discovery finds.
+    const [unknown] = Object.keys(rest);
+    if (unknown !== undefined) throw new AdminError("invalid", `an issuer has no field "${unknown}"`);
+    const fields = { ...texts({ name, url, audience, jwksUrl, publicKey, secret }), algorithms: list(algorithms, "algorithms") };
+    await this.#connection.call("change", Access.method.putIssuer, { requestId: requestId(), issuer: fields }, options);
+  }
+
+  /** Its users' tokens are refused from then on. */
+  async deleteIssuer(name: string, options?: AdminCallOptions): Promise<void> {
+    const request = { requestId: requestId(), name: text(name, "the issuer's name") };
+    await this.#connection.call("change", Access.method.deleteIssuer, request, options);
   }
 
   /** Why a request would be allowed or denied. Quota usage and origins are not checked. */
@@ -139,6 +162,7 @@ function texts<Fields extends Record<string, string>>(fields: Fields): Fields {
 }
 
 function list(values: readonly string[], name: string): string[] {
+  if (!Array.isArray(values)) throw new AdminError("invalid", `${name} must be an array`);
   return values.map((value) => text(value, `each of ${name}`));
 }
 

@@ -1,7 +1,7 @@
 /** Converts the generated reply messages to the public types. */
 
 import type { Verb } from "../access-types.js";
-import type { ListKeysResponse } from "../generated/holdfast/v1/access_pb.js";
+import type { ListIssuersResponse, ListKeysResponse } from "../generated/holdfast/v1/access_pb.js";
 import * as wire from "../generated/holdfast/v1/cluster_pb.js";
 import type { ListUploadsResponse } from "../generated/holdfast/v1/usage_pb.js";
 import type * as api from "./types.js";
@@ -80,6 +80,10 @@ export function keysOf({ keys }: ListKeysResponse): api.AccessKey[] {
     verbs: key.verbs as Verb[],
     created: new Date(Number(key.createdUnixMs)),
   }));
+}
+
+export function issuersOf({ issuers }: ListIssuersResponse): api.Issuer[] {
+  return issuers.map((issuer) => pick(issuer, "name", "url", "audience", "jwksUrl", "publicKey", "algorithms"));
 }
 
 export function uploadsOf({ uploads, truncated }: ListUploadsResponse): api.UploadList {

@@ -29,6 +29,26 @@ export interface KeyRequest {
   readonly verbs?: readonly Verb[];
 }
 
+/** A source of users' JWTs. Without `jwksUrl`, `publicKey` and `secret`, its keys are found by OIDC discovery. */
+export interface IssuerRequest {
+  /** What rules call it. Default: `default`, which rules without an issuer mean. */
+  readonly name?: string;
+  /** The tokens' `iss`. */
+  readonly url: string;
+  /** Must be among the tokens' `aud`. */
+  readonly audience: string;
+  readonly jwksUrl?: string;
+  /** PEM, or a JWK set. */
+  readonly publicKey?: string;
+  /** For HS256, at least 32 bytes. */
+  readonly secret?: string;
+  /** Default: HS256 with a secret, otherwise all supported asymmetric algorithms. */
+  readonly algorithms?: readonly string[];
+}
+
+/** An issuer as it is listed. Settings that it does not have are empty. */
+export interface Issuer extends Required<Omit<IssuerRequest, "secret">> {}
+
 export interface AccessKey extends Required<KeyRequest> {
   readonly id: string;
   readonly created: Date;
