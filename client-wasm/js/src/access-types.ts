@@ -1,6 +1,7 @@
 /** Public types for tokens, signed URLs, usage and buckets. */
 
 import type { CallOptions, UrlOptions } from "./types.js";
+import type { Duration } from "./url-types.js";
 
 /**
  * A JWT, an access key or a signed URL's token; or a function that returns one, or nothing for an anonymous request.
@@ -10,19 +11,17 @@ export type TokenSource =
   | string
   | ((request: { readonly refresh: boolean }) => string | null | undefined | Promise<string | null | undefined>);
 
-/** An action that a rule can allow. `create` writes a new key, `replace` an existing one. */
-export type Verb = "read" | "list" | "create" | "replace" | "delete";
+/** An action that a rule can allow. `create` writes a new key, `replace` an existing one, and `share` makes a share link. */
+export type Verb = "read" | "list" | "create" | "replace" | "delete" | "share";
 
-/** Options of `signedUrl`. */
+/** Options of `signedUrl`. The signature covers the version and the image options. */
 export interface SignedUrlOptions extends CallOptions, UrlOptions {
-  /** In ms, from one second to seven days; rounded up to seconds. Default: one hour. */
-  readonly expiresIn?: number;
-  /** Default: `["read"]`. */
+  /** From one second to seven days; rounded up to seconds. Default: one hour. */
+  readonly expiresIn?: Duration;
+  /** Default: `["read"]`. Nodes refuse `share`. */
   readonly verbs?: readonly Exclude<Verb, "list">[];
   /** The largest upload in bytes. Default: the signer's own limit. */
   readonly maxSize?: number;
-  /** Makes browsers save the object, under this name if it is a string. Like `version`, it is not covered by the signature. */
-  readonly download?: boolean | string;
 }
 
 /** A limit on the total size of the keys under a prefix. */
@@ -85,6 +84,8 @@ export interface BucketConfig extends WriteLimits {
   readonly publicRead?: boolean;
   /** Origins of the pages that may use the bucket. Default: any. */
   readonly corsOrigins?: readonly string[];
+  /** The sizes that anonymous callers and share links may ask for: `400` allows that width, height or square, `"400x300"` that box. */
+  readonly imageSizes?: readonly (number | string)[];
   readonly allow?: readonly Rule[];
 }
 

@@ -20,9 +20,8 @@ export function isDowngrade(endpoints: readonly string[], url: string): boolean 
   return !isSecure(url) && endpoints.some(isSecure) && !endpoints.includes(url);
 }
 
-/** The plain HTTP address of an object, or of one version of it. */
-export function objectUrl(endpoint: string, bucket: string, key: string, version?: string): string {
+/** The plain HTTP address of an object. */
+export function objectUrl(endpoint: string, bucket: string, key: string): string {
   const path = key.split("/").map(encodeURIComponent).join("/");
-  const query = version === undefined ? "" : `?version=${encodeURIComponent(version)}`;
-  return `${endpoint}/o/${encodeURIComponent(bucket)}/${path}${query}`;
+  return `${endpoint}/o/${encodeURIComponent(bucket)}/${path}`;
 }

@@ -2,5 +2,7 @@
 
 export type * from "./access-types.js";
 export * from "./errors.js";
+export { keepPlaying } from "./keep-playing.js";
 export type * from "./types.js";
+export type * from "./url-types.js";
 export type * from "./watch-types.js";

@@ -9,9 +9,10 @@ const ATTRIBUTES = ["contentType", "metadata", ...STORED_HEADERS.map(([option]) 
 const OBJECT = [...ATTRIBUTES, ...CONDITION];
 const COPY = ["fromVersion", "toBucket", ...CONDITION, ...CALL];
 const GET = ["range", ...CONDITION, ...CALL];
+const URL_OPTIONS = ["version", "download", "width", "height", "fit", "quality", "format"];
 
 const KNOWN = {
-  Store: ["bucket", "endpoints", "endpointsOnly", "headers", "token", "timeout", "fetch"],
+  Store: ["bucket", "endpoints", "endpointsOnly", "publicUrl", "headers", "token", "timeout", "fetch"],
   put: [...OBJECT, "onProgress", ...CALL],
   "putMany item": ["key", "body", ...OBJECT],
   get: GET,
@@ -27,8 +28,12 @@ const KNOWN = {
   deletePrefix: ["all", "dryRun", "onProgress", ...CALL],
   deleteMany: CALL,
   cluster: ["places", ...CALL],
-  url: ["version"],
-  signedUrl: ["expiresIn", "verbs", "maxSize", "download", "version", ...CALL],
+  url: URL_OPTIONS,
+  srcset: URL_OPTIONS,
+  signedUrl: ["expiresIn", "verbs", "maxSize", ...URL_OPTIONS, ...CALL],
+  signer: ["expiresIn", "window", ...CALL],
+  "shares.create": ["version", "expiresIn", ...CALL],
+  shares: CALL,
   buckets: CALL,
   head: CALL,
   usage: CALL,
@@ -54,6 +59,10 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   signal: ["abortsignal", "abortcontroller"],
   timeout: ["timeoutms"],
   cursor: ["pagetoken", "continuationtoken"],
+  width: ["w"],
+  height: ["h"],
+  fit: ["resize"],
+  quality: ["q"],
   pageSize: ["limit", "maxkeys"],
 };
 

@@ -1,50 +1,32 @@
 /** The Sign RPC, and the URL made from its token. */
 
 import type { SignedUrlOptions } from "./access-types.js";
-import { versionOf } from "./conditions.js";
-import { isDowngrade, objectUrl } from "./endpoints.js";
-import { errorOf } from "./errors.js";
+import { SIGNED_DAYS_MAX, secondsOf } from "./duration.js";
+import type { ObjectUrls } from "./object-urls.js";
 import type { Operation } from "./operation.js";
 import { encode, type Field, Message } from "./protobuf.js";
-import { text } from "./words.js";
+import { parametersOf, queryOf } from "./url-query.js";
+import { check, text } from "./words.js";
 
-const HOUR_MS = 3_600_000;
-/** The nodes' limit. */
-const EXPIRES_MS_MAX = 7 * 24 * HOUR_MS;
-
-/** Its result is a URL at the node that answered. */
-export function signing(endpoints: readonly string[], bucket: string, key: string, options: SignedUrlOptions): Operation<string> {
-  const { expiresIn = HOUR_MS, verbs = ["read"], maxSize, download, version } = options;
+/** Its result is a URL at the public address, or else at the node that answered. */
+export function signing(urls: ObjectUrls, key: string, options: SignedUrlOptions): Operation<string> {
+  const { expiresIn = "1h", verbs = ["read"], maxSize, download } = options;
+  const seconds = secondsOf(expiresIn, "expiresIn", SIGNED_DAYS_MAX);
   // On the wire, zero and an empty list mean the default, which grants more than the caller asked for.
-  check(expiresIn >= 1_000 && expiresIn <= EXPIRES_MS_MAX, "expiresIn is in milliseconds, from one second to seven days");
   check(maxSize === undefined || (Number.isSafeInteger(maxSize) && maxSize > 0), "maxSize must be a positive whole number of bytes");
   check(Array.isArray(verbs) && verbs.length > 0, "verbs must be a list of read, create, replace or delete");
+  const parameters = parametersOf(options);
+  const { version, ...image } = parameters;
+  const query = queryOf(parameters, download);
   const request = encode([
-    [1, bucket], [2, text(key, "the key")], ...verbs.map((verb): Field => [3, text(verb, "a verb")]),
-    [4, Math.ceil(expiresIn / 1_000)], [5, maxSize ?? 0],
+    [1, urls.bucket], [2, text(key, "the key")], ...verbs.map((verb): Field => [3, text(verb, "a verb")]),
+    [4, seconds], [5, maxSize ?? 0], [6, version], [7, queryOf(image)],
   ]);
-  const parameters = [
-    parameter("version", versionOf(version ?? "", "the version")),
-    download === true ? "download" : parameter("download", text(download || "", "download")),
-  ];
   return {
     path: "holdfast.v1.Access/Sign",
-    bucket,
+    bucket: urls.bucket,
     key,
     encode: () => request,
-    read(message, { url }) {
-      const query = [parameter("token", new Message(message).text(1)), ...parameters].filter(Boolean).join("&");
-      return objectUrl(isDowngrade(endpoints, url) ? endpoints[0] ?? "" : url, bucket, key) + (query && `?${query}`);
-    },
+    read: (message, { url }) => urls.of(key, [queryOf({ token: new Message(message).text(1) }), query], url),
   };
-}
-
-function check(holds: boolean, message: string): void {
-  if (!holds) {
-    throw errorOf({ code: "invalid", message });
-  }
-}
-
-function parameter(name: string, value: string): string {
-  return value && `${name}=${encodeURIComponent(value)}`;
 }

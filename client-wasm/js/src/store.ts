@@ -10,7 +10,7 @@ import { CoreHandle, type CoreSource, Method } from "./core-host.js";
 import { deletePrefix } from "./delete-prefix.js";
 import { REFRESH_TIMEOUT_MS } from "./discovery.js";
 import { endedBy } from "./ended-by.js";
-import { endpointsOf, objectUrl } from "./endpoints.js";
+import { endpointsOf } from "./endpoints.js";
 import { errorOf, NotFoundError } from "./errors.js";
 import { BULK_GETS, COALESCED_GETS, Reader } from "./get.js";
 import { Hasher } from "./hasher.js";
@@ -20,6 +20,7 @@ import { listingOf, pageRequest, scopeOf } from "./list.js";
 import { deleteMany, getMany, putMany } from "./many.js";
 import { infoOf, readWhole, type WireInfo } from "./messages.js";
 import { Mutation } from "./mutation.js";
+import { ObjectUrls } from "./object-urls.js";
 import type { Operation } from "./operation.js";
 import { warnOfUnknown } from "./option-names.js";
 import { piecesOf } from "./pieces.js";
@@ -27,7 +28,9 @@ import { PlatformTransport } from "./platform-transport.js";
 import { monotonic } from "./progress.js";
 import { BULK_PUTS, COALESCED_PUTS, Writer } from "./put.js";
 import { run } from "./run.js";
+import { createShare, listShares, revokeShare } from "./shares.js";
 import { signing } from "./signed-url.js";
+import { createSigner } from "./signer.js";
 import type {
   CallOptions, ClusterOptions, ClusterStatus, CopyOptions, CursorPage, DeleteOptions, DeletePrefixOptions, GetOptions, Listing,
   ListOptions, ListPageOptions, ManyResult, MetadataOptions, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody,
@@ -36,6 +39,8 @@ import type {
 import { unfinished } from "./unfinished.js";
 import { setMetadata, update } from "./update.js";
 import { UploadControl } from "./upload-control.js";
+import { parametersOf, queryOf, resolved, srcsetOf } from "./url-query.js";
+import type { ObjectRef, Shares, Signer, SignerOptions } from "./url-types.js";
 import { usageRequest } from "./usage.js";
 import { Watches } from "./watch.js";
 import type { Watch, WatchOptions } from "./watch-types.js";
@@ -51,7 +56,10 @@ export class BaseStore {
   readonly bucket: string;
   /** Lists, creates, configures and deletes the buckets of the cluster. */
   readonly buckets: Buckets;
+  /** Creates, lists and revokes links that last until they are revoked. */
+  readonly shares: Shares;
   readonly #client: Client;
+  readonly #urls: ObjectUrls;
   readonly #writer: Writer;
   readonly #reader: Reader;
   readonly #watches: Watches;
@@ -67,6 +75,16 @@ export class BaseStore {
     this.#timeoutMs = options.timeout ?? undefined;
     this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options);
     this.buckets = bucketsOf(this.#client, (given) => this.#limits(given));
+    this.#urls = new ObjectUrls(handle.endpoints, this.bucket, options.publicUrl);
+    const limits = (call: "shares" | "shares.create", given: CallOptions): Limits => {
+      warnOfUnknown(call, given);
+      return this.#limits(given);
+    };
+    this.shares = {
+      create: async (key, given = {}) => createShare(this.#client, this.#urls, key, given, limits("shares.create", given)),
+      list: async (prefix = "", given = {}) => listShares(this.#client, this.#urls, prefix, limits("shares", given)),
+      revoke: async (id, given = {}) => revokeShare(this.#client, this.bucket, id, limits("shares", given)),
+    };
     this.#writer = new Writer(this.#client, this.bucket, COALESCED_PUTS);
     this.#reader = new Reader(this.#client, this.bucket, COALESCED_GETS);
     this.#watches = new Watches(this.#client, options);
@@ -331,25 +349,47 @@ export class BaseStore {
   }
 
   /**
-   * Where an object can be fetched by plain HTTP, for `<img src>` and links: at the best address that has answered this
-   * store, or else at the first endpoint.
+   * Where an object can be fetched by plain HTTP, for `<img src>` and links: at `publicUrl`, or else at the best address that
+   * has answered this store, or else at the first endpoint.
    */
   async url(key: string, options: UrlOptions = {}): Promise<string> {
     warnOfUnknown("url", options);
     const store = this[UNPROXIED]();
-    text(key, "the key");
-    const given = options.version ?? undefined;
-    const version = given === undefined ? undefined : versionOf(given, "the version");
-    const { handle, discovery } = store.#client;
+    const query = queryOf(parametersOf(options), options.download);
+    return store.#urls.of(key, [query], await store.#nodeFor(text(key, "the key")));
+  }
+
+  /** The value of `<img srcset>` for an object that needs no token. The options are those of a signer's `srcset`. */
+  async srcset(object: ObjectRef, widths: readonly number[], options: UrlOptions = {}): Promise<string> {
+    warnOfUnknown("srcset", options);
+    const store = this[UNPROXIED]();
+    const [key, pinned] = resolved(object, options);
+    const node = await store.#nodeFor(key);
+    return srcsetOf(widths, pinned, (each) => store.#urls.of(key, [queryOf(parametersOf(each), each.download)], node));
+  }
+
+  /** Empty if no node has answered. */
+  async #nodeFor(key: string): Promise<string> {
+    const { handle, discovery } = this.#client;
     // It needs no token.
-    const caller = new Caller(undefined, store.#client.closed);
-    await store.#client.load(limitsOf(store.#timeoutMs, { caller }));
+    const caller = new Caller(undefined, this.#client.closed);
+    await this.#client.load(limitsOf(this.#timeoutMs, { caller }));
     discovery.refreshSoon();
     const answered = (): string => handle.use((core) => core.answeredUrl(this.bucket, key));
-    if (answered() === "" && handle.endpoints.length > 1) {
-      await discovery.ready(limitsOf(Math.min(store.#timeoutMs ?? Infinity, REFRESH_TIMEOUT_MS), { caller })).catch(() => undefined);
+    if (answered() === "" && handle.endpoints.length > 1 && this.#urls.publicUrl === undefined) {
+      await discovery.ready(limitsOf(Math.min(this.#timeoutMs ?? Infinity, REFRESH_TIMEOUT_MS), { caller })).catch(() => undefined);
     }
-    return objectUrl(answered() || (handle.endpoints[0] ?? ""), this.bucket, key, version);
+    return answered();
+  }
+
+  /**
+   * Makes one call, and returns a signer for the keys that begin with `prefix`. Its URLs are the same across reloads and
+   * nodes, so browsers cache what they show. The caller must be allowed to read everything under the prefix.
+   */
+  async signer(prefix: string, options: SignerOptions = {}): Promise<Signer> {
+    warnOfUnknown("signer", options);
+    const store = this[UNPROXIED]();
+    return createSigner(store.#client, store.#urls, prefix, options, store.#limits(options));
   }
 
   /**
@@ -359,7 +399,7 @@ export class BaseStore {
   async signedUrl(key: string, options: SignedUrlOptions = {}): Promise<string> {
     warnOfUnknown("signedUrl", options);
     const store = this[UNPROXIED]();
-    return store.#run(signing(store.#client.handle.endpoints, this.bucket, key, options), options);
+    return store.#run(signing(store.#urls, key, options), options);
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import type { TokenSource } from "./access-types.js";
 import type { StoreError } from "./errors.js";
+import type { ImageOptions } from "./url-types.js";
 
 /** Options of a {@link Store}. */
 export interface StoreOptions {
@@ -14,6 +15,8 @@ export interface StoreOptions {
   readonly endpoints?: string | URL | readonly (string | URL)[];
   /** Use only `endpoints`, never the addresses that nodes advertise. */
   readonly endpointsOnly?: boolean;
+  /** The address in all URLs that the store makes, such as a load balancer or CDN. The store sends no request to it. */
+  readonly publicUrl?: string | URL | undefined;
   /**
    * Added to every request, such as a proxy's credentials. A function is called for each request; if it throws, the call
    * fails. Advertised addresses receive them too, unless `endpointsOnly` is set.
@@ -195,9 +198,11 @@ export interface GetOptions extends CallOptions {
 }
 
 /** Options of `url`. */
-export interface UrlOptions {
+export interface UrlOptions extends ImageOptions {
   /** A version or ETag. The address can be cached as immutable, and answers 404 once the object has another version. */
   readonly version?: string | null;
+  /** Makes browsers save the object, under this name if it is a string. No signature covers it. */
+  readonly download?: boolean | string;
 }
 
 /** A Response with status 200, 206 (part of the bytes) or 304 (`ifNoneMatch` held). Its body is verified. */

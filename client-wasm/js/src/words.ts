@@ -41,3 +41,15 @@ export function wrongType(what: string, expected: string, value: unknown): Inval
   const type = value === null ? "null" : typeof value === "object" && tagOf(value) !== "Object" ? tagOf(value) : typeof value;
   return new InvalidError({ code: "invalid", message: `${what} must be ${expected}, not ${type}` });
 }
+
+/** Throws `invalid` with `message` unless the condition holds. */
+export function check(holds: boolean, message: string): asserts holds {
+  if (!holds) {
+    throw new InvalidError({ code: "invalid", message });
+  }
+}
+
+/** A refused value, for its error. */
+export function shown(value: unknown): string {
+  return typeof value === "string" ? JSON.stringify(value.slice(0, 100)) : Object(value) === value ? tagOf(value) : String(value);
+}

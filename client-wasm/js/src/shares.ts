@@ -1,0 +1,58 @@
+/** The Shares service. A repeated request does no harm, so they are hedged and retried like reads. */
+
+import type { Client } from "./client.js";
+import { versionOf } from "./conditions.js";
+import { secondsOf } from "./duration.js";
+import type { Limits } from "./limits.js";
+import type { ObjectUrls } from "./object-urls.js";
+import { encode, type Field, Message } from "./protobuf.js";
+import { run } from "./run.js";
+import { queryOf } from "./url-query.js";
+import type { ShareLink, ShareOptions } from "./url-types.js";
+import { text } from "./words.js";
+
+/** The nodes' limit: ten years. */
+const EXPIRES_DAYS_MAX = 3_650;
+
+export async function createShare(client: Client, urls: ObjectUrls, key: string, options: ShareOptions, limits: Limits): Promise<ShareLink> {
+  const { version, expiresIn } = options;
+  const fields: Field[] = [
+    [1, crypto.getRandomValues(new Uint8Array(16))], [2, urls.bucket], [3, text(key, "the key")],
+    [4, versionOf(version ?? "", "the version")], [5, expiresIn === undefined ? 0 : secondsOf(expiresIn, "expiresIn", EXPIRES_DAYS_MAX)],
+  ];
+  return linkOf(urls, await call(client, urls.bucket, key, "Create", fields, limits));
+}
+
+export async function listShares(client: Client, urls: ObjectUrls, prefix: string, limits: Limits): Promise<ShareLink[]> {
+  const links: ShareLink[] = [];
+  let pageToken = "";
+  do {
+    const page = await call(client, urls.bucket, "", "List", [[1, urls.bucket], [2, text(prefix, "the prefix")], [3, pageToken]], limits);
+    links.push(...page.repeated(1).map((bytes) => linkOf(urls, new Message(bytes))));
+    pageToken = page.text(2);
+  } while (pageToken !== "");
+  return links.sort((a, b) => b.created.getTime() - a.created.getTime() || (a.id < b.id ? -1 : 1));
+}
+
+export async function revokeShare(client: Client, bucket: string, id: string, limits: Limits): Promise<boolean> {
+  return (await call(client, bucket, "", "Revoke", [[1, bucket], [2, text(id, "the link's id")]], limits)).number(1) === 1;
+}
+
+function call(client: Client, bucket: string, key: string, method: string, fields: readonly Field[], limits: Limits): Promise<Message> {
+  const request = encode(fields);
+  return run(client, { path: `holdfast.v1.Shares/${method}`, bucket, key, encode: () => request, read: (message) => new Message(message) }, limits);
+}
+
+function linkOf(urls: ObjectUrls, share: Message): ShareLink {
+  const [key, version, token, expiresMs] = [share.text(2), share.text(3), share.text(4), share.number(7)];
+  return {
+    id: share.text(1),
+    key,
+    version: version || undefined,
+    // A token covers the version. An open cluster gives none.
+    url: urls.of(key, [queryOf(token === "" ? { version } : { token })]),
+    creator: share.text(5) || undefined,
+    created: new Date(share.number(6)),
+    expires: expiresMs === 0 ? null : new Date(expiresMs),
+  };
+}

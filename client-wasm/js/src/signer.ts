@@ -1,0 +1,89 @@
+/** The CreateSigner RPC, and the URLs that are signed with its key. */
+
+import type { Client } from "./client.js";
+import { SIGNED_DAYS_MAX, secondsOf } from "./duration.js";
+import { hexOf } from "./hex.js";
+import { type Limits, limitsOf, throwIfEnded } from "./limits.js";
+import type { ObjectUrls } from "./object-urls.js";
+import { warnOfUnknown } from "./option-names.js";
+import { encode, Message } from "./protobuf.js";
+import { Renewal } from "./renewal.js";
+import { run } from "./run.js";
+import type { UrlOptions } from "./types.js";
+import { parametersOf, queryOf, resolved, srcsetOf } from "./url-query.js";
+import type { Signer, SignerOptions } from "./url-types.js";
+import { check, shown, text } from "./words.js";
+
+/** The latest time that a Date can hold. */
+const NEVER_MS = 8.64e15;
+
+/** A CreateSignerResponse. */
+interface SigningKey {
+  /** Empty where URLs need no token. */
+  readonly grant: string;
+  readonly secret: Uint8Array;
+  readonly expiresMs: number;
+  readonly renewInMs: number;
+}
+
+/** All its requests carry tokens of the caller in `limits`. It has no private fields, so it works through a Proxy. */
+export async function createSigner(client: Client, urls: ObjectUrls, prefix: string, options: SignerOptions, limits: Limits): Promise<Signer> {
+  const seconds = (option: "expiresIn" | "window"): number => {
+    const given = options[option];
+    return given === undefined ? 0 : secondsOf(given, option, SIGNED_DAYS_MAX);
+  };
+  const request = encode([[1, urls.bucket], [2, text(prefix, "the prefix")], [3, seconds("expiresIn")], [4, seconds("window")]]);
+  const fetchKey = (within: Limits): Promise<SigningKey> =>
+    run(client, { path: "holdfast.v1.Access/CreateSigner", bucket: urls.bucket, key: "", encode: () => request, read: signingKeyOf }, within);
+
+  let current = await fetchKey(limits);
+  const renewal = new Renewal(current.renewInMs, client.closed, async () => {
+    const [before, next] = [current, limitsOf(limits.timeoutMs, { caller: limits.caller })];
+    throwIfEnded(next);
+    // An anonymous caller would go on as the user who has signed in since.
+    const answer = before.grant === "" ? before : await fetchKey(next);
+    // Near the end of a window, a node whose clock is behind answers with the previous key.
+    current = answer.expiresMs < before.expiresMs ? before : answer;
+    return { changed: current.grant !== before.grant || hexOf(current.secret) !== hexOf(before.secret), dueInMs: answer.renewInMs };
+  });
+
+  const sign = (key: string, given: UrlOptions): string => {
+    check(key.startsWith(prefix), `the key ${shown(key)} is outside the signer's prefix ${shown(prefix)}`);
+    const parameters = parametersOf(given);
+    const token = client.handle.use((core) => {
+      // Refuses a key that no object can have.
+      core.headRequest(urls.bucket, key);
+      const signed = new TextEncoder().encode([key, ...Object.values(parameters)].join("\0"));
+      return current.grant && `${current.grant}.${hexOf(core.urlMac(current.secret, signed))}`;
+    });
+    return urls.of(key, [queryOf({ token, ...parameters }, given.download)]);
+  };
+  return {
+    prefix,
+    get expires() {
+      return new Date(current.expiresMs);
+    },
+    get error() {
+      return renewal.error;
+    },
+    url(object, given = {}) {
+      warnOfUnknown("url", given);
+      return sign(...resolved(object, given));
+    },
+    srcset(object, widths, given = {}) {
+      warnOfUnknown("srcset", given);
+      const [key, pinned] = resolved(object, given);
+      return srcsetOf(widths, pinned, (each) => sign(key, each));
+    },
+    subscribe: (listener) => renewal.subscribe(listener),
+    renew: () => renewal.run(),
+  };
+}
+
+function signingKeyOf(bytes: Uint8Array): SigningKey {
+  const reply = new Message(bytes);
+  const [grant, secret] = [reply.text(1), new Uint8Array(reply.repeated(2)[0] ?? [])];
+  return grant === ""
+    ? { grant, secret, expiresMs: NEVER_MS, renewInMs: Infinity }
+    : { grant, secret, expiresMs: reply.number(3), renewInMs: reply.number(4) };
+}

@@ -1,0 +1,66 @@
+/** The query of an object's URL. Its parameters always come in one order, so equal options give equal URLs, which caches need. */
+
+import { versionOf } from "./conditions.js";
+import type { UrlOptions } from "./types.js";
+import type { ObjectRef } from "./url-types.js";
+import { check, shown, text, wrongType } from "./words.js";
+
+/** The nodes' limit. */
+const PIXELS_MAX = 4_096;
+/** More than any layout needs. */
+const CANDIDATES_MAX = 64;
+
+/** Checked parameters; an absent one is empty. They are declared in the order of a signer's MAC. */
+export type Parameters = Readonly<Record<"version" | "width" | "height" | "fit" | "quality" | "format", string>>;
+
+/** Throws `invalid` for a value that a node would refuse. */
+export function parametersOf({ version, width, height, fit, quality, format }: UrlOptions): Parameters {
+  return {
+    version: versionOf(version ?? "", "the version"),
+    width: whole(width, "width", PIXELS_MAX),
+    height: whole(height, "height", PIXELS_MAX),
+    fit: oneOf(fit, "fit", ["cover", "contain"]),
+    quality: whole(quality, "quality", 100),
+    format: oneOf(format, "format", ["jpeg", "png", "webp", "auto"]),
+  };
+}
+
+/** Without a `?`. Empty parameters are left out. */
+export function queryOf(parameters: Readonly<Record<string, string>>, download: UrlOptions["download"] = false): string {
+  const all = { ...parameters, download: download === true ? "" : text(download || "", "download") };
+  const pairs = Object.entries(all).map(([name, value]) => value && `${name}=${encodeURIComponent(value)}`);
+  return [...pairs, download === true && "download"].filter(Boolean).join("&");
+}
+
+/** The key, and the options with the object's version unless they have their own. */
+export function resolved(object: ObjectRef, options: UrlOptions): [key: string, options: UrlOptions] {
+  if (typeof object !== "object" || object === null) {
+    return [text(object, "the key"), options];
+  }
+  return [text(object.key, "the key"), options.version === undefined ? { ...options, version: object.version } : options];
+}
+
+/** The value of a `srcset` attribute, with one URL for each width. */
+export function srcsetOf(widths: readonly number[], options: UrlOptions, urlOf: (options: UrlOptions) => string): string {
+  if (!Array.isArray(widths)) {
+    throw wrongType("the widths", "an array", widths);
+  }
+  check(widths.length > 0 && widths.length <= CANDIDATES_MAX, `a srcset needs 1 to ${CANDIDATES_MAX} widths, not ${widths.length}`);
+  const box = parametersOf(options);
+  check(box.height === "" || box.width !== "", "a srcset's height needs a width: together they give the aspect ratio");
+  return [...new Set(widths)].map((given) => {
+    const width = Number(whole(given ?? 0, "a width", PIXELS_MAX));
+    const height = box.height === "" ? undefined : Math.max(1, Math.round((width * Number(box.height)) / Number(box.width)));
+    return `${urlOf({ ...options, width, height, format: options.format ?? "auto" })} ${width}w`;
+  }).join(", ");
+}
+
+function whole(value: number | undefined, name: string, max: number): string {
+  check(value == null || (Number.isInteger(value) && value >= 1 && value <= max), `${name} must be a whole number from 1 to ${max}, not ${shown(value)}`);
+  return `${value ?? ""}`;
+}
+
+function oneOf(value: string | undefined, name: string, allowed: readonly string[]): string {
+  check(value == null || allowed.includes(value), `${name} must be one of ${allowed.join(", ")}, not ${shown(value)}`);
+  return value ?? "";
+}

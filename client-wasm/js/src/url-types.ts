@@ -1,0 +1,85 @@
+/** Public types for pictures, signers and share links. */
+
+import type { StoreError } from "./errors.js";
+import type { CallOptions, UrlOptions } from "./types.js";
+
+/** Milliseconds, or a number with the unit `ms`, `s`, `m`, `h` or `d`, such as `"90s"` or `"7d"`. */
+export type Duration = number | string;
+
+/** Makes a node resize or convert a JPEG, PNG, WebP or GIF. Nothing is enlarged. */
+export interface ImageOptions {
+  /** Pixels, from 1 to 4,096. Without `height` the aspect ratio is kept. */
+  readonly width?: number | undefined;
+  /** Pixels, from 1 to 4,096. Without `width` the aspect ratio is kept. */
+  readonly height?: number | undefined;
+  /** With both dimensions: `cover` (the default) crops the centre, and `contain` fits the picture inside. */
+  readonly fit?: "cover" | "contain" | undefined;
+  /** From 1 to 100. Default: 80. */
+  readonly quality?: number | undefined;
+  /** `auto` is WebP for browsers that accept it. Default: the source's format, or PNG for a GIF. */
+  readonly format?: "jpeg" | "png" | "webp" | "auto" | undefined;
+}
+
+/** A key, or one version of it. An `ObjectInfo` will do, and its URL is cached without revalidation. */
+export type ObjectRef = string | { readonly key: string; readonly version: string };
+
+/** Options of `signer`. `signal` aborts only the first request; `timeout` also applies to each renewal. */
+export interface SignerOptions extends CallOptions {
+  /** Its URLs last at least this long: from one second to seven days. Default: one hour. */
+  readonly expiresIn?: Duration | undefined;
+  /** Its URLs stay the same for this long, and last up to this much longer. Default: a day, or a shorter `expiresIn` if given. */
+  readonly window?: Duration | undefined;
+}
+
+/** Makes URLs that read objects under one prefix, without a request. It belongs to the user who made it. */
+export interface Signer {
+  readonly prefix: string;
+  /** When the URLs that it makes now stop working. */
+  readonly expires: Date;
+  /** Why the last renewal failed. After `closed` or `user-changed` there is no other. */
+  readonly error: StoreError | undefined;
+  /** A URL that opens only this object, version and image options. Throws `InvalidError` for a key outside the prefix. */
+  url(object: ObjectRef, options?: UrlOptions): string;
+  /** The value of `<img srcset>`. `format` defaults to `auto`. With `width` and `height`, each candidate has their aspect ratio. */
+  srcset(object: ObjectRef, widths: readonly number[], options?: UrlOptions): string;
+  /**
+   * While it has a subscriber, the signer renews itself. `listener` is called when its URLs have changed, and when another
+   * user's sign-in has ended the renewals. Returns the function that unsubscribes.
+   */
+  subscribe(listener: () => void): () => void;
+  /** Asks for the current signing key. The URLs change only if a new window has begun. */
+  renew(): Promise<void>;
+}
+
+/** A URL that reads one object until it expires or is revoked. */
+export interface ShareLink {
+  /** For `revoke`. It is not secret. */
+  readonly id: string;
+  readonly key: string;
+  /** Undefined: the link reads the key's current object. */
+  readonly version: string | undefined;
+  readonly url: string;
+  /** `user:ISSUER:SUBJECT`, `key:ID` or `root`. Undefined on an open cluster. */
+  readonly creator: string | undefined;
+  readonly created: Date;
+  /** Null: never. */
+  readonly expires: Date | null;
+}
+
+/** Options of `shares.create`. */
+export interface ShareOptions extends CallOptions {
+  /** A version or ETag: the link reads only that. Default: whichever is current. */
+  readonly version?: string | null | undefined;
+  /** From one second to ten years. Default: until it is revoked. */
+  readonly expiresIn?: Duration | undefined;
+}
+
+/** The share links of a bucket. */
+export interface Shares {
+  /** Needs the verbs `read` and `share` on the key. Rejects with `NotFoundError` if there is no such object or version. */
+  create(key: string, options?: ShareOptions): Promise<ShareLink>;
+  /** The caller's own links to keys that begin with `prefix`, newest first. An admin key gets everybody's. */
+  list(prefix?: string, options?: CallOptions): Promise<ShareLink[]>;
+  /** False if there was no such link, perhaps because an earlier attempt of this call revoked it. */
+  revoke(id: string, options?: CallOptions): Promise<boolean>;
+}
