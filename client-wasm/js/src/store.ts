@@ -6,6 +6,7 @@ import { Buffers } from "./buffers.js";
 import { Caller } from "./caller.js";
 import { Client } from "./client.js";
 import { conditionOf, versionOf } from "./conditions.js";
+import type { Connection } from "./connection-types.js";
 import { CoreHandle, type CoreSource, Method } from "./core-host.js";
 import { deletePrefix } from "./delete-prefix.js";
 import { REFRESH_TIMEOUT_MS } from "./discovery.js";
@@ -58,6 +59,8 @@ export class BaseStore {
   readonly buckets: Buckets;
   /** Creates, lists and revokes links that last until they are revoked. */
   readonly shares: Shares;
+  /** Whether the store can reach its nodes. */
+  readonly connection: Connection;
   readonly #client: Client;
   readonly #urls: ObjectUrls;
   readonly #writer: Writer;
@@ -74,6 +77,7 @@ export class BaseStore {
     this.bucket = text(options.bucket, "the bucket");
     this.#timeoutMs = options.timeout ?? undefined;
     this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options);
+    this.connection = this.#client.connection;
     this.buckets = bucketsOf(this.#client, (given) => this.#limits(given));
     this.#urls = new ObjectUrls(handle.endpoints, this.bucket, options.publicUrl);
     const limits = (call: "shares" | "shares.create", given: CallOptions): Limits => {
