@@ -32,6 +32,7 @@ import { run } from "./run.js";
 import { createShare, listShares, revokeShare } from "./shares.js";
 import { signing } from "./signed-url.js";
 import { createSigner } from "./signer.js";
+import type { Tokens } from "./tokens.js";
 import type {
   CallOptions, ClusterOptions, ClusterStatus, CopyOptions, CursorPage, DeleteOptions, DeletePrefixOptions, GetOptions, Listing,
   ListOptions, ListPageOptions, ManyResult, MetadataOptions, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody,
@@ -61,6 +62,8 @@ export class BaseStore {
   readonly shares: Shares;
   /** Whether the store can reach its nodes. */
   readonly connection: Connection;
+  /** @internal For `holdfast/react`. `tokens` is undefined unless the token comes from a function. */
+  readonly identity: () => { readonly closed: AbortSignal; readonly tokens: Tokens | undefined };
   readonly #client: Client;
   readonly #urls: ObjectUrls;
   readonly #writer: Writer;
@@ -78,6 +81,8 @@ export class BaseStore {
     this.#timeoutMs = options.timeout ?? undefined;
     this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options);
     this.connection = this.#client.connection;
+    const identity = { closed: this.#client.closed, tokens: typeof options.token === "function" ? this.#client.tokens : undefined };
+    this.identity = () => identity;
     this.buckets = bucketsOf(this.#client, (given) => this.#limits(given));
     this.#urls = new ObjectUrls(handle.endpoints, this.bucket, options.publicUrl);
     const limits = (call: "shares" | "shares.create", given: CallOptions): Limits => {

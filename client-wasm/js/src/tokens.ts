@@ -24,6 +24,8 @@ export interface Credential {
 
 /** One per store. Concurrent requests share one call of an async function. */
 export class Tokens {
+  /** Told of every credential, before its caller is. */
+  readonly listeners = new Set<(credential: Credential) => void>();
   readonly #source: TokenSource;
   readonly #closed: AbortSignal | undefined;
   #epoch = 0;
@@ -114,7 +116,11 @@ export class Tokens {
       }
       this.#parsed = { token, user: userOf(token) };
     }
-    return { ...this.#parsed, epoch, obtainedAt: now() };
+    const credential = { ...this.#parsed, epoch, obtainedAt: now() };
+    for (const listener of this.listeners) {
+      listener(credential);
+    }
+    return credential;
   }
 }
 
