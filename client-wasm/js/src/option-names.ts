@@ -8,7 +8,7 @@ const CONDITION = ["ifMatch", "ifNoneMatch"];
 const ATTRIBUTES = ["contentType", "metadata", ...STORED_HEADERS.map(([option]) => option)];
 const OBJECT = [...ATTRIBUTES, ...CONDITION];
 const COPY = ["fromVersion", "toBucket", ...CONDITION, ...CALL];
-const GET = ["range", ...CONDITION, ...CALL];
+const GET = ["range", "onProgress", ...CONDITION, ...CALL];
 const URL_OPTIONS = ["version", "download", "width", "height", "fit", "quality", "format"];
 
 const KNOWN = {
@@ -55,7 +55,7 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   version: ["etag", "versionid", "v"],
   contentType: ["type", "mime", "mimetype"],
   metadata: ["meta", "custommetadata"],
-  onProgress: ["progress", "onuploadprogress"],
+  onProgress: ["progress", "onuploadprogress", "ondownloadprogress"],
   signal: ["abortsignal", "abortcontroller"],
   timeout: ["timeoutms"],
   cursor: ["pagetoken", "continuationtoken"],

@@ -147,7 +147,7 @@ export class BaseStore {
   }
 
   /** Writes an object into a file that the user chose (`showSaveFilePicker`), or into any stream. */
-  async saveTo(key: string, target: FileSystemFileHandle | WritableStream<Uint8Array>, options: CallOptions = {}): Promise<ObjectInfo> {
+  async saveTo(key: string, target: FileSystemFileHandle | WritableStream<Uint8Array>, options: GetOptions = {}): Promise<ObjectInfo> {
     warnOfUnknown("saveTo", options);
     const store = this[UNPROXIED]();
     // Another stream may keep what it is given.

@@ -46,7 +46,7 @@ export interface CallOptions {
    * MiB. Above 1 MiB it applies to each step: a chunk has at least two minutes, and is retried for five while the link is down.
    *
    * Without a timeout a call fails only after 30 s without progress; puts and gets then retry for five minutes while no
-   * node answers.
+   * node answers. While the browser is offline it waits without limit.
    */
   readonly timeout?: number;
 }
@@ -127,9 +127,9 @@ export interface UnfinishedUpload {
   discard(options?: CallOptions): Promise<void>;
 }
 
-/** How far a put is. */
+/** How far a put or get is. */
 export interface Progress {
-  /** Bytes that have left. */
+  /** Bytes sent or received. */
   readonly loaded: number;
   /** Bytes in all; of a stream, so far. */
   readonly total: number;
@@ -195,6 +195,11 @@ export interface GetOptions extends CallOptions {
   readonly ifMatch?: string | null;
   /** A version or ETag: the answer has status 304 and no body if the object still has it. */
   readonly ifNoneMatch?: string | null;
+  /**
+   * Called as bytes arrive, and last with `loaded` equal to `total`, the size of the object or range. Above 1 MiB bytes arrive
+   * while the body is read.
+   */
+  readonly onProgress?: (progress: Progress) => void;
 }
 
 /** Options of `url`. */
