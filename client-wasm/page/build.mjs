@@ -1,22 +1,31 @@
 // Builds dist/, which a node embeds and serves at /. The package must have been built: `cargo xtask page` does both.
-import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { basename, dirname } from "node:path";
 import { fileURLToPath } from "node:url";
+import { brotliCompressSync, constants, gzipSync } from "node:zlib";
 
 import { build } from "esbuild";
 
 /** @param {string} path */
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 /** Not a valid bucket name, so it cannot collide with S3's paths. */
-const ASSETS = "dist/_console";
+const ASSETS = "_console";
+/** Higher qualities take over ten times as long, for files that are a few percent smaller. */
+const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } };
+/** Smaller files fit one packet as they are. */
+const COMPRESSED_BYTES_MIN = 1_024;
 
-rmSync(here("dist"), { recursive: true, force: true });
-const { metafile } = await build({
+// Without splitting: a tab that stays open through an upgrade could no longer load the old version's chunks.
+const { metafile, outputFiles } = await build({
   absWorkingDir: here("."),
   entryPoints: [
     { in: "src/main.tsx", out: "console" },
     { in: "src/console.css", out: "console" },
+    { in: "../js/dist/hash-worker.js", out: "hash-worker" },
   ],
-  outdir: ASSETS,
+  outdir: "dist",
+  write: false,
   bundle: true,
   minify: true,
   metafile: true,
@@ -24,21 +33,47 @@ const { metafile } = await build({
   target: "es2022",
   alias: { holdfast: here("../js/dist/index.js"), "holdfast/admin": here("../js/dist/admin.js") },
   legalComments: "none",
-  banner: { js: "/*! Third-party licenses: licenses.txt */" },
+  banner: { js: "/*! Third-party licenses: ../licenses.txt */" },
   logLevel: "warning",
 });
-cpSync(here("index.html"), here("dist/index.html"));
-cpSync(here("icon.svg"), here(`${ASSETS}/icon.svg`));
-// Beside the script, where the package looks for them.
-for (const name of ["hash-worker.js", "core_bg.wasm"]) cpSync(here(`../js/dist/${name}`), here(`${ASSETS}/${name}`));
 
-const bundled = Object.keys(metafile.inputs).flatMap(
-  (path) => /^node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? [],
-);
-const licenses = [...new Set(bundled)]
-  .sort()
-  .map((name) => `${name}\n\n${readFileSync(here(`node_modules/${name}/LICENSE`), "utf8")}`);
-writeFileSync(
-  here(`${ASSETS}/licenses.txt`),
-  [readFileSync(here("../js/NOTICE"), "utf8"), ...licenses].join("\n---\n\n"),
-);
+// The package looks for its worker and its wasm beside the script.
+const versioned = new Map(outputFiles.map(({ path, contents }) => [basename(path), contents]));
+for (const name of readdirSync(here("../js/dist")).filter((each) => each.endsWith(".wasm")).sort()) {
+  versioned.set(name, readFileSync(here(`../js/dist/${name}`)));
+}
+const folder = `${ASSETS}/v-${hashOf(versioned)}`;
+
+rmSync(here("dist"), { recursive: true, force: true });
+for (const [name, contents] of versioned) emit(`${folder}/${name}`, contents);
+emit("index.html", readFileSync(here("index.html"), "utf8").replaceAll(`${ASSETS}/v-HASH`, folder));
+emit(`${ASSETS}/icon.svg`, readFileSync(here("icon.svg")));
+emit(`${ASSETS}/licenses.txt`, licenses(Object.keys(metafile.inputs)));
+
+/** Names the folder that nodes serve as immutable. @param {Map<string, Uint8Array>} files */
+function hashOf(files) {
+  const hash = createHash("sha256");
+  for (const [name, contents] of files) hash.update(`${name} ${contents.length}\n`).update(contents);
+  return hash.digest("hex").slice(0, 16);
+}
+
+/** Writes a file, and the encodings that a node chooses from. @param {string} name @param {string | Uint8Array} contents */
+function emit(name, contents) {
+  const path = here(`dist/${name}`);
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, contents);
+  if (contents.length < COMPRESSED_BYTES_MIN) return;
+  writeFileSync(`${path}.br`, brotliCompressSync(contents, BROTLI));
+  writeFileSync(`${path}.gz`, gzipSync(contents, { level: 9 }));
+}
+
+/** @param {string[]} inputs */
+function licenses(inputs) {
+  const bundled = inputs.flatMap((path) => /^node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []);
+  const texts = [...new Set(bundled)].sort().map((name) => {
+    const file = readdirSync(here(`node_modules/${name}`)).find((each) => /^licen[cs]e/i.test(each));
+    if (file === undefined) throw new Error(`${name} has no license file`);
+    return `${name}\n\n${readFileSync(here(`node_modules/${name}/${file}`), "utf8")}`;
+  });
+  return [readFileSync(here("../js/NOTICE"), "utf8"), ...texts].join("\n---\n\n");
+}

@@ -78,7 +78,7 @@ export async function consoleUrl(t, node, base = "/") {
     if (!url.startsWith(base)) return void response.writeHead(404).end();
     const path = url.slice(base.length - 1);
     const file = new URL(`../dist${path === "/" ? "/index.html" : path}`, import.meta.url);
-    if (options.dist && /^\/(_console\/\w[\w.-]*)?$/.test(path) && existsSync(file)) {
+    if (options.dist && /^\/(_console(\/\w[\w.-]*)+)?$/.test(path) && existsSync(file)) {
       const type = TYPES.get(extname(file.pathname)) ?? "text/plain";
       return void response
         .writeHead(200, { "content-type": type, "content-security-policy": policy })
