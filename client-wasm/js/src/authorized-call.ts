@@ -1,7 +1,7 @@
 /**
  * Runs a call with its user's token, and again if a node refuses it and a refresh gives another. Every try takes its token
  * when it leaves the queue. The token is awaited outside the call, so a slow identity provider neither counts against a node
- * nor puts an unsent mutation in doubt.
+ * nor puts an unsent mutation in doubt. A call that has stalled while the browser was offline runs again too.
  */
 
 import { Call } from "./call.js";
@@ -27,6 +27,12 @@ export async function authorizedCall<T>(client: Client, operation: Operation<T>,
     let credential: Credential | undefined;
     let call: Call<T> | undefined;
     try {
+      // Before the token function, which needs the network too. The ticket is kept, or a large put would read on.
+      const offline = client.monitor.ready(limits);
+      if (offline !== undefined) {
+        await offline;
+        continue;
+      }
       const current = isFresh ? refreshed : caller && await inTime(limits, caller.credential());
       // A token function need not remember what it returned for a refresh.
       credential = refused.includes(current?.token) ? refreshed : current;
@@ -36,6 +42,9 @@ export async function authorizedCall<T>(client: Client, operation: Operation<T>,
       call = new Call(client, operation, limits, ticket, credential?.token);
       return await call.run();
     } catch (error) {
+      if (client.monitor.excuses(error, limits)) {
+        continue;
+      }
       const isRefused = call?.wasUnauthenticated && (error instanceof UnauthenticatedError || error instanceof OutcomeUnknownError);
       if (!isRefused || caller === undefined || credential === undefined || isFresh || refused.length === REFRESHES_MAX) {
         throw error;

@@ -6,9 +6,10 @@
 import { onAnyAbort } from "./abort.js";
 import { type Reply, requestIdOfRejection } from "./channel.js";
 import type { Client } from "./client.js";
+import { OFFLINE } from "./connection.js";
 import { type Core, parse } from "./core-host.js";
 import { errorOf, type Fault, StoreError } from "./errors.js";
-import { asOutage, isDenial, UNREACHABLE_HINT } from "./failure.js";
+import { asOutage, isDenial } from "./failure.js";
 import type { Ticket } from "./flow-queue.js";
 import { NotAReplyError } from "./grpc-web.js";
 import { type Limits, now, signalsOf, throwIfEnded } from "./limits.js";
@@ -50,7 +51,12 @@ export class Call<T> {
   readonly #ticket: Ticket;
   readonly #token: string | undefined;
   readonly #generation: number;
-  readonly #attempts: Attempt<T>[] = [];
+  /** By their numbers. One that was held back leaves a gap. */
+  readonly #attempts: (Attempt<T> | undefined)[] = [];
+  /** Attempts that were not held back. */
+  #sent = 0;
+  #wasHeld = false;
+  #hasMoved = false;
   #number = -1;
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** Why the last attempt without a node's answer failed. */
@@ -153,6 +159,15 @@ export class Call<T> {
 
   #send({ attempt: number, url, retry, timeoutMs }: Extract<Effect, { do: "send" }>): void {
     const { path, mutation, encode, room, uploadBytes = 0 } = this.#operation;
+    if (this.#client.monitor.holds()) {
+      // The core keeps the call's clock and its doubt, and tries again after a pause.
+      this.#wasHeld = true;
+      queueMicrotask(() => this.#event((core) => core.onAnswer(this.#number, number, "not-sent", now())));
+      return;
+    }
+    if (this.#sent++ === 0 && this.#wasHeld) {
+      this.#client.handle.use((core) => mutation?.onAdmitted(core));
+    }
     const envelope = { op: mutation?.op ?? PLACEHOLDER_OP, retry, url, attempt: mutation?.nextAttempt ?? number + 1 };
     const parts = [this.#client.handle.use((core) => encode(core, envelope))].flat();
     mutation?.onSend();
@@ -177,6 +192,7 @@ export class Call<T> {
 
   /** Some bytes of a request or of its answer have moved. */
   #onMoved(attempt: number): void {
+    this.#hasMoved = true;
     if (!this.#ended && this.#client.handle.generation === this.#generation) {
       this.#client.handle.use((core) => core.onProgress(this.#number, attempt, now()));
     }
@@ -188,7 +204,7 @@ export class Call<T> {
     this.#requestId = requestIdOfRejection(error) ?? this.#requestId;
     if (error instanceof Refusal) {
       this.#answeredAt = now();
-      attempt.result = { error: error.toError(attempt.envelope.url, this.#attempts.length) };
+      attempt.result = { error: error.toError(attempt.envelope.url, this.#sent) };
       this.#operation.onNoEffect?.();
       return error.code === "overloaded" ? "overloaded" : "foreign";
     }
@@ -214,7 +230,7 @@ export class Call<T> {
       if (isDenial(fault.code)) {
         this.#operation.onNoEffect?.();
       }
-      attempt.result = { error: errorOf(fault, { endpoint: attempt.envelope.url, attempts: this.#attempts.length }) };
+      attempt.result = { error: errorOf(fault, { endpoint: attempt.envelope.url, attempts: this.#sent }) };
       return fault.floor === undefined ? fault.code : `${fault.code}:${fault.floor}`;
     }
     try {
@@ -246,12 +262,16 @@ export class Call<T> {
   /** The error for an end without an answer. Where nothing that came was an answer, the network is to blame. */
   #failure(fault: Fault): StoreError {
     const cause = this.#problem;
-    const network = cause instanceof NotAReplyError || cause instanceof NoReplyError;
+    const { monitor } = this.#client;
+    const offline = monitor.isOffline || (this.#wasHeld && this.#sent === 0);
+    const network = offline || cause instanceof NotAReplyError || cause instanceof NoReplyError;
     const refused = cause instanceof Refusal;
     const code = network && (fault.code === "unavailable" || fault.code === "timeout") ? "network" : fault.code;
-    const message = network || refused ? `${fault.message} (${cause.message})` : fault.message;
+    const message = network || refused ? `${fault.message} (${offline ? OFFLINE : (cause as Error).message})` : fault.message;
+    const wasSilent = this.#sent > 0 && !this.#hasMoved && this.#answeredAt < 0;
+    const hint = network ? monitor.hint : wasSilent ? monitor.silenceHint : undefined;
     return errorOf({ code, message, requestId: this.#requestId }, {
-      attempts: this.#attempts.length, cause, hint: network ? UNREACHABLE_HINT : undefined, status: refused ? cause.status : undefined,
+      attempts: this.#sent, cause, hint, status: refused ? cause.status : undefined,
     });
   }
 
@@ -278,7 +298,7 @@ export class Call<T> {
     this.#unlisten();
     settle();
     for (const attempt of this.#attempts) {
-      attempt.controller?.abort();
+      attempt?.controller?.abort();
     }
     if (this.#number >= 0 && this.#client.handle.generation === this.#generation) {
       this.#client.handle.use((core) => core.end(this.#number));

@@ -3,7 +3,7 @@
 import { SharedBuffers } from "./buffers.js";
 import { Caller } from "./caller.js";
 import { Channel } from "./channel.js";
-import { ConnectionMonitor } from "./connection.js";
+import { ConnectionMonitor, OFFLINE } from "./connection.js";
 import type { Connection } from "./connection-types.js";
 import { type CoreHandle, type CoreSource, loadCore } from "./core-host.js";
 import { Discovery } from "./discovery.js";
@@ -45,8 +45,8 @@ export class Client {
     this.connection = this.monitor.connection;
     this.channel = new Channel(handle, this.monitor, headers, token !== undefined);
     this.tokens = token === undefined ? undefined : new Tokens(token, this.closed);
-    this.discovery = new Discovery(handle, this.channel, this.closed);
-    this.queue = new FlowQueue(handle);
+    this.discovery = new Discovery(handle, this.channel, this.closed, this.monitor);
+    this.queue = new FlowQueue(handle, this.monitor);
   }
 
   /** For a call that the current user makes now. */
@@ -57,10 +57,14 @@ export class Client {
   /** Loads the core, if it comes in time. */
   async load(limits: Limits): Promise<void> {
     throwIfEnded(limits);
-    if (!this.#isLoaded) {
+    while (!this.#isLoaded) {
       const message = "the wasm core was not loaded in time: nothing was sent";
-      await within(waitDeadline(limits), signalsOf(limits), loadCore(this.#source), () => errorOf({ code: "timeout", message }));
-      this.#isLoaded = true;
+      try {
+        await within(waitDeadline(limits), signalsOf(limits), loadCore(this.#source), () => errorOf({ code: "timeout", message }));
+        this.#isLoaded = true;
+      } catch (error) {
+        await (this.monitor.ready(limits) ?? Promise.reject(error));
+      }
     }
   }
 
@@ -73,7 +77,7 @@ export class Client {
 
   /** Fails all calls at once, and resolves when they have cleaned up. */
   async close(): Promise<void> {
-    this.#closing.abort(errorOf({ code: "closed", message: "the store is closed" }));
+    this.#closing.abort(errorOf({ code: "closed", message: `the store is closed${this.monitor.isOffline ? ` (${OFFLINE})` : ""}` }));
     while (this.#delaying.size > 0) {
       await Promise.all(this.#delaying);
     }

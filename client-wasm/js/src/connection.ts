@@ -6,8 +6,9 @@
 
 import { onAbort } from "./abort.js";
 import type { Connection, ConnectionState } from "./connection-types.js";
-import { errorOf } from "./errors.js";
-import { isOutage, UNREACHABLE_HINT } from "./failure.js";
+import { errorOf, type StoreError } from "./errors.js";
+import { CONNECTIONS_HINT, isOutage, UNREACHABLE_HINT } from "./failure.js";
+import { hasFewConnections } from "./http-version.js";
 import { backoffMs, type Limits, now, signalsOf, within } from "./limits.js";
 import { isBrowserOffline, isOffline, NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
 
@@ -46,6 +47,8 @@ export class ConnectionMonitor implements Transport {
   /** A node responds although the browser is offline. */
   #isLocal = false;
   #wasBrowserOffline = false;
+  /** Since the last response a request has failed with an error, rather than by silence. */
+  #hasFailed = false;
   /** Counts responses, their pieces, and upload progress. */
   #signsOfLife = 0;
   /** Rounds of probes since the last response. */
@@ -71,6 +74,25 @@ export class ConnectionMonitor implements Transport {
   /** The browser is offline, and no node has proved it wrong. Only the caller's own limits end a wait for that. */
   get isWaiting(): boolean {
     return isBrowserOffline() && !this.#isLocal;
+  }
+
+  get isOffline(): boolean {
+    return this.connection.state === "offline";
+  }
+
+  /** Defined if unanswered requests may be waiting for a connection. */
+  get silenceHint(): string | undefined {
+    return !this.#hasFailed && !this.isWaiting && this.#nodes.urls().some(hasFewConnections) ? CONNECTIONS_HINT : undefined;
+  }
+
+  /** What to check when no node responds. */
+  get hint(): string {
+    return `${this.silenceHint ?? ""} ${UNREACHABLE_HINT}`.trim();
+  }
+
+  /** For work that ends because the store is offline. */
+  offlineError(what: string): StoreError {
+    return errorOf({ code: "network", message: `${what} (${OFFLINE})` }, { hint: this.hint });
   }
 
   /** Whether requests must be held back now. Probes if that is due, and tells subscribers of a change. */
@@ -116,7 +138,7 @@ export class ConnectionMonitor implements Transport {
       resume = resolve;
     });
     this.#waiting.add(resume);
-    const late = (): Error => errorOf({ code: "network", message: `the timeout passed (${OFFLINE})` }, { hint: UNREACHABLE_HINT });
+    const late = (): Error => this.offlineError("the timeout passed");
     return within(limits.deadline, signalsOf(limits), resumed, late).finally(() => {
       this.#waiting.delete(resume);
       unsubscribe();
@@ -135,7 +157,7 @@ export class ConnectionMonitor implements Transport {
       // What was under way when the network went proves nothing.
       if (wasBrowserOffline || !isBrowserOffline()) {
         this.#wasBrowserOffline = this.#isLocal = isBrowserOffline();
-        [this.#isDown, this.#rounds, this.#probeAt] = [false, 0, Infinity];
+        [this.#isDown, this.#hasFailed, this.#rounds, this.#probeAt] = [false, false, 0, Infinity];
         this.#signsOfLife += 1;
         this.holds();
       }
@@ -157,6 +179,7 @@ export class ConnectionMonitor implements Transport {
       onResponse();
       return reply;
     } catch (error) {
+      this.#hasFailed ||= error instanceof NoReplyError;
       if (this.#probeAt === Infinity && (error instanceof NoReplyError || (signs === this.#signsOfLife && now() - began > SILENCE_MS))) {
         this.#probeAt = now() + TICK_MS;
       }

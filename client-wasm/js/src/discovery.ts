@@ -1,10 +1,11 @@
 /** Fetches the topology whenever the core asks for it, and lets calls wait for the first one. */
 
 import { type Channel, type Reply, requestIdOfRejection } from "./channel.js";
+import type { ConnectionMonitor } from "./connection.js";
 import { type CoreHandle, parse } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { errorOf, type Fault, type StoreError } from "./errors.js";
-import { asOutage, UNREACHABLE_HINT } from "./failure.js";
+import { asOutage } from "./failure.js";
 import { type Limits, now, signalsOf, waitDeadline, within } from "./limits.js";
 import { Message } from "./protobuf.js";
 import { Refusal } from "./refusal.js";
@@ -19,6 +20,7 @@ export class Discovery {
   readonly #handle: CoreHandle;
   readonly #channel: Channel;
   readonly #closed: AbortSignal;
+  readonly #monitor: ConnectionMonitor;
   readonly #waiting = new Set<{ resolve(): void; reject(error: StoreError): void }>();
   /** Endpoints that failed while calls were waiting, each with its permanent refusal, if it gave one. */
   readonly #failed = new Map<string, Refusal | undefined>();
@@ -30,7 +32,8 @@ export class Discovery {
   /** The latest TopologyResponse. */
   #topology: Uint8Array = new Uint8Array();
 
-  constructor(handle: CoreHandle, channel: Channel, closed: AbortSignal) {
+  constructor(handle: CoreHandle, channel: Channel, closed: AbortSignal, monitor: ConnectionMonitor) {
+    this.#monitor = monitor;
     this.#closed = closed;
     this.#handle = handle;
     this.#channel = channel;
@@ -53,7 +56,7 @@ export class Discovery {
 
   /** Starts a topology request or a probe in the background if one is due, and returns whether it did. */
   refreshSoon(): boolean {
-    if (this.#closed.aborted) {
+    if (this.#closed.aborted || this.#monitor.holds()) {
       return false;
     }
     try {
@@ -70,8 +73,12 @@ export class Discovery {
     }
   }
 
-  /** Waits for the first topology. Mutations do so before sending, so an unreachable cluster leaves no doubt about them. */
+  /**
+   * Waits for the browser to be online, and for the first topology. Mutations do so before sending, so an unreachable cluster
+   * leaves no doubt about them.
+   */
   async ready(limits: Limits): Promise<void> {
+    await this.#monitor.ready(limits);
     if (this.isReady) {
       return;
     }
@@ -83,12 +90,18 @@ export class Discovery {
     }
     try {
       await within(waitDeadline(limits), signalsOf(limits), arrived, () => this.#unreachable());
+      return;
+    } catch (error) {
+      if (!this.#monitor.excuses(error, limits)) {
+        throw error;
+      }
     } finally {
       this.#waiting.delete(waiter);
       if (this.#waiting.size === 0) {
         clearTimeout(this.#timer);
       }
     }
+    return this.ready(limits);
   }
 
   #poll(intervalMs: number): void {
@@ -103,9 +116,10 @@ export class Discovery {
       return errorOf({ ...this.#fault, message: `${this.#fault.message}: nothing was changed` });
     }
     const why = this.#problem instanceof Error ? ` (${this.#problem.message})` : "";
-    const message = `no node could be reached at ${this.#handle.endpoints.join(", ")}${why}: nothing was changed`;
+    const state = this.#monitor.isOffline ? "offline: " : "";
+    const message = `${state}no node could be reached at ${this.#handle.endpoints.join(", ")}${why}: nothing was changed`;
     const requestId = requestIdOfRejection(this.#problem);
-    return asOutage(errorOf({ code: "network", message, requestId }, { hint: UNREACHABLE_HINT, cause: this.#problem }));
+    return asOutage(errorOf({ code: "network", message, requestId }, { hint: this.#monitor.hint, cause: this.#problem }));
   }
 
   /** Never rejects. */

@@ -12,6 +12,10 @@ export const UNREACHABLE_HINT =
   + "user's permission for nodes in a local network; certificates must be trusted; and browsers hide a proxy's 401 or 413 "
   + "from another origin unless it has CORS headers.";
 
+/** The likeliest cause when a browser's requests over HTTP/1.1 get neither a response nor an error. */
+export const CONNECTIONS_HINT =
+  "Requests hang: are six tabs watching or downloading? Over HTTP/1.1 a browser has six connections per address. Close some, or use HTTP/2.";
+
 const outages = new WeakSet<StoreError>();
 
 /** Marks an error as caused by a stall in which no node answered. */

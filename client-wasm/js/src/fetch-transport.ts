@@ -3,7 +3,7 @@
 import { concatenated, readInto } from "./buffers.js";
 import { isGrpcWeb, readMessages } from "./grpc-web.js";
 import { requestIdOf } from "./request-id.js";
-import { isOffline, NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
+import { NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
 
 /** Carries requests by fetch. */
 export class FetchTransport implements Transport {
@@ -15,7 +15,6 @@ export class FetchTransport implements Transport {
 
   async send(request: TransportRequest): Promise<TransportReply> {
     const { url, headers, body, signal, room, onMessage } = request;
-    const wasOffline = isOffline(url);
     // A browser's own refuses to be called as a method of anything else.
     const send = this.#fetch;
     try {
@@ -36,7 +35,7 @@ export class FetchTransport implements Transport {
       return { ...head, body: bytes };
     } catch (error) {
       signal.throwIfAborted();
-      throw new NoReplyError("no response", !(neverConnected(error) || (wasOffline && isOffline(url))), error);
+      throw new NoReplyError("no response", !neverConnected(error), error);
     }
   }
 }

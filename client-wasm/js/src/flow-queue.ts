@@ -1,5 +1,6 @@
 /** The core's flow control as promises: a request waits here until the core admits its ticket. */
 
+import type { ConnectionMonitor } from "./connection.js";
 import type { CoreHandle } from "./core-host.js";
 import { errorOf } from "./errors.js";
 import { type Limits, now, signalsOf, throwIfEnded, within } from "./limits.js";
@@ -24,11 +25,13 @@ const FAILED = -1;
 /** One per store. */
 export class FlowQueue {
   readonly #handle: CoreHandle;
+  readonly #monitor: ConnectionMonitor;
   readonly #waiting = new Map<number, { admit(): void; fail(error: Error): void }>();
   /** The core generation that issued the waiting tickets. */
   #generation = -1;
 
-  constructor(handle: CoreHandle) {
+  constructor(handle: CoreHandle, monitor: ConnectionMonitor) {
+    this.#monitor = monitor;
     this.#handle = handle;
   }
 
@@ -41,7 +44,8 @@ export class FlowQueue {
     try {
       if (this.#waiting.has(ticket.id)) {
         const message = "the timeout passed while the call was queued behind others";
-        await within(limits.deadline, signalsOf(limits), admitted, () => errorOf({ code: "timeout", message }));
+        const late = (): Error => (this.#monitor.isOffline ? this.#monitor.offlineError(message) : errorOf({ code: "timeout", message }));
+        await within(limits.deadline, signalsOf(limits), admitted, late);
       }
       return ticket;
     } catch (error) {

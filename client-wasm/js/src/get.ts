@@ -96,6 +96,7 @@ export class Reader {
     const { handle } = this.#client;
     const encode = (core: Core, asItem: boolean): Uint8Array => core.getRequest(this.#bucket, key, range, known, asItem);
     const item = handle.use((core) => encode(core, true));
+    await this.#client.monitor.ready(limits);
     let downloadBytes = 0;
     const encodeItem = (): Uint8Array[] => {
       downloadBytes = LEFT_OVER_BYTES;

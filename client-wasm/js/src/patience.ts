@@ -4,7 +4,6 @@ import type { Client } from "./client.js";
 import { StoreError } from "./errors.js";
 import { isOutage } from "./failure.js";
 import { atLeast, type Limits, limitsOf, now, rest } from "./limits.js";
-import { isOffline } from "./transport.js";
 
 /** How long a step is repeated after its first failure. */
 const OUTAGE_MS_MAX = 300_000;
@@ -31,8 +30,8 @@ export function throughOutage<T>(client: Client, limits: Limits, step: Step<T>):
   let failures = 0;
   const isTransient = (error: unknown): boolean => {
     failures += 1;
-    // Endpoints that have never answered are probably wrong: they get one more try, unless the browser is offline.
-    return isOutage(error) && (failures === 1 || client.discovery.isReady || client.handle.endpoints.every(isOffline));
+    // Endpoints that have never answered are probably wrong: they get one more try.
+    return isOutage(error) && (failures === 1 || client.discovery.isReady);
   };
   return limits.timeoutMs === undefined ? repeat(() => limits, isTransient, step) : step(limits);
 }

@@ -1,4 +1,4 @@
-/** Takes an operation through its stages: load the core, learn the topology, wait in the queue, call. */
+/** Takes an operation through its stages: load the core, wait for the network, learn the topology, wait in the queue, call. */
 
 import { unless } from "./abort.js";
 import { authorizedCall } from "./authorized-call.js";
@@ -20,10 +20,11 @@ export async function run<T>(client: Client, operation: Operation<T>, given: Lim
   try {
     if (ticket === undefined || ticket.id === 0) {
       await client.load(limits);
-      if (operation.mutation !== undefined && !client.discovery.isReady) {
+      const needsTopology = operation.mutation !== undefined && !client.discovery.isReady;
+      if (needsTopology || client.monitor.isWaiting) {
         // An invalid request fails without waiting for a node.
         client.handle.use((core) => operation.encode(core, DRY_RUN));
-        await client.discovery.ready(limits);
+        await (needsTopology ? client.discovery : client.monitor).ready(limits);
       }
       ({ ticket, limits } = await admit(client, loadOf(operation), limits));
     }

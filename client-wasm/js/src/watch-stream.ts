@@ -5,11 +5,9 @@ import { Caller } from "./caller.js";
 import { requestIdOfRejection } from "./channel.js";
 import type { Client } from "./client.js";
 import { errorOf, type Fault, StoreError } from "./errors.js";
-import { UNREACHABLE_HINT } from "./failure.js";
 import { backoffMs, limitsOf, now, sleep } from "./limits.js";
 import { Refusal } from "./refusal.js";
 import type { Credential } from "./tokens.js";
-import { isOffline } from "./transport.js";
 import { ANONYMOUS, UNNAMED } from "./user.js";
 import { REOPEN, WatchCall } from "./watch-call.js";
 import { WatchNodes } from "./watch-nodes.js";
@@ -19,6 +17,7 @@ import type { WatchView } from "./watch-view.js";
 const [BACKOFF_MS_MIN, BACKOFF_MS_MAX] = [250, 10_000];
 /** An error that is not retryable is final after this many: the next try may have a fresh token, or an upgraded node. */
 const REFUSALS_MAX = 3;
+const NO_NODE = "the watch has no connection to a node";
 
 /** Stands in while the token function has given nothing. */
 const NO_CREDENTIAL: Credential = { token: undefined, user: ANONYMOUS, epoch: -1, obtainedAt: 0 };
@@ -89,6 +88,9 @@ export class WatchStream {
       this.#failures = 0;
       this.#controller?.abort(REOPEN);
     };
+    const { connection, monitor } = this.client;
+    const unsubscribe = connection.subscribe((state) => (state === "online" ? onOnline() : this.#controller?.abort(monitor.offlineError(NO_NODE))));
+    // The browser may have changed its network, and left the stream on a dead connection.
     globalThis.addEventListener?.("online", onOnline);
     while (this.#active().length > 0) {
       this.#controller = new AbortController();
@@ -99,6 +101,7 @@ export class WatchStream {
       }
     }
     this.#controller = undefined;
+    unsubscribe();
     globalThis.removeEventListener?.("online", onOnline);
   }
 
@@ -109,7 +112,12 @@ export class WatchStream {
     let url = "";
     let credential: Credential | undefined;
     try {
-      await this.client.load(limitsOf(undefined, { signal }));
+      const [{ monitor }, limits] = [this.client, limitsOf(undefined, { signal })];
+      if (monitor.holds() && monitor.isOffline) {
+        throw monitor.offlineError(NO_NODE);
+      }
+      await monitor.ready(limits);
+      await this.client.load(limits);
       // Reports invalid endpoints.
       this.client.handle.use(() => undefined);
       url = await this.#nodes.choose(signal);
@@ -123,7 +131,7 @@ export class WatchStream {
         this.#refusals = 0;
         this.#failures = now() - began > BACKOFF_MS_MAX ? 0 : this.#failures;
       }
-      return cause === REOPEN ? 0 : this.#onError(storeErrorOf(cause, url), call.isOpen, credential);
+      return cause === REOPEN ? 0 : this.#onError(storeErrorOf(cause, url, this.client.monitor.hint), call.isOpen, credential);
     } finally {
       this.#call = undefined;
       controller.abort();
@@ -139,7 +147,7 @@ export class WatchStream {
       return 0;
     }
     // Offline, a token function cannot reach its provider either.
-    const isRefusal = !error.retryable && !wasOpen && !this.client.handle.endpoints.some(isOffline);
+    const isRefusal = !error.retryable && !wasOpen && !this.client.monitor.isWaiting;
     this.#refusals += isRefusal ? 1 : 0;
     if (error.code !== "unauthenticated") {
       this.#nodes.onFailed();
@@ -164,10 +172,10 @@ export class WatchStream {
   }
 }
 
-function storeErrorOf(cause: unknown, url: string): StoreError {
+function storeErrorOf(cause: unknown, url: string, hint: string): StoreError {
   if (cause instanceof Refusal) {
     return cause.toError(url, 1);
   }
-  const fault: Fault = { code: "network", message: "the watch has no connection to a node", requestId: requestIdOfRejection(cause) };
-  return cause instanceof StoreError ? cause : errorOf(fault, { cause, hint: UNREACHABLE_HINT });
+  const fault: Fault = { code: "network", message: NO_NODE, requestId: requestIdOfRejection(cause) };
+  return cause instanceof StoreError ? cause : errorOf(fault, { cause, hint });
 }

@@ -1,7 +1,7 @@
 /** Requests by XMLHttpRequest: in windows and their workers, and the only way to see how much was sent. */
 
 import { isGrpcWeb } from "./grpc-web.js";
-import { isOffline, NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
+import { NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
 
 /** Carries requests by XMLHttpRequest. */
 export class XhrTransport implements Transport {
@@ -11,8 +11,8 @@ export class XhrTransport implements Transport {
       signal.throwIfAborted();
       const xhr = new XMLHttpRequest();
       const abort = (): void => xhr.abort();
-      const wasOffline = isOffline(url);
-      const fail = (): void => reject(new NoReplyError("no response", !(wasOffline && isOffline(url))));
+      // A browser does not say why a request failed, so it may have arrived.
+      const fail = (): void => reject(new NoReplyError("no response", true));
       xhr.open("POST", url);
       xhr.responseType = "arraybuffer";
       for (const [name, value] of Object.entries(headers)) {
