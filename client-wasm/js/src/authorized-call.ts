@@ -42,7 +42,8 @@ export async function authorizedCall<T>(client: Client, operation: Operation<T>,
       call = new Call(client, operation, limits, ticket, credential?.token);
       return await call.run();
     } catch (error) {
-      if (client.monitor.excuses(error, limits)) {
+      const hasNoToken = call === undefined && error instanceof UnauthenticatedError;
+      if (client.monitor.excuses(error, limits) || (hasNoToken && client.monitor.isWaiting)) {
         continue;
       }
       const isRefused = call?.wasUnauthenticated && (error instanceof UnauthenticatedError || error instanceof OutcomeUnknownError);
