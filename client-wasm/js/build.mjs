@@ -7,6 +7,8 @@ import { brotliCompressSync, gzipSync } from "node:zlib";
 
 import { build } from "esbuild";
 
+import { pageSizes } from "./page-size.mjs";
+
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 const node = (script, ...args) => execFileSync(process.execPath, [here(script), ...args], { cwd: here("."), stdio: "inherit" });
 const common = { bundle: true, format: "esm", target: "es2022", logLevel: "warning", absWorkingDir: here(".") };
@@ -15,7 +17,7 @@ if (process.argv.includes("--tests")) {
   rmSync(here("dist-test"), { recursive: true, force: true });
   await build({ ...common, entryPoints: specs, outdir: "dist-test", platform: "node", sourcemap: "inline", outExtension: { ".js": ".mjs" } });
 } else if (process.argv.includes("--sizes")) {
-  writeSizes();
+  await writeSizes();
 } else {
   generateCodecs();
   const wasm = readFileSync(here("src/generated/core_bg.wasm"));
@@ -29,8 +31,25 @@ if (process.argv.includes("--tests")) {
   await build({ ...common, ...minify, entryPoints: ["src/index.ts", "src/admin.ts", "src/hash-worker.ts"], outdir: "dist" });
   await build({ ...common, ...minify, entryPoints: ["src/inline.ts"], outdir: "dist", splitting: true });
   await build({ ...common, ...minify, entryPoints: ["src/workerd.ts"], outdir: "dist", external: ["./core_bg.wasm"] });
+  await buildOnDemand(minify);
   await buildIntegrations(minify);
   writeDeclarations();
+}
+
+/** dist/browser.js, one chunk that every page loads, and one for each part. */
+async function buildOnDemand(options) {
+  // esbuild makes a chunk for each set of importers. With every part importing the entry, all shared code has the same set.
+  const importEntry = ({ path }) => ({ contents: `import "../browser.js";\n${readFileSync(path, "utf8")}`, loader: "ts" });
+  const plugin = { name: "one-shared-chunk", setup: (hooks) => hooks.onLoad({ filter: /[\\/]parts[\\/](calls|large|urls|watch)\.ts$/ }, importEntry) };
+  const { outputFiles } = await build({
+    ...common, ...options, entryPoints: ["src/browser.ts"], outdir: "dist", splitting: true, chunkNames: "browser-[name]-[hash]",
+    plugins: [plugin], ignoreAnnotations: true, write: false,
+  });
+  // A retry fetches only the part's own file again, so no two parts may share a chunk that the entry does not load.
+  if (outputFiles.length !== 6) throw new Error(`expected the entry, one shared chunk and four parts: ${outputFiles.map(({ path }) => path)}`);
+  // Minifying drops these comments.
+  const ignored = "import(/* webpackIgnore: true */ /* @vite-ignore */ `";
+  for (const { path, text } of outputFiles) writeFileSync(path, text.replaceAll("import(`", ignored));
 }
 
 /** They import the package by its name, so that an application has one copy of it, chosen by its own export conditions. */
@@ -59,12 +78,12 @@ function writeDeclarations() {
 }
 
 /** Sizes as they travel, in bytes: committed, so that a change shows up in review. */
-function writeSizes() {
+async function writeSizes() {
   const sizes = (name) => {
     const bytes = readFileSync(here(`dist/${name}`));
     return { raw: bytes.length, gzip: gzipSync(bytes, { level: 9 }).length, brotli: brotliCompressSync(bytes).length };
   };
-  const report = { command: "npm run sizes", entry: sizes("index.js"), worker: sizes("hash-worker.js"), wasm: sizes("core_bg.wasm") };
+  const report = { command: "npm run sizes", page: await pageSizes(), entry: sizes("index.js"), worker: sizes("hash-worker.js"), wasm: sizes("core_bg.wasm") };
   mkdirSync(here("docs"), { recursive: true });
   writeFileSync(here("docs/bundle-size.json"), `${JSON.stringify(report, null, 2)}\n`);
   console.log(`entry ${report.entry.gzip} B gzip, wasm ${report.wasm.gzip} B gzip (${report.wasm.brotli} B brotli)`);

@@ -1,24 +1,19 @@
-/** The package's entry for browsers and their bundlers: the core is a file beside this one, loaded on first need. */
+/** The entry for browsers as one script, which users may copy: the core is a file beside this one, loaded on first need. */
 
 import { coreFromUrl } from "./core-from-url.js";
 import { loadCore } from "./core-host.js";
 import { type PreloadSource, moduleOf } from "./core-source.js";
-import { Hasher } from "./hasher.js";
+import { pageHasher } from "./page-hasher.js";
+import { BUNDLED } from "./parts/bundled.js";
 import { BaseStore } from "./store.js";
 import type { StoreOptions } from "./types.js";
 
 export * from "./exports.js";
 
-/** Bundlers know this one literal expression, and take the script along. */
-const createWorker = (): Worker => new Worker(new URL("./hash-worker.js", import.meta.url), { type: "module" });
-let hasher: Hasher | undefined;
-
 /** One bucket of a cluster. Cheap to make; keep one per bucket, since it learns which nodes are well. */
 export class Store extends BaseStore {
   constructor(options: StoreOptions) {
-    // What runs in a worker itself keeps no page waiting.
-    hasher ??= new Hasher(typeof document === "object" ? createWorker : undefined);
-    super(options, coreFromUrl, hasher);
+    super(options, coreFromUrl, BUNDLED, pageHasher());
   }
 }
 

@@ -3,6 +3,7 @@
 import { coreFromBase64 } from "./core-from-base64.js";
 import { loadCore } from "./core-host.js";
 import { type PreloadSource, moduleOf } from "./core-source.js";
+import { BUNDLED } from "./parts/bundled.js";
 import { BaseStore } from "./store.js";
 import type { StoreOptions } from "./types.js";
 
@@ -11,7 +12,7 @@ export * from "./exports.js";
 /** One bucket of a cluster. Cheap to make; keep one per bucket, since it learns which nodes are well. */
 export class Store extends BaseStore {
   constructor(options: StoreOptions) {
-    super(options, coreFromBase64);
+    super(options, coreFromBase64, BUNDLED);
   }
 }
 

@@ -82,6 +82,17 @@ export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
   }
 }
 
+/** Warns like {@link warnOfUnknown}, and reads the options now: the caller may change them while the call's part is loaded. */
+export function captured<Options extends object>(call: keyof typeof KNOWN, options: Options): Options {
+  warnOfUnknown(call, options);
+  return Object.fromEntries(KNOWN[call].map((name) => [name, copied(options[name as keyof Options])])) as Options;
+}
+
+/** A copy of an array; any other value as it is. */
+export function copied<T>(value: T): T {
+  return Array.isArray(value) ? [...value] as T : value;
+}
+
 function advice(name: string, known: readonly string[]): string {
   const meant = known.find((option) => [option, ...ALIASES[option] ?? []].map(normalised).includes(normalised(name)));
   if (meant === undefined) {

@@ -8,11 +8,11 @@ import type { Client } from "./client.js";
 import { type Core, Method } from "./core-host.js";
 import { attributed } from "./failure.js";
 import { FRAME_HEADER_BYTES } from "./grpc-web.js";
-import { putLarge } from "./large-put.js";
 import type { Limits } from "./limits.js";
 import { infoOf, readPutMany, readWhole, type WireInfo } from "./messages.js";
 import { Mutation } from "./mutation.js";
 import type { Envelope } from "./operation.js";
+import type { PartLoader } from "./parts/loader.js";
 import { throughOutage } from "./patience.js";
 import { type Pieces, type SmallBody, smallOrLarge } from "./pieces.js";
 import { PLACEHOLDER_HASH, PutHead } from "./put-head.js";
@@ -37,14 +37,16 @@ const ENVELOPE_BYTES_MAX = 24;
 /** Writes objects to one bucket. */
 export class Writer {
   readonly #client: Client;
+  readonly #parts: PartLoader;
   readonly #bucket: string;
   readonly #bodyBytesMax: number;
   readonly #batcher: Batcher<ObjectInfo>;
 
-  constructor(client: Client, bucket: string, { bodyBytesMax, bytesMax }: BatchSizes) {
+  constructor(client: Client, parts: PartLoader, bucket: string, { bodyBytesMax, bytesMax }: BatchSizes) {
     const read: BatchKind<ObjectInfo>["read"] = (message) =>
       readPutMany(client.handle, message).map((result) => ("error" in result ? result : { value: infoOf(result.info) }));
     this.#client = client;
+    this.#parts = parts;
     this.#bucket = bucket;
     this.#bodyBytesMax = bodyBytesMax;
     this.#batcher = new Batcher(client, { path: "holdfast.v1.Objects/PutMany", download: false, itemsMax: BATCH_ITEMS_MAX, bytesMax, read });
@@ -66,7 +68,8 @@ export class Writer {
         client.handle.use((core) => head.encode(core, DRY_RUN, PLACEHOLDER_HASH, 0));
       }
       if ("large" in body) {
-        return await client.delayClose(putLarge({ client, head, body: put.body, limits, onProgress }, body.large));
+        const large = { client, head, body: put.body, limits, onProgress };
+        return await this.#parts.use("large", limits, (part) => client.delayClose(part.putLarge(large, body.large)));
       }
       await callingUser(limits);
       const mutation = new Mutation();

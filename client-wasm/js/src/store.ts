@@ -8,8 +8,6 @@ import { Client } from "./client.js";
 import { conditionOf, versionOf } from "./conditions.js";
 import type { Connection } from "./connection-types.js";
 import { CoreHandle, type CoreSource, Method } from "./core-host.js";
-import { deletePrefix } from "./delete-prefix.js";
-import { REFRESH_TIMEOUT_MS } from "./discovery.js";
 import { endedBy } from "./ended-by.js";
 import { endpointsOf } from "./endpoints.js";
 import { errorOf, NotFoundError } from "./errors.js";
@@ -23,28 +21,23 @@ import { infoOf, readWhole, type WireInfo } from "./messages.js";
 import { Mutation } from "./mutation.js";
 import { ObjectUrls } from "./object-urls.js";
 import type { Operation } from "./operation.js";
-import { warnOfUnknown } from "./option-names.js";
+import { captured, copied, warnOfUnknown } from "./option-names.js";
+import { deferredWatch } from "./parts/deferred-watch.js";
+import { PartLoader, type PartSources } from "./parts/loader.js";
 import { piecesOf } from "./pieces.js";
 import { PlatformTransport } from "./platform-transport.js";
 import { monotonic } from "./progress.js";
 import { BULK_PUTS, COALESCED_PUTS, Writer } from "./put.js";
 import { run } from "./run.js";
-import { createShare, listShares, revokeShare } from "./shares.js";
-import { signing } from "./signed-url.js";
-import { createSigner } from "./signer.js";
 import type { Tokens } from "./tokens.js";
 import type {
   CallOptions, ClusterOptions, ClusterStatus, CopyOptions, CursorPage, DeleteOptions, DeletePrefixOptions, GetOptions, Listing,
   ListOptions, ListPageOptions, ManyResult, MetadataOptions, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody,
   PutItem, PutOptions, StoreOptions, UnfinishedUpload, UpdateOptions, Updater, Upload, UrlOptions,
 } from "./types.js";
-import { unfinished } from "./unfinished.js";
-import { setMetadata, update } from "./update.js";
 import { UploadControl } from "./upload-control.js";
-import { parametersOf, queryOf, resolved, srcsetOf } from "./url-query.js";
 import type { ObjectRef, Shares, Signer, SignerOptions } from "./url-types.js";
-import { usageRequest } from "./usage.js";
-import { Watches } from "./watch.js";
+import type { Watches } from "./watch.js";
 import type { Watch, WatchOptions } from "./watch-types.js";
 import { record, text } from "./words.js";
 
@@ -65,16 +58,19 @@ export class BaseStore {
   /** @internal For `holdfast/react`. `tokens` is undefined unless the token comes from a function. */
   readonly identity: () => { readonly closed: AbortSignal; readonly tokens: Tokens | undefined };
   readonly #client: Client;
+  readonly #parts: PartLoader;
   readonly #urls: ObjectUrls;
   readonly #writer: Writer;
   readonly #reader: Reader;
-  readonly #watches: Watches;
+  /** As they were at construction. */
+  readonly #options: StoreOptions;
+  #watches: Watches | undefined;
   readonly #timeoutMs: number | undefined;
   /** In a public method `this` may be a Proxy, as under Vue's `ref()`, and a Proxy has no private fields. */
   private readonly [UNPROXIED] = (): BaseStore => this;
 
   /** @internal */
-  constructor(options: StoreOptions, source: CoreSource, hasher = new Hasher()) {
+  constructor(options: StoreOptions, source: CoreSource, parts: PartSources, hasher = new Hasher()) {
     warnOfUnknown("Store", options);
     const handle = new CoreHandle(endpointsOf(options.endpoints), options.endpointsOnly);
     this.bucket = text(options.bucket, "the bucket");
@@ -83,20 +79,13 @@ export class BaseStore {
     this.connection = this.#client.connection;
     const identity = { closed: this.#client.closed, tokens: typeof options.token === "function" ? this.#client.tokens : undefined };
     this.identity = () => identity;
-    this.buckets = bucketsOf(this.#client, (given) => this.#limits(given));
+    this.#options = { ...options };
+    this.#parts = new PartLoader(this.#client, parts);
+    this.buckets = bucketsOf(this.#client, this.#parts, (given) => this.#limits(given));
     this.#urls = new ObjectUrls(handle.endpoints, this.bucket, options.publicUrl);
-    const limits = (call: "shares" | "shares.create", given: CallOptions): Limits => {
-      warnOfUnknown(call, given);
-      return this.#limits(given);
-    };
-    this.shares = {
-      create: async (key, given = {}) => createShare(this.#client, this.#urls, key, given, limits("shares.create", given)),
-      list: async (prefix = "", given = {}) => listShares(this.#client, this.#urls, prefix, limits("shares", given)),
-      revoke: async (id, given = {}) => revokeShare(this.#client, this.bucket, id, limits("shares", given)),
-    };
-    this.#writer = new Writer(this.#client, this.bucket, COALESCED_PUTS);
+    this.shares = this.#sharesOf(this.#client, this.#urls);
+    this.#writer = new Writer(this.#client, this.#parts, this.bucket, COALESCED_PUTS);
     this.#reader = new Reader(this.#client, this.bucket, COALESCED_GETS);
-    this.#watches = new Watches(this.#client, options);
   }
 
   /**
@@ -133,7 +122,8 @@ export class BaseStore {
    */
   async unfinished(): Promise<UnfinishedUpload[]> {
     const store = this[UNPROXIED]();
-    return unfinished(store.#client, this.bucket, store.#limits({}));
+    const limits = store.#limits({});
+    return store.#parts.use("large", limits, (part) => part.unfinished(store.#client, this.bucket, limits));
   }
 
   /**
@@ -212,7 +202,9 @@ export class BaseStore {
   /** Deletes the objects whose keys begin with `prefix`, and counts them. Not atomic: after an error, call it again. */
   async deletePrefix(prefix: string, options: DeletePrefixOptions = {}): Promise<number> {
     warnOfUnknown("deletePrefix", options);
-    return deletePrefix(this, prefix, this[UNPROXIED]().#bound(options));
+    const store = this[UNPROXIED]();
+    const bound = store.#bound(options);
+    return store.#parts.use("calls", store.#limits(bound), (part) => part.deletePrefix(this, prefix, bound));
   }
 
   /**
@@ -220,11 +212,12 @@ export class BaseStore {
    * and `timeout` may be in either argument; `options` takes precedence.
    */
   async setMetadata(key: string, changes: MetadataOptions, options?: MetadataOptions): Promise<ObjectInfo> {
-    const merged = overlaid(record(changes, "the changes"), record(options ?? {}, "the options"));
+    const merged = captured("setMetadata", overlaid(record(changes, "the changes"), record(options ?? {}, "the options")));
     warnOfUnknown("setMetadata", { ...changes, ...options });
     const store = this[UNPROXIED]();
     const limits = store.#limits(merged);
-    return setMetadata(store.#client, this.bucket, key, () => store.#head(key, remaining(limits)), merged, limits);
+    const head = (): Promise<ObjectInfo> => store.#head(key, remaining(limits));
+    return store.#parts.use("calls", limits, (part) => part.setMetadata(store.#client, this.bucket, key, head, merged, limits));
   }
 
   /**
@@ -232,8 +225,9 @@ export class BaseStore {
    * type, metadata and headers. Null if there is no object and `updater` wrote none.
    */
   async update(key: string, updater: Updater, options: UpdateOptions = {}): Promise<ObjectInfo | null> {
-    warnOfUnknown("update", options);
-    return update(this, key, updater, options, this[UNPROXIED]().#limits(options));
+    const [store, given] = [this[UNPROXIED](), captured("update", options)];
+    const limits = store.#limits(given);
+    return store.#parts.use("calls", limits, (part) => part.update(this, key, updater, given, limits));
   }
 
   /** Writes what the key `from` holds to the key `to`, with its metadata and headers. The bytes stay on the nodes. */
@@ -294,13 +288,21 @@ export class BaseStore {
   /** The objects and bytes under `prefix`, and the limits on the caller's writes there. Needs the right to list it. */
   async usage(prefix = "", options: CallOptions = {}): Promise<PrefixUsage> {
     warnOfUnknown("usage", options);
-    return this[UNPROXIED]().#run(usageRequest(this.bucket, prefix), options);
+    const [store, bucket] = [this[UNPROXIED](), this.bucket];
+    const limits = store.#limits(options);
+    return store.#parts.use("calls", limits, (part) => run(store.#client, { ...part.usageRequest(bucket, prefix), bucket }, limits));
   }
 
   /** A live listing of the keys that begin with `prefix`. Nothing is sent until it is iterated or subscribed to. */
   watch(prefix = "", options: WatchOptions = {}): Watch {
     warnOfUnknown("watch", options);
-    return this[UNPROXIED]().#watches.watch(scopeOf(this.bucket, prefix, options), options.signal ?? undefined);
+    const [store, scope, signal] = [this[UNPROXIED](), scopeOf(this.bucket, prefix, options), options.signal ?? undefined];
+    const open = (): Watch | undefined => {
+      const part = store.#parts.loaded("watch");
+      store.#watches ??= part && new part.Watches(store.#client, store.#options);
+      return store.#watches?.watch(scope, signal);
+    };
+    return open() ?? deferredWatch(store.#parts, store.#client.closed, signal, open);
   }
 
   /** Settles a mutation that ended as `outcome-unknown`: `operation` is the error's. */
@@ -325,7 +327,7 @@ export class BaseStore {
     warnOfUnknown("putMany", options);
     const store = this[UNPROXIED]();
     options.signal?.throwIfAborted();
-    return putMany(store.#client, new Writer(store.#client, this.bucket, BULK_PUTS), items, store.#limits(options));
+    return putMany(store.#client, new Writer(store.#client, store.#parts, this.bucket, BULK_PUTS), items, store.#limits(options));
   }
 
   /** Many gets in few round trips. The results come in the order of the keys. */
@@ -362,33 +364,16 @@ export class BaseStore {
    * has answered this store, or else at the first endpoint.
    */
   async url(key: string, options: UrlOptions = {}): Promise<string> {
-    warnOfUnknown("url", options);
-    const store = this[UNPROXIED]();
-    const query = queryOf(parametersOf(options), options.download);
-    return store.#urls.of(key, [query], await store.#nodeFor(text(key, "the key")));
+    const [store, given] = [this[UNPROXIED](), captured("url", options)];
+    const limits = store.#anonymousLimits();
+    return store.#parts.use("urls", limits, (part) => part.plainUrl(store.#client, store.#urls, key, given, limits));
   }
 
   /** The value of `<img srcset>` for an object that needs no token. The options are those of a signer's `srcset`. */
   async srcset(object: ObjectRef, widths: readonly number[], options: UrlOptions = {}): Promise<string> {
-    warnOfUnknown("srcset", options);
-    const store = this[UNPROXIED]();
-    const [key, pinned] = resolved(object, options);
-    const node = await store.#nodeFor(key);
-    return srcsetOf(widths, pinned, (each) => store.#urls.of(key, [queryOf(parametersOf(each), each.download)], node));
-  }
-
-  /** Empty if no node has answered. */
-  async #nodeFor(key: string): Promise<string> {
-    const { handle, discovery } = this.#client;
-    // It needs no token.
-    const caller = new Caller(undefined, this.#client.closed);
-    await this.#client.load(limitsOf(this.#timeoutMs, { caller }));
-    discovery.refreshSoon();
-    const answered = (): string => handle.use((core) => core.answeredUrl(this.bucket, key));
-    if (answered() === "" && handle.endpoints.length > 1 && this.#urls.publicUrl === undefined) {
-      await discovery.ready(limitsOf(Math.min(this.#timeoutMs ?? Infinity, REFRESH_TIMEOUT_MS), { caller })).catch(() => undefined);
-    }
-    return answered();
+    const [store, each, given] = [this[UNPROXIED](), copied(widths), captured("srcset", options)];
+    const limits = store.#anonymousLimits();
+    return store.#parts.use("urls", limits, (part) => part.plainSrcset(store.#client, store.#urls, object, each, given, limits));
   }
 
   /**
@@ -396,9 +381,9 @@ export class BaseStore {
    * nodes, so browsers cache what they show. The caller must be allowed to read everything under the prefix.
    */
   async signer(prefix: string, options: SignerOptions = {}): Promise<Signer> {
-    warnOfUnknown("signer", options);
-    const store = this[UNPROXIED]();
-    return createSigner(store.#client, store.#urls, prefix, options, store.#limits(options));
+    const [store, given] = [this[UNPROXIED](), captured("signer", options)];
+    const limits = store.#limits(given);
+    return store.#parts.use("urls", limits, (part) => part.createSigner(store.#client, store.#urls, prefix, given, limits));
   }
 
   /**
@@ -406,9 +391,9 @@ export class BaseStore {
    * It grants at most the caller's own rights.
    */
   async signedUrl(key: string, options: SignedUrlOptions = {}): Promise<string> {
-    warnOfUnknown("signedUrl", options);
-    const store = this[UNPROXIED]();
-    return store.#run(signing(store.#urls, key, options), options);
+    const [store, given] = [this[UNPROXIED](), captured("signedUrl", options)];
+    const limits = store.#limits(given);
+    return store.#parts.use("urls", limits, (part) => run(store.#client, part.signing(store.#urls, key, given), limits));
   }
 
   /**
@@ -417,6 +402,24 @@ export class BaseStore {
    */
   close(): Promise<void> {
     return this[UNPROXIED]().#client.close();
+  }
+
+  #sharesOf(client: Client, urls: ObjectUrls): Shares {
+    return {
+      create: async (key, options = {}) => {
+        const given = captured("shares.create", options);
+        const limits = this.#limits(given);
+        return this.#parts.use("urls", limits, (part) => part.createShare(client, urls, key, given, limits));
+      },
+      list: async (prefix = "", options = {}) => {
+        const limits = this.#limits(captured("shares", options));
+        return this.#parts.use("urls", limits, (part) => part.listShares(client, urls, prefix, limits));
+      },
+      revoke: async (id, options = {}) => {
+        const limits = this.#limits(captured("shares", options));
+        return this.#parts.use("urls", limits, (part) => part.revokeShare(client, urls.bucket, id, limits));
+      },
+    };
   }
 
   #page(prefix: string, cursor: string, options: ListOptions): Promise<CursorPage> {
@@ -429,6 +432,11 @@ export class BaseStore {
 
   #limits({ timeout, signal, [CALLER]: caller = this.#client.newCaller() }: StepOptions, gate?: Gate): Limits {
     return limitsOf(timeout ?? this.#timeoutMs, { signal: signal ?? undefined, gate, caller });
+  }
+
+  /** For a call that needs no token. */
+  #anonymousLimits(): Limits {
+    return limitsOf(this.#timeoutMs, { caller: new Caller(undefined, this.#client.closed) });
   }
 
   /** Ties all steps that take these options to the current user. */

@@ -1,0 +1,9 @@
+/** All parts, for entries that are one file. */
+
+import * as calls from "./calls.js";
+import * as large from "./large.js";
+import type { PartSources } from "./loader.js";
+import * as urls from "./urls.js";
+import * as watch from "./watch.js";
+
+export const BUNDLED: PartSources = { calls: { module: calls }, large: { module: large }, urls: { module: urls }, watch: { module: watch } };

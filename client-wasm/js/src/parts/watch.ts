@@ -1,0 +1,3 @@
+/** The part for live listings. */
+
+export { Watches } from "../watch.js";
