@@ -66,7 +66,7 @@ const awaited = new Set<Reader>();
 export async function readInto(
   stream: ReadableStream<Uint8Array>,
   room: Uint8Array<ArrayBuffer>,
-  onPiece?: () => void,
+  onPiece?: (piece: Uint8Array) => void,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const { byteLength: wanted } = room;
   const reader = readerOf(stream);
@@ -80,7 +80,7 @@ export async function readInto(
       break;
     }
     length += value.byteLength;
-    onPiece?.();
+    onPiece?.(value);
   }
   reader.cancel().catch(() => undefined);
   return new Uint8Array(buffer, 0, length);

@@ -51,6 +51,8 @@ export interface Operation<T> {
   onNoEffect?(): void;
   /** Payload bytes that an attempt has sent so far. */
   readonly onUpload?: ((bytes: number) => void) | undefined;
+  /** Called for each attempt. Returns the function that sees the pieces of its reply, unverified, as they arrive. */
+  readonly onDownload?: (() => (piece: Uint8Array) => void) | undefined;
 }
 
 /** The load that each of its requests puts on the link. */
