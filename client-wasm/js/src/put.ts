@@ -68,6 +68,7 @@ export class Writer {
         client.handle.use((core) => head.encode(core, DRY_RUN, PLACEHOLDER_HASH, 0));
       }
       if ("large" in body) {
+        await client.monitor.ready(limits);
         const large = { client, head, body: put.body, limits, onProgress };
         return await this.#parts.use("large", limits, (part) => client.delayClose(part.putLarge(large, body.large)));
       }
