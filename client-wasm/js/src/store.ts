@@ -5,16 +5,16 @@ import { bucketsOf } from "./buckets.js";
 import { Buffers } from "./buffers.js";
 import { Caller } from "./caller.js";
 import { Client } from "./client.js";
-import { conditionOf, versionOf } from "./conditions.js";
+import { conditionOf } from "./conditions.js";
 import type { Connection } from "./connection-types.js";
 import { CoreHandle, type CoreSource, Method } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { endpointsOf } from "./endpoints.js";
-import { errorOf, NotFoundError } from "./errors.js";
+import { NotFoundError } from "./errors.js";
 import { BULK_GETS, COALESCED_GETS, Reader } from "./get.js";
 import { Hasher } from "./hasher.js";
 import { bytesOf } from "./hex.js";
-import { atLeast, CALLER, type Gate, type Limits, limitsOf, remaining, type StepOptions } from "./limits.js";
+import { CALLER, type Gate, type Limits, limitsOf, remaining, type StepOptions } from "./limits.js";
 import { listingOf, pageRequest, scopeOf } from "./list.js";
 import { deleteMany, getMany, putMany } from "./many.js";
 import { infoOf, readWhole, type WireInfo } from "./messages.js";
@@ -41,8 +41,6 @@ import type { Watches } from "./watch.js";
 import type { Watch, WatchOptions } from "./watch-types.js";
 import { record, text } from "./words.js";
 
-/** Nodes copy at least so fast. */
-const COPIED_BYTES_PER_MS = 8_192;
 const UNPROXIED = Symbol("unproxied");
 
 /** One bucket of a cluster. Cheap to make; keep one per bucket, since it learns which nodes are well. */
@@ -238,26 +236,9 @@ export class BaseStore {
 
   async #copy(method: "Copy" | "Rename", from: string, to: string, given: CopyOptions): Promise<ObjectInfo> {
     const options = this.#bound(given);
-    const { size, version } = await this.#head(from, options);
-    if (options.fromVersion === null) {
-      throw errorOf({ code: "condition-failed", message: "fromVersion is null, but the object exists", currentVersion: version }, { key: from });
-    }
-    const { handle } = this.#client;
-    const fromVersion = versionOf(options.fromVersion ?? (method === "Rename" ? version : ""), "fromVersion");
-    const condition = conditionOf(options);
-    const bucket = text(options.toBucket ?? this.bucket, "toBucket");
-    const workMs = size / COPIED_BYTES_PER_MS;
-    return run(this.#client, {
-      path: `holdfast.v1.Objects/${method}`,
-      bucket,
-      key: to,
-      source: from,
-      mutation: new Mutation(),
-      workMs,
-      encode: (core, { op, retry, url, attempt }) =>
-        core.copyRequest(this.bucket, from, fromVersion, bucket, to, op, condition, retry, url, attempt),
-      read: (message) => infoOf(readWhole<{ info: WireInfo }>(handle, Method.Put, message).info),
-    }, atLeast(this.#limits(options), 4 * workMs));
+    const source = await this.#head(from, options);
+    const limits = this.#limits(options);
+    return this.#parts.use("calls", limits, (part) => part.copy(this.#client, { method, bucket: this.bucket, from, source, to }, options, limits));
   }
 
   /**
@@ -341,22 +322,9 @@ export class BaseStore {
   /** The cluster, as the node that answers sees it. */
   cluster(options: ClusterOptions = {}): Promise<ClusterStatus> {
     warnOfUnknown("cluster", options);
-    const store = this[UNPROXIED]();
-    type Wire = Omit<ClusterStatus, "nodes"> & { nodes: { [name: string]: unknown }[] };
-    const { handle } = store.#client;
-    return store.#run({
-      path: "holdfast.v1.Cluster/Status",
-      key: "",
-      // StatusRequest has one field: `bool with_places = 1`.
-      encode: () => new Uint8Array(options.places === true ? [8, 1] : []),
-      read: (message) => {
-        const status = readWhole<Wire>(handle, Method.Status, message);
-        const flags = (node: { [name: string]: unknown }): object => ({
-          ...node, registered: node["registered"] === 1, full: node["full"] === 1, reachable: node["reachable"] === 1, member: node["member"] === 1,
-        });
-        return { ...status, nodes: status.nodes.map(flags) } as ClusterStatus;
-      },
-    }, options);
+    const [store, withPlaces] = [this[UNPROXIED](), options.places === true];
+    const limits = store.#limits(options);
+    return store.#parts.use("calls", limits, (part) => run(store.#client, part.statusRequest(store.#client.handle, this.bucket, withPlaces), limits));
   }
 
   /**
