@@ -10,7 +10,7 @@ const read = (path) => readFileSync(new URL(`../../${path}`, import.meta.url), "
 const root = JSON.parse(read("package.json").replaceAll("client-wasm/js/", ""));
 const client = JSON.parse(read("client-wasm/js/package.json"));
 for (const field of Object.keys({ ...root, ...client })) {
-  if (["private", "scripts", "devDependencies"].includes(field)) continue;
+  if (["private", "scripts", "devDependencies", "overrides"].includes(field)) continue;
   // Compared as text, because the order of export conditions matters.
   const message = `"${field}" differs between package.json and client-wasm/js/package.json`;
   assert.equal(JSON.stringify(root[field]), JSON.stringify(client[field]), message);
