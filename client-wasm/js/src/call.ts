@@ -174,7 +174,13 @@ export class Call<T> {
     const controller = new AbortController();
     const attempt: Attempt<T> = { number, envelope, controller };
     this.#attempts[number] = attempt;
-    const onReply = (): void => this.#onMoved(number);
+    const onPiece = this.#operation.onDownload?.();
+    const onReply = (piece?: Uint8Array): void => {
+      this.#onMoved(number);
+      if (piece !== undefined && !this.#ended) {
+        onPiece?.(piece);
+      }
+    };
     const onUpload = (bytes: number): void => {
       if (!this.#ended) {
         this.#onMoved(number);

@@ -165,9 +165,9 @@ export class ConnectionMonitor implements Transport {
     try {
       const reply = await this.#transport.send({
         ...request,
-        onReply() {
+        onReply(piece) {
           onResponse();
-          onReply?.();
+          onReply?.(piece);
         },
         ...(onUpload && {
           onUpload: (bytes) => {

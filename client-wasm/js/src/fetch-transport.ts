@@ -44,7 +44,7 @@ async function bytesOf(response: Response): Promise<Uint8Array<ArrayBuffer>> {
   return new Uint8Array(await response.arrayBuffer());
 }
 
-async function bytesInPieces(response: Response, onPiece: () => void): Promise<Uint8Array<ArrayBuffer>> {
+async function bytesInPieces(response: Response, onPiece: (piece: Uint8Array) => void): Promise<Uint8Array<ArrayBuffer>> {
   const reader = response.body?.getReader();
   if (reader === undefined) {
     return bytesOf(response);
@@ -52,7 +52,7 @@ async function bytesInPieces(response: Response, onPiece: () => void): Promise<U
   const pieces: Uint8Array<ArrayBuffer>[] = [];
   for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
     pieces.push(piece.value);
-    onPiece();
+    onPiece(piece.value);
   }
   const [first] = pieces;
   if (pieces.length === 1 && first !== undefined && ownsBuffer(first)) {

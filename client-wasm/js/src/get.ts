@@ -7,6 +7,7 @@ import type { Buffers } from "./buffers.js";
 import type { Client } from "./client.js";
 import { versionOf } from "./conditions.js";
 import { type Core, Method, parse } from "./core-host.js";
+import { inlineProgress } from "./download-progress.js";
 import { objectUrl } from "./endpoints.js";
 import { errorOf } from "./errors.js";
 import { attributed } from "./failure.js";
@@ -16,6 +17,7 @@ import { infoOf, readGetMany, readWhole, type WireGot } from "./messages.js";
 import type { Operation } from "./operation.js";
 import { throughOutage } from "./patience.js";
 import { PIECE_BYTES } from "./pieces.js";
+import { monotonic } from "./progress.js";
 import { run } from "./run.js";
 import type { ByteRange, GetOptions, ObjectResponse } from "./types.js";
 import { text } from "./words.js";
@@ -45,6 +47,8 @@ interface Fetched {
   readonly message: Uint8Array<ArrayBuffer>;
   readonly url: string;
 }
+
+type OnProgress = GetOptions["onProgress"];
 
 /** Reads objects from one bucket. */
 export class Reader {
@@ -76,23 +80,24 @@ export class Reader {
     const wanted = options.ifMatch === null ? null : versionOf(options.ifMatch ?? "*", "ifMatch");
     const known = versionOf(options.ifNoneMatch ?? "", "ifNoneMatch");
     const range = rangeText(options.range);
+    const onProgress = options.onProgress && monotonic(options.onProgress);
     try {
       await this.#client.load(limits);
       await callingUser(limits);
-      const fetched = await throughOutage(this.#client, limits, () => this.#fetch(key, range, known, limits));
+      const fetched = await throughOutage(this.#client, limits, () => this.#fetch(key, range, known, limits, onProgress));
       const currentVersion = fetched.got.info.version;
       if (wanted !== "*" && wanted !== currentVersion) {
         const message = "the object changed: read it again from the start";
         throw errorOf({ code: "condition-failed", message, currentVersion }, { endpoint: fetched.url });
       }
-      return this.#response(key, fetched, range, limits, buffers);
+      return this.#response(key, fetched, range, limits, buffers, onProgress);
     } catch (error) {
       limits.signal?.throwIfAborted();
       throw attributed(error, key);
     }
   }
 
-  async #fetch(key: string, range: string, known: string, limits: Limits): Promise<Fetched> {
+  async #fetch(key: string, range: string, known: string, limits: Limits, onProgress: OnProgress): Promise<Fetched> {
     const { handle } = this.#client;
     const encode = (core: Core, asItem: boolean): Uint8Array => core.getRequest(this.#bucket, key, range, known, asItem);
     const item = handle.use((core) => encode(core, true));
@@ -110,6 +115,10 @@ export class Reader {
         return downloadBytes;
       },
       encode: (core) => encode(core, false),
+      onDownload: onProgress && (() => inlineProgress((size, share) => {
+        const { start, end } = this.#wanted(range, size);
+        onProgress({ loaded: Math.floor(share * (end - start)), total: end - start });
+      })),
       read: (message, { url }) => ({ got: readWhole<WireGot>(handle, Method.Get, message), message, url }),
     };
     this.#pending += 1;
@@ -131,7 +140,13 @@ export class Reader {
       || (needsLimit && this.#client.handle.use((core) => core.featureLevel()) < LIMIT_FEATURE_LEVEL);
   }
 
-  #response(key: string, { got, message, url }: Fetched, range: string, limits: Limits, buffers: Buffers | undefined): ObjectResponse {
+  #wanted(range: string, size: number): { start: number; end: number } {
+    return parse(this.#client.handle.use((core) => core.bytesWanted(range, size)));
+  }
+
+  #response(
+    key: string, { got, message, url }: Fetched, range: string, limits: Limits, buffers: Buffers | undefined, onProgress: OnProgress,
+  ): ObjectResponse {
     const [client, bucket, info] = [this.#client, this.#bucket, infoOf(got.info)];
     const headers = new Headers({
       ...got.info.headers,
@@ -142,14 +157,15 @@ export class Reader {
     });
     let body: BodyInit | null = null;
     if (!got.notModified) {
-      const { start, end } = parse<{ start: number; end: number }>(client.handle.use((core) => core.bytesWanted(range, info.size)));
+      const { start, end } = this.#wanted(range, info.size);
+      onProgress?.({ loaded: got.upload === "" ? end - start : 0, total: end - start });
       headers.set("content-length", String(end - start));
       if (range !== "") {
         headers.set("content-range", `bytes ${start}-${end - 1}/${info.size}`);
       }
       body = got.upload === ""
         ? message.subarray(got.bodyAt + start, got.bodyAt + end)
-        : streamOf({ client, bucket, key, got, limits, buffers }, start, end);
+        : streamOf({ client, bucket, key, got, limits, buffers, onProgress }, start, end);
     }
     const response = new Response(body, { status: got.notModified ? 304 : range === "" ? 200 : 206, headers });
     return Object.defineProperties(response, { info: { value: info }, url: { value: objectUrl(url, bucket, key) } }) as ObjectResponse;

@@ -101,7 +101,7 @@ export async function readMessages(
 }
 
 /** The size of the first frame, or of its header while that is incomplete. */
-function frameBytes({ buffer, byteOffset, byteLength }: Uint8Array): number {
+export function frameBytes({ buffer, byteOffset, byteLength }: Uint8Array): number {
   return FRAME_HEADER_BYTES + (byteLength < FRAME_HEADER_BYTES ? 0 : new DataView(buffer, byteOffset).getUint32(1));
 }
 

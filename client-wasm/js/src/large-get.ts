@@ -11,6 +11,7 @@ import type { Operation } from "./operation.js";
 import { patiently } from "./patience.js";
 import { PIECE_BYTES } from "./pieces.js";
 import { run } from "./run.js";
+import type { Progress } from "./types.js";
 
 /** Chunks that are asked for before they are read. This bounds memory; the queue decides how many are in flight. */
 const AHEAD = 4;
@@ -25,12 +26,14 @@ export interface LargeBody {
   readonly limits: Limits;
   /** Where whoever reads gives each chunk back, if it does. */
   readonly buffers: Buffers | undefined;
+  readonly onProgress?: ((progress: Progress) => void) | undefined;
 }
 
 /** The bytes from `start` up to, but not with, `end`. Errors when the object is replaced meanwhile. */
 export function streamOf(body: LargeBody, start: number, end: number): ReadableStream<Uint8Array<ArrayBuffer>> {
   const stop = new AbortController();
   const ahead: Promise<Uint8Array<ArrayBuffer>>[] = [];
+  let loaded = 0;
   let next = Math.floor(start / PIECE_BYTES);
   return new ReadableStream({
     async pull(controller) {
@@ -38,8 +41,20 @@ export function streamOf(body: LargeBody, start: number, end: number): ReadableS
       while (ahead.length < AHEAD && next * PIECE_BYTES < end) {
         const index = next;
         const from = index * PIECE_BYTES;
-        const chunk = readChunk(body, index, stop.signal)
-          .then((bytes) => bytes.subarray(Math.max(start - from, 0), end - from));
+        const wanted = Math.min(end, from + PIECE_BYTES) - Math.max(start, from);
+        let counted = 0;
+        // A chunk travels whole, and may do so again.
+        const onShare = (share: number): void => {
+          const more = Math.floor(share * wanted) - counted;
+          if (more > 0) {
+            [counted, loaded] = [counted + more, loaded + more];
+            body.onProgress?.({ loaded, total: end - start });
+          }
+        };
+        const chunk = readChunk(body, index, stop.signal, onShare).then((bytes) => {
+          onShare(1);
+          return bytes.subarray(Math.max(start - from, 0), end - from);
+        });
         // It is told when its turn comes.
         chunk.catch(() => undefined);
         ahead.push(chunk);
@@ -60,16 +75,25 @@ export function streamOf(body: LargeBody, start: number, end: number): ReadableS
   }, { highWaterMark: 0 });
 }
 
-function readChunk(body: LargeBody, index: number, stop: AbortSignal): Promise<Uint8Array<ArrayBuffer>> {
+/** `onShare`: how much of it has arrived, below 1. */
+function readChunk(body: LargeBody, index: number, stop: AbortSignal, onShare: (share: number) => void): Promise<Uint8Array<ArrayBuffer>> {
   const { client, bucket, key, buffers, got: { info, upload } } = body;
   const { handle, hasher } = client;
   const [id, hash] = [bytesOf(upload), bytesOf(info.hash)];
+  const downloadBytes = Math.min(PIECE_BYTES, info.size - index * PIECE_BYTES);
   const operation: Operation<Uint8Array<ArrayBuffer>> = {
     path: "holdfast.v1.Chunks/Read",
     bucket,
     key,
     chunk: index,
-    downloadBytes: Math.min(PIECE_BYTES, info.size - index * PIECE_BYTES),
+    downloadBytes,
+    onDownload() {
+      let received = 0;
+      return (piece) => {
+        received += piece.byteLength;
+        onShare(Math.min(received, downloadBytes - 1) / downloadBytes);
+      };
+    },
     encode: (core) => core.readChunkRequest(bucket, key, id, info.size, hash, index),
     room: buffers && (() => buffers.take()),
     read: async (message) => {

@@ -12,8 +12,8 @@ export interface TransportRequest {
   readonly signal: AbortSignal;
   /** Bytes of the body that left so far. Called only by transports that can tell. */
   readonly onUpload?: (bytes: number) => void;
-  /** Called as pieces of a gRPC reply come. A proxy's error page is no progress. */
-  readonly onReply?: () => void;
+  /** Called as pieces of a gRPC reply come. A proxy's error page is no progress. XMLHttpRequest does not show the piece. */
+  readonly onReply?: (piece?: Uint8Array) => void;
   /** Receives each message of a streaming reply, whose body then holds only the trailers. Not with `onUpload`. */
   readonly onMessage?: (message: Uint8Array, requestId: string | undefined) => void;
   /** Gives memory that the reply may be read into. What does not fit is cut off then. */
