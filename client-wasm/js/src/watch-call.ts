@@ -4,6 +4,7 @@ import { unless } from "./abort.js";
 import type { Client } from "./client.js";
 import { parse } from "./core-host.js";
 import { errorOf, type Fault, type StoreError } from "./errors.js";
+import { now } from "./limits.js";
 import { infoOf, readList } from "./messages.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import type { WatchView } from "./watch-view.js";
@@ -12,6 +13,8 @@ import type { WatchView } from "./watch-view.js";
 export const SILENCE_MS_MAX = 25_000;
 /** Aborts a call whose scopes are out of date. It is no failure. */
 export const REOPEN = Symbol();
+/** Aborts a call without a seat once it has listed all its scopes. It is no failure. */
+export const REST = Symbol();
 /** A new request is not worth saving less than this. */
 const WASTED_BYTES_MIN = 16 << 10;
 /** A typical encoded ObjectInfo. */
@@ -23,6 +26,11 @@ export class WatchCall {
   readonly views: (WatchView | undefined)[] = [];
   /** Whether the node has accepted the request. */
   isOpen = false;
+  /** How long the first listings took, in ms. */
+  listingMs = 0;
+  readonly #began = now();
+  readonly #unlisted = new Set<WatchView>();
+  #isSeated = true;
   readonly #client: Client;
   readonly #controller: AbortController;
   /** Received for dropped views. */
@@ -33,6 +41,12 @@ export class WatchCall {
     this.#controller = controller;
   }
 
+  /** Without a seat, the call ends as soon as all its views are complete. */
+  setSeated(isSeated: boolean): void {
+    this.#isSeated = isSeated;
+    this.#restIfDue();
+  }
+
   /** Stops delivering to a view. */
   drop(view: WatchView): void {
     const scope = this.views.indexOf(view);
@@ -41,6 +55,7 @@ export class WatchCall {
       if (!this.views.some(Boolean)) {
         this.#controller.abort(REOPEN);
       }
+      this.#onListed(view);
     }
   }
 
@@ -73,6 +88,7 @@ export class WatchCall {
     try {
       const scope = this.#client.handle.use((core) => core.listRequest(...view.scope, "", 0));
       this.views.push(view);
+      this.#unlisted.add(view);
       return [[1, scope]];
     } catch (error) {
       view.onFailed(error as StoreError);
@@ -114,6 +130,22 @@ export class WatchCall {
       const { objects = [], prefixes = [] } = present === undefined ? {} : readList(handle, present);
       const [listing, listed] = [message.number(2) === 1, message.number(3) === 1];
       view.onMessage({ listing, listed, objects: objects.map(infoOf), prefixes, absent: message.texts(5) });
+      if (listed) {
+        this.#onListed(view);
+      }
+    }
+  }
+
+  #onListed(view: WatchView): void {
+    if (this.#unlisted.delete(view)) {
+      this.listingMs = now() - this.#began;
+      this.#restIfDue();
+    }
+  }
+
+  #restIfDue(): void {
+    if (!this.#isSeated && this.isOpen && this.#unlisted.size === 0) {
+      this.#controller.abort(REST);
     }
   }
 }

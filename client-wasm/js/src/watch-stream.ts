@@ -9,8 +9,9 @@ import { backoffMs, limitsOf, now, sleep } from "./limits.js";
 import { Refusal } from "./refusal.js";
 import type { Credential } from "./tokens.js";
 import { ANONYMOUS, UNNAMED } from "./user.js";
-import { REOPEN, WatchCall } from "./watch-call.js";
+import { REOPEN, REST, WatchCall } from "./watch-call.js";
 import { WatchNodes } from "./watch-nodes.js";
+import { isHidden, restMs, WatchSeat } from "./watch-seat.js";
 import type { WatchView } from "./watch-view.js";
 
 /** The first and the longest pause. A stream that has outlasted the longest resets the backoff. */
@@ -29,10 +30,14 @@ export class WatchStream {
   readonly client: Client;
   readonly #caller: Caller;
   readonly #nodes: WatchNodes;
+  readonly #seat = new WatchSeat();
   readonly #onEmpty: () => void;
   /** Ends the current attempt or pause. Undefined while the stream is not running. */
   #controller: AbortController | undefined;
+  /** The running call, or the last one while the stream rests. */
   #call: WatchCall | undefined;
+  /** Where the running call goes. */
+  #url: string | undefined;
   #failures = 0;
   #refusals = 0;
   /** The next attempt must refresh this credential. */
@@ -92,6 +97,7 @@ export class WatchStream {
     const unsubscribe = connection.subscribe((state) => (state === "online" ? onOnline() : this.#controller?.abort(monitor.offlineError(NO_NODE))));
     // The browser may have changed its network, and left the stream on a dead connection.
     globalThis.addEventListener?.("online", onOnline);
+    globalThis.document?.addEventListener("visibilitychange", this.#onVisibility);
     while (this.#active().length > 0) {
       this.#controller = new AbortController();
       const pauseMs = await this.#attempt(this.#controller);
@@ -103,7 +109,19 @@ export class WatchStream {
     this.#controller = undefined;
     unsubscribe();
     globalThis.removeEventListener?.("online", onOnline);
+    globalThis.document?.removeEventListener("visibilitychange", this.#onVisibility);
+    this.#call = undefined;
+    this.#seat.leave();
   }
+
+  readonly #onVisibility = (): void => {
+    const call = this.#call;
+    if (this.#url !== undefined) {
+      void this.#seat.claim(this.#url).then((isSeated) => call?.setSeated(isSeated));
+    } else if (!isHidden()) {
+      this.#controller?.abort(REOPEN);
+    }
+  };
 
   /** Runs one request to its end, and returns the pause before the next. */
   async #attempt(controller: AbortController): Promise<number> {
@@ -111,6 +129,7 @@ export class WatchStream {
     const call = new WatchCall(this.client, controller);
     let url = "";
     let credential: Credential | undefined;
+    this.#call = undefined;
     try {
       const [{ monitor }, limits] = [this.client, limitsOf(undefined, { signal })];
       if (monitor.holds() && monitor.isOffline) {
@@ -124,16 +143,22 @@ export class WatchStream {
       const refused = this.#refused;
       this.#refused = undefined;
       credential = await unless(signal, refused === undefined ? caller.credential() : caller.refresh(refused));
-      this.#call = call;
+      [this.#call, this.#url] = [call, url];
+      void this.#seat.claim(url).then((isSeated) => call.setSeated(isSeated));
       return await call.run(url, credential?.token, this.#active());
     } catch (cause) {
       if (call.isOpen) {
         this.#refusals = 0;
         this.#failures = now() - began > BACKOFF_MS_MAX ? 0 : this.#failures;
       }
+      if (cause === REST) {
+        this.#failures = 0;
+        return restMs(call.listingMs);
+      }
+      this.#call = undefined;
       return cause === REOPEN ? 0 : this.#onError(storeErrorOf(cause, url, this.client.monitor.hint), call.isOpen, credential);
     } finally {
-      this.#call = undefined;
+      this.#url = undefined;
       controller.abort();
     }
   }
