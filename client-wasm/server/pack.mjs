@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 
 import { platformPackage } from "./src/binary.mjs";
+import { stageLauncher } from "./stage.mjs";
 
 const LAUNCHER = fileURLToPath(new URL(".", import.meta.url));
 const CLIENT = join(LAUNCHER, "../js");
@@ -23,7 +24,7 @@ try {
   if (!binary || !out) throw new Error("usage: node client-wasm/server/pack.mjs --binary FILE --out DIR");
   checkInputs(resolve(binary));
   mkdirSync(out, { recursive: true });
-  const folders = [CLIENT, stageLauncher(), stageBinary(binary)];
+  const folders = [CLIENT, stageLauncher(join(staging, "launcher")), stageBinary(binary)];
   const args = ["pack", "--loglevel=warn", "--cache", join(staging, "cache"), "--no-update-notifier"];
   execFileSync("npm", [...args, "--pack-destination", resolve(out), ...folders], { cwd: staging, stdio: "inherit" });
 } catch (error) {
@@ -38,15 +39,6 @@ function checkInputs(binary) {
   if (!existsSync(join(CLIENT, "dist/index.d.ts"))) throw new Error("the client is not built; run `cargo xtask wasm`");
   const reported = execFileSync(binary, ["--version"], { encoding: "utf8" }).trim();
   if (!reported.split(/\s/).includes(version)) throw new Error(`${binary} is "${reported}", not version ${version}`);
-}
-
-function stageLauncher() {
-  const folder = join(staging, "launcher");
-  for (const name of ["package.json", "README.md", "src"]) {
-    cpSync(join(LAUNCHER, name), join(folder, name), { recursive: true });
-  }
-  cpSync(LICENSE, join(folder, "LICENSE"));
-  return folder;
 }
 
 /** @param {string} binary */

@@ -9,6 +9,7 @@ import { after, test } from "node:test";
 import { parseArgs } from "node:util";
 
 import { platformPackage } from "../../client-wasm/server/src/binary.mjs";
+import { testLocalRules } from "./local-rules.mjs";
 import { assertNotices } from "./notices.mjs";
 import { installTarballs, NPX_SERVER, readBanner } from "./npm-packages.mjs";
 import { Project, REPOSITORY, TIMEOUT_MS, VERSION } from "./project.mjs";
@@ -80,6 +81,8 @@ test("invalid options are usage errors", timed, async () => {
     await assertFails(["--port=0", option], 2, /Usage:/);
   }
 });
+
+testLocalRules(project);
 
 test("an unsupported platform and a missing binary package are explained", timed, async () => {
   project.write("arch.cjs", 'Object.defineProperty(process, "arch", { value: "s390x" });');

@@ -33,6 +33,15 @@ export async function launch(binary, args, env = process.env) {
 }
 
 /**
+ * Stops the binary without ending this process, which has an error of its own to report.
+ * @param {ChildProcess} child
+ */
+export async function stop(child) {
+  child.off("exit", exitLike).kill("SIGTERM");
+  await once(child, "exit");
+}
+
+/**
  * @param {ChildProcess} child
  * @param {number} delayMs
  */

@@ -1,63 +1,58 @@
-// The development store: one node on loopback, without authentication.
+// The development store: one node on loopback.
 
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { get } from "node:http";
 import { createServer } from "node:net";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
 
 import { launch } from "./launch.mjs";
+import { HOST } from "./options.mjs";
+import { wasUsedWithRules } from "./secrets.mjs";
 
-/** @typedef {{ port: number, dataDir: string }} Options */
+/** @import { AddressInfo, Server } from "node:net" */
+/** @import { Options } from "./options.mjs" */
 
-const HOST = "127.0.0.1";
 const READY_POLL_MS = 50;
 /** A start normally takes under a second. Recovery can take any time, so there is a notice and no timeout. */
 const SLOW_START_MS = 10_000;
 
-export const USAGE = `Usage: npx holdfast-server [OPTIONS]    Start a local store for development
-       npx holdfast-server <COMMAND>    Run a command of the holdfast program
-
-Options:
-      --port <PORT>        Port on ${HOST}; 0 picks a free one [default: 7070]
-      --data-dir <FOLDER>  Data folder [default: .holdfast]`;
-
-/** An invalid command line. */
-export class UsageError extends Error {}
-
 /**
- * @param {string[]} args
- * @returns {Options}
- */
-export function parseOptions(args) {
-  let parsed;
-  try {
-    parsed = parseArgs({ args, options: { port: { type: "string" }, "data-dir": { type: "string" } } });
-  } catch (error) {
-    throw new UsageError(`${/** @type {Error} */ (error).message}\nFor more settings, use the command \`serve\`.`);
-  }
-  const { port = "7070", "data-dir": dataDir = ".holdfast" } = parsed.values;
-  if (!/^\d+$/.test(port) || Number(port) > 65_535) {
-    throw new UsageError(`--port must be a number from 0 to 65535, not "${port}"`);
-  }
-  if (dataDir === "") throw new UsageError("--data-dir must not be empty");
-  return { port: Number(port), dataDir: resolve(dataDir) };
-}
-
-/**
- * Starts the store, and prints how to use it once it is ready.
+ * Starts a store without authentication, and prints how to use it once it is ready.
  * @param {string} binary
  * @param {Options} options
  */
-export async function startLocalStore(binary, { port, dataDir }) {
-  const address = `${HOST}:${await availablePort(port)}`;
+export async function startLocalStore(binary, { port, dataDir, dropsRules }) {
+  const isSecured = wasUsedWithRules(dataDir);
+  if (isSecured && !dropsRules) {
+    throw new Error(
+      `${dataDir} was last used with --rules. Give --rules again, or --no-rules to make all its objects public`,
+    );
+  }
+  const freePort = await availablePort(port);
+  createDataFolder(dataDir);
+  const { endpoint } = await startNode(binary, freePort, dataDir, isSecured ? ["--accept-secrets-change"] : []);
+  console.log(banner(endpoint, dataDir));
+}
+
+/** @param {string} dataDir */
+export function createDataFolder(dataDir) {
   // An existing folder may hold files that the user tracks.
   const isNew = mkdirSync(dataDir, { recursive: true }) !== undefined;
   if (isNew) writeFileSync(join(dataDir, ".gitignore"), "*\n");
+}
 
-  const args = ["serve", "--data-dir", dataDir, "--client-listen", address, "--peer-listen", `${HOST}:0`];
+/**
+ * Resolves once the node is ready. This process ends with it.
+ * @param {string} binary
+ * @param {number} port From `availablePort`.
+ * @param {string} dataDir
+ * @param {string[]} settings More flags of `serve`.
+ */
+export async function startNode(binary, port, dataDir, settings) {
+  const address = `${HOST}:${port}`;
+  const args = ["serve", "--data-dir", dataDir, "--client-listen", address, "--peer-listen", `${HOST}:0`, ...settings];
   const server = await launch(binary, args, environment());
   // The server ignores SIGHUP, but a development store should end with its terminal.
   process.once("SIGHUP", () => server.kill("SIGTERM"));
@@ -66,7 +61,7 @@ export async function startLocalStore(binary, { port, dataDir }) {
   const notice = setTimeout(() => console.error(`Still waiting for ${endpoint}/readyz`), SLOW_START_MS);
   while (!(await isReady(endpoint))) await sleep(READY_POLL_MS);
   clearTimeout(notice);
-  console.log(banner(endpoint, dataDir));
+  return { server, endpoint };
 }
 
 /**
@@ -74,21 +69,31 @@ export async function startLocalStore(binary, { port, dataDir }) {
  * @param {number} port 0 for any.
  */
 export async function availablePort(port) {
-  const probe = createServer((socket) => socket.destroy()).listen(port, HOST);
+  const probe = createServer((socket) => socket.destroy());
+  const found = await listen(probe, port, "--port");
+  await once(probe.close(), "close");
+  return found;
+}
+
+/**
+ * Listens on loopback, and resolves to the port.
+ * @param {Server} server
+ * @param {number} port 0 for any.
+ * @param {string} option The option that chooses another port.
+ */
+export async function listen(server, port, option) {
   try {
-    await once(probe, "listening");
+    await once(server.listen(port, HOST), "listening");
   } catch (cause) {
     const { code } = /** @type {NodeJS.ErrnoException} */ (cause);
     const problem = code === "EADDRINUSE" ? "is already in use" : `cannot be opened (${code})`;
-    throw new Error(`port ${port} ${problem}; choose another with --port`, { cause });
+    throw new Error(`port ${port} ${problem}; choose another with ${option}`, { cause });
   }
-  const address = /** @type {import("node:net").AddressInfo} */ (probe.address());
-  await once(probe.close(), "close");
-  return address.port;
+  return /** @type {AddressInfo} */ (server.address()).port;
 }
 
 /** Drops inherited settings: with HOLDFAST_ETCD, for example, this node would join a real cluster. */
-function environment() {
+export function environment() {
   const others = Object.entries(process.env).filter(([name]) => !name.startsWith("HOLDFAST_"));
   return { ...Object.fromEntries(others), HOLDFAST_LOG: process.env.HOLDFAST_LOG ?? "warn" };
 }

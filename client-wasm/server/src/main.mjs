@@ -3,7 +3,9 @@
 
 import { findBinary } from "./binary.mjs";
 import { launch } from "./launch.mjs";
-import { parseOptions, startLocalStore, USAGE, UsageError } from "./local-store.mjs";
+import { startLocalStore } from "./local-store.mjs";
+import { parseOptions, USAGE, UsageError } from "./options.mjs";
+import { startSecuredStore } from "./secured-store.mjs";
 
 const args = process.argv.slice(2);
 const [first] = args;
@@ -16,7 +18,8 @@ try {
     await launch(findBinary(), ["--help"]);
   } else {
     const options = parseOptions(args);
-    await startLocalStore(findBinary(), options);
+    if (options.rules) await startSecuredStore(findBinary(), options, options.rules);
+    else await startLocalStore(findBinary(), options);
   }
 } catch (error) {
   console.error(`error: ${error instanceof Error ? error.message : error}`);

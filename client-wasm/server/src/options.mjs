@@ -1,0 +1,73 @@
+// The command line of the development store.
+
+import { resolve } from "node:path";
+import { parseArgs } from "node:util";
+
+/** @typedef {{ file: string, bucket: string, tokenPort: number }} Rules */
+/** @typedef {{ port: number, dataDir: string, rules: Rules | undefined, dropsRules: boolean }} Options */
+
+/** The only address that the development store listens on. */
+export const HOST = "127.0.0.1";
+const PORT_MAX = 65_535;
+
+export const USAGE = `Usage: npx holdfast-server [OPTIONS]    Start a local store for development
+       npx holdfast-server <COMMAND>    Run a command of the holdfast program
+
+Options:
+      --port <PORT>        Port on ${HOST}; 0 picks a free one [default: 7070]
+      --data-dir <FOLDER>  Data folder [default: .holdfast]
+      --rules <FILE>       Enforce and reload a bucket's rules, and give out tokens for any user name
+      --bucket <NAME>      The bucket of --rules [default: demo]
+      --token-port <PORT>  The token endpoint's port [default: the one after --port]
+      --no-rules           Serve a folder that was used with --rules without authentication`;
+
+const OPTIONS = /** @type {const} */ ({
+  port: { type: "string" },
+  "data-dir": { type: "string" },
+  rules: { type: "string" },
+  bucket: { type: "string" },
+  "token-port": { type: "string" },
+  "no-rules": { type: "boolean" },
+});
+
+/** An invalid command line. */
+export class UsageError extends Error {}
+
+/**
+ * @param {string[]} args
+ * @returns {Options}
+ */
+export function parseOptions(args) {
+  const values = parseValues(args);
+  for (const [name, value] of Object.entries(values)) {
+    if (value === "") throw new UsageError(`--${name} must not be empty`);
+  }
+  const port = parsePort("--port", values.port ?? "7070");
+  const store = { port, dataDir: resolve(values["data-dir"] ?? ".holdfast"), dropsRules: values["no-rules"] ?? false };
+  if (values.rules === undefined) {
+    const needless = ["bucket", "token-port"].find((name) => name in values);
+    if (needless) throw new UsageError(`--${needless} needs --rules`);
+    return { ...store, rules: undefined };
+  }
+  if (store.dropsRules) throw new UsageError("--rules and --no-rules exclude each other");
+  const tokenPort = parsePort("--token-port", values["token-port"] ?? String(port && port + 1));
+  if (port !== 0 && tokenPort === port) throw new UsageError("--token-port must differ from --port");
+  return { ...store, rules: { file: values.rules, bucket: values.bucket ?? "demo", tokenPort } };
+}
+
+/** @param {string[]} args */
+function parseValues(args) {
+  try {
+    return parseArgs({ args, options: OPTIONS }).values;
+  } catch (error) {
+    throw new UsageError(`${/** @type {Error} */ (error).message}\nFor more settings, use the command \`serve\`.`);
+  }
+}
+
+/** @param {string} option @param {string} text */
+function parsePort(option, text) {
+  if (!/^\d+$/.test(text) || Number(text) > PORT_MAX) {
+    throw new UsageError(`${option} must be a number from 0 to ${PORT_MAX}, not "${text}"`);
+  }
+  return Number(text);
+}
