@@ -8,11 +8,8 @@ import { wrongType } from "./words.js";
 const RETRY_MS = [250, 10_000] as const;
 /** Failures at one position until it gives up. A file that has played gets about seven minutes; another is probably unplayable. */
 const FAILURES_MAX = { played: 60, unplayed: 5 };
-/** Chromium reports a dead server only after half a minute. So a wait without any new byte is a failure after this long. */
-const STALL_MS = 5_000;
-
-/** What an element forgets when its source is set. */
-type Playback = Pick<HTMLMediaElement, "currentTime" | "paused" | "playbackRate">;
+/** Chromium reports a dead server or a refused range only after half a minute. So a wait without any new byte is a failure after this long. */
+const STALL_MS = 3_000;
 
 /**
  * Sets the element's `src` to `url()`. After a media error or a stall it takes a new URL, and restores the position, the
@@ -37,17 +34,26 @@ class Recovery {
   /** From a failure until the next source is set. */
   #isRecovering = true;
   #hasPlayed = false;
+  /** Chromium pauses an element that fails, so `paused` does not tell what the viewer wants. */
+  #shouldPlay: boolean;
   #failures = 0;
   #failedAt = 0;
-  /** Set until a new source has loaded. */
-  #saved: Playback | undefined;
 
   constructor(media: HTMLMediaElement, url: () => string | Promise<string>) {
     this.#media = media;
     this.#url = url;
+    this.#shouldPlay = !media.paused;
     const on = (event: string, listener: () => void): void => media.addEventListener(event, listener, { signal: this.#stopped.signal });
     on("error", () => this.#isRecovering || this.#onFailure(media.error));
-    on("loadedmetadata", () => this.#onLoaded());
+    on("loadedmetadata", () => {
+      this.#hasPlayed = true;
+    });
+    on("play", () => {
+      this.#shouldPlay = true;
+    });
+    on("pause", () => {
+      this.#shouldPlay &&= media.error !== null;
+    });
     for (const event of ["progress", "seeking", "waiting"]) {
       on(event, () => this.#watchForStall());
     }
@@ -64,31 +70,25 @@ class Recovery {
     try {
       const src = await this.#url();
       if (!this.#stopped.signal.aborted) {
-        // Before the first source, the application may already have called play().
-        const { currentTime, paused, playbackRate } = media;
-        this.#saved ??= this.#hasPlayed ? { currentTime, paused, playbackRate } : undefined;
+        const { currentTime, playbackRate } = media;
+        this.#shouldPlay = !media.paused || (this.#shouldPlay && media.error !== null);
         media.src = src;
         this.#isRecovering = false;
-        if (!(this.#saved?.paused ?? paused)) {
+        if (this.#hasPlayed) {
+          // Before the metadata this sets the start position, which a seek by the viewer replaces.
+          media.currentTime = currentTime;
+          media.playbackRate = playbackRate;
+        }
+        if (this.#shouldPlay) {
           media.play().catch(() => undefined);
+        } else if (this.#hasPlayed) {
+          // `autoplay` would start it again.
+          media.pause();
         }
         this.#watchForStall();
       }
     } catch (error) {
       this.#onFailure(error);
-    }
-  }
-
-  #onLoaded(): void {
-    const [media, saved] = [this.#media, this.#saved];
-    [this.#hasPlayed, this.#saved] = [true, undefined];
-    if (saved !== undefined) {
-      media.currentTime = saved.currentTime;
-      media.playbackRate = saved.playbackRate;
-      // The attribute would start it again.
-      if (saved.paused && media.autoplay) {
-        media.pause();
-      }
     }
   }
 
@@ -106,7 +106,7 @@ class Recovery {
   }
 
   #onFailure(cause: unknown): void {
-    const position = (this.#saved ?? this.#media).currentTime;
+    const position = this.#media.currentTime;
     if (Math.abs(position - this.#failedAt) > 1) {
       [this.#failures, this.#failedAt] = [0, position];
     }
