@@ -13,6 +13,8 @@ import { text } from "./words.js";
 
 /** The nodes' limit: ten years. */
 const EXPIRES_DAYS_MAX = 3_650;
+/** Delays hedging: of two requests that revoke one link, the second finds none. */
+const REVOKE_WORK_MS = 1_500;
 
 export async function createShare(client: Client, urls: ObjectUrls, key: string, options: ShareOptions, limits: Limits): Promise<ShareLink> {
   const { version, expiresIn } = options;
@@ -35,12 +37,14 @@ export async function listShares(client: Client, urls: ObjectUrls, prefix: strin
 }
 
 export async function revokeShare(client: Client, bucket: string, id: string, limits: Limits): Promise<boolean> {
-  return (await call(client, bucket, "", "Revoke", [[1, bucket], [2, text(id, "the link's id")]], limits)).number(1) === 1;
+  const reply = await call(client, bucket, "", "Revoke", [[1, bucket], [2, text(id, "the link's id")]], limits);
+  return reply.number(1) === 1;
 }
 
 function call(client: Client, bucket: string, key: string, method: string, fields: readonly Field[], limits: Limits): Promise<Message> {
   const request = encode(fields);
-  return run(client, { path: `holdfast.v1.Shares/${method}`, bucket, key, encode: () => request, read: (message) => new Message(message) }, limits);
+  const workMs = method === "Revoke" ? REVOKE_WORK_MS : 0;
+  return run(client, { path: `holdfast.v1.Shares/${method}`, bucket, key, workMs, encode: () => request, read: (message) => new Message(message) }, limits);
 }
 
 function linkOf(urls: ObjectUrls, share: Message): ShareLink {
