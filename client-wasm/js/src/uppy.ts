@@ -2,6 +2,7 @@
 
 import { BasePlugin, type Body, EventManager, type Meta, type PluginOpts, type Uppy, type UppyFile } from "@uppy/core";
 
+import type { StoreError } from "./errors.js";
 import type { BaseStore } from "./store.js";
 import type { ObjectInfo, Progress, PutOptions, Upload } from "./types.js";
 
@@ -82,6 +83,7 @@ export class Holdfast<M extends Meta = Meta, B extends Body = HoldfastBody> exte
     const files = this.uppy.getFilesByIds(ids).filter((file) => file !== undefined && !file.error && !file.progress.uploadComplete);
     if (files.length > 0) {
       this.uppy.emit("upload-start", files);
+      this.#showButtons(files);
       await Promise.all(files.map(({ id }) => this.#upload(id)));
     }
   };
@@ -123,10 +125,11 @@ export class Holdfast<M extends Meta = Meta, B extends Body = HoldfastBody> exte
       throw new TypeError(`the key function must return a string, not ${typeof name}`);
     }
     const given = await (typeof putOptions === "function" ? putOptions(file) : putOptions);
+    const mustBeNew = !overwrite && given?.ifMatch === undefined;
     attempt.put = store.put(prefix + name, file.data, {
       // Uppy's type for unknown files would keep the store from guessing by the key.
       ...(file.type === "application/octet-stream" ? {} : { contentType: file.type }),
-      ...(overwrite || given?.ifMatch !== undefined ? {} : { ifNoneMatch: "*" }),
+      ...(mustBeNew ? { ifNoneMatch: "*" } : {}),
       ...given,
       signal: attempt.controller.signal,
       onProgress: this.#reporter(file.id, attempt),
@@ -134,7 +137,13 @@ export class Holdfast<M extends Meta = Meta, B extends Body = HoldfastBody> exte
     if (this.uppy.getFile(file.id)?.isPaused === true) {
       attempt.put.pause();
     }
-    const object = await attempt.put;
+    const object = await attempt.put.catch((error: StoreError) => {
+      if (mustBeNew && error.code === "condition-failed") {
+        // The Dashboard shows the message, and the node's speaks of versions.
+        error.message = `${JSON.stringify(name)} already exists`;
+      }
+      throw error;
+    });
     // The application chooses Uppy's body type; `HoldfastBody` is the right one.
     const response = { status: 200, body: object as HoldfastBody as Body as B, bytesUploaded: object.size };
     try {
@@ -155,6 +164,12 @@ export class Holdfast<M extends Meta = Meta, B extends Body = HoldfastBody> exte
         this.uppy.emit("upload-progress", file, { uploadStarted: file.progress.uploadStarted, bytesUploaded: loaded, bytesTotal: total });
       }
     };
+  }
+
+  /** The Dashboard has no pause or retry button for a file without a percentage, such as one that is queued or refused at once. */
+  #showButtons(files: readonly UppyFile<M, B>[]): void {
+    const present = this.uppy.getFilesByIds(files.map(({ id }) => id)).filter((file) => file !== undefined);
+    this.uppy.patchFilesState(Object.fromEntries(present.map(({ id, progress }) => [id, { progress: { ...progress, percentage: 0 } }])));
   }
 
   #applyPauses(): void {
