@@ -1,0 +1,81 @@
+// One secured node and one tab for all scenarios. Each scenario gets its own users, document and shaped link.
+
+import { join } from "node:path";
+
+import { Store } from "../../../client-wasm/js/dist/inline.js";
+import { Link } from "../harness/link.mjs";
+import { BUCKET, SecuredNode } from "../harness/secured-node.mjs";
+import { serve } from "../serve.mjs";
+import { launchChromium } from "../watch/browsers.mjs";
+import { bundle, require } from "./bundle.mjs";
+
+const WAIT_MS = 120_000;
+/** What the browser and Uppy log about requests. Any other warning fails a scenario. */
+const REQUEST_NOISE = /^(Failed to load resource|Refused to get unsafe header|\[Uppy\])/;
+
+export const sharp = require("sharp");
+
+/** A JPEG of one colour, 1,200 by 900 pixels unless told otherwise. */
+export function photo(background = "teal", width = 1200, height = 900) {
+  return sharp({ create: { width, height, channels: 3, background } }).jpeg().toBuffer();
+}
+
+export async function deploy(shared, binary, screenshots) {
+  const [files, bundles] = [new Map(), new Map()];
+  const [node, browser, site] = await Promise.all([
+    SecuredNode.start(shared, binary),
+    launchChromium(shared),
+    serve(async (path, _request, response) => files.has(path) && response.setHeader("content-type", "text/javascript").end(files.get(path))),
+  ]);
+  shared.defer(site.close);
+  const page = await browser.newPage({ viewport: { width: 900, height: 640 } });
+  page.setDefaultTimeout(WAIT_MS);
+  await page.goto(site.url);
+  const adminOf = (bucket) => new Store({ bucket, endpoints: node.url, token: node.adminKey });
+
+  async function contextOf(scope, name, react) {
+    const [link, complaints, calls] = [await Link.open(scope, node.port), [], []];
+    const users = Object.fromEntries(["ann", "bob"].map((user) => {
+      return [user, { token: node.issuer.token(`${user}-${name}`), folder: `users/${user}-${name}/` }];
+    }));
+    scope.defer(async () => {
+      await page.goto(site.url);
+      for (const event of ["pageerror", "console", "request"]) page.removeAllListeners(event);
+    });
+    page.on("pageerror", (error) => complaints.push(error.stack));
+    page.on("console", (line) => {
+      if (["error", "warning"].includes(line.type()) && !REQUEST_NOISE.test(line.text())) complaints.push(line.text());
+    });
+    page.on("request", (request) => request.method() === "POST" && calls.push(request.url()));
+    return {
+      ...users,
+      node,
+      link,
+      page,
+      react,
+      complaints,
+      adminOf,
+      admin: adminOf(BUCKET),
+      /** How often the page has sent an RPC, such as `Usage/Get`. */
+      count: (method) => calls.filter((url) => url.endsWith(method)).length,
+      screenshot: (file) => screenshots && page.screenshot({ path: join(screenshots, `${file}.png`) }),
+      /** Fills the page, whose globals are the exports of `entry`, `ann`, `bob`, `newStore` and Ann's `store`. */
+      async load(entry) {
+        const path = `/${react}/${entry}`;
+        if (!bundles.has(path)) bundles.set(path, await bundle(entry, { react }));
+        const { script, style } = bundles.get(path);
+        files.set(path, script);
+        if (style) await page.addStyleTag({ content: style });
+        await page.evaluate(installGlobals, { path, users, defaults: { bucket: BUCKET, endpoints: link.url, endpointsOnly: true } });
+      },
+    };
+  }
+  return { contextOf };
+}
+
+async function installGlobals({ path, users, defaults }) {
+  const { Store } = await import(`${location.origin}/dist/browser.js`);
+  const newStore = (options) => new Store({ ...defaults, ...options });
+  document.body.replaceChildren();
+  Object.assign(globalThis, await import(path), users, { newStore, store: newStore({ token: users.ann.token }) });
+}
