@@ -1,33 +1,53 @@
-/** `npm start`: runs the gallery until it is interrupted. */
+/** `npm start` and `npm run start:oidc`: runs the gallery until it is interrupted. */
 
-import { resolve } from "node:path";
+import { join } from "node:path";
 
-import { Stack } from "./stack.js";
+import { LocalStack } from "./local-stack.js";
+import { ROOT } from "./repository.js";
 
-let stack: Stack | undefined;
+const FIRST_PORT = Number(process.env.GALLERY_PORT ?? 5440);
+
+let stack: { stop(): Promise<void> } | undefined;
 
 async function exit(code: number): Promise<never> {
   await stack?.stop();
   process.exit(code);
 }
 
-try {
-  stack = new Stack(resolve(import.meta.dirname, "../.state"));
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
-    process.on(signal, () => void exit(0));
-  }
-  await stack.start(Number(process.env.GALLERY_PORT ?? 5440));
-  console.log(`
-The gallery is running at ${stack.url}
+async function startLocal(): Promise<string> {
+  const local = new LocalStack(join(ROOT, ".state/local"));
+  stack = local;
+  await local.start(FIRST_PORT);
+  return `The gallery is running at ${local.url}
+
+Sign in under any name. Changes to rules.toml apply while it runs.
+The node's console is at ${local.nodeUrl}/, and its admin key in ${local.adminKeyFile}.`;
+}
+
+async function startOidc(): Promise<string> {
+  // On Node.js 20, loading oidc-provider prints a warning.
+  const { OidcStack } = await import("./oidc-stack.js");
+  const oidc = new OidcStack(join(ROOT, ".state"));
+  stack = oidc;
+  await oidc.start(FIRST_PORT);
+  return `The gallery is running at ${oidc.url}
 
 It uses a local certificate. Open it in a separate Chromium or Chrome profile that trusts it:
 
-  chromium --user-data-dir="${stack.node.path("browser")}" ${stack.trustFlag} ${stack.url}
+  chromium --user-data-dir="${oidc.node.path("browser")}" ${oidc.trustFlag} ${oidc.url}
 
-Or import ${stack.node.path("ca.pem")} into your browser as a certificate authority.
-The node logs to ${stack.node.path("node.log")}. Press Ctrl-C to stop.`);
+Or import ${oidc.node.path("ca.pem")} into your browser as a certificate authority.
+The node logs to ${oidc.node.path("node.log")}.`;
+}
+
+try {
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
+    process.on(signal, () => void exit(0));
+  }
+  console.log(`\n${await (process.argv.includes("--oidc") ? startOidc() : startLocal())}\nPress Ctrl-C to stop.`);
 } catch (error) {
   const message = error instanceof Error ? error.message : String(error);
-  console.error(`error: ${message}${message.includes("EADDRINUSE") ? "\nSet GALLERY_PORT to the first of four free ports." : ""}`);
+  const mayBePort = /EADDRINUSE|did not start/.test(message);
+  console.error(`error: ${message}${mayBePort ? "\nIf a port is in use, set GALLERY_PORT to the first of four free ones." : ""}`);
   await exit(1);
 }

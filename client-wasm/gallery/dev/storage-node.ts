@@ -4,11 +4,12 @@ import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_pro
 import { once } from "node:events";
 import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { get } from "node:https";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
-const REPOSITORY = resolve(import.meta.dirname, "../../..");
+import { buildHoldfast } from "./repository.js";
+
 /** Generous, for a busy machine. */
 const START_MS_MAX = 60_000;
 const STOP_MS_MAX = 3_000;
@@ -16,7 +17,7 @@ const STOP_MS_MAX = 3_000;
 /** Keeps its configuration, certificate, data and log in one folder. */
 export class StorageNode {
   url = "";
-  readonly #binary = process.env.HOLDFAST_NODE_BIN ? resolve(process.env.HOLDFAST_NODE_BIN) : build();
+  readonly #binary = buildHoldfast();
   readonly #folder: string;
   #child: ChildProcess | undefined;
 
@@ -81,10 +82,4 @@ export class StorageNode {
 
 function isRunning(child: ChildProcess): boolean {
   return child.exitCode === null && child.signalCode === null;
-}
-
-/** Builds the node and the npm package, and returns the binary's path. */
-function build(): string {
-  execFileSync("cargo", ["xtask", "build"], { cwd: REPOSITORY, stdio: "inherit" });
-  return resolve(REPOSITORY, process.env.CARGO_TARGET_DIR ?? "target", "release/node");
 }

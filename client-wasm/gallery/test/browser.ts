@@ -1,46 +1,94 @@
 /** Starts Chromium, and operates the gallery as a user does. */
 
-import { existsSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
-import { type Browser, chromium, type Page } from "playwright-core";
+import { type Browser, chromium, type Locator, type Page } from "playwright-core";
+
+import { ROOT } from "../dev/repository.js";
+import { landscape } from "./photos.js";
 
 const NAMES = ["chromium", "chromium-browser", "google-chrome"];
 
+/** A new state folder, beside the one of `npm start`. */
+export function stateFolder(): string {
+  process.once("SIGTERM", () => process.exit(1));
+  mkdirSync(join(ROOT, ".state"), { recursive: true });
+  return mkdtempSync(join(ROOT, ".state/test-"));
+}
+
 /** Uses `$CHROMIUM`, or looks on the PATH. */
-export function launch(trustFlag: string): Promise<Browser> {
+export function launch(...flags: string[]): Promise<Browser> {
   const candidates = (process.env.PATH ?? "").split(delimiter).flatMap((folder) => NAMES.map((name) => join(folder, name)));
   const executablePath = process.env.CHROMIUM ?? candidates.find(existsSync);
   if (executablePath === undefined) {
     throw new Error("Chromium was not found: install it, or set CHROMIUM to its path");
   }
-  return chromium.launch({ executablePath, args: [trustFlag, "--disable-gpu", "--disable-quic", "--disable-background-networking"] });
+  return chromium.launch({ executablePath, args: [...flags, "--disable-gpu", "--disable-quic", "--disable-background-networking"] });
+}
+
+export function button(parent: Page | Locator, name: string): Locator {
+  return parent.getByRole("button", { name, exact: true });
+}
+
+export async function signInLocally(page: Page, name: string): Promise<void> {
+  await page.getByLabel("User name").fill(name);
+  await button(page, "Sign in").click();
+  await page.locator("#photos li, #empty").first().waitFor();
 }
 
 /** Signs in at the provider, and loads `in-page.ts`. */
 export async function signIn(page: Page, account: string): Promise<void> {
-  await page.getByRole("button", { name: "Sign in" }).click();
-  await page.getByRole("button", { name: `Continue as ${account}` }).click();
+  await button(page, "Sign in").click();
+  await button(page, `Continue as ${account}`).click();
   await page.locator("#user", { hasText: account }).waitFor();
-  await page.locator("#photos li, #empty:visible").first().waitFor();
+  await page.locator("#photos li, #empty").first().waitFor();
   await page.evaluate('import("/test/in-page.ts").then(() => undefined)');
 }
 
-/** Uploads a picture, and waits until it is displayed. Decoders ignore the padding. */
-export async function addPhoto(page: Page, name: string, hue: number, paddingBytes = 0): Promise<void> {
-  const png = Buffer.from(await page.evaluate((value) => testing.landscape(value), hue), "base64");
-  await page.setInputFiles("#pick", { name, mimeType: "image/png", buffer: Buffer.concat([png, Buffer.alloc(paddingBytes)]) });
-  await page.locator("#photos li", { hasText: name }).locator("img[src]").evaluate((image: HTMLImageElement) => image.decode());
+/** Chooses a picture in the file picker. Decoders ignore the padding. */
+export async function pickPhoto(page: Page, name: string, seed: number, paddingBytes = 0): Promise<void> {
+  const buffer = Buffer.concat([await landscape(seed), Buffer.alloc(paddingBytes, seed)]);
+  await page.setInputFiles("#pick", { name, mimeType: "image/jpeg", buffer });
 }
 
-/** The displayed photos, in alphabetical order. */
-export async function photoNames(page: Page): Promise<string[]> {
-  return (await page.locator("#photos span").allTextContents()).sort();
+/** Uploads a picture, and waits until it is displayed. */
+export async function addPhoto(page: Page, name: string, seed: number, paddingBytes = 0): Promise<void> {
+  await pickPhoto(page, name, seed, paddingBytes);
+  await loaded(card(page, name).locator("img"));
 }
 
-/** Saves a screenshot if `$GALLERY_SHOTS` names a folder. */
+export async function deletePhoto(page: Page, name: string): Promise<void> {
+  await card(page, name).click();
+  page.once("dialog", (dialog) => void dialog.accept());
+  await button(page, "Delete").click();
+  await card(page, name).waitFor({ state: "detached" });
+}
+
+export function card(page: Page, name: string): Locator {
+  return page.locator("#photos li", { hasText: name });
+}
+
+/** Waits for an image, and resolves to the URL that the browser chose. Fails if it is broken. */
+export function loaded(image: Locator): Promise<string> {
+  return image.evaluate((element: HTMLImageElement) => new Promise<string>((resolve, reject) => {
+    element.addEventListener("load", () => resolve(element.currentSrc));
+    element.addEventListener("error", () => reject(new Error(`${element.currentSrc} is broken`)));
+    if (element.complete && element.naturalWidth > 0) resolve(element.currentSrc);
+  }));
+}
+
+/** The displayed photos, in their order. */
+export function photoNames(page: Page): Promise<string[]> {
+  return page.locator("#photos span").allTextContents();
+}
+
+/** Saves screenshots at the widths of a desktop and a phone, if `$GALLERY_SHOTS` names a folder. */
 export async function screenshot(page: Page, name: string): Promise<void> {
-  if (process.env.GALLERY_SHOTS) {
-    await page.screenshot({ path: join(process.env.GALLERY_SHOTS, `${name}.png`) });
-  }
+  const [folder, desktop] = [process.env.GALLERY_SHOTS, page.viewportSize()];
+  if (!folder || desktop === null) return;
+  await page.screenshot({ path: join(folder, `${name}.png`) });
+  await page.setViewportSize({ width: 390, height: 780 });
+  await page.screenshot({ path: join(folder, `${name}-phone.png`), animations: "disabled" });
+  await page.setViewportSize(desktop);
 }

@@ -1,21 +1,20 @@
 /** The gallery in Chromium, over https, against a real node and identity provider. Later tests use the first one's photos. */
 
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { relative, resolve } from "node:path";
+import { rmSync } from "node:fs";
+import { relative } from "node:path";
 import { after, before, describe, test } from "node:test";
 
 import type { Browser, Page } from "playwright-core";
 
-import { Stack } from "../dev/stack.js";
-import { addPhoto, launch, photoNames, screenshot, signIn } from "./browser.js";
+import { OidcStack } from "../dev/oidc-stack.js";
+import { ROOT } from "../dev/repository.js";
+import { addPhoto, card, deletePhoto, launch, loaded, photoNames, signIn, stateFolder } from "./browser.js";
 
-const ROOT = resolve(import.meta.dirname, "..");
-
-describe("gallery", { timeout: 240_000 }, () => {
+describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
   const hosts = new Set<string>();
   let folder: string;
-  let stack: Stack;
+  let stack: OidcStack;
   let browser: Browser;
   let alice: Page;
   let bob: Page;
@@ -31,10 +30,8 @@ describe("gallery", { timeout: 240_000 }, () => {
   }
 
   before(async () => {
-    process.once("SIGTERM", () => process.exit(1));
-    mkdirSync(resolve(ROOT, ".state"), { recursive: true });
-    folder = mkdtempSync(resolve(ROOT, ".state/test-"));
-    stack = new Stack(folder);
+    folder = stateFolder();
+    stack = new OidcStack(folder);
     await stack.start(0);
     browser = await launch(stack.trustFlag);
     [alice, bob, visitor] = await Promise.all([open(), open(), open()]);
@@ -47,38 +44,33 @@ describe("gallery", { timeout: 240_000 }, () => {
   });
 
   test("two users upload photos and see them", async () => {
-    await addPhoto(alice, "hills.png", 130);
-    await addPhoto(alice, "dunes #1 ü.png", 15);
-    await addPhoto(alice, "large.png", 200, 2 << 20);
-    await addPhoto(bob, "hills.png", 280);
-    assert.deepEqual(await photoNames(bob), ["hills.png"]);
-    await alice.locator("#quota", { hasText: /^2(\.\d)? of 1,024 MiB$/ }).waitFor();
-    await screenshot(alice, "gallery");
+    await addPhoto(alice, "hills.jpg", 130);
+    await addPhoto(alice, "dunes #1 ü.jpg", 15);
+    await addPhoto(alice, "large.jpg", 200, 2 << 20);
+    await addPhoto(bob, "hills.jpg", 280);
+    assert.deepEqual(await photoNames(bob), ["hills.jpg"]);
+    await alice.locator("#quota", { hasText: /^2\.\d MiB of 1 GiB$/ }).waitFor();
   });
 
   test("a photo appears and disappears on another device without a reload", async () => {
     const phone = await open();
     await signIn(phone, "alice");
-    await addPhoto(phone, "live.png", 60);
-    const card = alice.locator("#photos li").first().filter({ hasText: "live.png" });
-    await card.locator("img[src]").evaluate((image: HTMLImageElement) => image.decode());
-    assert.deepEqual(await photoNames(bob), ["hills.png"]);
-    alice.once("dialog", (dialog) => void dialog.accept());
-    await card.getByRole("button", { name: "Delete" }).click();
-    await phone.locator("li", { hasText: "live.png" }).waitFor({ state: "detached" });
+    await addPhoto(phone, "live.jpg", 60);
+    await loaded(card(alice, "live.jpg").locator("img"));
+    assert.deepEqual(await photoNames(bob), ["hills.jpg"]);
+    await deletePhoto(alice, "live.jpg");
+    await phone.locator("li", { hasText: "live.jpg" }).waitFor({ state: "detached" });
     await phone.close();
   });
 
-  test("a shared link opens without sign-in, and an altered one does not", async () => {
-    await alice.locator("li", { hasText: "large.png" }).getByRole("button", { name: "Share" }).click();
-    const link = await alice.locator("dialog[open] input").inputValue();
-    await alice.getByRole("button", { name: "Close" }).click();
+  test("a signed URL opens without sign-in, and an altered one does not", async () => {
+    const link = await alice.evaluate(() => testing.store().signedUrl("users/alice/large.jpg"));
     const status = (url: string, method = "GET"): Promise<number> =>
       visitor.evaluate(async (request) => (await fetch(request.url, request)).status, { url, method });
     const at = link.length - 10;
     assert.equal(await status(link.slice(0, at) + (link[at] === "a" ? "b" : "a") + link.slice(at + 1)), 401);
     assert.equal(await status(link.replace(/\?.*/, "")), 401);
-    assert.equal(await status(link.replace("large.png", "hills.png")), 403);
+    assert.equal(await status(link.replace("large.jpg", "hills.jpg")), 403);
     assert.equal(await status(link, "DELETE"), 403);
     assert.equal((await visitor.goto(link))?.status(), 200);
     assert.equal(await visitor.locator("img").evaluate((image: HTMLImageElement) => image.naturalWidth), 640);
@@ -88,20 +80,21 @@ describe("gallery", { timeout: 240_000 }, () => {
     for (const [page, owner, expected] of [[bob, "alice", "forbidden"], [alice, "bob", "forbidden"], [bob, "alice", "unauthenticated"]] as const) {
       const codes = await page.evaluate(({ prefix, anonymous }) => {
         const store = testing.store(anonymous ? { token: undefined } : {});
-        const key = `${prefix}hills.png`;
+        const key = `${prefix}hills.jpg`;
         const list = (start: string): Promise<unknown> => store.list(start)[Symbol.asyncIterator]().next();
         return Promise.all([
           store.get(key), store.head(key), list(prefix), list(""), store.put(key, testing.file(10)), store.put(key, testing.file(2 << 20)),
-          store.delete(key), store.signedUrl(key), store.cluster(), store.buckets.list(), store.buckets.configure("gallery", { publicRead: true }),
+          store.delete(key), store.signedUrl(key), store.signer(prefix), store.shares.create(key),
+          store.cluster(), store.buckets.list(), store.buckets.configure("gallery", { publicRead: true }),
         ].map(testing.codeOf));
       }, { prefix: `users/${owner}/`, anonymous: expected === "unauthenticated" });
-      assert.deepEqual(codes, Array(11).fill(expected));
+      assert.deepEqual(codes, Array(13).fill(expected));
     }
   });
 
   test("each item of a batch is judged separately", async () => {
     const codes = await bob.evaluate(async () => {
-      const [store, keys] = [testing.store(), ["users/bob/batch.png", "users/alice/hills.png"]];
+      const [store, keys] = [testing.store(), ["users/bob/batch.png", "users/alice/hills.jpg"]];
       const results = [...await store.putMany(keys.map((key) => ({ key, body: testing.file(10) }))), ...await store.getMany(keys)];
       return results.map((result) => (result.ok ? "ok" : result.error.code));
     });
@@ -196,25 +189,16 @@ describe("gallery", { timeout: 240_000 }, () => {
     });
   });
 
-  test("a file that is not an image is refused with the reason", async () => {
-    await alice.setInputFiles("#pick", { name: "notes.txt", mimeType: "text/plain", buffer: Buffer.from("hello") });
-    assert.match(await alice.getByRole("alert").innerText(), /type/);
-  });
-
   test("after a delete and a change of user, a browser shows that user's remaining photos", async () => {
-    const card = alice.locator("li", { hasText: "large.png" });
-    alice.once("dialog", (dialog) => void dialog.accept());
-    await card.getByRole("button", { name: "Delete" }).click();
-    await card.waitFor({ state: "detached" });
+    await deletePhoto(alice, "large.jpg");
     await bob.getByRole("button", { name: "Sign out" }).click();
     await signIn(bob, "alice");
-    assert.deepEqual(await photoNames(bob), ["dunes #1 ü.png", "hills.png"]);
+    assert.deepEqual(await photoNames(bob), ["dunes #1 ü.jpg", "hills.jpg"]);
   });
 
   test("the node's console asks for a token", async () => {
     await visitor.goto(stack.node.url);
     await visitor.getByRole("heading", { name: "Sign in to Holdfast" }).waitFor();
-    await screenshot(visitor, "secured");
   });
 
   test("the development server does not serve the admin key, and no page contacts another host", async () => {

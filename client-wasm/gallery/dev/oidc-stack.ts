@@ -1,22 +1,19 @@
-/** The gallery's three servers, on loopback with one certificate: a node, an identity provider and Vite. */
+/** The gallery's servers for OpenID Connect, on loopback with one certificate: a node, an identity provider and Vite. */
 
 import { createHash, X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
 import { createServer, type Server } from "node:https";
 import { type AddressInfo, Server as TcpServer } from "node:net";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 
 import { createServer as createVite, type ViteDevServer } from "vite";
 
 import { AUDIENCE, identityProvider } from "./identity-provider.js";
+import { ROOT } from "./repository.js";
 import { StorageNode } from "./storage-node.js";
 
-const ROOT = resolve(import.meta.dirname, "..");
-const PACKAGE = resolve(ROOT, "../js/dist");
-
 /** Call `stop` after a failed `start` too. */
-export class Stack {
+export class OidcStack {
   /** The gallery's origin. */
   url = "";
   readonly node: StorageNode;
@@ -39,9 +36,6 @@ export class Stack {
 
   /** Uses four ports from `firstPort`, or free ones if it is 0. */
   async start(firstPort: number): Promise<void> {
-    if (!existsSync(PACKAGE)) {
-      throw new Error("the holdfast package is not built: run `cargo xtask wasm` at the repository's root");
-    }
     const listen = async (server: TcpServer, offset: number): Promise<number> => {
       await once(server.listen(firstPort === 0 ? 0 : firstPort + offset, "127.0.0.1"), "listening");
       return (server.address() as AddressInfo).port;
@@ -69,20 +63,7 @@ export class Stack {
 
   async #serveApp(issuer: string): Promise<void> {
     Object.assign(process.env, { VITE_HOLDFAST_URL: this.node.url, VITE_OIDC_ISSUER: issuer });
-    this.#vite = await createVite({
-      root: ROOT,
-      logLevel: "warn",
-      resolve: { alias: { holdfast: join(PACKAGE, "index.js") } },
-      // A dependency that is discovered late reloads the page.
-      optimizeDeps: { noDiscovery: true },
-      server: {
-        middlewareMode: true,
-        hmr: { server: this.#app },
-        watch: { ignored: ["**/.state/**", `${PACKAGE}/**`] },
-        // The state folder holds the admin key, so the root as a whole is not served.
-        fs: { allow: [PACKAGE, ...["index.html", "src", "test", "node_modules"].map((name) => join(ROOT, name))] },
-      },
-    });
+    this.#vite = await createVite({ root: ROOT, server: { middlewareMode: true, ws: { server: this.#app } } });
     this.#app.on("request", this.#vite.middlewares);
   }
 }

@@ -2,6 +2,8 @@
 
 import { UserManager } from "oidc-client-ts";
 
+export const asksForName = false;
+
 const users = new UserManager({
   authority: import.meta.env.VITE_OIDC_ISSUER,
   client_id: "gallery",

@@ -1,0 +1,31 @@
+/** One user's photos: a Store, and the folder that `rules.toml` gives that user. */
+
+import { type ObjectInfo, Store } from "holdfast";
+
+import type { Auth } from "./auth/auth.js";
+
+export const PHOTO_TYPES = ["image/jpeg", "image/png", "image/webp", "image/gif"];
+
+export interface Library {
+  readonly user: string;
+  readonly store: Store;
+  readonly folder: string;
+}
+
+export function openLibrary(user: string, auth: Auth): Library {
+  const store = new Store({
+    bucket: "gallery",
+    endpoints: import.meta.env.VITE_HOLDFAST_URL,
+    endpointsOnly: import.meta.env.VITE_BEHIND_PROXY === "true",
+    token: auth.accessToken,
+  });
+  // Rules escape `%` and `/` when they expand `{sub}`.
+  return { user, store, folder: `users/${user.replace(/[%/]/g, encodeURIComponent)}/` };
+}
+
+/** A link outlives its object, and would count towards the user's limit. */
+export async function deletePhoto({ store }: Library, { key }: ObjectInfo): Promise<void> {
+  const links = (await store.shares.list(key)).filter((link) => link.key === key);
+  await Promise.all(links.map((link) => store.shares.revoke(link.id)));
+  await store.delete(key);
+}
