@@ -36,6 +36,7 @@ export async function openProject(test, binary) {
   }
 
   return {
+    folder: scope.folder,
     localize,
     background,
     startNode: () => untilServing(background("holdfast serve"), localize("http://127.0.0.1:7070/readyz")),

@@ -3,14 +3,13 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { test } from "node:test";
 import { parseArgs } from "node:util";
 
 import { until } from "../browser/harness/wait.mjs";
-import { playwright, serve } from "../browser/serve.mjs";
+import { testBrowserGuide } from "./browser-app.mjs";
 import { anchors, ROOT, read, relativeLinks, snippets } from "./markdown.mjs";
 import { openProject } from "./project.mjs";
 
@@ -37,17 +36,7 @@ test("the quick starts store and read objects", async (t) => {
   assert.equal(await javascript(counter), "2\n");
 });
 
-test("the guide's page uploads a file and links to it", async (t) => {
-  const { startNode, localize } = await openProject(t, binary);
-  await startNode();
-  const [html, script] = snippets("docs/browser-app.md", "Write the page", ["html", "js"]);
-  const page = await openPage(t, html, localize(script));
-  const buffer = randomBytes(1_500_000);
-  await page.setInputFiles("input", { name: "my cat.png", mimeType: "image/png", buffer });
-  const response = await fetch(await page.getByRole("link", { name: "my cat.png" }).getAttribute("href"));
-  assert(buffer.equals(Buffer.from(await response.arrayBuffer())));
-  assert.equal(await page.getAttribute("progress", "value"), "1");
-});
+testBrowserGuide(binary);
 
 test("the deployment guide's local cluster becomes healthy", async (t) => {
   const { background, shell } = await openProject(t, binary);
@@ -131,28 +120,6 @@ test("settings.md lists exactly the options of serve", () => {
 async function stop(node) {
   node.kill("SIGTERM");
   assert.equal(await node.exited, 0, node.stderr);
-}
-
-/** Serves the guide's two files, resolving the package's name as a bundler would, and opens them in Chromium. */
-async function openPage(t, html, script) {
-  const files = new Map([
-    ["/index.html", ["text/html", html]],
-    ["/main.js", ["text/javascript", script.replace('from "holdfast"', 'from "/dist/index.js"')]],
-  ]);
-  const site = await serve(async (path, _request, response) => {
-    if (!files.has(path)) return false;
-    const [type, body] = files.get(path);
-    response.setHeader("content-type", type).end(body);
-    return true;
-  });
-  t.after(() => site.close());
-  const executablePath = process.env.CHROMIUM ?? run("sh", "-c", "command -v chromium");
-  const browser = await playwright.chromium.launch({ executablePath, args: ["--no-proxy-server"] });
-  t.after(() => browser.close());
-  const page = await browser.newPage();
-  page.on("pageerror", (error) => t.diagnostic(error.message));
-  await page.goto(new URL("/index.html", site.url).href);
-  return page;
 }
 
 function resolves(page, link) {

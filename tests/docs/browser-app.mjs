@@ -1,0 +1,107 @@
+// Follows docs/browser-app.md in Chromium. esbuild stands in for Vite, which tests/install and the gallery cover.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { basename, join } from "node:path";
+import { test } from "node:test";
+
+import { installLauncher } from "../../client-wasm/server/stage.mjs";
+import { until } from "../browser/harness/wait.mjs";
+import { playwright, serve } from "../browser/serve.mjs";
+import { ROOT, snippets } from "./markdown.mjs";
+import { openProject } from "./project.mjs";
+
+const GUIDE = "docs/browser-app.md";
+const PACKAGE = join(ROOT, "client-wasm/js");
+const require = createRequire(join(PACKAGE, "package.json"));
+
+export function testBrowserGuide(binary) {
+  test("the guide's page uploads a file and links to it", async (t) => {
+    const project = await openProject(t, binary);
+    await project.startNode();
+    const [html, script] = snippets(GUIDE, "Write the page", ["html", "js"]);
+    const page = await openPage(t, project, html, { "main.js": script });
+    const buffer = randomBytes(1_500_000);
+    await page.setInputFiles("input", { name: "my cat.png", mimeType: "image/png", buffer });
+    const response = await fetch(await page.getByRole("link", { name: "my cat.png" }).getAttribute("href"));
+    assert(buffer.equals(Buffer.from(await response.arrayBuffer())));
+    assert.equal(await page.getAttribute("progress", "value"), "1");
+  });
+
+  test("the guide's gallery shows, shares and hides a photo", async (t) => {
+    const project = await openProject(t, binary);
+    const [rules, command, store] = snippets(GUIDE, "Give each user a folder", ["toml", "sh", "js"]);
+    const [html, main, photo] = snippets(GUIDE, "Show private photos", ["html", "jsx", "jsx"]);
+    writeFileSync(join(project.folder, "rules.toml"), rules);
+    const [port, tokenPort] = project.localize("localhost:7070 localhost:7071").match(/\d+/g);
+    const launcher = `node ${installLauncher(project.folder, binary)} --port ${port} --token-port ${tokenPort}`;
+    // The project kills its programs, which would leave the launcher's node running.
+    const server = project.background(command.replace("npx holdfast-server", launcher));
+    try {
+      await until("the store is ready", () => server.stdout.includes("Ctrl-C") || server.status !== undefined);
+      assert.equal(server.status, undefined, server.stderr);
+      await useGallery(await openPage(t, project, html, { "main.jsx": main, "photo.jsx": photo, "store.js": store }));
+    } finally {
+      server.kill("SIGTERM");
+      await server.exited;
+    }
+  });
+}
+
+async function useGallery(page) {
+  const sharp = require("sharp");
+  const buffer = await sharp({ create: { width: 2000, height: 1000, channels: 3, background: "teal" } }).jpeg().toBuffer();
+  const download = async (url) => Buffer.from(await (await fetch(url)).arrayBuffer());
+  await page.setInputFiles("input", [
+    { name: "my cat.jpg", mimeType: "image/jpeg", buffer },
+    { name: "notes.txt", mimeType: "text/plain", buffer },
+  ]);
+  await page.getByText(/notes\.txt: .*type/).waitFor();
+  await page.waitForFunction(() => document.querySelector("img")?.naturalHeight === 200);
+  await page.waitForFunction((bytes) => document.querySelector("meter")?.value === bytes, buffer.length);
+  assert.equal((await sharp(await download(await page.getAttribute("figure > a", "href"))).metadata()).width, 1600);
+
+  await Promise.all([page.waitForResponse(/Shares\/List$/), page.getByText("Links").click()]);
+  await page.getByRole("button", { name: "Create link" }).click();
+  const link = await page.getAttribute("details a", "href");
+  assert(buffer.equals(await download(link)));
+  await page.getByRole("button", { name: "Revoke" }).click();
+  await page.locator("details a").waitFor({ state: "detached" });
+  assert.equal((await fetch(link)).status, 401);
+
+  await page.goto(`${page.url()}?user=bob`);
+  await page.setInputFiles("input", { name: "dog.jpg", mimeType: "image/jpeg", buffer });
+  assert.equal(await page.getByRole("img").getAttribute("alt"), "users/bob/dog.jpg");
+}
+
+/** Bundles `scripts`, of which the first is the entry, and opens the page in Chromium. */
+async function openPage(t, { folder, localize }, html, scripts) {
+  for (const [name, code] of Object.entries(scripts)) writeFileSync(join(folder, name), localize(code));
+  const [entry] = Object.keys(scripts);
+  const { outputFiles } = await require("esbuild").build({
+    entryPoints: [join(folder, entry)],
+    nodePaths: [join(PACKAGE, "node_modules")],
+    bundle: true,
+    format: "esm",
+    jsx: "automatic",
+    write: false,
+  });
+  const site = await serve(async (path, _request, response) => {
+    if (path === "/index.html") response.setHeader("content-type", "text/html").end(html);
+    else if (path === `/${entry}`) response.setHeader("content-type", "text/javascript").end(outputFiles[0].text);
+    // The package's wasm core and worker, which it looks for beside the bundle.
+    else response.writeHead(302, { location: `/dist/${basename(path)}` }).end();
+    return true;
+  });
+  t.after(() => site.close());
+  const executablePath = process.env.CHROMIUM ?? execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
+  const browser = await playwright.chromium.launch({ executablePath, args: ["--no-proxy-server"] });
+  t.after(() => browser.close());
+  const page = await browser.newPage();
+  page.on("pageerror", (error) => t.diagnostic(error.message));
+  await page.goto(new URL("/index.html", site.url).href);
+  return page;
+}
