@@ -43,7 +43,7 @@ export function testBrowserGuide(binary) {
     try {
       await until("the store is ready", () => server.stdout.includes("Ctrl-C") || server.status !== undefined);
       assert.equal(server.status, undefined, server.stderr);
-      await useGallery(await openPage(t, project, html, { "main.jsx": main, "photo.jsx": photo, "store.js": store }));
+      await operateGallery(await openPage(t, project, html, { "main.jsx": main, "photo.jsx": photo, "store.js": store }));
     } finally {
       server.kill("SIGTERM");
       await server.exited;
@@ -51,7 +51,7 @@ export function testBrowserGuide(binary) {
   });
 }
 
-async function useGallery(page) {
+async function operateGallery(page) {
   const sharp = require("sharp");
   const buffer = await sharp({ create: { width: 2000, height: 1000, channels: 3, background: "teal" } }).jpeg().toBuffer();
   const download = async (url) => Buffer.from(await (await fetch(url)).arrayBuffer());
