@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::access::Verb;
 use holdfast_core::error::Code;
 use holdfast_proto::v1;
 use holdfast_proto::v1::access_client::AccessClient;
@@ -14,6 +13,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use crate::client::Client;
 use crate::error::Error;
 use crate::keyless::call;
+use crate::verb::Verb;
 
 pub use holdfast_proto::v1::{
     AccessKey, Bucket, CreateKeyResponse as NewKey, ExplainRequest, ExplainResponse as Explanation, Issuer,

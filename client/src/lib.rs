@@ -83,6 +83,7 @@ mod topology;
 mod trust;
 mod update;
 mod usage;
+mod verb;
 mod watch;
 mod wire;
 
@@ -99,7 +100,6 @@ pub use error::Error;
 #[cfg(feature = "etcd")]
 pub use etcd::{EtcdOptions, endpoints_from_etcd};
 pub use get::{GetOptions, Head, Object};
-pub use holdfast_core::access::Verb;
 pub use holdfast_core::byte_range::ByteRange as Range;
 pub use holdfast_core::client::Policy;
 pub use holdfast_core::condition::Condition;
@@ -120,5 +120,6 @@ pub use tcp::Tcp;
 pub use trust::Trust;
 pub use update::MetadataChange;
 pub use usage::{Quota, UnfinishedUpload, UnfinishedUploads, Usage};
+pub use verb::Verb;
 pub use watch::{Change, WatchOptions, Watcher};
 pub use wire::detail as node_error;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::access::Verb;
+use holdfast::Verb;
 use node_objects::ByteCount;
 
 use super::Connection;
