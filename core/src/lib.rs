@@ -24,6 +24,7 @@ pub mod head;
 pub mod headers;
 pub mod history;
 pub mod ids;
+pub mod image;
 pub mod incarnation;
 pub mod limit;
 pub mod listing;

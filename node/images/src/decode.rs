@@ -1,0 +1,113 @@
+//! Reads a picture's header, and then its pixels.
+
+use std::io::Cursor;
+
+use holdfast_core::error::Error;
+use holdfast_core::image::Geometry;
+use image::codecs::gif::GifDecoder;
+use image::codecs::png::PngDecoder;
+use image::codecs::webp::WebPDecoder;
+use image::metadata::Orientation;
+use image::{DynamicImage, ImageDecoder, ImageResult, Limits};
+
+use crate::colour::{Channels, Pixels};
+use crate::jpeg;
+use crate::kind::Kind;
+
+/// For what a decoder allocates beside the pixels, such as a PNG's compressed colour profile.
+pub(crate) const METADATA_BYTES_MAX: usize = 16 << 20;
+
+/// What is known before any pixel is decoded.
+#[derive(Debug)]
+pub(crate) struct Header {
+    pub(crate) kind: Kind,
+    /// As stored.
+    pub(crate) size: (u32, u32),
+    pub(crate) orientation: Orientation,
+    pub(crate) has_alpha: bool,
+    /// Bytes that decoding holds for each pixel of the source, however small the result.
+    pub(crate) bytes_per_pixel: usize,
+}
+
+/// A source's pixels.
+pub(crate) struct Decoded {
+    pub(crate) pixels: Pixels,
+    /// The source's size in these pixels. A reduced JPEG ends within its last row and column.
+    pub(crate) extent: (f64, f64),
+    /// Their size over the source's.
+    pub(crate) scale: f64,
+}
+
+impl Header {
+    pub(crate) fn read(kind: Kind, source: &[u8]) -> Result<Self, Error> {
+        if kind == Kind::Jpeg {
+            return jpeg::header(source);
+        }
+        let mut decoder = decoder(kind, source, 0).map_err(|error| kind.damaged(error))?;
+        let colour = decoder.color_type();
+        Ok(Self {
+            kind,
+            size: decoder.dimensions(),
+            // Browsers show a picture whose EXIF is damaged.
+            orientation: decoder.orientation().unwrap_or(Orientation::NoTransforms),
+            has_alpha: colour.has_alpha(),
+            // A conversion to 8 bits or a premultiplied copy; WebP's decoder has a canvas and a frame of its own.
+            bytes_per_pixel: usize::from(colour.bytes_per_pixel()) + if kind == Kind::Webp { 10 } else { 4 },
+        })
+    }
+
+    /// Whether width and height swap when it is turned upright.
+    pub(crate) fn is_sideways(&self) -> bool {
+        use Orientation::{Rotate90, Rotate90FlipH, Rotate270, Rotate270FlipH};
+        matches!(self.orientation, Rotate90 | Rotate270 | Rotate90FlipH | Rotate270FlipH)
+    }
+
+    pub(crate) fn decoded_size(&self, geometry: &Geometry) -> (u32, u32) {
+        let eighths = if self.kind == Kind::Jpeg { jpeg::eighths(geometry) } else { 8 };
+        ((self.size.0 * eighths).div_ceil(8), (self.size.1 * eighths).div_ceil(8))
+    }
+
+    pub(crate) fn decoding_bytes(&self, geometry: &Geometry) -> usize {
+        let area = |(width, height): (u32, u32)| width as usize * height as usize;
+        let reduced = if self.kind == Kind::Jpeg { 4 * area(self.decoded_size(geometry)) } else { 0 };
+        METADATA_BYTES_MAX + self.bytes_per_pixel * area(self.size) + reduced
+    }
+
+    pub(crate) fn decode(&self, source: &[u8], geometry: &Geometry) -> Result<Decoded, Error> {
+        let (pixels, eighths) = match self.kind {
+            Kind::Jpeg => (jpeg::decode(source, geometry)?, jpeg::eighths(geometry)),
+            kind => (self.decode_whole(source).map_err(|error| kind.damaged(error))?, 8),
+        };
+        let scale = f64::from(eighths) / 8.0;
+        Ok(Decoded {
+            pixels,
+            extent: (f64::from(self.size.0) * scale, f64::from(self.size.1) * scale),
+            scale,
+        })
+    }
+
+    fn decode_whole(&self, source: &[u8]) -> ImageResult<Pixels> {
+        // A GIF's frame may declare another size than its header.
+        let frame_bytes = 4 * u64::from(self.size.0) * u64::from(self.size.1);
+        let mut decoder = decoder(self.kind, source, if self.kind == Kind::Gif { frame_bytes } else { 0 })?;
+        let profile = decoder.icc_profile().ok().flatten();
+        let picture = DynamicImage::from_decoder(decoder)?;
+        let (channels, bytes) = match self.has_alpha {
+            true => (Channels::Rgba, picture.into_rgba8().into_raw()),
+            false => (Channels::Rgb, picture.into_rgb8().into_raw()),
+        };
+        Ok(Pixels { size: self.size, channels, bytes, profile })
+    }
+}
+
+fn decoder(kind: Kind, source: &[u8], frame_bytes: u64) -> ImageResult<Box<dyn ImageDecoder + '_>> {
+    let mut limits = Limits::no_limits();
+    limits.max_alloc = Some(METADATA_BYTES_MAX as u64 + frame_bytes);
+    let mut decoder: Box<dyn ImageDecoder> = match kind {
+        Kind::Png => Box::new(PngDecoder::with_limits(Cursor::new(source), limits.clone())?),
+        Kind::Webp => Box::new(WebPDecoder::new(Cursor::new(source))?),
+        Kind::Gif => Box::new(GifDecoder::new(Cursor::new(source))?),
+        Kind::Jpeg => unreachable!("it has a module of its own"),
+    };
+    decoder.set_limits(limits).map(|()| decoder)
+}

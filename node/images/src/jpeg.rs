@@ -1,0 +1,84 @@
+//! Decodes a JPEG at a fraction of its size, which saves most of the time and memory of a thumbnail.
+
+use std::io::Cursor;
+
+use holdfast_core::error::Error;
+use holdfast_core::image::Geometry;
+use image::metadata::Orientation;
+use zune_jpeg::errors::DecodeErrors;
+use zune_jpeg::zune_core::colorspace::ColorSpace;
+use zune_jpeg::zune_core::options::{DecoderOptions, JpegScale};
+
+use crate::colour::{Channels, Pixels};
+use crate::decode::{Header, METADATA_BYTES_MAX};
+use crate::kind::Kind;
+
+/// Encoders write about ten. Each costs a pass over the whole picture, however few bytes it has.
+const SCANS_MAX: usize = 64;
+
+type Decoder<'a> = zune_jpeg::JpegDecoder<Cursor<&'a [u8]>>;
+
+pub(crate) fn header(source: &[u8]) -> Result<Header, Error> {
+    let decoder = opened(source)?;
+    let (width, height) = decoder.dimensions().unwrap_or_default();
+    let orientation = decoder.exif().and_then(|exif| Orientation::from_exif_chunk(exif));
+    let coefficients = decoder
+        .info()
+        .map(|info| usize::from(info.components))
+        .filter(|_| decoder.buffers_all_coefficients() != Some(false));
+    Ok(Header {
+        kind: Kind::Jpeg,
+        size: (width as u32, height as u32),
+        orientation: orientation.unwrap_or(Orientation::NoTransforms),
+        has_alpha: false,
+        bytes_per_pixel: size_of::<i16>() * coefficients.unwrap_or(0),
+    })
+}
+
+/// The smallest scale that leaves as many pixels as the result has.
+pub(crate) fn eighths(Geometry { crop, result }: &Geometry) -> u32 {
+    let suffices = |eighths: &u32| crop.0 * eighths >= 8 * result.0 && crop.1 * eighths >= 8 * result.1;
+    [1, 2, 4].into_iter().find(suffices).unwrap_or(8)
+}
+
+pub(crate) fn decode(source: &[u8], geometry: &Geometry) -> Result<Pixels, Error> {
+    let mut decoder = opened(source)?;
+    let (channels, space) = match decoder.input_colorspace() {
+        Some(ColorSpace::CMYK | ColorSpace::YCCK) => (Channels::InvertedCmyk, ColorSpace::CMYK),
+        _ => (Channels::Rgb, ColorSpace::RGB),
+    };
+    let scale = match eighths(geometry) {
+        1 => Some(JpegScale::Eighth),
+        2 => Some(JpegScale::Quarter),
+        4 => Some(JpegScale::Half),
+        _ => None,
+    };
+    // Cameras write sloppy headers, which were read leniently. Damaged pixels would come out grey, and are refused.
+    decoder.set_options(options().set_strict_mode(true).jpeg_set_out_colorspace(space).jpeg_set_scale(scale));
+    let bytes = decoder.decode().map_err(|error| damaged(&error))?;
+    let (width, height) = decoder.output_dimensions().unwrap_or_default();
+    Ok(Pixels { size: (width as u32, height as u32), channels, bytes, profile: decoder.icc_profile() })
+}
+
+fn opened(source: &[u8]) -> Result<Decoder<'_>, Error> {
+    let mut decoder = Decoder::new_with_options(Cursor::new(source), options());
+    decoder.decode_headers().map_err(|error| damaged(&error))?;
+    Ok(decoder)
+}
+
+fn options() -> DecoderOptions {
+    DecoderOptions::default()
+        .set_strict_mode(false)
+        .set_max_width(u16::MAX.into())
+        .set_max_height(u16::MAX.into())
+        .jpeg_set_max_scans(SCANS_MAX)
+        .jpeg_set_max_metadata_size(METADATA_BYTES_MAX / 2)
+}
+
+fn damaged(error: &DecodeErrors) -> Error {
+    if error.is_recoverable_eof() {
+        Kind::Jpeg.damaged("it ends too early")
+    } else {
+        Kind::Jpeg.damaged(error)
+    }
+}

@@ -1,0 +1,102 @@
+//! Damaged and hostile files. `tests/images` compares the results of real nodes with sharp's.
+
+use std::io::Cursor;
+
+use holdfast_core::error::{Code, Error};
+use holdfast_core::image::{ImageFormat, ImageOptions};
+use image::{DynamicImage, Rgb, RgbImage};
+
+use crate::encode::Encoding;
+use crate::{Job, Resized};
+
+fn picture() -> DynamicImage {
+    RgbImage::from_fn(96, 64, |x, y| Rgb([(x * 7) as u8, (y * 11) as u8, (x * y) as u8])).into()
+}
+
+fn files() -> [Vec<u8>; 5] {
+    let [jpeg, png, webp] = [Encoding::Jpeg, Encoding::Png, Encoding::Webp]
+        .map(|encoding| encoding.encode(picture(), 80).unwrap());
+    let (mut gif, mut progressive) = (Vec::new(), Vec::new());
+    picture().write_to(Cursor::new(&mut gif), image::ImageFormat::Gif).unwrap();
+    let mut encoder = jpeg_encoder::Encoder::new(&mut progressive, 80);
+    encoder.set_progressive(true);
+    encoder.encode(picture().as_bytes(), 96, 64, jpeg_encoder::ColorType::Rgb).unwrap();
+    [jpeg, png, webp, gif, progressive]
+}
+
+fn resize(source: &[u8], options: ImageOptions) -> Result<Resized, Error> {
+    Job::plan(source, options)?.run(source)
+}
+
+fn width(pixels: u32) -> ImageOptions {
+    ImageOptions::default().width(pixels)
+}
+
+#[test]
+fn a_result_has_its_sources_format_unless_another_is_asked_for() {
+    let types = |options| files().map(|file| resize(&file, options).unwrap().content_type[6..].to_owned());
+    assert_eq!(types(width(10)), ["jpeg", "png", "webp", "png", "jpeg"]);
+    assert_eq!(types(width(10).format(ImageFormat::Auto)), ["jpeg", "png", "jpeg", "png", "jpeg"]);
+    assert_eq!(types(width(10).format(ImageFormat::Webp)), ["webp"; 5]);
+}
+
+#[test]
+fn a_truncated_file_is_refused_at_every_scale() {
+    for (at, file) in files().iter().enumerate() {
+        for (percent, pixels) in
+            [2, 30, 60, 90].into_iter().flat_map(|percent| [(percent, 10), (percent, 90)])
+        {
+            let result = resize(&file[..12.max(file.len() * percent / 100)], width(pixels));
+            let error =
+                result.err().unwrap_or_else(|| panic!("{percent} % of file {at} gave {pixels} pixels"));
+            assert!(error.code == Code::Invalid && error.message.contains("truncated"), "{error}");
+        }
+    }
+}
+
+#[test]
+fn declared_dimensions_are_refused_before_any_pixel() {
+    let [mut jpeg, _, _, mut gif, mut progressive] = files();
+    let declare = |file: &mut [u8], marker: u8, side: u16| {
+        let frame = file.windows(4).position(|bytes| bytes == [0xff, marker, 0, 17]).unwrap();
+        file[frame + 5..frame + 9].copy_from_slice(&[side.to_be_bytes(); 2].concat());
+    };
+    declare(&mut jpeg, 0xc0, 60_000);
+    declare(&mut progressive, 0xc2, 15_000);
+    gif[6..10].copy_from_slice(&[60_000_u16.to_le_bytes(); 2].concat());
+    for (file, says) in
+        [(jpeg, "60000 x 60000 pixels"), (gif, "60000 x 60000 pixels"), (progressive, "MiB of memory")]
+    {
+        let error = Job::plan(&file, width(10)).unwrap_err();
+        assert!(matches!(error.code, Code::TooLarge(_)) && error.message.contains(says), "{error}");
+    }
+}
+
+#[test]
+fn other_formats_are_named() {
+    for (file, name) in [
+        (&b"<!doctype html><html><svg>"[..], "HTML"),
+        (b"\xef\xbb\xbf<?xml version='1.0'?><svg>", "SVG"),
+        (b"\0\0\0\x18ftypheic", "HEIC"),
+        (b"\0\0\0\x18ftypavif", "AVIF"),
+        (b"", "empty"),
+        (b"meow", "not a picture"),
+    ] {
+        let error = Job::plan(file, width(10)).unwrap_err();
+        assert!(error.code == Code::Invalid && error.message.contains(name), "{error}");
+    }
+}
+
+#[test]
+fn a_changed_byte_gives_a_picture_or_a_typed_error() {
+    for file in files() {
+        for at in (0..file.len().min(700)).step_by(3) {
+            let mut changed = file.clone();
+            changed[at] ^= 0x15;
+            match resize(&changed, width(12).format(ImageFormat::Png)) {
+                Ok(resized) => assert!(image::load_from_memory(&resized.bytes).unwrap().width() <= 12),
+                Err(error) => assert!(matches!(error.code, Code::Invalid | Code::TooLarge(_)), "{error}"),
+            }
+        }
+    }
+}
