@@ -19,6 +19,7 @@ mod leaving;
 mod line_speed;
 mod linger;
 mod listing;
+pub(crate) mod negotiation;
 mod object_path;
 mod pieces;
 mod port;

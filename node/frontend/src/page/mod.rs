@@ -2,15 +2,22 @@
 
 use bytes::Bytes;
 use http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, REFERRER_POLICY,
-    X_CONTENT_TYPE_OPTIONS,
+    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG,
+    IF_NONE_MATCH, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use http_body_util::Full;
 use tonic::body::Body;
 
+use crate::http::negotiation::lists;
+
 /// Path from `/` and content, sorted by path.
 static FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/page_files.rs"));
+
+/// The console's build compresses its files beforehand. Each coding with its file ending, the smaller first.
+const CODINGS: [(&str, &str); 2] = [("br", "br"), ("gzip", "gz")];
+/// The rest of such a folder's name is a hash of its files.
+const HASHED: &str = "/_console/v-";
 
 /// What `/` says when there is nothing to show.
 const NOT_BUILT: &str =
@@ -23,20 +30,23 @@ const PAGE_POLICY: HeaderValue = HeaderValue::from_static(
 
 /// Whether `path` is the page's. Browsers ask for the icon by themselves.
 pub(crate) fn has(path: &str) -> bool {
-    matches!(path, "/" | "/favicon.ico") || FILES.binary_search_by(|(name, _)| (*name).cmp(path)).is_ok()
+    matches!(path, "/" | "/favicon.ico") || file(path).is_some()
 }
 
 /// Answers `GET` or `HEAD` of `path`.
 pub(crate) fn answer(path: &str, headers: &HeaderMap) -> Response<Body> {
     let wanted = if path == "/" { "/index.html" } else { path };
-    let Ok(at) = FILES.binary_search_by(|(name, _)| (*name).cmp(wanted)) else {
+    let Some(plain) = file(wanted) else {
         let text = if path == "/" { NOT_BUILT } else { "Not found. Objects are at /o/{bucket}/{key}.\n" };
         let mut response = Response::new(Body::new(Full::new(Bytes::from_static(text.as_bytes()))));
         *response.status_mut() = StatusCode::NOT_FOUND;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
         return response;
     };
-    let (name, content) = FILES[at];
+    let mut codings = CODINGS.into_iter().filter(|(coding, _)| lists(headers, &ACCEPT_ENCODING, coding));
+    let compressed =
+        codings.find_map(|(coding, ending)| Some((coding, file(&format!("{wanted}.{ending}"))?)));
+    let content = compressed.map_or(plain, |(_, content)| content);
     let tag = format!("\"{}\"", &blake3::hash(content).to_hex()[..16]);
     let known = headers.get(IF_NONE_MATCH).and_then(|value| value.to_str().ok());
     let mut response = if known.is_some_and(|known| known.contains(&tag)) {
@@ -47,13 +57,20 @@ pub(crate) fn answer(path: &str, headers: &HeaderMap) -> Response<Body> {
         Response::new(Body::new(Full::new(Bytes::from_static(content))))
     };
     let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(name)));
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(wanted)));
     headers.insert(ETAG, HeaderValue::from_str(&tag).expect("hex in quotes is a header value"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    let caching = if wanted.starts_with(HASHED) { "public, max-age=31536000, immutable" } else { "no-cache" };
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static(caching));
+    headers.extend(compressed.map(|(coding, _)| (CONTENT_ENCODING, HeaderValue::from_static(coding))));
+    headers.insert(VARY, HeaderValue::from_static("accept-encoding"));
     headers.insert(CONTENT_SECURITY_POLICY, PAGE_POLICY);
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     response
+}
+
+fn file(path: &str) -> Option<&'static [u8]> {
+    FILES.binary_search_by(|(name, _)| (*name).cmp(path)).ok().map(|at| FILES[at].1)
 }
 
 fn content_type(name: &str) -> &'static str {
