@@ -127,6 +127,7 @@ impl Client {
             verbs: options.verbs.iter().map(|verb| verb.name().to_owned()).collect(),
             expires_in_s: options.expires_in.map_or(0, |time| time.as_secs()),
             max_size: options.max_size.unwrap_or(0),
+            ..Default::default()
         };
         let v1::SignResponse { token, expires_unix_ms } = call!(self, AccessClient, sign, request, 0)?;
         let query = if token.is_empty() { "" } else { "?token=" };

@@ -353,9 +353,11 @@ impl Running {
             None => Ok(()),
             Some(why) => Err(crate::store::StoreError::Failed(why.to_owned()).into()),
         });
-        let api = Arc::new(ObjectApi::new(engine.clone(), env.ambient.clone(), Some(&secured.access)));
+        let api = ObjectApi::new(engine.clone(), env.ambient.clone(), Some(&secured.access));
+        let api = Arc::new(api.with_images(settings.images, env.blocking));
         let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)));
         workers.spawn(api.multipart().sweeper(settings.upload_expiry));
+        workers.spawn(api.shares().sweeper());
         let (stopping, watches) = (stop_clients.clone(), api.watches().clone());
         workers.spawn(async move {
             stopping.cancelled().await;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use node::config::{LogFormat, RegistrySettings, Secrets, Security, Settings, Telemetry};
+use node::config::{ImageSettings, LogFormat, RegistrySettings, Secrets, Security, Settings, Telemetry};
 use node::engine::Patience;
 use node::env::witness::{Fact, Witness};
 use node::env::{Blocking, Env, Net};
@@ -118,6 +118,7 @@ pub(crate) fn settings(nodes: usize, zone: &str, lease_ttl: Duration) -> Setting
         worker_threads: None,
         security: Security::default(),
         telemetry: Telemetry::default(),
+        images: ImageSettings { workers: 1, cache_bytes: 1 << 20 },
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::access::{Action, BucketPolicy, Caller, Claims, Limits, Rule, Verb};
 use crate::condition::Condition;
+use crate::image::ImageOptions;
 use crate::term::{Ballot, Version};
 
 /// Why an action is allowed.
@@ -26,6 +27,15 @@ pub enum Denial {
     Type,
     /// The object is larger than this.
     Size(u64),
+}
+
+/// Why a caller who may read an object does not get it with some image options.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ImageDenial {
+    /// Its URL was signed with other ones.
+    Unsigned,
+    /// They are not among the bucket's `image_sizes`.
+    Unlisted,
 }
 
 /// Why one rule does not allow an action.
@@ -70,7 +80,25 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
     };
     let is_public = policy.public_read && action.verb == Verb::Read;
     let permit = if is_in_scope || is_public { Permit::default() } else { by_rules(policy, caller, action)? };
+    if matches!(caller, Caller::Link(link) if action.verb == Verb::Read && link.verbs.contains(&Verb::Share))
+    {
+        let share = decide(policy, caller, &Action { verb: Verb::Share, ..*action })?;
+        return Ok(Permit { is_own_only: permit.is_own_only || share.is_own_only, ..permit });
+    }
     policy.limits.check(action).map(|()| permit)
+}
+
+/// Decides the image options of a read that [`decide()`] allows. Empty ones ask for the original.
+pub fn decide_image(policy: &BucketPolicy, caller: &Caller, image: &ImageOptions) -> Result<(), ImageDenial> {
+    match caller {
+        Caller::Link(link) if !link.view.image.is_empty() => {
+            (link.view.image == *image).then_some(()).ok_or(ImageDenial::Unsigned)
+        }
+        Caller::Anonymous | Caller::Link(_) if !image.is_empty() && !policy.image_sizes.allows(image) => {
+            Err(ImageDenial::Unlisted)
+        }
+        _ => Ok(()),
+    }
 }
 
 fn by_rules(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {

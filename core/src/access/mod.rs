@@ -6,6 +6,7 @@ mod decide;
 mod pattern;
 mod rate;
 mod review;
+mod signer;
 mod verb;
 
 use alloc::collections::BTreeMap;
@@ -13,11 +14,14 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 pub use allowance::{Allowance, allowance};
-pub use decide::{Denial, Miss, Permit, decide, pin, restrict, restricting_limit};
+pub use decide::{Denial, ImageDenial, Miss, Permit, decide, decide_image, pin, restrict, restricting_limit};
 pub use pattern::Pattern;
 pub use rate::TokenBucket;
 pub use review::{Review, review};
+pub use signer::{SignerTerm, View};
 pub use verb::Verb;
+
+use crate::image::ImageSizes;
 
 /// The issuer of rules that name none.
 pub const DEFAULT_ISSUER: &str = "default";
@@ -32,6 +36,8 @@ pub struct BucketPolicy {
     pub public_read: bool,
     /// The origins of the pages that may use it. Empty: any.
     pub cors_origins: Vec<String>,
+    /// The variants of its pictures that callers without an identity get.
+    pub image_sizes: ImageSizes,
     /// These bind every caller, administrators too.
     pub limits: Limits,
     /// A request is allowed if any one of them allows it.
@@ -97,15 +103,17 @@ pub enum Caller {
     Admin,
 }
 
-/// The rights of a signed URL.
+/// The rights of a signed URL, a signer's URL or a share link.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Link {
     /// Its object's bucket.
     pub bucket: String,
     /// Its object's key.
     pub key: String,
-    /// What it allows.
+    /// What it allows. Only a share link has [`Verb::Share`], and reads only while its rules have that too.
     pub verbs: Vec<Verb>,
+    /// It reads only this version, if there is one, and only this variant, if it is not the original.
+    pub view: View,
     /// The largest upload.
     pub max_size: Option<u64>,
     /// The id of each rule that covered the key for its signer, with the length of the expanded prefix. The link keeps

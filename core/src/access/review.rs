@@ -95,7 +95,11 @@ fn bypass(rule: &Rule, wider: &Rule) -> Option<String> {
 }
 
 fn settings(policy: &BucketPolicy) -> Vec<(&'static str, String)> {
-    let own = [("public_read", policy.public_read.to_string()), ("cors_origins", list(&policy.cors_origins))];
+    let own = [
+        ("public_read", policy.public_read.to_string()),
+        ("cors_origins", list(&policy.cors_origins)),
+        ("image_sizes", policy.image_sizes.to_string()),
+    ];
     own.into_iter().chain(limits(&policy.limits)).collect()
 }
 

@@ -1,4 +1,4 @@
-//! The five things that a rule can allow.
+//! The things that a rule can allow.
 
 use alloc::format;
 use core::str::FromStr;
@@ -18,11 +18,14 @@ pub enum Verb {
     Replace,
     /// Delete an object.
     Delete,
+    /// Make a link that reads an object until it is revoked.
+    Share,
 }
 
 impl Verb {
     /// All of them.
-    pub const ALL: [Self; 5] = [Self::Read, Self::List, Self::Create, Self::Replace, Self::Delete];
+    pub const ALL: [Self; 6] =
+        [Self::Read, Self::List, Self::Create, Self::Replace, Self::Delete, Self::Share];
 
     /// Its name in rules.
     pub fn name(self) -> &'static str {
@@ -32,6 +35,7 @@ impl Verb {
             Self::Create => "create",
             Self::Replace => "replace",
             Self::Delete => "delete",
+            Self::Share => "share",
         }
     }
 }
@@ -41,7 +45,7 @@ impl FromStr for Verb {
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
         Self::ALL.into_iter().find(|verb| verb.name() == text).ok_or_else(|| {
-            Invalid::owned(format!("unknown verb {text:?}: use read, list, create, replace or delete"))
+            Invalid::owned(format!("unknown verb {text:?}: use read, list, create, replace, delete or share"))
         })
     }
 }

@@ -1,8 +1,8 @@
 //! Properties of access rules.
 
 use holdfast_core::access::{
-    Action, BucketPolicy, Caller, Claims, Denial, Limits, Link, Permit, Rule, TokenBucket, Verb, decide, pin,
-    restrict,
+    Action, BucketPolicy, Caller, Claims, Denial, Limits, Link, Permit, Rule, TokenBucket, Verb, View,
+    decide, pin, restrict,
 };
 use holdfast_core::condition::Condition;
 use holdfast_core::term::{Ballot, Version};
@@ -41,7 +41,7 @@ fn action(verb: Verb, key: &str) -> Action<'_> {
 
 fn any_rules() -> impl Strategy<Value = Vec<Rule>> {
     let prefix = select(&["", "a", "{sub}/", "{groups}/", "a{sub}/", "{groups}/{sub}/"][..]);
-    let one = (prefix, subsequence(Verb::ALL.to_vec(), 0..=5), proptest::option::of(0..10_u64));
+    let one = (prefix, subsequence(Verb::ALL.to_vec(), 0..=6), proptest::option::of(0..10_u64));
     proptest::collection::vec(
         one.prop_map(|(prefix, verbs, max_size)| Rule {
             limits: Limits { max_size, ..Limits::default() },
@@ -88,11 +88,15 @@ proptest! {
         rules.iter_mut().zip(0..).for_each(|(rule, id)| rule.id = id);
         let (signer, policy) = (user("default", &sub), policy(rules));
         let covered = policy.rules.iter().filter_map(|rule| Some((rule.id, rule.covers(&signer, &key).ok()?)));
-        let (verbs, rules) = (Verb::ALL.into(), Some(covered.collect()));
-        let link = Caller::Link(Link { bucket: "b".into(), key: key.clone(), verbs, max_size: None, rules });
+        let (verbs, rules) = (Verb::ALL[..5].into(), Some(covered.collect()));
+        let link = Caller::Link(Link { bucket: "b".into(), key: key.clone(), verbs, view: View::default(), max_size: None, rules });
         let may = |caller, key| decide(&policy, caller, &action(verb, key)).is_ok();
-        prop_assert_eq!(may(&link, &key), verb != Verb::List && may(&signer, &key));
+        prop_assert_eq!(may(&link, &key), !matches!(verb, Verb::List | Verb::Share) && may(&signer, &key));
         prop_assert!(other == key || !may(&link, &other));
+        let Caller::Link(link) = link.clone() else { unreachable!() };
+        let share = Caller::Link(Link { verbs: vec![Verb::Read, Verb::Share], ..link });
+        let allows = |caller, verb| decide(&policy, caller, &action(verb, &key)).is_ok();
+        prop_assert_eq!(allows(&share, Verb::Read), allows(&signer, Verb::Read) && allows(&signer, Verb::Share));
     }
 
     #[test]
@@ -128,7 +132,7 @@ fn an_owner_rule_narrows_only_what_no_other_rule_allows() {
     };
     assert_eq!(
         Verb::ALL.map(|verb| own_only(verb, "k")),
-        [Ok(true), Err(Denial::NoGrant), Ok(false), Ok(true), Ok(true)]
+        [Ok(true), Err(Denial::NoGrant), Ok(false), Ok(true), Ok(true), Ok(true)]
     );
     assert_eq!(own_only(Verb::Delete, "open/k"), Ok(false));
 }

@@ -8,6 +8,7 @@ mod conditions;
 mod hash_tree;
 mod history;
 mod ids;
+mod image;
 mod listing;
 mod placement;
 mod ranges;

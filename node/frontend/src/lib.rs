@@ -3,6 +3,7 @@
 
 pub mod health;
 pub mod http;
+mod image_metrics;
 mod limit_metrics;
 pub mod metrics;
 pub mod page;

@@ -8,6 +8,7 @@ mod buckets;
 mod byte_count;
 mod context;
 mod copier;
+mod images;
 mod info;
 pub mod media_type;
 mod multipart;
@@ -17,12 +18,13 @@ mod operations;
 mod page_token;
 mod principal;
 mod request;
+mod shares;
 mod stream_writer;
 mod usage;
 mod watch;
 mod writer;
 
-pub use access::authenticator::TOKEN_BYTES_MAX;
+pub use access::authenticator::{TOKEN_BYTES_MAX, is_url_token};
 pub use access::bucket_config::parse_bucket_config;
 pub use access::data_key::DataKey;
 pub use access::editor::SettingsEditor;
@@ -36,6 +38,7 @@ pub use buckets::Buckets;
 pub use byte_count::ByteCount;
 pub use context::{DEADLINE_DEFAULT, DEADLINE_MAX, RequestContext};
 pub use copier::CopyObject;
+pub use images::{ImageSettings, ImageStats, Picture, Variant};
 pub use info::{info_for, infos_for, object_info, object_infos};
 pub use multipart::{Completion, Multipart, MultipartUpload, OpenUpload, PARTS_MAX, Parts};
 pub use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer};
@@ -46,9 +49,10 @@ pub use operations::{Extensions, Operations};
 pub use page_token::{PAGE_TOKEN_BYTES_MAX, decode_page_token, encode_page_token};
 pub use principal::{Principal, network_of};
 pub use request::{
-    Head, Put, Uploaded, check_hash, check_head, list_query, new_object, new_upload, object_of,
+    Head, Put, Uploaded, VERSION_GONE, check_hash, check_head, list_query, new_object, new_upload, object_of,
     object_too_large, op_id, range_from_wire,
 };
+pub use shares::Shares;
 pub use stream_writer::{NewBody, StreamedPut, Trailer};
 pub use usage::bucket_totals::BucketUsage;
 pub use watch::Watches;

@@ -4,17 +4,18 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use holdfast_core::access::{Caller, Verb};
+use holdfast_core::access::{Caller, Verb, View};
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
 use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
+use holdfast_core::image::ImageOptions;
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
-use node_env::{Ambient, trail};
+use node_env::{Ambient, Blocking, trail};
 use node_replication::{Deleted, NewChunk, OutcomeAnswer};
 use node_storage::{LargeBody, Proved};
 
@@ -27,11 +28,14 @@ use crate::admission::limiter::{Admission, Limiter};
 use crate::buckets::Buckets;
 use crate::context::RequestContext;
 use crate::copier::{Copier, CopyObject};
+use crate::images::{ImageSettings, ImageStats, Images, Picture};
 use crate::multipart::Multipart;
 use crate::opened::Opened;
 use crate::operations::{Backend, Operations};
 use crate::principal::Principal;
 use crate::request::{Put, object_of};
+use crate::shares::Shares;
+use crate::shares::store::ShareStore;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Step};
 use crate::watch::Watches;
@@ -49,7 +53,9 @@ pub struct ObjectApi {
     multipart: Multipart,
     watches: Arc<Watches>,
     budgets: Budgets,
-    limiter: Limiter,
+    pub(crate) limiter: Arc<Limiter>,
+    pub(crate) images: Images,
+    shares: Shares,
     open_uploads: Arc<OpenUploads>,
 }
 
@@ -67,11 +73,14 @@ impl ObjectApi {
         let open_uploads = Arc::new(OpenUploads::new(backend.clone(), limits.uploads));
         let streams = Arc::new(StreamWriter::new(writer.clone()));
         let budgets = Budgets::new(authorizer.is_enforced);
+        let limiter = Arc::new(Limiter::new(limits, budgets.queue.clone()));
         Self {
             copier: Copier::new(writer.clone(), authorizer.clone(), open_uploads.clone()),
             multipart: Multipart::new(writer.clone(), authorizer.clone(), streams.clone()),
             streams,
-            limiter: Limiter::new(limits, budgets.queue.clone()),
+            images: Images::new(ImageSettings::default(), Blocking::Threads),
+            shares: Shares::new(ShareStore(writer.clone()), authorizer.clone(), limiter.clone()),
+            limiter,
             watches: Arc::new(Watches::new(writer.clone(), authorizer.clone(), budgets.watches.clone())),
             budgets,
             open_uploads,
@@ -79,6 +88,12 @@ impl ObjectApi {
             authorizer,
             writer,
         }
+    }
+
+    /// The same, resizing pictures as these say.
+    #[must_use]
+    pub fn with_images(self, settings: ImageSettings, blocking: Blocking) -> Self {
+        Self { images: Images::new(settings, blocking), ..self }
     }
 
     /// Authenticates a request, and charges it to its caller as `slots` requests in flight, for which it may wait. Where
@@ -90,6 +105,17 @@ impl ObjectApi {
         token: Option<&str>,
         slots: u32,
     ) -> Result<Admission, Error> {
+        self.admit_read(principal, token, None, slots).await
+    }
+
+    /// As [`Self::admit`]. The token of a signer or of a share link holds only with the `read` that its URL names.
+    pub async fn admit_read(
+        &self,
+        principal: &mut Principal,
+        token: Option<&str>,
+        read: Option<&(ObjectName, View)>,
+        slots: u32,
+    ) -> Result<Admission, Error> {
         let mut refused = None;
         if let Some((authenticator, token)) = self.authorizer.authenticator.as_ref().zip(token) {
             // Until its signature is verified a JWT has no user, so the work is charged to a second account of the address.
@@ -98,7 +124,7 @@ impl ObjectApi {
                 let Some(address) = self.authorizer.account(sender) else { return Ok(None) };
                 self.limiter.admit(sender, !user.unwrap_or(address), 1).await
             };
-            match authenticator.identify(token, admit).await {
+            match authenticator.identify(token, read, admit).await {
                 Ok(identity) => {
                     let left_ms = identity.expires_unix_ms.saturating_sub(self.writer.ambient.unix_ms());
                     principal.expire_in(std::time::Duration::from_millis(left_ms));
@@ -179,6 +205,11 @@ impl ObjectApi {
         &self.multipart
     }
 
+    /// The calls on share links.
+    pub fn shares(&self) -> &Shares {
+        &self.shares
+    }
+
     /// The calls on buckets that S3 needs.
     pub fn buckets<'a>(&'a self, context: &'a RequestContext) -> Buckets<'a> {
         Buckets::new(context, &self.authorizer, &self.writer)
@@ -212,6 +243,27 @@ impl ObjectApi {
     ) -> Result<Opened, Error> {
         let record = self.head(context, name.clone()).await?;
         Opened::new(self.clone(), context.clone(), name, record)
+    }
+
+    /// As [`Self::open_head`], for a resized picture.
+    pub async fn open_picture(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        name: ObjectName,
+        options: ImageOptions,
+        accepts_webp: bool,
+    ) -> Result<Picture, Error> {
+        Picture::open(self, context, name, options, accepts_webp).await
+    }
+
+    /// How the cache of resized pictures does.
+    pub fn image_stats(&self) -> ImageStats {
+        self.images.stats()
+    }
+
+    /// The seconds for which a browser may reuse a response to a signed URL or a share link. `None`: it is neither.
+    pub fn cacheable_s(&self, principal: &Principal) -> Option<u64> {
+        principal.cacheable_s(self.writer.ambient.unix_ms())
     }
 
     /// As [`Self::get`], without the body.
@@ -462,6 +514,21 @@ impl ObjectApi {
         request: v1::SignRequest,
     ) -> Result<v1::SignResponse, Error> {
         crate::access::signer::sign(&self.authorizer, context, request, self.writer.ambient.unix_ms()).await
+    }
+
+    /// Gives the caller a secret with which it signs URLs that read under a prefix.
+    pub async fn create_signer(
+        &self,
+        context: &RequestContext,
+        request: v1::CreateSignerRequest,
+    ) -> Result<v1::CreateSignerResponse, Error> {
+        crate::access::signer::create_signer(
+            &self.authorizer,
+            context,
+            request,
+            self.writer.ambient.unix_ms(),
+        )
+        .await
     }
 
     /// A random upload id.

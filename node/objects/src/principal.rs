@@ -5,10 +5,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::access::Caller;
+use holdfast_core::access::{Caller, Verb};
 use holdfast_core::admission::Account;
 use holdfast_core::attribute::take_attributes;
 use holdfast_core::ids::UploadId;
+use holdfast_core::image::ImageOptions;
 
 use crate::access::AUDIT;
 use crate::access::jwt::claims_bytes;
@@ -23,6 +24,8 @@ pub struct Principal {
     pub(crate) transit: Transit,
     /// See [`crate::ObjectApi::allow_attributes`].
     pub(crate) has_attributes: bool,
+    /// What its reads are for. Only [`crate::Picture`] sets any, and it never hands out the source.
+    pub(crate) image: ImageOptions,
     standing: Standing,
 }
 
@@ -45,7 +48,7 @@ pub(crate) struct Identity {
     pub(crate) label: String,
     /// A hash of the label.
     pub(crate) id: u128,
-    /// What vouches for it: `root:ID`, `key:ID` or `issuer:ID`.
+    /// What vouches for it: `root:ID`, `key:ID` or `issuer:ID`; for a share link, `root` and `issuer-name:NAME` instead.
     pub(crate) authority: String,
     /// The owner of the objects that it puts. A signed URL has its signer's, if it needs one.
     pub(crate) owner: Option<String>,
@@ -107,6 +110,17 @@ impl Principal {
     /// Whether it sent a valid token. Shared caches must not keep what it is told.
     pub fn is_authenticated(&self) -> bool {
         self.identity.is_some()
+    }
+
+    /// How long a browser may reuse what it has read by URL: until that expires. `None`: it has a token of its own.
+    pub(crate) fn cacheable_s(&self, now_unix_ms: u64) -> Option<u64> {
+        let identity = self.identity.as_ref()?;
+        match &identity.caller {
+            // It may be revoked at any time.
+            Caller::Link(link) if link.verbs.contains(&Verb::Share) => Some(0),
+            Caller::Link(_) => Some(identity.expires_unix_ms.saturating_sub(now_unix_ms) / 1000),
+            _ => None,
+        }
     }
 
     /// Whether it is a user or a key. Anybody may hold a signed URL.

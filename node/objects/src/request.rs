@@ -22,6 +22,10 @@ use node_replication::NewObject;
 
 use crate::page_token::decode_page_token;
 
+/// The answer to a URL that names a replaced version.
+pub const VERSION_GONE: Error =
+    Error::new(Code::NotFound, "the object no longer has this version: old versions are not kept");
+
 /// A checked put.
 #[derive(Clone, Debug)]
 pub struct Put {

@@ -27,7 +27,7 @@ pub enum KeyCommand {
         /// The only key prefix of a data key
         #[arg(long)]
         prefix: Option<String>,
-        /// What a data key may do: read, list, create, replace, delete [default: all]
+        /// What a data key may do: read, list, create, replace, delete, share [default: all but share]
         #[arg(long, value_delimiter = ',')]
         verbs: Vec<Verb>,
         /// Print the key's id and token as JSON
@@ -45,13 +45,16 @@ impl KeyCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         match self {
             Self::Create { key: Named { name, connection }, role, bucket, prefix, verbs, json } => {
-                let verbs = if verbs.is_empty() && role == "data" { &Verb::ALL[..] } else { verbs };
+                let verbs = match verbs.is_empty() && role == "data" {
+                    true => holdfast::Verb::ALL.map(|verb| verb.name().to_owned()).into(),
+                    false => verbs.iter().map(|verb| verb.name().to_owned()).collect(),
+                };
                 let key = AccessKey {
                     name: name.clone(),
                     role: role.clone(),
                     bucket: bucket.as_ref().map(ToString::to_string).unwrap_or_default(),
                     prefix: prefix.clone().unwrap_or_default(),
-                    verbs: verbs.iter().map(|verb| verb.name().to_owned()).collect(),
+                    verbs,
                     ..AccessKey::default()
                 };
                 let created = connection.client()?.create_key(key).await?;

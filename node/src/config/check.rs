@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_core::client::check_url;
 use holdfast_core::ids::{Partition, check_cluster_name};
 use holdfast_core::placement::WAVE_DEFAULT;
+use node_objects::ImageSettings;
 
 use super::amount::{ByteCount, Secret};
 use super::input::{LogFormat, SettingsInput};
@@ -116,6 +117,8 @@ pub struct Settings {
     pub security: Security,
     /// The request log and traces.
     pub telemetry: Telemetry,
+    /// Image resizing.
+    pub images: ImageSettings,
 }
 
 impl Settings {
@@ -140,6 +143,7 @@ impl Settings {
         let registry = registry_settings(&input)?;
         let security = Security::check(&input)?;
         let telemetry = Telemetry::check(&input)?;
+        let images = super::images::check(&input)?;
         let alone = registry == RegistrySettings::Alone;
         let replication = input.replication.unwrap_or(if alone { 1 } else { 3 });
         if alone && replication != 1 {
@@ -228,6 +232,7 @@ impl Settings {
             worker_threads: input.worker_threads.map(usize::from),
             security,
             telemetry,
+            images,
         })
     }
 }

@@ -211,6 +211,14 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_WORKER_THREADS", value_name = "THREADS")]
     pub worker_threads: Option<u16>,
 
+    /// Memory for resized pictures [default: 256Mi]
+    #[arg(long, env = "HOLDFAST_IMAGE_CACHE", value_name = "BYTES")]
+    pub image_cache: Option<ByteCount>,
+
+    /// Pictures that are resized at a time [default: half the processors, at least 1 and at most 8]
+    #[arg(long, env = "HOLDFAST_IMAGE_WORKERS", value_name = "THREADS")]
+    pub image_workers: Option<u32>,
+
     /// The cluster's secrets, from `holdfast init`. Without it there is no authentication [default: none]
     #[arg(long, env = "HOLDFAST_SECRETS_FILE", value_name = "FILE", help_heading = "Security")]
     pub secrets_file: Option<PathBuf>,
@@ -340,6 +348,8 @@ impl SettingsInput {
             otlp_sample_ratio: self.otlp_sample_ratio.or(other.otlp_sample_ratio),
             accept_secrets_change: self.accept_secrets_change.or(other.accept_secrets_change),
             worker_threads: self.worker_threads.or(other.worker_threads),
+            image_cache: self.image_cache.or(other.image_cache),
+            image_workers: self.image_workers.or(other.image_workers),
             secrets_file: self.secrets_file.or(other.secrets_file),
             access: self.access.or(other.access),
             peer_tls: self.peer_tls.or(other.peer_tls),

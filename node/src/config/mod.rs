@@ -2,6 +2,7 @@
 
 mod amount;
 mod check;
+mod images;
 mod input;
 mod seconds;
 mod security;
@@ -11,6 +12,7 @@ mod warnings;
 pub use amount::{ByteCount, Secret};
 pub use check::{ConfigError, EtcdSettings, RegistrySettings, Settings};
 pub use input::{LogFormat, SettingsInput};
+pub use node_objects::ImageSettings;
 pub use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
 pub use security::{ClientTls, Secrets, Security};
 pub(crate) use security::{access_warning, is_dns_name};

@@ -7,8 +7,14 @@ use super::{RegistrySettings, Settings, SettingsInput};
 /// A smaller capacity most likely lacks its unit.
 const CAPACITY_BYTES_MIN: u64 = 1_000_000;
 /// The variables that the client commands read.
-const CLIENT_VARIABLES: [&str; 5] =
-    ["HOLDFAST_CA", "HOLDFAST_TOKEN", "HOLDFAST_TOKEN_FILE", "HOLDFAST_ENDPOINT", "HOLDFAST_ENDPOINTS_ONLY"];
+const CLIENT_VARIABLES: [&str; 6] = [
+    "HOLDFAST_CA",
+    "HOLDFAST_TOKEN",
+    "HOLDFAST_TOKEN_FILE",
+    "HOLDFAST_ENDPOINT",
+    "HOLDFAST_ENDPOINTS_ONLY",
+    "HOLDFAST_PUBLIC_URL",
+];
 /// Edits between a mistyped variable and the one that was meant.
 const TYPO_DISTANCE_MAX: usize = 3;
 

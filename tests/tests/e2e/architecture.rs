@@ -32,14 +32,15 @@ fn exists(root: &Path, link: &str) -> bool {
 /// The compiler forbids cycles between the crates. This forbids shortcuts, such as a front end that opens the store.
 #[test]
 fn each_part_of_the_node_depends_only_on_what_it_may() {
-    let allowed: [(&str, &[&str]); 8] = [
+    let allowed: [(&str, &[&str]); 9] = [
         ("tls", &["env"]),
         ("env", &[]),
+        ("images", &[]),
         ("storage", &["env"]),
         ("cluster", &["env"]),
         ("replication", &["cluster", "env", "storage"]),
         ("maintenance", &["cluster", "env", "replication", "storage"]),
-        ("objects", &["env", "replication", "storage"]),
+        ("objects", &["env", "images", "replication", "storage"]),
         ("frontend", &["env", "objects"]),
     ];
     for (part, allowed) in allowed {

@@ -6,7 +6,7 @@ use http::Request;
 use http::header::{AUTHORIZATION, ORIGIN};
 use ipnet::IpNet;
 use node_env::Listener;
-use node_objects::Principal;
+use node_objects::{Principal, is_url_token};
 
 use super::connection_limit::{Limited, Seats};
 use super::transit::transit_of;
@@ -68,11 +68,11 @@ impl TrustedProxies {
     }
 }
 
-/// The bearer token, or a signed URL's. Other tokens do not belong in URLs, which end up in logs and histories.
+/// The bearer token, or that of a signed URL or share link. Other tokens do not belong in URLs, which end up in logs and histories.
 pub(super) fn token_of<B>(request: &Request<B>) -> Option<&str> {
     let mut parameters = request.uri().query().unwrap_or_default().split('&');
-    let signed = parameters
-        .find_map(|parameter| parameter.strip_prefix("token=").filter(|token| token.starts_with("hfs_")));
+    let signed =
+        parameters.find_map(|parameter| parameter.strip_prefix("token=").filter(|token| is_url_token(token)));
     signed.or_else(|| {
         let (scheme, token) = request.headers().get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
         scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())

@@ -4,7 +4,7 @@ use holdfast_core::ids::ObjectName;
 use http::{HeaderName, HeaderValue, Request, header};
 use tonic::body::Body;
 
-use super::{caller, conditional, framing, object_path, range, read, route, write};
+use super::{caller, conditional, framing, object_path, range, read, route, view, write};
 
 /// `input` is a URL, then one `name:value` per line.
 pub fn request(input: &[u8]) {
@@ -23,6 +23,7 @@ pub fn request(input: &[u8]) {
         drop(object_path::Target::parse(uri.path()));
     }
     drop((caller::token_of(&request), read::disposition(&name.key, uri.query())));
+    drop((view::view_of(uri.query()), view::read_of(&request)));
     drop((conditional::mutation_condition(headers), write::check(headers, name)));
     drop(caller::TrustedProxies::parse(&["127.0.0.0/8".to_owned()]).expect("a network").sender(&request));
     let spans = headers.get(header::RANGE).and_then(range::parse_ranges);

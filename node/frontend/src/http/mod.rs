@@ -5,12 +5,14 @@
 
 mod accept;
 mod body;
+mod caching;
 mod caller;
 mod code_label;
 mod conditional;
 mod connection;
 mod connection_limit;
 mod content_md5;
+mod error_page;
 mod framing;
 #[cfg(fuzzing)]
 pub mod fuzz;
@@ -21,6 +23,7 @@ mod linger;
 mod listing;
 pub(crate) mod negotiation;
 mod object_path;
+mod picture;
 mod pieces;
 mod port;
 mod probes;
@@ -34,6 +37,7 @@ mod stall;
 mod streamed_put;
 mod streams;
 mod transit;
+mod view;
 mod write;
 
 pub use accept::CONNECTIONS_MAX;

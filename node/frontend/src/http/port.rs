@@ -17,6 +17,7 @@ use holdfast_proto::v1::chunks_server::ChunksServer;
 use holdfast_proto::v1::cluster_server::ClusterServer;
 use holdfast_proto::v1::metadata_server::MetadataServer;
 use holdfast_proto::v1::objects_server::ObjectsServer;
+use holdfast_proto::v1::shares_server::SharesServer;
 use holdfast_proto::v1::streams_server::StreamsServer;
 use holdfast_proto::v1::usage_server::UsageServer;
 use holdfast_proto::v1::watch_server::WatchServer;
@@ -46,13 +47,16 @@ use super::request_log::{REQUEST_ID, RequestLog, RequestLogOptions};
 use super::route::{Route, Rpc, route};
 use super::s3::{S3Options, S3Port};
 use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
-use super::{grpc, listing, probes, read, reply, write};
+use super::view::read_of;
+use super::{error_page, grpc, listing, probes, read, reply, write};
 use crate::http::caller::{TrustedProxies, token_of};
 use crate::http::framing::discard;
+use crate::image_metrics::ImageCollector;
 use crate::metrics::{MethodMetrics, Metrics};
 use crate::page;
 use crate::service::{
-    AccessService, ClusterService, ObjectsService, UsageService, WatchService, context_of, with_chunk_body,
+    AccessService, ClusterService, ObjectsService, SharesService, UsageService, WatchService, context_of,
+    with_chunk_body,
 };
 
 /// Browsers ask again after this time whether they may call (Chromium's own bound).
@@ -114,6 +118,8 @@ impl ClientPort {
         let streams = StreamsService { api: api.clone(), metrics: metrics.clone() };
         let connections = Arc::<OnceLock<_>>::default();
         metrics.register_budgets(api.budgets().clone());
+        metrics
+            .register(|registry| registry.register_collector(Box::new(ImageCollector(Arc::downgrade(&api)))));
         let parts = Parts {
             s3: S3Port::new(api.clone(), ambient.clone(), metrics.clone(), connections.clone(), &s3),
             streams: StreamsServer::new(streams).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX),
@@ -135,6 +141,7 @@ impl ClientPort {
                         .max_decoding_message_size(MESSAGE_BYTES_MAX),
                 )
                 .add_service(UsageServer::new(UsageService { api: api.clone(), admin: admin.clone() }))
+                .add_service(SharesServer::new(SharesService(api.clone())))
                 .prepare(),
             proxies,
             rpcs: Rpc::ALL.map(|(_, name)| metrics.method(name)),
@@ -312,6 +319,7 @@ impl Parts {
         let began = Instant::now();
         let in_flight = self.metrics.begin_request();
         let is_head = request.method() == Method::HEAD;
+        let is_navigation = route == Route::Plain && error_page::is_navigation(&request);
         let (charge, admitted) = self.admit(route, sender, &mut request).await;
         let (mut response, method) = match route {
             _ if let Err(refusal) = &admitted => {
@@ -324,7 +332,7 @@ impl Parts {
                     (Route::OtherGrpc, Some(dialect)) => {
                         (grpc::refuse(dialect, refusal), self.other_rpc(parts.uri.path()))
                     }
-                    _ => (reply::error(refusal), &self.http),
+                    _ => (error_page::reply(refusal, is_navigation), &self.http),
                 }
             }
             _ if has_unknown_coding(request.headers()) => {
@@ -362,7 +370,10 @@ impl Parts {
                 (grpc::call(self.others.clone(), request, MESSAGE_BYTES_MAX, &charge).await, method)
             }
             // Boxed, or every gRPC call would allocate and copy their 10 kB of state.
-            Route::Plain => (Box::pin(self.plain(request, &charge)).await, &self.http),
+            Route::Plain => {
+                let response = Box::pin(self.plain(request, &charge)).await;
+                (response.unwrap_or_else(|error| error_page::reply(&error, is_navigation)), &self.http)
+            }
             probe_or_page => (Box::pin(self.fixed(probe_or_page, request, &charge)).await, &self.other_http),
         };
         let code = code_label(&response);
@@ -395,15 +406,20 @@ impl Parts {
         request: &mut Request<Body>,
     ) -> (Arc<Charge>, Result<Admission, Error>) {
         let budgets = self.api.budgets();
+        let read = if route == Route::Plain { read_of(request) } else { Ok(None) };
         let slots = match route {
             Route::Health | Route::Ready => return (budgets.requests.charge(&principal), Ok(None)),
             Route::Objects(rpc) if rpc.is_many() => BATCH_SLOTS,
+            // A resize may wait long for its turn, and the account's other requests must not wait behind it.
+            _ if matches!(&read, Ok(Some((_, view))) if !view.image.is_empty()) => 0,
             _ => 1,
         };
         // A client with an expired token still needs the topology.
         let is_public = route == Route::Page || request.uri().path() == "/holdfast.v1.Cluster/Topology";
-        let token = token_of(request).filter(|_| !is_public);
-        let admission = match self.api.admit(&mut principal, token, slots).await {
+        // A malformed URL is refused later with its cause, which a MAC that does not match would hide.
+        let token = token_of(request).filter(|_| !is_public && read.is_ok());
+        let read = read.ok().flatten();
+        let admission = match self.api.admit_read(&mut principal, token, read.as_ref(), slots).await {
             Ok(admission) => admission,
             Err(refusal) => return (budgets.requests.charge(&principal), Err(refusal)),
         };
@@ -422,17 +438,17 @@ impl Parts {
     }
 
     /// `/o/…`.
-    async fn plain(&self, request: Request<Body>, charge: &Arc<Charge>) -> Response<Body> {
+    async fn plain(&self, request: Request<Body>, charge: &Arc<Charge>) -> Result<Response<Body>, Error> {
         let (parts, body) = request.into_parts();
         let target = match Target::parse(parts.uri.path()) {
             Ok(target) => target,
             Err(error) => {
                 discard(&parts, body, charge).await;
-                return reply::error(&error);
+                return Err(error);
             }
         };
         let context = &context_of(&parts.extensions);
-        let result = match (&parts.method, target) {
+        match (&parts.method, target) {
             (&Method::GET, Target::Object(name)) => {
                 let read = read::read(&self.api, context, name, &parts, false, charge).await;
                 read.map(|response| response.map(|body| counted(body, self.metrics.clone())))
@@ -452,10 +468,9 @@ impl Parts {
                 let text = "use GET, HEAD, PUT or DELETE on /o/{bucket}/{key}, GET on /o/{bucket}\n";
                 let mut response = reply::text(StatusCode::METHOD_NOT_ALLOWED, text);
                 response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD, PUT, DELETE"));
-                return response;
+                Ok(response)
             }
-        };
-        result.unwrap_or_else(|error| reply::error(&error))
+        }
     }
 
     /// Probes and the page: read only.
@@ -496,6 +511,9 @@ fn needs<'a>(budgets: &'a Budgets, route: Route, request: &Request<Body>) -> (&'
         // A chunk is read while another one leaves.
         Route::Objects(Rpc::GetStream) => (&budgets.large_reads, 2 * OBJECT_BYTES),
         Route::Objects(Rpc::Watch) => (&budgets.watches, 0),
+        Route::OtherGrpc if request.uri().path().starts_with("/holdfast.v1.Shares/") => {
+            (&budgets.reads, LISTING_BYTES)
+        }
         Route::Plain if request.method() == Method::GET => {
             let has_key = request.uri().path().splitn(4, '/').nth(3).is_some_and(|key| !key.is_empty());
             (&budgets.reads, if has_key { OBJECT_BYTES } else { LISTING_BYTES })

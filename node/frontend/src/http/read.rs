@@ -1,23 +1,20 @@
 //! `GET` and `HEAD` of an object: what `<img src>`, `<video>` and `curl` use.
 
-use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::byte_range::ByteRange;
-use holdfast_core::error::{Code, Error};
+use holdfast_core::error::Error;
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
 use holdfast_core::headers::STORED_HEADERS;
 use holdfast_core::ids::{ObjectKey, ObjectName};
-use holdfast_core::record::{BODY_BYTES_MAX, Object, Record};
+use holdfast_core::record::{BODY_BYTES_MAX, Object};
 use http::header::{
-    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE,
-    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, EXPIRES, HeaderName, IF_MATCH, IF_NONE_MATCH, IF_RANGE,
-    LAST_MODIFIED, RANGE, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT_RANGES, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
+    HeaderName, IF_RANGE, RANGE, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderValue, Response, StatusCode, request};
 use http_body::Frame;
@@ -26,10 +23,11 @@ use node_objects::{Charge, ObjectApi, Opened, RequestContext};
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 use tonic::body::Body;
 
-use super::conditional::{Tags, is_modified, is_modified_since};
+use super::caching::{Caching, Conditions, stored};
 use super::range::{Multipart, content_range, parse_ranges, wanted};
-use super::reply;
 use super::reply::ascii;
+use super::view::{parameter, view_of};
+use super::{picture, reply};
 
 /// What a request sets aside before it reads an object, which may be in its record.
 pub(super) const OBJECT_BYTES: usize = BODY_BYTES_MAX + (64 << 10);
@@ -59,35 +57,21 @@ pub(super) async fn read(
     head: bool,
     charge: &Arc<Charge>,
 ) -> Result<Response<Body>, Error> {
-    let if_match = Tags::parse(&parts.headers, &IF_MATCH)?;
-    let if_none_match = Tags::parse(&parts.headers, &IF_NONE_MATCH)?;
+    let (view, conditions) = (view_of(parts.uri.query())?, Conditions::of(&parts.headers)?);
+    if !view.image.is_empty() {
+        return Box::pin(picture::read(api, context, name, parts, (view, conditions), charge)).await;
+    }
     let opened = match head {
         true => api.open_head(context, name.clone()).await?,
         false => api.open(context, name.clone()).await?,
     };
     let (record, object) = (opened.record(), opened.object());
     let version = record.version.to_text();
-    // Any other value is a page's own way to defeat caches.
-    let pinned = parameter(parts.uri.query(), "version").and_then(|text| text.parse().ok());
-    if pinned.is_some_and(|pinned| record.version != pinned) {
-        return Err(Error::new(
-            Code::NotFound,
-            "the object no longer has this version: old versions are not kept",
-        ));
-    }
-    let (is_expected, is_known) = (
-        if_match.map(|tags| tags.matches(&version, false)),
-        if_none_match.map(|tags| tags.matches(&version, true)),
-    );
-    let is_newer = |than: &str| is_modified_since(&parts.headers, than, object.modified_unix_ms);
-    let Some(is_modified) = is_modified(is_expected, is_known, is_newer) else {
-        let message = "the object's version does not satisfy If-Match or If-Unmodified-Since";
-        return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
-    };
-    if !is_modified {
+    let caching = Caching::new(api, context, &view);
+    if !conditions.is_modified(&view, record, &version)? {
         let mut response = reply::empty(StatusCode::NOT_MODIFIED);
-        cache_headers(response.headers_mut(), record, object, pinned.is_some());
-        keep_private(response.headers_mut(), context);
+        caching.set(response.headers_mut(), object, &version);
+        sandbox(response.headers_mut(), &object.content_type);
         return Ok(response);
     }
     let spans = if head { None } else { wanted_spans(&parts.headers, &version) };
@@ -111,8 +95,8 @@ pub(super) async fn read(
         *response.status_mut() = StatusCode::PARTIAL_CONTENT;
     }
     object_headers(response.headers_mut(), &name.key, object, parts.uri.query());
-    cache_headers(response.headers_mut(), record, object, pinned.is_some());
-    keep_private(response.headers_mut(), context);
+    caching.set(response.headers_mut(), object, &version);
+    sandbox(response.headers_mut(), &object.content_type);
     response.extensions_mut().insert(leaving);
     Ok(response)
 }
@@ -168,7 +152,7 @@ fn streamed(pieces: BoxStream<'static, Result<Bytes, Error>>) -> Body {
     Body::new(StreamBody::new(pieces.map_ok(Frame::data)))
 }
 
-fn sized(body: Body, length: u64) -> Response<Body> {
+pub(super) fn sized(body: Body, length: u64) -> Response<Body> {
     let mut response = Response::new(body);
     response.headers_mut().insert(CONTENT_LENGTH, length.into());
     response
@@ -197,71 +181,6 @@ fn object_headers(headers: &mut HeaderMap, key: &ObjectKey, object: &Object, que
     }
 }
 
-fn stored(object: &Object, name: &str) -> Option<HeaderValue> {
-    HeaderValue::from_str(object.headers.get(name)?).ok()
-}
-
-/// `is_pinned`: the URL names the version, so it never stands for other bytes.
-fn cache_control(object: &Object, is_pinned: bool) -> Option<HeaderValue> {
-    let says = |word| {
-        object.headers.get("cache-control").is_some_and(|value| value.to_ascii_lowercase().contains(word))
-    };
-    if is_pinned && !says("no-store") && !says("private") {
-        return Some(HeaderValue::from_static("max-age=31536000, immutable"));
-    }
-    // By default caches may keep it, and must ask each time whether it is still the one.
-    let default = (!object.headers.contains_key("expires")).then_some(HeaderValue::from_static("no-cache"));
-    stored(object, "cache-control").or(default)
-}
-
-/// Keeps an answer that needed a token out of shared caches, whatever the object's own header says.
-fn keep_private(headers: &mut HeaderMap, context: &RequestContext) {
-    if context.principal.is_authenticated() {
-        make_private(headers);
-    }
-}
-
-/// Makes `Cache-Control` private, and keeps what else it says to the browser's own cache.
-pub(super) fn make_private(headers: &mut HeaderMap) {
-    let given = headers
-        .get(CACHE_CONTROL)
-        .and_then(|value| value.to_str().ok())
-        .unwrap_or_default()
-        .to_ascii_lowercase();
-    let is_kept = |directive: &&str| {
-        ["max-age=", "no-cache", "no-store", "no-transform", "must-revalidate", "immutable"]
-            .iter()
-            .any(|name| directive.starts_with(name))
-    };
-    let directives: Vec<_> =
-        ["private"].into_iter().chain(given.split(',').map(str::trim).filter(is_kept)).collect();
-    headers.insert(CACHE_CONTROL, ascii(directives.join(", ")));
-    headers.insert(http::header::VARY, HeaderValue::from_static("authorization"));
-    // A link in the object must not pass its signed URL on.
-    headers.insert(http::header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
-}
-
-fn parameter<'a>(query: Option<&'a str>, wanted: &str) -> Option<Cow<'a, str>> {
-    Some(form_urlencoded::parse(query?.as_bytes()).find(|(name, _)| name == wanted)?.1)
-}
-
-/// What a 304 carries too.
-fn cache_headers(headers: &mut HeaderMap, record: &Record, object: &Object, is_pinned: bool) {
-    headers.insert(ETAG, ascii(format!("\"{}\"", record.version)));
-    for (name, value) in
-        [(CACHE_CONTROL, cache_control(object, is_pinned)), (EXPIRES, stored(object, "expires"))]
-    {
-        if let Some(value) = value {
-            headers.insert(name, value);
-        }
-    }
-    let modified = UNIX_EPOCH.checked_add(Duration::from_millis(object.modified_unix_ms));
-    if let Some(modified) = modified.filter(|_| object.modified_unix_ms < YEAR_9999_UNIX_MS) {
-        headers.insert(LAST_MODIFIED, ascii(httpdate::fmt_http_date(modified)));
-    }
-    sandbox(headers, &object.content_type);
-}
-
 /// Keeps a stored page or picture from running script in the node's origin.
 pub(super) fn sandbox(headers: &mut HeaderMap, content_type: &str) {
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
@@ -271,9 +190,6 @@ pub(super) fn sandbox(headers: &mut HeaderMap, content_type: &str) {
     // Pages of other origins that isolate themselves may show it: who may read is decided elsewhere.
     headers.insert("cross-origin-resource-policy", HeaderValue::from_static("cross-origin"));
 }
-
-/// `httpdate` panics from the year 9999 on.
-pub(super) const YEAR_9999_UNIX_MS: u64 = 253_370_764_800_000;
 
 /// `?download` and `?download=name`: saved rather than shown, under the key's last segment or `name`.
 pub(super) fn disposition(key: &ObjectKey, query: Option<&str>) -> Option<HeaderValue> {

@@ -24,6 +24,14 @@ macro_rules! serve {
                 answer(self.api.sign(&context, request).await)
             }
 
+            async fn create_signer(
+                &self,
+                request: Request<v1::CreateSignerRequest>,
+            ) -> Result<Response<v1::CreateSignerResponse>, Status> {
+                let (request, context) = open(request)?;
+                answer(self.api.create_signer(&context, request).await)
+            }
+
             $(async fn $rpc(&self, request: Request<$request>) -> Result<Response<$response>, Status> {
                 let ($($message,)? .., context) = open(request)?;
                 answer(async { self.admin.settings(&context)?.$rpc($($message)?).await }.await)

@@ -1,9 +1,10 @@
-//! Turns a bearer token into an [`Identity`]: the root key, an access key, a signed URL or a JWT.
+//! Turns a bearer token into an [`Identity`]: the root key, an access key, the token of a URL, or a JWT.
 
 use std::sync::Arc;
 
-use holdfast_core::access::Caller;
-use holdfast_core::error::Error;
+use holdfast_core::access::{Caller, View};
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::ObjectName;
 use jsonwebtoken::dangerous::insecure_decode;
 use node_env::Ambient;
 use node_env::trail::{Stage, timed};
@@ -11,18 +12,22 @@ use node_env::trail::{Stage, timed};
 use crate::access::data_key::DataKey;
 use crate::access::issuer::{KeyCache, StoredIssuer};
 use crate::access::jwt::{Verified, claims_bytes, verify_jwt};
-use crate::access::link::{LINK_PREFIX, LinkToken};
+use crate::access::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken};
 use crate::access::settings::Snapshot;
 use crate::access::settings_store::SettingsStore;
 use crate::access::{AccessOptions, unauthenticated};
 use crate::admission::limiter::Admission;
 use crate::principal::Identity;
+use crate::shares::store::{SHARE_PREFIX, ShareStore, verified_id};
 
 /// The longest token. Entra ID's largest, with 200 groups, has about 15 kB.
 pub const TOKEN_BYTES_MAX: usize = 24 << 10;
 /// Of claims that take more memory, only those are kept that a rule uses. Nested names multiply a token's bytes.
 const CLAIMS_BYTES_MAX: usize = 16 << 10;
 const KEY_PREFIX: &str = "hfk_";
+const SIGNED_URL: &str = "signed URL";
+const ALTERED: Error =
+    Error::new(Code::Unauthenticated, "the signed URL was altered, or is not from this cluster");
 /// A verified token is trusted for this long, unless it expires or the settings change.
 const VERIFIED_FOR_MS: u64 = 60_000;
 
@@ -31,12 +36,27 @@ pub(crate) fn key_token(data_key: &DataKey, id: &str) -> String {
     format!("{KEY_PREFIX}{id}_{}", data_key.mac("holdfast access key", id.as_bytes()))
 }
 
+/// Whether a token is of a kind that belongs in a URL.
+pub fn is_url_token(token: &str) -> bool {
+    [LINK_PREFIX, GRANT_PREFIX, SHARE_PREFIX].iter().any(|prefix| token.starts_with(prefix))
+}
+
+/// What vouches for a share link. A link can be listed and revoked, so it outlives the rotation of a root key or of an issuer's keys.
+pub(crate) fn lasting_authority(creator: &Identity) -> String {
+    match &creator.caller {
+        Caller::User { issuer, .. } => format!("issuer-name:{issuer}"),
+        _ if creator.authority.starts_with("root:") => "root".to_owned(),
+        _ => creator.authority.clone(),
+    }
+}
+
 /// Verifies tokens.
 pub(crate) struct Authenticator {
     pub(crate) data_key: DataKey,
     settings: Arc<SettingsStore>,
     ambient: Arc<dyn Ambient>,
     issuer_keys: KeyCache,
+    shares: ShareStore,
     /// By their tokens' hashes.
     roots: Vec<(blake3::Hash, Arc<Identity>)>,
 }
@@ -46,7 +66,7 @@ impl Authenticator {
     pub(crate) fn new(
         options: &AccessOptions,
         settings: Arc<SettingsStore>,
-        ambient: Arc<dyn Ambient>,
+        shares: ShareStore,
     ) -> Option<Self> {
         let data_key = options.data_key.clone()?;
         let root = |token: &String| {
@@ -63,15 +83,17 @@ impl Authenticator {
             )
         };
         let roots = options.admin_keys.iter().map(root).collect();
-        Some(Self { data_key, settings, ambient, issuer_keys: KeyCache::new(options.fetch.clone()), roots })
+        let (ambient, issuer_keys) = (shares.0.ambient.clone(), KeyCache::new(options.fetch.clone()));
+        Some(Self { data_key, settings, ambient, issuer_keys, shares, roots })
     }
 
     /// Errors with `Unauthenticated` and the cause, or with `Unavailable` if the settings or the issuer are.
-    /// `admit` is asked before a JWT is verified, which costs CPU and may wait for the issuer. It is told the user's id
-    /// if the token was valid before.
+    /// `admit` is asked before a JWT is verified, which costs CPU and may wait for the issuer, and before a share link is
+    /// looked up. It is told the user's id if the token was valid before. `read`: what a GET or HEAD of `/o/` names.
     pub(crate) async fn identify<A: Future<Output = Result<Admission, Error>>>(
         &self,
         token: &str,
+        read: Option<&(ObjectName, View)>,
         admit: impl FnOnce(Option<u128>) -> A,
     ) -> Result<Arc<Identity>, Error> {
         if token.len() > TOKEN_BYTES_MAX {
@@ -93,6 +115,27 @@ impl Authenticator {
             }
         };
         let now = self.ambient.unix_ms();
+        // Neither is cached: one holds only for its URL, and the other until it is revoked.
+        if token.starts_with(GRANT_PREFIX) || token.starts_with(SHARE_PREFIX) {
+            let (name, view) =
+                read.ok_or_else(|| unauthenticated("this token only reads the URL that it came with"))?;
+            let identity = match verified_id(&self.data_key, &name.bucket, token) {
+                Some(id) => {
+                    let _admission = admit(None).await?;
+                    let rights = Box::pin(self.shares.rights(&name.bucket, id)).await?;
+                    unexpired(
+                        rights.ok_or_else(|| unauthenticated("the share link was revoked"))?,
+                        "share link",
+                        now,
+                    )?
+                }
+                None => {
+                    let rights = LinkToken::verify_granted(token, &self.data_key, name, view);
+                    unexpired(rights.ok_or(ALTERED)?, SIGNED_URL, now)?
+                }
+            };
+            return self.check_authority(&identity, &settings).map(|()| Arc::new(identity));
+        }
         let known = match settings.verified.get(hash.as_bytes()) {
             Some((identity, until)) if now < until => return Ok(identity),
             known => known.map(|(identity, _)| identity.id),
@@ -100,7 +143,10 @@ impl Authenticator {
         let (identity, expires) = if token.starts_with(KEY_PREFIX) {
             (self.access_key(token, &settings)?, u64::MAX)
         } else if token.starts_with(LINK_PREFIX) {
-            self.link(token, now)?
+            let identity =
+                unexpired(LinkToken::verify(token, &self.data_key).ok_or(ALTERED)?, SIGNED_URL, now)?;
+            let expires = identity.expires_unix_ms;
+            (identity, expires)
         } else {
             let _admission = admit(known).await?;
             timed(Stage::Auth, "issuer keys", Box::pin(self.user(token, &settings, now))).await?
@@ -132,6 +178,8 @@ impl Authenticator {
                 .issuers
                 .iter()
                 .any(|(name, issuer)| self.issuer_authority(name, issuer) == identity.authority),
+            Some(("issuer-name", name)) => settings.document.issuers.contains_key(name),
+            None => identity.authority == "root",
             _ => self.roots.iter().any(|(_, root)| root.authority == identity.authority),
         };
         if stands { Ok(()) } else { Err(unauthenticated("the key or issuer behind this token was revoked")) }
@@ -152,16 +200,6 @@ impl Authenticator {
         let key =
             settings.document.keys.get(id).ok_or_else(|| unauthenticated("the access key was revoked"))?;
         Ok(Identity::new(key.caller()?, format!("key {id}"), format!("key:{id}"), Some(format!("key:{id}"))))
-    }
-
-    fn link(&self, token: &str, now: u64) -> Result<(Identity, u64), Error> {
-        let link = LinkToken::verify(token, &self.data_key)
-            .ok_or_else(|| unauthenticated("the signed URL was altered, or is not from this cluster"))?;
-        let expires = link.expires_unix_ms;
-        if expires <= now {
-            return Err(unauthenticated("the signed URL has expired"));
-        }
-        Ok((link.into_identity()?, expires))
     }
 
     async fn user(&self, token: &str, settings: &Snapshot, now: u64) -> Result<(Identity, u64), Error> {
@@ -202,4 +240,11 @@ impl Authenticator {
         }
         Err(unauthenticated(format!("the token's signature matches no key of its issuer for {algorithm:?}")))
     }
+}
+
+fn unexpired(rights: LinkToken, kind: &str, now: u64) -> Result<Identity, Error> {
+    if rights.expires_unix_ms <= now {
+        return Err(unauthenticated(format!("the {kind} has expired")));
+    }
+    rights.into_identity(kind)
 }

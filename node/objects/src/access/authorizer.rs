@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use holdfast_core::access::{
-    Action, Caller, Denial, Permit, TokenBucket, Verb, decide, restrict, restricting_limit,
+    Action, Caller, Denial, ImageDenial, Permit, TokenBucket, Verb, decide, decide_image, restrict,
+    restricting_limit,
 };
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
@@ -27,6 +28,7 @@ use crate::context::RequestContext;
 use crate::operations::Backend;
 use crate::principal::Principal;
 use crate::request::Put;
+use crate::shares::store::ShareStore;
 use crate::usage::quota::{Growth, Quotas, Reservation};
 use crate::writer::Writer;
 
@@ -130,8 +132,9 @@ impl Authorizer {
         Self {
             is_enforced,
             backend: writer.backend.clone(),
-            authenticator: options
-                .and_then(|options| Authenticator::new(options, settings.clone(), writer.ambient.clone())),
+            authenticator: options.and_then(|options| {
+                Authenticator::new(options, settings.clone(), ShareStore(writer.clone()))
+            }),
             settings,
             follows_settings: options.is_some(),
             quotas: Quotas::new(writer.backend.clone()),
@@ -165,7 +168,11 @@ impl Authorizer {
         verb: Verb,
     ) -> Result<Reach, Error> {
         let permit = self.permit(context, &name.bucket, name.key.as_str(), &[verb]).await?;
-        Ok(Reach::new(permit.is_own_only, self, &context.principal, verb))
+        let version = match self.caller(context) {
+            Caller::Link(link) if verb == Verb::Read => link.view.version,
+            _ => None,
+        };
+        Ok(Reach::new(permit.is_own_only, self, &context.principal, verb).only(version))
     }
 
     /// Makes the caller the owner of a new object. A restore brings the owner along.
@@ -200,10 +207,23 @@ impl Authorizer {
         let decisions = verbs.iter().map(|&verb| {
             decide(settings.policy(action.bucket), self.caller(context), &Action { verb, ..action })
         });
-        decisions
+        let permit = decisions
             .reduce(Result::or)
             .unwrap_or(Err(Denial::NoGrant))
-            .map_err(|denial| self.refuse(context, &action, denial))
+            .map_err(|denial| self.refuse(context, &action, denial))?;
+        let policy = settings.policy(action.bucket);
+        let message = match decide_image(policy, self.caller(context), &context.principal.image) {
+            Ok(()) => return Ok(permit),
+            Err(ImageDenial::Unsigned) => {
+                "this URL opens only the picture size that it was signed for".to_owned()
+            }
+            Err(ImageDenial::Unlisted) => format!(
+                "without a token or a signature for these options, bucket {bucket} serves only its image_sizes {}, at the \
+                 default quality and not as format=png",
+                policy.image_sizes
+            ),
+        };
+        Err(self.logged(&context.principal, Error::owned(Code::Forbidden, message)))
     }
 
     /// Errors unless the caller may make this write. Without `growth` the quotas are not asked.
@@ -363,6 +383,10 @@ pub(crate) fn refusal(caller: &Caller, action: &Action<'_>, denial: Denial) -> E
         (Denial::NoGrant, Caller::User { .. }) => {
             (Code::Forbidden, format!("no rule allows this user to {verb} {name}"))
         }
+        (Denial::NoGrant, Caller::Link(link)) if link.verbs.contains(&Verb::Share) => (
+            Code::Forbidden,
+            format!("this share link is not for {name}, or its creator may no longer share that"),
+        ),
         (Denial::NoGrant, Caller::Link(_)) => {
             (Code::Forbidden, format!("this signed URL may not {verb} {name}"))
         }

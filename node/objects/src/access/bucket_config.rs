@@ -7,6 +7,7 @@ use std::str::FromStr;
 
 use holdfast_core::access::{BucketPolicy, Claims, DEFAULT_ISSUER, Limits, Pattern, Rule, Verb};
 use holdfast_core::error::{Code, Error};
+use holdfast_core::image::{ImageSize, ImageSizes};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _};
 use serde_json::Value;
@@ -43,6 +44,7 @@ pub fn parse_bucket_config(text: &str) -> Result<BucketPolicy, Error> {
     Ok(BucketPolicy {
         public_read: config.public_read,
         cors_origins,
+        image_sizes: config.image_sizes,
         limits: limits(config.max_size, config.types, config.quota),
         rules: config.allow.into_iter().map(|rule| rule.0).collect(),
     })
@@ -60,6 +62,8 @@ struct Config {
     public_read: bool,
     #[serde(alias = "cors-origins")]
     cors_origins: Vec<Parsed<Origin>>,
+    #[serde(alias = "image-sizes", deserialize_with = "image_sizes")]
+    image_sizes: ImageSizes,
     #[serde(alias = "max-size")]
     max_size: Option<ByteCount>,
     types: Vec<Parsed<MediaType>>,
@@ -120,6 +124,9 @@ impl RuleConfig {
         if owner && anonymous {
             return Err("an anonymous rule cannot have owner = true: anonymous callers own nothing");
         }
+        if anonymous && self.verbs.iter().any(|verb| verb.0 == Verb::Share) {
+            return Err("an anonymous rule cannot share: nobody could revoke its links");
+        }
         if owner && self.verbs.iter().any(|verb| verb.0 == Verb::List) {
             return Err(
                 "a rule with owner = true cannot list, since a listing shows every key under its prefix: allow list in another rule, or give each user a prefix",
@@ -156,6 +163,13 @@ fn limits(max_size: Option<ByteCount>, types: Vec<Parsed<MediaType>>, quota: Opt
         types: types.into_iter().map(|parsed| parsed.0.0).collect(),
         quota: quota.map(|count| count.0),
     }
+}
+
+/// Each is a number or a text.
+fn image_sizes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ImageSizes, D::Error> {
+    let parse = |size: &Value| size.as_str().map_or_else(|| size.to_string().parse(), ImageSize::from_str);
+    let sizes = Vec::<Value>::deserialize(deserializer)?.iter().map(parse).collect::<Result<_, _>>();
+    sizes.and_then(ImageSizes::new).map_err(D::Error::custom)
 }
 
 /// Deserializes a text with `FromStr`.
@@ -224,10 +238,22 @@ mod tests {
             ("prefix = ''\nverbs = ['read']\nanonymous = true\nowner = true", 4, "own nothing"),
             ("prefix = ''\nverbs = ['list']\nowner = true", 4, "cannot list"),
             ("prefix = ''\nverbs = ['read']\nowner = 'ann'", 7, "boolean"),
+            ("prefix = ''\nverbs = ['share']\nanonymous = true", 4, "cannot share"),
             ("verbs = ['read']", 4, "prefix"),
         ] {
             let message = parse_bucket_config(&format!("{RULE}[[allow]]\n{mistake}")).unwrap_err().message;
             assert!(message.contains(&format!("line {line}:")) && message.contains(says), "{message}");
+        }
+    }
+
+    #[test]
+    fn image_sizes_are_numbers_or_boxes() {
+        let sizes = |list: &str| {
+            parse_bucket_config(&format!("\nimage_sizes = {list}")).map(|policy| policy.image_sizes)
+        };
+        assert_eq!(sizes("[400, '64', '400 X 300']").unwrap().to_string(), "[400, 64, 400x300]");
+        for wrong in ["[0]", "[5000]", "[1.5]", "['400x']", "400", &format!("{:?}", [1; 33])] {
+            assert!(sizes(wrong).unwrap_err().message.contains("line 2:"), "{wrong}");
         }
     }
 

@@ -169,11 +169,14 @@ impl SettingsEditor<'_> {
 
     /// The issuers, without their secrets.
     pub async fn list_issuers(&self) -> Result<v1::ListIssuersResponse, Error> {
-        let issuers = self.document().await?.issuers.into_iter().map(|(name, issuer)| {
+        let stored = self.document().await?.issuers;
+        let with_secret = stored.iter().filter(|(_, issuer)| !issuer.secret.is_empty());
+        let with_secret = with_secret.map(|(name, _)| name.clone()).collect();
+        let issuers = stored.into_iter().map(|(name, issuer)| {
             let StoredIssuer { url, audience, jwks_url, public_key, algorithms, .. } = issuer;
             v1::Issuer { name, url, audience, jwks_url, public_key, secret: String::new(), algorithms }
         });
-        Ok(v1::ListIssuersResponse { issuers: issuers.collect() })
+        Ok(v1::ListIssuersResponse { issuers: issuers.collect(), with_secret })
     }
 
     /// Removes an issuer, which ends its users' tokens and signed URLs.

@@ -70,7 +70,7 @@ async fn caller_of(authorizer: &Authorizer, request: &v1::ExplainRequest) -> Res
             .authenticator
             .as_ref()
             .ok_or_else(|| invalid("an open cluster verifies no tokens: give claims"))?;
-        return Ok(authenticator.identify(&request.token, |_| ready(Ok(None))).await?.caller.clone());
+        return Ok(authenticator.identify(&request.token, None, |_| ready(Ok(None))).await?.caller.clone());
     }
     if request.claims.is_empty() {
         return Ok(Caller::Anonymous);

@@ -13,6 +13,9 @@ pub fn access(input: &str) {
     let mut parts = input.splitn(3, '\n');
     let [key, json, config] = std::array::from_fn(|_| parts.next().unwrap_or_default());
     assert!(LinkToken::verify(key, &DataKey::new([7; 32])).is_none());
+    let name = holdfast_core::ids::ObjectName::new("b", "k").expect("a plain name");
+    assert!(LinkToken::verify_granted(key, &DataKey::new([7; 32]), &name, &Default::default()).is_none());
+    assert!(crate::shares::store::verified_id(&DataKey::new([7; 32]), &name.bucket, key).is_none());
     drop((parse_key_set(json.as_bytes()), crate::list_query("b", json, "/", key, 0)));
     let claims = flatten_claims(serde_json::from_str(json).unwrap_or_default());
     let Ok(policy) = parse_bucket_config(config) else { return };

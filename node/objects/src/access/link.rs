@@ -1,12 +1,15 @@
-//! The token of a signed URL: `hfs_`, then its keyed BLAKE3 and its content in base64url.
+//! The rights that a URL carries, and two of their tokens.
+//!
+//! A signed URL's is `hfs_`, then the keyed BLAKE3 of the content and the content, in base64url. A signer's is `hfg_`, the content
+//! in base64url, a dot and the URL's MAC. Its content needs no MAC of its own, because the signer's secret is derived from it.
 
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use holdfast_core::access::{Caller, Link};
+use holdfast_core::access::{Caller, Link, View};
 use holdfast_core::error::Error;
-use holdfast_core::ids::UploadId;
+use holdfast_core::ids::{ObjectName, UploadId};
 use prost::Message as _;
 
 use crate::access::data_key::DataKey;
@@ -14,13 +17,16 @@ use crate::access::settings::parse_verbs;
 use crate::principal::Identity;
 
 pub(crate) const LINK_PREFIX: &str = "hfs_";
+pub(crate) const GRANT_PREFIX: &str = "hfg_";
 const PURPOSE: &str = "holdfast signed URL";
+const SECRET_PURPOSE: &str = "holdfast signer secret";
 
 /// See [`Link`] and [`Identity`] for the fields.
 #[derive(prost::Message)]
 pub(crate) struct LinkToken {
     #[prost(string, tag = "1")]
     pub(crate) bucket: String,
+    /// In a signer's grant, the prefix.
     #[prost(string, tag = "2")]
     pub(crate) key: String,
     #[prost(string, repeated, tag = "3")]
@@ -40,6 +46,12 @@ pub(crate) struct LinkToken {
     pub(crate) rules: BTreeMap<u64, u32>,
     #[prost(string, optional, tag = "10")]
     pub(crate) owner: Option<String>,
+    /// Empty: any. `e7ac530` ignores this and the next, so a link works on every node during an upgrade.
+    #[prost(string, tag = "11")]
+    pub(crate) version: String,
+    /// As a query string.
+    #[prost(string, tag = "12")]
+    pub(crate) image: String,
 }
 
 impl LinkToken {
@@ -56,7 +68,34 @@ impl LinkToken {
         (key.mac(PURPOSE, content) == *mac).then(|| Self::decode(content).ok())?
     }
 
-    pub(crate) fn into_identity(self) -> Result<Identity, Error> {
+    /// As a signer's grant, with its secret.
+    pub(crate) fn grant(&self, key: &DataKey) -> (String, [u8; 32]) {
+        let content = self.encode_to_vec();
+        let secret = key.mac(SECRET_PURPOSE, &content).into();
+        (format!("{GRANT_PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(content)), secret)
+    }
+
+    /// The rights of one URL of a signer. `None`: no holder of the grant's secret made this URL, or it is outside the prefix.
+    pub(crate) fn verify_granted(token: &str, key: &DataKey, name: &ObjectName, view: &View) -> Option<Self> {
+        let (content, mac) = token.strip_prefix(GRANT_PREFIX)?.split_once('.')?;
+        let content = BASE64_URL_SAFE_NO_PAD.decode(content).ok()?;
+        let secret = key.mac(SECRET_PURPOSE, &content);
+        if view.mac(secret.as_bytes(), name.key.as_str()) != blake3::Hash::from_hex(mac).ok()? {
+            return None;
+        }
+        let grant = Self::decode(&*content).ok()?;
+        let is_within = grant.bucket == name.bucket.as_str() && name.key.as_str().starts_with(&grant.key);
+        is_within.then(|| Self { key: name.key.as_str().to_owned(), ..grant }.viewing(view))
+    }
+
+    /// The same, for only this version and variant.
+    pub(crate) fn viewing(self, view: &View) -> Self {
+        let version = view.version.map(|version| version.to_text()).unwrap_or_default();
+        Self { version, image: view.image.to_query(), ..self }
+    }
+
+    /// `kind` names it in the log.
+    pub(crate) fn into_identity(self, kind: &str) -> Result<Identity, Error> {
         let rules = self
             .rests_on_rules
             .then(|| self.rules.into_iter().map(|(id, prefix)| (id, prefix as usize)).collect());
@@ -64,10 +103,44 @@ impl LinkToken {
             bucket: self.bucket,
             key: self.key,
             verbs: parse_verbs(&self.verbs)?,
+            view: parse_view(&self.version, &self.image)?,
             max_size: self.max_size,
             rules,
         };
-        let label = format!("signed URL of {}", UploadId::from_slice(&self.signer)?);
-        Ok(Identity::new(Caller::Link(link), label, self.authority, self.owner))
+        let label = format!("{kind} of {}", UploadId::from_slice(&self.signer)?);
+        let identity = Identity::new(Caller::Link(link), label, self.authority, self.owner);
+        Ok(Identity { expires_unix_ms: self.expires_unix_ms, ..identity })
+    }
+}
+
+/// From a version and a query string, each of which may be empty.
+pub(crate) fn parse_view(version: &str, image: &str) -> Result<View, Error> {
+    let version = Some(version).filter(|text| !text.is_empty()).map(str::parse).transpose()?;
+    Ok(View { version, image: image.parse()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::image::ImageOptions;
+
+    use super::*;
+
+    #[test]
+    fn a_signers_secret_opens_only_its_prefix() {
+        let key = DataKey::new([7; 32]);
+        let (grant, secret) =
+            LinkToken { bucket: "b".into(), key: "ann/".into(), ..Default::default() }.grant(&key);
+        let view = View { version: None, image: ImageOptions::default().width(9) };
+        let opens = |grant: &str, bucket, object| {
+            let token = format!("{grant}.{}", view.mac(&secret, object));
+            let link =
+                LinkToken::verify_granted(&token, &key, &ObjectName::new(bucket, object).unwrap(), &view);
+            link.map(|link| (link.key, link.image))
+        };
+        assert_eq!(opens(&grant, "b", "ann/cat"), Some(("ann/cat".into(), "width=9".into())));
+        assert_eq!(opens(&grant, "b", "bob/cat"), None);
+        assert_eq!(opens(&grant, "c", "ann/cat"), None);
+        let (wider, _) = LinkToken { bucket: "b".into(), ..Default::default() }.grant(&key);
+        assert_eq!(opens(&wider, "b", "bob/cat"), None);
     }
 }

@@ -84,7 +84,7 @@ pub(crate) fn new_cache<K: Eq + Hash, V: Clone>(capacity: usize) -> Cache<K, V> 
 }
 
 /// With one shard: the default asks the operating system for its CPUs, which the simulator forbids.
-fn weighed_cache<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
+pub(crate) fn weighed_cache<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
     entries: usize,
     weight_max: usize,
     weighter: W,

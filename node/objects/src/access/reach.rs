@@ -1,4 +1,4 @@
-//! Enforces rules with `owner = true`, which cover only the caller's own objects.
+//! Enforces rules with `owner = true`, which cover only the caller's own objects, and links to one version.
 //!
 //! A read is checked against the record that it returns. A write first reads the head, and is then made on the condition that
 //! the key is still in that state, so the register decides every race.
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use crate::access::authorizer::Authorizer;
 use crate::principal::Principal;
+use crate::request::VERSION_GONE;
 
 /// Writes that may lose a race, before the client is asked to back off.
 const ATTEMPTS_MAX: u32 = 8;
@@ -24,7 +25,11 @@ const ATTEMPTS_MAX: u32 = 8;
 /// Which objects a grant covers. The default: all.
 #[derive(Clone, Default)]
 #[must_use = "the grant may cover only the caller's own objects"]
-pub(crate) struct Reach(Option<Box<OwnOnly>>);
+pub(crate) struct Reach {
+    own: Option<Box<OwnOnly>>,
+    /// Only for reads.
+    version: Option<Box<Version>>,
+}
 
 #[derive(Clone)]
 struct OwnOnly {
@@ -40,25 +45,32 @@ impl Reach {
         principal: &Principal,
         verb: Verb,
     ) -> Self {
-        Self(is_own_only.then(|| {
-            Box::new(OwnOnly { authorizer: authorizer.clone(), principal: principal.clone(), verb })
-        }))
+        let own = || Box::new(OwnOnly { authorizer: authorizer.clone(), principal: principal.clone(), verb });
+        Self { own: is_own_only.then(own), version: None }
+    }
+
+    /// The same, for only this version if there is one.
+    pub(crate) fn only(self, version: Option<Version>) -> Self {
+        Self { version: version.map(Box::new), ..self }
     }
 
     pub(crate) fn is_all(&self) -> bool {
-        self.0.is_none()
+        self.own.is_none() && self.version.is_none()
     }
 
     /// Whether it covers the record. An object without an owner is nobody's.
     pub(crate) fn covers(&self, record: &Record) -> bool {
-        self.0.as_ref().zip(record.object()).is_none_or(|(own, object)| {
+        self.own.as_ref().zip(record.object()).is_none_or(|(own, object)| {
             own.principal.owner().is_some_and(|owner| Attribute::OWNER.of(&object.headers) == Some(owner))
         })
     }
 
     /// Errors unless it covers the record.
     pub(crate) fn check(&self, name: &ObjectName, record: &Record) -> Result<(), Error> {
-        let Some(own) = self.0.as_ref().filter(|_| !self.covers(record)) else { return Ok(()) };
+        if self.version.as_ref().is_some_and(|version| **version != record.version) {
+            return Err(VERSION_GONE);
+        }
+        let Some(own) = self.own.as_ref().filter(|_| !self.covers(record)) else { return Ok(()) };
         let message = format!("only its owner may {} {name}", own.verb.name());
         Err(own.authorizer.logged(&own.principal, Error::owned(Code::Forbidden, message)))
     }
@@ -70,7 +82,7 @@ impl Reach {
         condition: Condition,
         deadline: Instant,
     ) -> Result<Condition, Error> {
-        let Some(own) = &self.0 else { return Ok(condition) };
+        let Some(own) = &self.own else { return Ok(condition) };
         match own.authorizer.backend.head(name.clone(), deadline).await {
             Ok(record) => self.check(name, &record).map(|()| pin(condition, Some(record.version))),
             Err(error) if error.code == Code::NotFound => Ok(pin(condition, None)),

@@ -60,7 +60,14 @@ impl Charge {
         self.reserve_within(bytes, self.transit.wait()).await
     }
 
-    /// The same for a transfer that is under way, and so needs no place in the queue.
+    /// Leaves `bytes` reserved. If that is more than now, it waits with nothing, so that waiting requests cannot block each other.
+    pub(crate) async fn reserve_exactly(&self, bytes: usize) -> Result<(), Error> {
+        let has_enough = self.held.lock().reserved >= bytes;
+        self.trim(if has_enough { bytes } else { 0 });
+        if has_enough { Ok(()) } else { self.reserve(bytes).await }
+    }
+
+    /// As [`Self::reserve`], for a transfer that is under way, and so needs no place in the queue.
     pub async fn reserve_within(&self, bytes: usize, time: Duration) -> Result<(), Error> {
         if !self.try_reserve(bytes) {
             timed(Stage::Queue, "memory budget", Box::pin(self.budget.wait(self.account, bytes, time)))

@@ -75,6 +75,21 @@ impl Limiter {
         self.book(account, operations, principal.transit.wait_max.min(RATE_WAIT_MAX)).map(drop)
     }
 
+    /// Charges work that an admitted request is about to cause, at most a second's worth, and waits until it is due.
+    pub(crate) async fn pace(
+        &self,
+        principal: &Principal,
+        account: u128,
+        operations: u32,
+    ) -> Result<(), Error> {
+        let wait_max = principal.transit.wait_max.min(RATE_WAIT_MAX);
+        let (delay, _) = self.book(account, operations.min(self.limits.rate), wait_max)?;
+        if !delay.is_zero() {
+            timed(Stage::Queue, "rate limit", sleep(delay)).await;
+        }
+        Ok(())
+    }
+
     /// How long until the operations are due, and the account's requests in flight.
     fn book(
         &self,

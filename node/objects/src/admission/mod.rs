@@ -18,6 +18,8 @@ pub use charge::Charge;
 
 /// Each kind of traffic has this much, so that slow readers do not block writers, nor films pictures.
 const BUDGET_BYTES: usize = 512 << 20;
+/// Four of the largest sources.
+const IMAGES_BYTES: usize = 256 << 20;
 const SMALL_UPLOADS_BYTES: usize = 64 << 20;
 /// A user's fifth of it holds about 1,400 reads, and fewer bodies than fill the window of one HTTP/2 connection.
 const QUEUE_BYTES: usize = 64 << 20;
@@ -39,7 +41,7 @@ pub struct Transit {
 
 impl Transit {
     /// How long it may wait from now.
-    fn wait(&self) -> Duration {
+    pub(crate) fn wait(&self) -> Duration {
         let left = self.expires_at.map(|at| (at + EXPIRY_GRACE).saturating_duration_since(Instant::now()));
         left.map_or(self.wait_max, |left| left.min(self.wait_max))
     }
@@ -65,6 +67,8 @@ pub struct Budgets {
     pub s3: Budget,
     /// The messages of live listings.
     pub watches: Budget,
+    /// The sources of pictures that are being resized.
+    pub images: Budget,
     /// Requests that wait for a share, and refused bodies that are being discarded.
     pub queue: Budget,
 }
@@ -83,13 +87,25 @@ impl Budgets {
             streams: budget("streams", BUDGET_BYTES),
             s3: budget("s3", BUDGET_BYTES),
             watches: budget("watches", BUDGET_BYTES),
+            images: budget("images", IMAGES_BYTES),
             queue,
         }
     }
 
     /// Each of them.
-    pub fn all(&self) -> [&Budget; 9] {
-        let Self { requests, reads, large_reads, uploads, small_uploads, streams, s3, watches, queue } = self;
-        [requests, reads, large_reads, uploads, small_uploads, streams, s3, watches, queue]
+    pub fn all(&self) -> [&Budget; 10] {
+        let Self {
+            requests,
+            reads,
+            large_reads,
+            uploads,
+            small_uploads,
+            streams,
+            s3,
+            watches,
+            images,
+            queue,
+        } = self;
+        [requests, reads, large_reads, uploads, small_uploads, streams, s3, watches, images, queue]
     }
 }

@@ -8,7 +8,7 @@ use holdfast_core::record::Object;
 use s3s::dto::{ETag, Timestamp};
 
 use super::checksum::{Algorithm, Checksum};
-use crate::http::read::YEAR_9999_UNIX_MS;
+use crate::http::caching::YEAR_9999_UNIX_MS;
 
 pub(super) type Attributes = BTreeMap<String, String>;
 

@@ -18,8 +18,9 @@ use super::checksum::with_checksum;
 use super::error::OrS3 as _;
 use super::list::page_size;
 use super::{conditions, parameters, tags, text};
+use crate::http::caching::make_private;
 use crate::http::range::content_range;
-use crate::http::read::{HASH, charge_for, hex, make_private};
+use crate::http::read::{HASH, charge_for, hex};
 use crate::http::reply::ascii;
 
 pub(super) async fn get_object(call: &mut Call, input: GetObjectInput) -> S3Result<GetObjectOutput> {

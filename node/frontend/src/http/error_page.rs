@@ -1,0 +1,63 @@
+//! An error as a page, for a person who has followed a link to an object.
+
+use holdfast_core::error::{Code, Error};
+use http::header::{ACCEPT, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
+use http::{HeaderValue, Method, Request, Response};
+use http_body_util::Full;
+use node_env::trail::without_credentials;
+use tonic::body::Body;
+
+use super::negotiation::lists;
+
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; sandbox";
+const STYLE: &str = ":root{color-scheme:light dark}body{font:1.1rem/1.5 system-ui,sans-serif;max-width:34rem;margin:20vh auto;\
+    padding:0 1.5rem}h1{font-size:1.5rem}small{opacity:.75;overflow-wrap:anywhere}";
+
+/// Whether a browser will show the response. `Accept` alone does not tell: Java's HTTP client lists HTML too.
+pub(super) fn is_navigation<B>(request: &Request<B>) -> bool {
+    let headers = request.headers();
+    // Browsers send the first only over HTTPS and to localhost.
+    let is_browser = headers.get("sec-fetch-mode").is_some_and(|mode| mode == "navigate")
+        || headers.contains_key("upgrade-insecure-requests");
+    is_browser && request.method() == Method::GET && lists(headers, &ACCEPT, "text/html")
+}
+
+/// The usual JSON, or for a navigation a page with the same status and headers.
+pub(super) fn reply(error: &Error, is_navigation: bool) -> Response<Body> {
+    let mut response = super::reply::error(error);
+    if !is_navigation {
+        return response;
+    }
+    response.headers_mut().extend(
+        [
+            (CONTENT_TYPE, "text/html; charset=utf-8"),
+            (CONTENT_SECURITY_POLICY, POLICY),
+            (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (REFERRER_POLICY, "no-referrer"),
+        ]
+        .map(|(name, value)| (name, HeaderValue::from_static(value))),
+    );
+    response.map(|_| Body::new(Full::from(page(error))))
+}
+
+fn page(error: &Error) -> String {
+    const ASK: &str = "Ask the person who sent it for a new one.";
+    let (title, advice) = match error.code {
+        Code::Unauthenticated if error.message.ends_with("has expired") => ("This link has expired", ASK),
+        Code::Unauthenticated if error.message.ends_with("was revoked") => ("This link was withdrawn", ASK),
+        Code::Unauthenticated | Code::Forbidden => {
+            ("This link does not give access", "Check that it was copied completely, or ask for a new one.")
+        }
+        Code::NotFound => ("This file is not here", "It may have been deleted, renamed or replaced."),
+        _ if error.code.retryable() => ("This file is not available right now", "Try again in a moment."),
+        _ => ("This file cannot be shown", "The reason is below."),
+    };
+    // The message can contain a key, which the link's author chose.
+    let cause =
+        without_credentials(&error.message).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    format!(
+        "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
+         <title>{title}</title><style>{STYLE}</style><h1>{title}</h1><p>{advice}</p><p><small>{}: {cause}</small></p></html>\n",
+        error.code.name()
+    )
+}

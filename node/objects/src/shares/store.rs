@@ -1,0 +1,166 @@
+//! The registers of share links, in the reserved bucket.
+//!
+//! `shares/BUCKET:ID` has a link's rights as its body, and what a listing shows in its head. An id begins with a hash of its
+//! creator, so one user's links are one prefix. A record is written once and then only deleted, and no id is used twice, so a
+//! delayed request cannot revive a revoked link.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use holdfast_core::attribute::Attribute;
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{BucketName, ObjectName, SYSTEM_BUCKET};
+use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
+use holdfast_core::record::Object;
+use holdfast_core::sometimes;
+use holdfast_proto::v1;
+use prost::Message as _;
+use tokio::time::{Instant, sleep};
+
+use crate::access::data_key::DataKey;
+use crate::access::link::LinkToken;
+use crate::context::DEADLINE_DEFAULT;
+use crate::request::{Head, object_of};
+use crate::stream_writer::{StreamedPut, Trailer};
+use crate::writer::Writer;
+
+pub(crate) const SHARE_PREFIX: &str = "hfl_";
+const SHARES: &str = "shares/";
+const SWEEP_EVERY: Duration = Duration::from_secs(3600);
+/// An expired link is deleted this much later, so that a node with a fast clock deletes none early.
+const KEPT_EXPIRED_MS: u64 = 7 * 86_400_000;
+
+/// Reads and changes those registers, for any caller.
+#[derive(Clone)]
+pub(crate) struct ShareStore(pub(crate) Writer);
+
+/// Links without their tokens, each with its register's key.
+pub(super) struct Page {
+    pub(super) shares: Vec<(String, v1::Share)>,
+    /// The register's key after which the next page begins.
+    pub(super) next_after: Option<String>,
+}
+
+/// The register's key of a link, or with a part of an id the prefix of several.
+pub(super) fn key_of(bucket: &BucketName, id: &str) -> String {
+    format!("{SHARES}{bucket}:{id}")
+}
+
+/// `hfl_ID_MAC`. The MAC keeps the id from being a secret, and spares the lookup for a made-up token.
+pub(super) fn token_of(data_key: &DataKey, bucket: &BucketName, id: &str) -> String {
+    let mac = data_key.mac("holdfast share link", key_of(bucket, id).as_bytes());
+    format!("{SHARE_PREFIX}{id}_{}", &mac.to_hex()[..32])
+}
+
+/// The id in a token. `None`: this cluster did not make it for this bucket.
+pub(crate) fn verified_id<'a>(data_key: &DataKey, bucket: &BucketName, token: &'a str) -> Option<&'a str> {
+    let (id, _) = token.strip_prefix(SHARE_PREFIX)?.split_once('_')?;
+    // Hashes compare in constant time.
+    (blake3::hash(token_of(data_key, bucket, id).as_bytes()) == blake3::hash(token.as_bytes())).then_some(id)
+}
+
+pub(super) fn has_expired(share: &v1::Share, now_unix_ms: u64) -> bool {
+    (1..=now_unix_ms).contains(&share.expires_unix_ms)
+}
+
+impl ShareStore {
+    /// A linearizable read. `None`: it was revoked.
+    pub(crate) async fn rights(&self, bucket: &BucketName, id: &str) -> Result<Option<LinkToken>, Error> {
+        let record = match self.0.backend.get(name_of(&key_of(bucket, id))?, soon()).await {
+            Err(error) if error.code == Code::NotFound => return Ok(None),
+            record => record?,
+        };
+        let rights = LinkToken::decode(object_of(&record)?.body.as_deref().unwrap_or_default());
+        rights.map(Some).map_err(|_| Error::new(Code::Integrity, "the share link's record is corrupt"))
+    }
+
+    pub(super) async fn insert(
+        &self,
+        bucket: &BucketName,
+        share: &v1::Share,
+        rights: &LinkToken,
+        deadline: Instant,
+    ) -> Result<v1::Share, Error> {
+        let fields = [
+            ("key", &share.key),
+            ("version", &share.version),
+            ("expires", &share.expires_unix_ms.to_string()),
+        ];
+        let metadata = BTreeMap::from(fields.map(|(name, value)| (name.to_owned(), value.clone())));
+        let mut head = Head { metadata, ..Head::default() };
+        Attribute::OWNER.set(&mut head.headers, Some(&*share.creator).filter(|creator| !creator.is_empty()));
+        let key = key_of(bucket, &share.id);
+        let put = StreamedPut::new(name_of(&key)?, Condition::IfAbsent, head);
+        let record =
+            self.0.put(put.with_body(rights.encode_to_vec().into(), Trailer::default())?, deadline).await?;
+        Ok(v1::Share { created_unix_ms: object_of(&record)?.modified_unix_ms, ..share.clone() })
+    }
+
+    /// Whether there was one.
+    pub(super) async fn remove(&self, key: &str, deadline: Instant) -> Result<bool, Error> {
+        Ok(self.0.delete(name_of(key)?, None, Condition::Always, false, deadline).await?.found)
+    }
+
+    pub(super) async fn page(&self, prefix: &str, after: &str, deadline: Instant) -> Result<Page, Error> {
+        let query = Query::new(BucketName::new(SYSTEM_BUCKET)?, prefix, None, Some(after), LIST_LIMIT_MAX)?;
+        let listing = self.0.backend.list(query, deadline).await?;
+        let shares =
+            listing.objects.into_iter().map(|(key, _, head)| (key.to_string(), shown(key.as_str(), head)));
+        Ok(Page { shares: shares.collect(), next_after: listing.next_after })
+    }
+
+    /// Deletes expired links. Every node does, since the deletes need no agreement.
+    pub(super) async fn sweep(self) {
+        loop {
+            sleep(SWEEP_EVERY).await;
+            if let Err(error) = self.sweep_once().await {
+                tracing::debug!(%error, "the sweep of expired share links failed; the next one repeats it");
+            }
+        }
+    }
+
+    async fn sweep_once(&self) -> Result<(), Error> {
+        let before_unix_ms = self.0.ambient.unix_ms().saturating_sub(KEPT_EXPIRED_MS);
+        let mut next = Some(String::new());
+        while let Some(after) = next {
+            let page = self.page(SHARES, &after, soon()).await?;
+            for (key, _) in page.shares.iter().filter(|(_, share)| has_expired(share, before_unix_ms)) {
+                self.remove(key, soon()).await?;
+            }
+            next = page.next_after;
+        }
+        Ok(())
+    }
+
+    /// The link that an earlier attempt of a request has made. Its id begins with `start`.
+    pub(super) async fn made_before(
+        &self,
+        start: &str,
+        deadline: Instant,
+    ) -> Result<Option<v1::Share>, Error> {
+        let found = self.page(start, "", deadline).await?.shares.into_iter().next();
+        Ok(found.inspect(|_| sometimes!("a repeated request finds its share link")).map(|(_, share)| share))
+    }
+}
+
+fn shown(register: &str, mut head: Object) -> v1::Share {
+    let mut field = |name| head.metadata.remove(name).unwrap_or_default();
+    v1::Share {
+        id: register.rsplit(':').next().unwrap_or_default().to_owned(),
+        key: field("key"),
+        version: field("version"),
+        expires_unix_ms: field("expires").parse().unwrap_or(0),
+        token: String::new(),
+        creator: Attribute::OWNER.of(&head.headers).unwrap_or_default().to_owned(),
+        created_unix_ms: head.modified_unix_ms,
+    }
+}
+
+fn name_of(key: &str) -> Result<ObjectName, Error> {
+    Ok(ObjectName::new(SYSTEM_BUCKET, key)?)
+}
+
+fn soon() -> Instant {
+    Instant::now() + DEADLINE_DEFAULT
+}
