@@ -8,11 +8,11 @@ use bytes::Bytes;
 use holdfast_core::error::Code;
 use holdfast_proto::v1;
 use holdfast_proto::v1::access_client::AccessClient;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::keyless::call;
+use crate::urls::{UrlOptions, object_url};
 use crate::verb::Verb;
 
 pub use holdfast_proto::v1::{
@@ -21,7 +21,6 @@ pub use holdfast_proto::v1::{
 
 /// A node waits for the other nodes' caches to expire, and perhaps for an issuer.
 pub(crate) const CHANGE_WORK_MS: u64 = 4_000;
-const ENCODED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 /// What a signed URL allows. The default is reading, for an hour.
 #[derive(Clone, Debug, Default)]
@@ -37,7 +36,7 @@ pub struct SignOptions {
 /// Access to one object for whoever holds it.
 #[derive(Clone)]
 pub struct SignedUrl {
-    /// At the client's first endpoint.
+    /// At the client's public URL, or else its first endpoint.
     pub url: String,
     /// The same for [`Client::set_token`]. Empty where none is needed.
     pub token: String,
@@ -116,6 +115,18 @@ impl Client {
 
     /// A URL for one object, within this client's own rights.
     pub async fn sign(&self, bucket: &str, key: &str, options: SignOptions) -> Result<SignedUrl, Error> {
+        self.sign_url(bucket, key, options, UrlOptions::default()).await
+    }
+
+    /// As [`Self::sign`], for a URL that reads only one version or one picture size.
+    pub async fn sign_url(
+        &self,
+        bucket: &str,
+        key: &str,
+        options: SignOptions,
+        url: UrlOptions,
+    ) -> Result<SignedUrl, Error> {
+        let view = url.checked()?;
         if options.max_size == Some(0) || options.expires_in.is_some_and(|time| time.as_secs() == 0) {
             return Err(Error::invalid(
                 "a signed URL must last at least a second and allow at least a byte".to_owned(),
@@ -127,12 +138,11 @@ impl Client {
             verbs: options.verbs.iter().map(|verb| verb.name().to_owned()).collect(),
             expires_in_s: options.expires_in.map_or(0, |time| time.as_secs()),
             max_size: options.max_size.unwrap_or(0),
-            ..Default::default()
+            version: view.version.map(|version| version.to_text()).unwrap_or_default(),
+            image: view.image.to_query(),
         };
         let v1::SignResponse { token, expires_unix_ms } = call!(self, AccessClient, sign, request, 0)?;
-        let query = if token.is_empty() { "" } else { "?token=" };
-        let url =
-            format!("{}/o/{bucket}/{}{query}{token}", self.home(), utf8_percent_encode(key, ENCODED_IN_PATH));
+        let url = object_url(self.public_url(), bucket, key) + &view.query_with(&token);
         Ok(SignedUrl { url, token, expires_unix_ms })
     }
 

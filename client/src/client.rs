@@ -81,6 +81,8 @@ pub struct Client {
     shared: Arc<Shared>,
     /// See [`Self::with_object_headers`]. Never empty.
     pub(crate) object_headers: Option<Arc<BTreeMap<String, String>>>,
+    /// See [`Self::with_public_url`].
+    public_url: Option<Arc<str>>,
 }
 
 struct Shared {
@@ -170,7 +172,7 @@ impl Client {
             refresh_timeout_ms,
             start: Instant::now(),
         };
-        Ok(Self { shared: Arc::new(shared), object_headers: None })
+        Ok(Self { shared: Arc::new(shared), object_headers: None, public_url: None })
     }
 
     /// From now on this client and its clones send this access key, JWT or signed URL's token. Call it again before a
@@ -196,8 +198,13 @@ impl Client {
         &self.shared.with_attributes
     }
 
-    pub(crate) fn home(&self) -> &str {
-        &self.shared.home
+    /// A clone whose URLs and share links name this address, such as a load balancer's, in place of the first endpoint.
+    pub fn with_public_url(&self, url: &str) -> Result<Self, Error> {
+        Ok(Self { public_url: Some(check_url(url)?.into()), ..self.clone() })
+    }
+
+    pub(crate) fn public_url(&self) -> &str {
+        self.public_url.as_deref().unwrap_or(&self.shared.home)
     }
 
     /// From now on this client and its clones contact only the given endpoints, not the addresses that nodes advertise.
@@ -223,7 +230,7 @@ impl Client {
             .into_iter()
             .map(|(name, value)| (name.as_ref().to_ascii_lowercase(), value.into()))
             .collect();
-        Self { shared: self.shared.clone(), object_headers: (!headers.is_empty()).then(|| Arc::new(headers)) }
+        Self { object_headers: (!headers.is_empty()).then(|| Arc::new(headers)), ..self.clone() }
     }
 
     pub(crate) fn headers_to_store(&self) -> BTreeMap<String, String> {

@@ -1,0 +1,118 @@
+//! Share links: URLs that read one object until they are revoked.
+
+use std::time::Duration;
+
+use holdfast_core::access::View;
+use holdfast_core::term::Version;
+use holdfast_proto::v1;
+use holdfast_proto::v1::shares_client::SharesClient;
+
+use crate::access::changed;
+use crate::client::Client;
+use crate::error::Error;
+use crate::keyless::call;
+use crate::urls::{object_url, whole_seconds};
+
+/// A node lists the caller's links before it answers.
+const LIST_WORK_MS: u64 = 2_000;
+
+/// The default link reads the key's current object until it is revoked.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct ShareOptions {
+    /// It reads only this version.
+    pub version: Option<Version>,
+    /// At most ten years.
+    pub expires_in: Option<Duration>,
+}
+
+/// One link.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ShareLink {
+    /// For [`Client::revoke_share`]. It is not secret.
+    pub id: String,
+    /// Its object's key.
+    pub key: String,
+    /// `None`: it reads the current one.
+    pub version: Option<Version>,
+    /// Anybody who has it can read the object.
+    pub url: String,
+    /// As an object's owner. `None` on an open cluster.
+    pub creator: Option<String>,
+    /// When it was made.
+    pub created_unix_ms: u64,
+    /// `None`: never.
+    pub expires_unix_ms: Option<u64>,
+}
+
+impl ShareOptions {
+    /// For this version.
+    #[must_use]
+    pub fn version(self, version: Version) -> Self {
+        Self { version: Some(version), ..self }
+    }
+
+    /// With this lifetime.
+    #[must_use]
+    pub fn expires_in(self, lifetime: Duration) -> Self {
+        Self { expires_in: Some(lifetime), ..self }
+    }
+}
+
+impl Client {
+    /// Makes a link to an existing object. Needs the verbs `read` and `share`.
+    pub async fn share(&self, bucket: &str, key: &str, options: ShareOptions) -> Result<ShareLink, Error> {
+        let request = v1::CreateShareRequest {
+            request_id: self.request_id(),
+            bucket: bucket.to_owned(),
+            key: key.to_owned(),
+            version: options.version.map(|version| version.to_text()).unwrap_or_default(),
+            expires_in_s: whole_seconds(options.expires_in)?,
+        };
+        Ok(self.link_of(bucket, changed(call!(self, SharesClient, create, request, LIST_WORK_MS))?))
+    }
+
+    /// This client's links to keys under `prefix`, or everybody's with an admin key. The oldest first.
+    pub async fn shares(&self, bucket: &str, prefix: &str) -> Result<Vec<ShareLink>, Error> {
+        let (mut links, mut page_token) = (Vec::new(), String::new());
+        loop {
+            let request =
+                v1::ListSharesRequest { bucket: bucket.to_owned(), prefix: prefix.to_owned(), page_token };
+            let page = call!(self, SharesClient, list, request, LIST_WORK_MS)?;
+            links.extend(page.shares.into_iter().map(|share| self.link_of(bucket, share)));
+            page_token = page.next_page_token;
+            if page_token.is_empty() {
+                links.sort_by_key(|link| link.created_unix_ms);
+                return Ok(links);
+            }
+        }
+    }
+
+    /// Ends a link on every node. `false`: there was none, perhaps because an earlier attempt of this call revoked it.
+    pub async fn revoke_share(&self, bucket: &str, id: &str) -> Result<bool, Error> {
+        let request = v1::RevokeShareRequest { bucket: bucket.to_owned(), id: id.to_owned() };
+        Ok(changed(call!(self, SharesClient, revoke, request, LIST_WORK_MS))?.revoked)
+    }
+
+    fn link_of(&self, bucket: &str, share: v1::Share) -> ShareLink {
+        let v1::Share { id, key, version, token, creator, created_unix_ms, expires_unix_ms } = share;
+        let view = View { version: version.parse().ok(), ..View::default() };
+        ShareLink {
+            id,
+            url: object_url(self.public_url(), bucket, &key) + &view.query_with(&token),
+            key,
+            version: view.version,
+            creator: Some(creator).filter(|creator| !creator.is_empty()),
+            created_unix_ms,
+            expires_unix_ms: Some(expires_unix_ms).filter(|unix_ms| *unix_ms > 0),
+        }
+    }
+}
+
+impl std::fmt::Debug for ShareLink {
+    /// Without the URL, which is a credential.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ShareLink").field("id", &self.id).field("key", &self.key).finish_non_exhaustive()
+    }
+}
