@@ -33,6 +33,7 @@ mod put;
 mod restore;
 mod rm;
 mod scrub;
+mod share;
 mod sign;
 mod stat;
 mod target;
@@ -144,6 +145,9 @@ pub enum ClientCommand {
     /// Print a signed URL for one object
     #[command(after_help = EXIT_CODES)]
     Sign(sign::Sign),
+    /// Create, list and revoke links that last until they are revoked
+    #[command(subcommand)]
+    Share(share::ShareCommand),
 }
 
 /// What can be asked of the cluster as a whole.
@@ -295,6 +299,7 @@ pub async fn run(command: ClientCommand) -> ExitCode {
         ClientCommand::Issuer(issuer) => issuer.run().await,
         ClientCommand::Explain(explain) => explain.run().await,
         ClientCommand::Sign(sign) => sign.run().await,
+        ClientCommand::Share(share) => share.run().await,
         ClientCommand::Put(put) => put.run().await,
         ClientCommand::Get(get) => get.run().await,
         ClientCommand::Ls(ls) => ls.run().await,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast::Verb;
+use holdfast::{Client, Fit, ImageFormat, UrlOptions, Verb, Version};
 use node_objects::ByteCount;
 
 use super::Connection;
@@ -25,11 +25,49 @@ pub struct Sign {
     /// The largest upload, such as 10Mi
     #[arg(long, value_name = "BYTES")]
     max_size: Option<ByteCount>,
+    /// The only version that it reads [default: whichever is current]
+    #[arg(long)]
+    version: Option<Version>,
+    /// It shows the picture resized to this width
+    #[arg(long, value_name = "PIXELS")]
+    width: Option<u32>,
+    /// It shows the picture resized to this height
+    #[arg(long, value_name = "PIXELS")]
+    height: Option<u32>,
+    /// With a width and a height: cover or contain [default: cover]
+    #[arg(long)]
+    fit: Option<Fit>,
+    /// Of a JPEG or WebP, 1 to 100 [default: 80]
+    #[arg(long)]
+    quality: Option<u8>,
+    /// jpeg, png, webp or auto [default: the picture's own]
+    #[arg(long)]
+    format: Option<ImageFormat>,
     /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
+    addressed: Addressed,
+}
+
+/// A connection for a command that prints URLs.
+#[derive(clap::Args, Clone, Debug)]
+pub struct Addressed {
+    /// The address in the URLs, such as a load balancer's [default: the first endpoint]
+    #[arg(long, env = "HOLDFAST_PUBLIC_URL", value_name = "URL")]
+    public_url: Option<String>,
+    #[command(flatten)]
     connection: Connection,
+}
+
+impl Addressed {
+    pub(super) fn client(&self) -> Result<Client, Failure> {
+        let client = self.connection.client()?;
+        match self.public_url.as_deref().filter(|url| !url.is_empty()) {
+            Some(url) => Ok(client.with_public_url(url)?),
+            None => Ok(client),
+        }
+    }
 }
 
 impl Sign {
@@ -39,7 +77,11 @@ impl Sign {
             expires_in: Some(self.expires_in),
             max_size: self.max_size.map(|count| count.0),
         };
-        let signed = self.connection.client()?.sign(self.target.bucket(), self.target.key(), options).await?;
+        let mut url = UrlOptions::default();
+        (url.version, url.image.width, url.image.height) = (self.version, self.width, self.height);
+        (url.image.fit, url.image.quality, url.image.format) = (self.fit, self.quality, self.format);
+        let signed =
+            self.addressed.client()?.sign_url(self.target.bucket(), self.target.key(), options, url).await?;
         if self.json {
             return print_json(
                 &serde_json::json!({ "url": signed.url, "expires_unix_ms": signed.expires_unix_ms }),

@@ -1,0 +1,121 @@
+//! `holdfast share`.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use holdfast::{Code, ShareLink, ShareOptions, Version};
+use holdfast_core::ids::BucketName;
+use serde_json::{Value, json};
+
+use super::Connection;
+use super::failure::Failure;
+use super::output::{print_rows, report, time_text};
+use super::sign::Addressed;
+use super::target::{Scope, Target};
+
+const COLUMNS: [&str; 5] = ["id", "key", "creator", "created", "expires"];
+
+/// The commands on share links.
+#[derive(Subcommand, Clone, Debug)]
+pub enum ShareCommand {
+    /// Print a new link that reads one object until it is revoked
+    Create(Create),
+    /// List your links, or with an admin key everybody's
+    #[command(alias = "ls")]
+    List(List),
+    /// Revoke one link
+    Revoke(Revoke),
+}
+
+/// `holdfast share create`.
+#[derive(Args, Clone, Debug)]
+pub struct Create {
+    /// The object
+    #[arg(value_name = "BUCKET/KEY")]
+    target: Target,
+    /// How long the link is valid, such as 30d [default: until it is revoked]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    expires_in: Option<Duration>,
+    /// The only version that it reads [default: whichever is current]
+    #[arg(long)]
+    version: Option<Version>,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    addressed: Addressed,
+}
+
+/// `holdfast share list`.
+#[derive(Args, Clone, Debug)]
+pub struct List {
+    /// The bucket and an optional key prefix
+    #[arg(value_name = "BUCKET[/PREFIX]")]
+    scope: Scope,
+    /// Print a JSON array, with each link's URL
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    addressed: Addressed,
+}
+
+/// `holdfast share revoke`.
+#[derive(Args, Clone, Debug)]
+pub struct Revoke {
+    /// Its bucket
+    #[arg(value_parser = BucketName::new)]
+    bucket: BucketName,
+    /// Its id, as `share list` prints it, or the link itself
+    #[arg(value_name = "ID|URL")]
+    link: String,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+impl ShareCommand {
+    pub(super) async fn run(&self) -> Result<(), Failure> {
+        match self {
+            Self::Create(Create { target, expires_in, version, json, addressed }) => {
+                let mut options = ShareOptions::default();
+                (options.version, options.expires_in) = (*version, *expires_in);
+                let link = addressed.client()?.share(target.bucket(), target.key(), options).await;
+                let link = link.map_err(Failure::of_settings)?;
+                if link.creator.is_none() {
+                    eprintln!(
+                        "warning: this cluster is open, so the URL will still work after it is revoked"
+                    );
+                }
+                report(&format!("{}\n", if *json { row(&link).to_string() } else { link.url }));
+                Ok(())
+            }
+            Self::List(List { scope: Scope { bucket, prefix }, json, addressed }) => {
+                let links = addressed.client()?.shares(bucket.as_str(), prefix).await?;
+                print_rows(links.iter().map(row).collect(), &COLUMNS, *json)
+            }
+            Self::Revoke(Revoke { bucket, link, connection }) => {
+                if connection.client()?.revoke_share(bucket.as_str(), id_in(link)).await? {
+                    return Ok(());
+                }
+                let message = format!("{bucket} has no such share link: it may be revoked already");
+                Err(Failure::of_settings(holdfast_core::error::Error::owned(Code::NotFound, message).into()))
+            }
+        }
+    }
+}
+
+/// A token is `hfl_ID_MAC`.
+fn id_in(link: &str) -> &str {
+    link.rsplit_once("hfl_").and_then(|(_, token)| token.split('_').next()).unwrap_or(link.trim())
+}
+
+fn row(link: &ShareLink) -> Value {
+    json!({
+        "id": link.id,
+        "key": link.key,
+        "version": link.version.map(|version| version.to_text()),
+        "url": link.url,
+        "creator": link.creator,
+        "created": time_text(link.created_unix_ms),
+        "expires": link.expires_unix_ms.map(time_text),
+    })
+}
