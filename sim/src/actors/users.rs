@@ -19,6 +19,7 @@ use ring::hmac;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{sleep, timeout};
 
+use super::links::{self, Links, Session};
 use super::owners::{self, Owners};
 use super::settings::{Setting, Span};
 use super::{list, patiently};
@@ -53,7 +54,7 @@ pub(crate) fn on_point(sentence: &str) {
 }
 
 #[derive(Default)]
-pub(super) struct Users(Mutex<Model>, Owners);
+pub(super) struct Users(Mutex<Model>, Owners, Links);
 
 struct Model {
     /// Which users the bucket's rules allow.
@@ -208,6 +209,12 @@ impl Users {
         user.set_token(&token).expect("it is plain text");
         let (key, began) = (format!("{folder}{}", random.index(KEYS)), client.moment());
         let hangs_up_after = if random.one_in(6) { random.log_ms(1, 50) } else { Duration::from_secs(8) };
+        // A stream of its own, so that the kept plans draw as before.
+        let mut of_links = random.fork("links");
+        if let (Caller::User { user: number, .. }, true) = (caller, of_links.one_in(4)) {
+            let session = Session { web: client, client: &user, bucket: BUCKET, user: number };
+            return timeout(hangs_up_after, self.2.call(&session, &mut of_links)).await.unwrap_or(Ok(()));
+        }
         if let (Caller::User { user: number, .. }, true) = (caller, random.one_in(4)) {
             return timeout(hangs_up_after, self.1.call(&user, BUCKET, number, &mut random))
                 .await
@@ -406,7 +413,7 @@ fn rules(index: usize, allowed: [bool; 2]) -> String {
             "[[allow]]\nprefix = 'users/{{sub}}/'\nclaims = {{ sub = '{user}' }}\nverbs = {VERBS:?}\nquota = {quota}\n"
         )
     };
-    format!("#{index}#\n{}", owners::RULES) + &users.map(rule).collect::<String>()
+    format!("#{index}#\n{}{}", owners::RULES, links::RULES) + &users.map(rule).collect::<String>()
 }
 
 fn issuer(index: usize) -> Issuer {

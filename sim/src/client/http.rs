@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::plain::{Ask, Course, Said};
 use super::{BUCKET, SimClient, TEXT, body_of, text_in};
 use crate::history::{Action, Held, OpNumber, Seen};
+use crate::random::Random;
 
 const OP_ID: &str = "x-holdfast-op-id";
 
@@ -66,6 +67,21 @@ impl SimClient {
             .body(body)
             .expect("a request of plain parts");
         timeout(limit, self.web.exchange(&node, request)).await.ok().flatten()
+    }
+
+    /// Gets an object's URL from any node, without a token. `None`: no response within `limit`.
+    pub async fn follow(
+        &self,
+        url: &str,
+        random: &mut Random,
+        limit: std::time::Duration,
+    ) -> Option<Response<Bytes>> {
+        let node = &self.endpoints[random.index(self.endpoints.len())];
+        let request = Request::get(format!("{node}{}", &url[url.find("/o/")?..])).body(Bytes::new());
+        timeout(limit, self.web.exchange(node, request.expect("a request of plain parts")))
+            .await
+            .ok()
+            .flatten()
     }
 
     /// Deletes, in the same way.
