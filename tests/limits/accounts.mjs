@@ -3,6 +3,7 @@
 import { randomBytes } from "node:crypto";
 
 import { BUCKET, PUBLIC_FOLDER } from "../browser/harness/secured-node.mjs";
+import { noise } from "../images/pictures.mjs";
 import { call } from "./grpc.mjs";
 import { decode } from "./protobuf.mjs";
 import { encodeRequest } from "./schema.mjs";
@@ -13,17 +14,18 @@ export const ACCOUNTS = ["user", "anonymous"];
 /** More than the kernel buffers for a connection, so that an unread response stays with the node. */
 const LARGE_BYTES = 16 * MIB;
 
-/** Stores `inline`, the largest object that fits one message, and `large`. `chunks` is what Chunks/Read needs of the latter. */
+/** Stores `inline`, the largest object that fits one message, `large` and `picture`. `chunks` is what Chunks/Read needs of `large`. */
 export async function prepareAccount(node, name) {
   const [token, folder] = name === "user" ? [node.issuer.token("mallory"), "users/mallory/"] : [undefined, PUBLIC_FOLDER];
-  const [inline, large, scratch] = ["inline", "large", "scratch"].map((key) => folder + key);
+  const [inline, large, picture, scratch] = ["inline", "large", "picture", "scratch"].map((key) => folder + key);
   await node.put(inline, randomBytes(MIB));
   await node.put(large, randomBytes(LARGE_BYTES));
+  await node.put(picture, await noise(1200, 1000).png().toBuffer());
 
   const session = node.session();
   const [response] = await call(session, token, "Objects/Get", [encodeRequest("GetRequest", { bucket: BUCKET, key: large })]);
   session.destroy();
   const fields = decode(response);
   const chunks = { upload: fields.get(4), size: LARGE_BYTES, hash: decode(fields.get(1)).get(6) };
-  return { name, token, folder, inline, large, scratch, chunks };
+  return { name, token, folder, inline, large, picture, scratch, chunks };
 }

@@ -69,6 +69,7 @@ function subjectOf(rpc, { inline, large, scratch, chunks }) {
   if (rpc === "Chunks/Read") return { key: large, ...chunks };
   if (rpc === "Streams/Get") return { key: large };
   if (/\/(Get|Head)/.test(rpc)) return { key: inline };
+  if (rpc.startsWith("Shares/")) return { key: inline, request_id: randomBytes(16), id: "0".repeat(44) };
   const write = { key: scratch, upload: randomBytes(16) };
   if (rpc === "Objects/Copy") return { ...write, from_key: inline };
   if (rpc === "Objects/Rename") return { key: `${scratch}-renamed`, from_key: scratch };
@@ -99,7 +100,7 @@ function dialects(name, path, bodies) {
   ];
 }
 
-function plainRoutes({ folder, inline, large, scratch }, files) {
+function plainRoutes({ folder, inline, large, picture, scratch }, files) {
   const route = (name, method, path, more) => ({ name, method, path, ...more });
   const object = (key) => `/o/${BUCKET}/${key}`;
   const preflight = { origin: "https://app.test", "access-control-request-method": "PUT" };
@@ -108,6 +109,11 @@ function plainRoutes({ folder, inline, large, scratch }, files) {
     route("PUT /o/ large", "PUT", object(scratch), { buffers: "request", largest: Buffer.alloc(3 * MIB) }),
     route("GET /o/ inline", "GET", object(inline), { buffers: "response" }),
     route("GET /o/ large", "GET", object(large), { buffers: "response" }),
+    // Its variant has 3.6 MB, which is more than a read reserves at first.
+    route("GET /o/ resized", "GET", `${object(picture)}?width=1200`, { buffers: "response" }),
+    route("GET /o/ no picture", "GET", `${object(large)}?width=64`),
+    route("GET /o/ forged signer", "GET", `${object(picture)}?width=64&token=hfg_AAAA.${"0".repeat(64)}`),
+    route("GET /o/ forged share", "GET", `${object(picture)}?token=hfl_${"0".repeat(44)}_${"0".repeat(32)}`),
     route("HEAD /o/", "HEAD", object(large)),
     ...["DELETE", "POST", "PATCH"].map((method) => route(`${method} /o/`, method, object(scratch))),
     route("OPTIONS /o/", "OPTIONS", object(scratch), { headers: preflight }),

@@ -26,7 +26,7 @@ const RULES = `max_size = ${OBJECT_BYTES_MAX}
 
 [[allow]]
 prefix = "users/{sub}/"
-verbs = ["read", "list", "create", "replace", "delete"]
+verbs = ["read", "list", "create", "replace", "delete", "share"]
 
 [[allow]]
 prefix = "${PUBLIC_FOLDER}"
@@ -39,14 +39,15 @@ export const bearer = (token) => (token ? { authorization: `Bearer ${token}` } :
 export class SecuredNode {
   issuer = new Issuer();
 
-  /** `advertise` is the URL that clients are sent to. The node's log is JSON, in `program.stderr`. */
-  static async start(scope, binary, { tls = false, port, advertise } = {}) {
+  /** `advertise` is the URL that clients are sent to, and `more` are further flags. The node's log is JSON, in `program.stderr`. */
+  static async start(scope, binary, { tls = false, port, advertise, more = [] } = {}) {
     assert.equal(await scope.spawn("init", binary, ["init", "keys"]).exited, 0);
     const ca = tls ? await readFile(join(scope.folder, "keys/ca.pem"), "utf8") : undefined;
     const node = new SecuredNode(port ?? (await freePort()), ca);
     node.adminKey = (await readFile(join(scope.folder, "keys/admin.key"), "utf8")).trim();
 
     const flags = [`--peer-listen=${HOST}:${await freePort()}`, "--secrets-file=keys/secrets.toml", "--log-format=json"];
+    flags.push(...more);
     if (tls) flags.push("--tls-cert=keys/cert.pem", "--tls-key=keys/key.pem");
     if (advertise) flags.push(`--client-advertise=${advertise}`);
     node.program = new StorageNode(scope, "node", node.port, flags).spawn(binary);

@@ -10,7 +10,6 @@ use crate::scene::{ask, one_node};
 const INTERNAL: &str = "-a step of other calls";
 const FOR_GRPC: &str = "-for programs without a Holdfast library; Chunks resumes and fails over";
 const FOR_BACKUPS: &str = "-for backups, which only the CLI makes";
-const BY_OPERATORS: &str = "-issuers are set by operators, with the CLI";
 
 /// Each RPC with its method in the npm package, its method in the Rust client and its command. A `-` begins a reason.
 #[rustfmt::skip]
@@ -48,13 +47,17 @@ const CLIENTS: &[[&str; 4]] = &[
     ["Access/CreateKey", "createKey", "create_key", "key create"],
     ["Access/ListKeys", "listKeys", "keys", "key list"],
     ["Access/RevokeKey", "revokeKey", "revoke_key", "key revoke"],
-    ["Access/PutIssuer", BY_OPERATORS, "set_issuer", "issuer set"],
-    ["Access/ListIssuers", BY_OPERATORS, "issuers", "issuer list"],
-    ["Access/DeleteIssuer", BY_OPERATORS, "delete_issuer", "issuer delete"],
+    ["Access/PutIssuer", "setIssuer", "set_issuer", "issuer set"],
+    ["Access/ListIssuers", "listIssuers", "issuers", "issuer list"],
+    ["Access/DeleteIssuer", "deleteIssuer", "delete_issuer", "issuer delete"],
     ["Access/ExportSettings", FOR_BACKUPS, "export_settings", "backup"],
     ["Access/ImportSettings", FOR_BACKUPS, "import_settings", "restore"],
     ["Access/Explain", "explain", "explain", "explain"],
     ["Access/Sign", "signedUrl", "sign", "sign"],
+    ["Access/CreateSigner", "signer", "signer", "-for programs that show many objects; `sign` makes one URL"],
+    ["Shares/Create", "create", "share", "share create"],
+    ["Shares/List", "list", "shares", "share list"],
+    ["Shares/Revoke", "revoke", "revoke_share", "share revoke"],
 ];
 
 fn sources(paths: impl IntoIterator<Item = std::path::PathBuf>) -> String {

@@ -17,6 +17,11 @@ fn a_flood_of_any_route_leaves_other_users_served() {
     play("tests/limits/flood.mjs");
 }
 
+#[test]
+fn resized_pictures_match_sharps_and_leave_other_requests_served() {
+    play("tests/images/run.mjs");
+}
+
 fn play(path: &str) {
     let mut script = Command::new("node");
     script.args([path, "--node"]).arg(place::node_binary().unwrap());

@@ -24,6 +24,7 @@ enum Who {
 const EVERYBODY: &[Who] =
     &[Who::Anonymous, Who::Expired, Who::Revoked, Who::Other, Who::Owner, Who::Monitor, Who::Admin];
 const OWNERS: &[Who] = &[Who::Owner, Who::Admin];
+const SIGNED_IN: &[Who] = &[Who::Other, Who::Owner, Who::Admin];
 const OPERATORS: &[Who] = &[Who::Monitor, Who::Admin];
 const ADMINS: &[Who] = &[Who::Admin];
 
@@ -37,7 +38,7 @@ macro_rules! about {
 }
 
 /// Who may call an RPC, and a valid request. The requests of administrators may be empty, since nobody else's is read.
-fn entry(rpc: &str, op: holdfast::OpId) -> (&'static [Who], Vec<Vec<u8>>) {
+fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec<u8>>) {
     let (id, hash) = (op.to_bytes().to_vec(), blake3::hash(b"x").as_bytes().to_vec());
     let message = match rpc {
         "Cluster/Topology" => return (EVERYBODY, vec![Vec::new()]),
@@ -67,6 +68,20 @@ fn entry(rpc: &str, op: holdfast::OpId) -> (&'static [Who], Vec<Vec<u8>>) {
         }
         "Streams/Get" => about!(GetStreamRequest).encode_to_vec(),
         "Access/Sign" => about!(SignRequest).encode_to_vec(),
+        "Access/CreateSigner" => v1::CreateSignerRequest {
+            bucket: "b".into(),
+            prefix: "users/alice/".into(),
+            ..Default::default()
+        }
+        .encode_to_vec(),
+        "Shares/Create" => about!(CreateShareRequest, request_id: id).encode_to_vec(),
+        "Shares/List" => {
+            return (
+                SIGNED_IN,
+                vec![v1::ListSharesRequest { bucket: "b".into(), ..Default::default() }.encode_to_vec()],
+            );
+        }
+        "Shares/Revoke" => v1::RevokeShareRequest { bucket: "b".into(), id: share.into() }.encode_to_vec(),
         "Objects/Put" => about!(PutRequest).encode_to_vec(),
         "Objects/Get" => about!(GetRequest).encode_to_vec(),
         "Objects/Head" => about!(HeadRequest).encode_to_vec(),
@@ -121,7 +136,7 @@ fn refusal(allowed: &[Who], who: Who) -> Option<u16> {
 #[test]
 fn every_rpc_and_route_admits_only_its_callers() {
     play(async {
-        let bed = Bed::start(1, OWN_FOLDER, &[]).await;
+        let bed = Bed::start(1, &OWN_FOLDER.replace("'read'", "'read', 'share'"), &[]).await;
         let (revoked, monitor, admin) = tokio::join!(bed.key("admin"), bed.key("monitor"), bed.key("admin"));
         assert_eq!(bed.ask(&revoked.token, "GET", "/metrics", &[], b"").status, 200);
         bed.admin.revoke_key(&revoked.id).await.unwrap();
@@ -140,8 +155,10 @@ fn every_rpc_and_route_admits_only_its_callers() {
         for (&who, token) in EVERYBODY.iter().zip(&tokens) {
             bed.admin.put("b", "users/alice/source", "source", PutOptions::default()).await.unwrap();
             let before = bed.admin.put("b", KEY, "private", PutOptions::default()).await.unwrap().version;
+            bed.admin.put("b", "users/alice/picture", links::PICTURE, PutOptions::default()).await.unwrap();
+            let share = bed.user("alice").share("b", KEY, Default::default()).await.unwrap();
             for rpc in &rpcs {
-                let (allowed, request) = entry(rpc, bed.admin.fresh_op_id());
+                let (allowed, request) = entry(rpc, bed.admin.fresh_op_id(), &share.id);
                 if rpc == "Watch/Watch" {
                     // Its response has no end, and refuses scope by scope.
                     let options =
@@ -177,6 +194,8 @@ fn every_rpc_and_route_admits_only_its_callers() {
                 ("GET", &object, OWNERS),
                 ("HEAD", &object, OWNERS),
                 ("DELETE", &object, OWNERS),
+                ("GET", "/o/b/users/alice/picture?width=64", OWNERS),
+                ("HEAD", "/o/b/users/alice/picture?width=65&format=webp", OWNERS),
                 ("GET", "/o/b?prefix=users/alice/", OWNERS),
                 ("GET", "/o/b?prefix=users/alice", ADMINS),
                 ("GET", "/o/b", ADMINS),

@@ -1,6 +1,7 @@
 //! TLS, tokens, rules and limits, on real processes.
 
 mod abuse;
+mod links;
 mod matrix;
 mod owners;
 mod quotas;
