@@ -3,10 +3,10 @@
 import type { CreatedKey, Role } from "holdfast/admin";
 import { useState } from "react";
 import { ENDPOINT, useSession } from "../session/session.js";
-import { Button, CopyField, Field, Select } from "../ui/controls.js";
+import { Button, Checkbox, CopyField, Field, Select } from "../ui/controls.js";
 import { ActionDialog, Dialog } from "../ui/dialog.js";
 import { Notice } from "../ui/states.js";
-import { VERBS } from "./verbs.js";
+import { DEFAULT_VERBS, VERBS } from "./verbs.js";
 
 const ROLES = {
   data: "Data: objects within a scope",
@@ -20,7 +20,7 @@ export function CreateKey({ onCreated, onClose }: { onCreated(key: CreatedKey): 
   const [role, setRole] = useState<Role>("data");
   const [bucket, setBucket] = useState("");
   const [prefix, setPrefix] = useState("");
-  const [verbs, setVerbs] = useState(VERBS);
+  const [verbs, setVerbs] = useState(DEFAULT_VERBS);
   const create = () =>
     admin.createKey({ name, role, ...(role === "data" && { bucket, prefix, verbs }) }).then(onCreated);
   return (
@@ -36,16 +36,12 @@ export function CreateKey({ onCreated, onClose }: { onCreated(key: CreatedKey): 
           <fieldset>
             <legend>Permissions</legend>
             {VERBS.map((verb) => (
-              <label key={verb} className="row">
-                <input
-                  type="checkbox"
-                  checked={verbs.includes(verb)}
-                  onChange={({ target }) =>
-                    setVerbs(target.checked ? [...verbs, verb] : verbs.filter((each) => each !== verb))
-                  }
-                />
-                {verb}
-              </label>
+              <Checkbox
+                key={verb}
+                label={verb}
+                checked={verbs.includes(verb)}
+                onValue={(isOn) => setVerbs(isOn ? [...verbs, verb] : verbs.filter((each) => each !== verb))}
+              />
             ))}
           </fieldset>
         </>

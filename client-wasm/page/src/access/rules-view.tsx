@@ -17,8 +17,10 @@ const TEMPLATES = {
   "User folders":
     '[[allow]]\nprefix = "users/{sub}/"\nverbs = ["read", "list", "create", "replace", "delete"]\nquota = "1Gi"',
   "Team folders": '[[allow]]\nprefix = "teams/{teams}/"\nverbs = ["read", "list"]',
+  "Share links": '[[allow]]\nprefix = "users/{sub}/"\nverbs = ["read", "share"]',
   "Public read": "public_read = true",
   "Bucket quota": 'quota = "100Gi"',
+  "Image sizes": 'image_sizes = [200, 400, 800, "1200x630"]',
 };
 
 interface Draft {

@@ -45,6 +45,7 @@ export function BucketsView() {
                 rules: ({ name, config }) => (
                   <a href={hrefOf("rules", name)}>{plural(settingsOf(config)?.allow?.length ?? 0, "rule")}</a>
                 ),
+                "image sizes": ({ config }) => imageSizesOf(config),
                 created: ({ created }) => (created ? formatDate(created) : "On first write"),
                 actions: ({ name }) => (
                   <IconButton icon={Trash2} label={`Delete ${name}`} onClick={() => setDeleting(name)} />
@@ -80,6 +81,13 @@ function AccessBadge({ config }: { config: string }) {
   ) : (
     <Badge>{settings ? "Private" : "Unknown"}</Badge>
   );
+}
+
+/** The sizes that anonymous callers and share links may ask for. */
+function imageSizesOf(config: string): string {
+  const settings = settingsOf(config);
+  if (settings === undefined) return "Unknown";
+  return settings.image_sizes ? settings.image_sizes.join(", ") || "None" : "Default";
 }
 
 function CreateBucket({ onClose }: { onClose(): void }) {

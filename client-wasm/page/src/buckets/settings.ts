@@ -4,6 +4,7 @@ import { parse } from "smol-toml";
 
 export interface Settings {
   readonly public_read?: boolean;
+  readonly image_sizes?: readonly (number | string)[] | null;
   readonly quota?: number | string | null;
   readonly allow?: readonly {
     readonly prefix: string;

@@ -100,7 +100,16 @@ export function Select<T extends string>({ label, value, options, labels, onValu
   );
 }
 
-export function CopyField({ label, value }: { label: string; value: string }) {
+export function Checkbox({ label, checked, onValue }: { label: string; checked: boolean; onValue(value: boolean): void }) {
+  return (
+    <label className="row">
+      <input type="checkbox" checked={checked} onChange={(event) => onValue(event.target.checked)} />
+      {label}
+    </label>
+  );
+}
+
+export function CopyField({ label, value, isLabelHidden }: { label: string; value: string; isLabelHidden?: boolean }) {
   const id = useId();
   const input = useRef<HTMLInputElement>(null);
   const [copied, setCopied] = useState<string>();
@@ -116,7 +125,9 @@ export function CopyField({ label, value }: { label: string; value: string }) {
   };
   return (
     <div className="field">
-      <label htmlFor={id}>{label}</label>
+      <label htmlFor={id} className={isLabelHidden ? "unseen" : undefined}>
+        {label}
+      </label>
       <div className="row">
         <input id={id} ref={input} className="mono" readOnly value={value} onFocus={(event) => event.target.select()} />
         <Button
