@@ -1,24 +1,14 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { createHmac, randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
+import { ISSUER, jwt, SECRET } from "./jwt.mjs";
 import { consoleUrl, initSecrets, startNode } from "./nodes.mjs";
 import { options } from "./options.mjs";
-
-const ISSUER = "https://issuer.invalid";
-const SECRET = randomBytes(32).toString("hex");
-
-/** @param {string} sub */
-function jwt(sub) {
-  const parts = [{ alg: "HS256" }, { iss: ISSUER, aud: "app", sub, exp: Math.floor(Date.now() / 1_000) + 3_600 }];
-  const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
-  return `${signed}.${createHmac("sha256", SECRET).update(signed).digest("base64url")}`;
-}
 
 test("access on a secured node", async (t) => {
   const { folder: cwd, flag, token } = initSecrets();
@@ -37,20 +27,15 @@ test("access on a secured node", async (t) => {
   page.on("request", (request) => {
     requested += request.url();
   });
-  /** @param {string} credential */
-  const signIn = async (credential) => {
-    await tab.field("Access key or JWT").fill(credential);
-    await tab.press("Enter");
-  };
   const views = () => page.getByRole("navigation", { name: "Main" }).getByRole("link").allInnerTexts();
   const scoped = { id: "", token: "" };
 
   await tab.step("a wrong token is refused; the right one survives a reload", async () => {
     await page.goto(url);
-    await signIn("wrong");
+    await tab.signIn("wrong");
     await tab.sees(/\(request id [0-9a-f]{16}\)$/);
     await tab.review("sign-in");
-    await signIn(token);
+    await tab.signIn(token);
     await tab.sees("photos");
     await page.reload();
     await tab.sees("Private");
@@ -112,6 +97,7 @@ test("access on a secured node", async (t) => {
     await tab.field("Bucket").fill("photos");
     await tab.field("Prefix").fill("users/ann/");
     await tab.field("delete").uncheck();
+    assert.equal(await tab.field("share").isChecked(), false);
     await tab.review("key-form");
     await tab.click("Create key");
     scoped.id = await tab.field("Key ID (S3 access key ID)").inputValue();
@@ -127,7 +113,7 @@ test("access on a secured node", async (t) => {
   });
 
   await tab.step("a monitor key sees only the cluster, without controls", async () => {
-    await signIn((await admin.createKey({ name: "prometheus", role: "monitor" })).token);
+    await tab.signIn((await admin.createKey({ name: "prometheus", role: "monitor" })).token);
     await tab.sees(/Total [\d.]+\/s/);
     assert.deepEqual(await views(), ["Cluster"]);
     assert.equal(await page.locator("main button").count(), 0);
@@ -135,10 +121,10 @@ test("access on a secured node", async (t) => {
   });
 
   await tab.step("a data key works within its scope until it is revoked", async () => {
-    await signIn(scoped.token);
+    await tab.signIn(scoped.token);
     await tab.field("Bucket").fill("photos");
     await tab.field("Prefix").fill("users/ann/");
-    assert.deepEqual(await views(), ["Files"]);
+    assert.deepEqual(await views(), ["Files", "Links"]);
     await tab.review("open-bucket");
     await tab.click("Open");
     await tab.field("Select a.txt").click();
@@ -150,9 +136,12 @@ test("access on a secured node", async (t) => {
   });
 
   await tab.step("a user shares a file, hits the quota, and cannot list other folders", async () => {
-    await signIn(jwt("ann"));
+    await tab.signIn(jwt("ann"));
     await tab.file("a.txt").click();
     await tab.click("Share");
+    await tab.click("Create link");
+    await tab.sees("A signed link needs only");
+    await tab.field("Kind of link").selectOption("signed");
     assert.equal(await (await fetch(await tab.field("Link").inputValue())).text(), "of ann");
     await tab.review("share");
     await tab.confirm("Done");

@@ -87,6 +87,12 @@ class Tab {
     return this.page.getByRole("gridcell", { name, exact: true });
   }
 
+  /** @param {string} credential */
+  async signIn(credential) {
+    await this.field("Access key or JWT").fill(credential);
+    await this.press("Enter");
+  }
+
   /** @param {string[]} keys */
   async press(...keys) {
     for (const key of keys) await this.page.keyboard.press(key);

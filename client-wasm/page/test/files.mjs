@@ -84,6 +84,14 @@ test("files on an open node that is reachable only under /storage/", async (t) =
     assert(picture.equals(readFileSync(await download.path())));
   });
 
+  await tab.step("a link is permanent, and said to be irrevocable", async () => {
+    await tab.click("Share");
+    assert.equal(await tab.field("Permanent link").inputValue(), `${url}o/media/sunset.png`);
+    await tab.sees("a link cannot expire or be revoked");
+    await tab.review("share-open");
+    await tab.confirm("Done");
+  });
+
   await tab.step("metadata can be edited", async () => {
     await tab.click("Edit metadata");
     await tab.click("Add field");

@@ -2,17 +2,17 @@
 
 import { useState } from "react";
 import { savedLocation } from "../session/storage.js";
-import { navigate } from "../shell/route.js";
+import { navigate, type View } from "../shell/route.js";
 import { Button, Field, Form } from "../ui/controls.js";
 import { PageHeader } from "../ui/layout.js";
 
-export function OpenLocation() {
+export function OpenLocation({ view }: { view: View }) {
   const [lastBucket = "", ...lastPath] = (savedLocation.read() ?? "").split("/");
   const [bucket, setBucket] = useState(lastBucket);
   const [prefix, setPrefix] = useState(lastPath.join("/"));
   const open = () => {
     savedLocation.write(`${bucket.trim()}/${prefix}`);
-    navigate("files", bucket.trim(), prefix);
+    navigate(view, bucket.trim(), prefix);
   };
   return (
     <>

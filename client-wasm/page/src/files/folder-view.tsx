@@ -18,7 +18,7 @@ import { type Entry, folderOf, keyOf } from "./entry.js";
 import { FileList } from "./file-list.js";
 import { MetadataDialog } from "./metadata-dialog.js";
 import { NewFolderDialog, RenameDialog } from "./name-dialogs.js";
-import { ShareDialog } from "./share-dialog.js";
+import { ShareDialog } from "../links/share-dialog.js";
 import { type Listing, useListing } from "./use-listing.js";
 
 const STATUS = {

@@ -38,7 +38,7 @@ export async function openSession(token: string | undefined, onEnd: (reason?: Er
   const uploads = new UploadQueue();
   const stores = new Map<string, Store>();
   const store = (bucket: string): Store => {
-    const found = stores.get(bucket) ?? new Store({ endpoints: ENDPOINT, bucket, token });
+    const found = stores.get(bucket) ?? new Store({ endpoints: ENDPOINT, publicUrl: ENDPOINT, bucket, token });
     stores.set(bucket, found);
     return found;
   };

@@ -1,6 +1,17 @@
 /** The navigation, and the view that the route and the role select. */
 
-import { CloudUpload, Folder, Gauge, KeyRound, LogIn, LogOut, Server, ShieldCheck, SunMoon } from "lucide-react";
+import {
+  CloudUpload,
+  Folder,
+  Gauge,
+  KeyRound,
+  Link,
+  LogIn,
+  LogOut,
+  Server,
+  ShieldCheck,
+  SunMoon,
+} from "lucide-react";
 import { useEffect, useRef } from "react";
 import { KeysView } from "../access/keys-view.js";
 import { QuotasView } from "../access/quotas-view.js";
@@ -9,6 +20,7 @@ import { BucketsView } from "../buckets/buckets-view.js";
 import { OpenLocation } from "../buckets/open-location.js";
 import { ClusterView } from "../cluster/cluster-view.js";
 import { FolderView } from "../files/folder-view.js";
+import { LinksView } from "../links/links-view.js";
 import { useSession } from "../session/session.js";
 import { IconButton } from "../ui/controls.js";
 import { sentence } from "../ui/format.js";
@@ -18,11 +30,19 @@ import { UploadPanel } from "../uploads/upload-panel.js";
 import { hrefOf, useRoute, type View } from "./route.js";
 import { toggleTheme } from "./theme.js";
 
-const ICONS = { files: Folder, keys: KeyRound, rules: ShieldCheck, quotas: Gauge, uploads: CloudUpload, cluster: Server };
+const ICONS = {
+  files: Folder,
+  links: Link,
+  keys: KeyRound,
+  rules: ShieldCheck,
+  quotas: Gauge,
+  uploads: CloudUpload,
+  cluster: Server,
+};
 const VIEWS = {
-  admin: ["files", "keys", "rules", "quotas", "uploads", "cluster"],
+  admin: ["files", "links", "keys", "rules", "quotas", "uploads", "cluster"],
   monitor: ["cluster"],
-  data: ["files"],
+  data: ["files", "links"],
 } as const;
 const ROLES = { admin: "Administrator", monitor: "Monitor", data: "Data access" };
 
@@ -66,7 +86,8 @@ export function Shell() {
         {view === "files" && bucket !== "" && (
           <FolderView key={`${bucket}/${prefix}`} bucket={bucket} prefix={prefix} />
         )}
-        {view === "files" && bucket === "" && (role === "admin" ? <BucketsView /> : <OpenLocation />)}
+        {view === "files" && bucket === "" && (role === "admin" ? <BucketsView /> : <OpenLocation view="files" />)}
+        {view === "links" && <LinksView />}
         {view === "keys" && <KeysView />}
         {view === "rules" && <RulesView />}
         {view === "quotas" && <QuotasView />}
@@ -80,7 +101,7 @@ export function Shell() {
 
 function NavLink({ view, bucket, isCurrent }: { view: View; bucket: string; isCurrent: boolean }) {
   const Icon = ICONS[view];
-  const href = hrefOf(view, ["rules", "quotas", "uploads"].includes(view) ? bucket : "");
+  const href = hrefOf(view, ["links", "rules", "quotas", "uploads"].includes(view) ? bucket : "");
   return (
     <a href={href} aria-current={isCurrent ? "page" : undefined}>
       <Icon />

@@ -20,7 +20,7 @@ export function Dialog({ title, onClose, children }: DialogProps) {
     return () => dialog?.close();
   }, []);
   return (
-    <dialog ref={ref} aria-labelledby={id} onCancel={onClose}>
+    <dialog ref={ref} aria-labelledby={id} onCancel={(event) => event.target === ref.current && onClose()}>
       <div className="stack">
         <h2 id={id}>{title}</h2>
         {children}
@@ -31,6 +31,8 @@ export function Dialog({ title, onClose, children }: DialogProps) {
 
 interface ActionDialogProps extends DialogProps {
   confirm: string;
+  /** Default: "Cancel" until the action starts, then "Close", because its effects stay. */
+  cancel?: string;
   tone?: "primary" | "danger";
   disabled?: boolean;
   /** The work done, such as "2 files deleted". */
@@ -43,6 +45,7 @@ interface ActionDialogProps extends DialogProps {
 export function ActionDialog({
   title,
   confirm,
+  cancel,
   tone = "primary",
   disabled,
   progress,
@@ -69,7 +72,7 @@ export function ActionDialog({
         )}
         <ErrorNotice error={run.error} />
         <div className="row end">
-          <Button onClick={onClose}>{run.isPending || progress ? "Close" : "Cancel"}</Button>
+          <Button onClick={onClose}>{cancel ?? (run.isPending || progress ? "Close" : "Cancel")}</Button>
           <Button type="submit" tone={tone} busy={run.isPending} disabled={disabled}>
             {confirm}
           </Button>

@@ -1,0 +1,15 @@
+import { useQuery } from "@tanstack/react-query";
+import type { ShareLink, Store } from "holdfast";
+
+/** The share links under a prefix that the caller may see, newest first. */
+export function useLinks(store: Store, prefix: string) {
+  return useQuery({
+    queryKey: ["links", store.bucket, prefix],
+    queryFn: async ({ signal }) => (await store.shares.list(prefix, { signal })).sort(newestFirst),
+    gcTime: 0,
+  });
+}
+
+function newestFirst(a: ShareLink, b: ShareLink): number {
+  return b.created.getTime() - a.created.getTime();
+}
