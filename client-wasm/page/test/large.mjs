@@ -77,9 +77,31 @@ test(`a bucket of ${COUNT} objects`, async (t) => {
     await tab.field("Select all").click();
     await tab.sees(`${COUNT.toLocaleString("en")} selected`);
     await tab.press("Escape");
-    await tab.field("Search by prefix").fill("file-00123");
+    await tab.field("Search names").fill("E-00123");
     await tab.sees("0 folders, 10 files");
-    await tab.field("Search by prefix").fill("absent");
+    await tab.field("Match").selectOption("Starts with");
     await tab.sees("No matches");
+    await tab.field("Search names").fill("file-0012");
+    await tab.sees("0 folders, 100 files");
+    await tab.field("Search names").fill("");
+    await tab.sees(`${COUNT.toLocaleString("en")} files`);
+  });
+
+  await tab.step("all of them can be sorted, filtered, and shown as tiles", async () => {
+    /** @param {string} name @param {() => Promise<unknown>} act @param {number} shown */
+    const measure = async (name, act, shown) => {
+      const start = performance.now();
+      await act();
+      await tab.file(nameAt(shown)).waitFor();
+      t.diagnostic(`${name}: ${(performance.now() - start).toFixed()} ms`);
+    };
+    await measure("sorting by size", () => tab.field("Sort").selectOption("Largest first"), 10 ** (`${COUNT - 1}`.length - 1));
+    await tab.field("Match").selectOption("Contains");
+    await measure("filtering", () => tab.field("Search names").fill("002999."), 2_999);
+    await tab.field("Search names").fill("");
+    await tab.field("Sort").selectOption("Name, descending");
+    await measure("switching to tiles", () => tab.click("Thumbnails"), COUNT - 1);
+    await measure("going to the last tile", () => page.getByRole("grid").press("End"), 0);
+    assert((await page.getByRole("gridcell").count()) < 60);
   });
 });

@@ -4,6 +4,7 @@ import { useMutation } from "@tanstack/react-query";
 import type { ObjectInfo, Store } from "holdfast";
 import { Download, Link, Pencil, Trash2, X } from "lucide-react";
 import { useEffect, useRef } from "react";
+import { saveObject } from "../download/save.js";
 import { Button, IconButton } from "../ui/controls.js";
 import { formatBytes, formatDate, plural } from "../ui/format.js";
 import { Facts } from "../ui/layout.js";
@@ -24,13 +25,7 @@ interface Props {
 export function Details({ store, info, onShare, onEdit, onRename, onDelete, onClose }: Props) {
   const panel = useRef<HTMLElement>(null);
   useEffect(() => panel.current?.focus(), []);
-  const download = useMutation({
-    mutationFn: async () => {
-      const href = await store.signedUrl(info.key, { download: true });
-      // In another tab, so that neither an error page nor the unload warning interrupts uploads.
-      Object.assign(document.createElement("a"), { href, download: "", target: "_blank", rel: "noopener" }).click();
-    },
-  });
+  const download = useMutation({ mutationFn: () => saveObject(store, info.key) });
   return (
     <section
       ref={panel}

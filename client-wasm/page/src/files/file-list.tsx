@@ -5,30 +5,23 @@
 /** The virtualized list: one tab stop, with a file manager's keys. */
 
 import { useVirtualizer } from "@tanstack/react-virtual";
-import { File, FileText, Film, Folder, Image, Music } from "lucide-react";
-import { type KeyboardEvent, type MouseEvent, type RefObject, useEffect, useMemo, useState } from "react";
-import { formatBytes, formatDate } from "../ui/format.js";
-import { type Entry, keyOf, kindOf, nameOf } from "./entry.js";
+import { ArrowDown, ArrowUp } from "lucide-react";
+import { formatBytes, formatDate, sentence } from "../ui/format.js";
+import { directionOf, type Order, orderAfterClick, type SortColumn } from "./arrangement.js";
+import { type Entry, keyOf, nameOf } from "./entry.js";
+import { EntryIcon } from "./entry-icon.js";
+import { type GridProps, useGridInput } from "./use-grid-input.js";
 
 /** As in files.css; the header has the same height. */
 const ROW_PX = 40;
-const ICONS = { folder: Folder, image: Image, video: Film, audio: Music, text: FileText, other: File };
 
-interface Props {
-  grid: RefObject<HTMLDivElement | null>;
-  entries: readonly Entry[];
-  selection: ReadonlySet<string>;
-  /** The entries whose keys are in `selection`. */
-  selected: Entry[];
-  openKey: string | undefined;
-  onSelection(keys: ReadonlySet<string>): void;
-  onOpen(entry: Entry): void;
-  onRename(entry: Entry): void;
-  onDelete(entries: Entry[]): void;
+interface Props extends GridProps {
+  order: Order;
+  onOrder(order: Order): void;
 }
 
 export function FileList(props: Props) {
-  const { grid, entries, selection, selected, openKey } = props;
+  const { grid, entries, selection, selected, openKey, order, onOrder } = props;
   const rows = useVirtualizer({
     count: entries.length,
     getScrollElement: () => grid.current,
@@ -37,15 +30,17 @@ export function FileList(props: Props) {
     scrollPaddingStart: ROW_PX,
     overscan: 8,
   });
-  const { active, onKeyDown, onClick, toggleAll } = useGridInput(props, rows.scrollToIndex);
-  useEffect(() => {
-    if (document.activeElement?.matches("body, main")) grid.current?.focus();
-  }, [grid]);
+  const { active, onKeyDown, onClick, toggleAll } = useGridInput(props, {
+    columns: 1,
+    rowPx: ROW_PX,
+    scrollToRow: rows.scrollToIndex,
+  });
   const items = rows.getVirtualItems();
   return (
     <div
       ref={grid}
       role="grid"
+      className="file-list"
       tabIndex={0}
       aria-label="Files"
       aria-multiselectable
@@ -63,11 +58,12 @@ export function FileList(props: Props) {
             onChange={toggleAll}
           />
         </span>
-        {["Name", "Size", "Type", "Modified"].map((name) => (
-          <span key={name} role="columnheader" className={name.toLowerCase()}>
-            {name}
-          </span>
-        ))}
+        <Heading column="name" {...{ order, onOrder }} />
+        <Heading column="size" {...{ order, onOrder }} />
+        <span role="columnheader" className="type">
+          Type
+        </span>
+        <Heading column="modified" {...{ order, onOrder }} />
       </div>
       <div role="rowgroup" style={{ height: entries.length * ROW_PX }}>
         {items.map(({ index }) => {
@@ -94,8 +90,23 @@ export function FileList(props: Props) {
   );
 }
 
+/** The keyboard sorts with the toolbar's menu. */
+function Heading({ column, order, onOrder }: { column: SortColumn } & Pick<Props, "order" | "onOrder">) {
+  const direction = directionOf(order, column);
+  return (
+    <span
+      role="columnheader"
+      className={`${column} sortable`}
+      aria-sort={direction}
+      onClick={() => onOrder(orderAfterClick(order, column))}
+    >
+      {sentence(column)}
+      {direction && (direction === "ascending" ? <ArrowUp /> : <ArrowDown />)}
+    </span>
+  );
+}
+
 function Cells({ entry, isSelected }: { entry: Entry; isSelected: boolean }) {
-  const Icon = ICONS[kindOf(entry)];
   const info = typeof entry === "string" ? undefined : entry;
   return (
     <>
@@ -103,7 +114,7 @@ function Cells({ entry, isSelected }: { entry: Entry; isSelected: boolean }) {
         <input type="checkbox" tabIndex={-1} aria-label={`Select ${nameOf(entry)}`} checked={isSelected} readOnly />
       </span>
       <span role="gridcell" className="name" title={keyOf(entry)}>
-        <Icon className={kindOf(entry)} />
+        <EntryIcon entry={entry} />
         <bdi>{nameOf(entry)}</bdi>
       </span>
       <span role="gridcell" className="size">
@@ -117,60 +128,4 @@ function Cells({ entry, isSelected }: { entry: Entry; isSelected: boolean }) {
       </span>
     </>
   );
-}
-
-function useGridInput(props: Props, scrollTo: (index: number) => void) {
-  const { grid, entries, selection, selected, onSelection, onOpen, onRename, onDelete } = props;
-  const [cursor, setCursor] = useState({ key: "", index: 0 });
-  // The cursor follows its entry when others come and go, and stays in place when that entry is deleted.
-  const active = useMemo(() => {
-    const found = entries.findIndex((entry) => keyOf(entry) === cursor.key);
-    return found >= 0 ? found : Math.min(cursor.index, entries.length - 1);
-  }, [entries, cursor]);
-  const moveTo = (wanted: number, extendsSelection: boolean) => {
-    const index = Math.max(0, Math.min(wanted, entries.length - 1));
-    setCursor({ key: keyOf(entries[index] ?? ""), index });
-    scrollTo(index);
-    if (!extendsSelection) return;
-    const range = entries.slice(Math.min(active, index), Math.max(active, index) + 1);
-    onSelection(new Set([...selection, ...range.map(keyOf)]));
-  };
-  const toggle = (entry: Entry) => {
-    const next = new Set(selection);
-    if (!next.delete(keyOf(entry))) next.add(keyOf(entry));
-    onSelection(next);
-  };
-  const toggleAll = () => onSelection(new Set(selected.length === entries.length ? [] : entries.map(keyOf)));
-  const onClick = (event: MouseEvent, entry: Entry, index: number) => {
-    grid.current?.focus();
-    moveTo(index, event.shiftKey);
-    if (event.shiftKey) return;
-    if (event.ctrlKey || event.metaKey || (event.target as Element).closest(".check")) toggle(entry);
-    else onOpen(entry);
-  };
-  const onKeyDown = (event: KeyboardEvent) => {
-    const entry = entries[active];
-    if (entry === undefined || event.altKey) return;
-    const page = Math.floor(event.currentTarget.clientHeight / ROW_PX) - 1;
-    const by = (rows: number) => () => moveTo(active + rows, event.shiftKey);
-    const actions: Record<string, () => void> =
-      event.ctrlKey || event.metaKey
-        ? { a: toggleAll }
-        : {
-            ArrowDown: by(1),
-            ArrowUp: by(-1),
-            PageDown: by(page),
-            PageUp: by(-page),
-            End: by(Infinity),
-            Home: by(-Infinity),
-            " ": () => toggle(entry),
-            Enter: () => onOpen(entry),
-            F2: () => onRename(entry),
-            Delete: () => onDelete(selected.length > 0 ? selected : [entry]),
-            Escape: () => onSelection(new Set()),
-          };
-    if (event.key in actions) event.preventDefault();
-    actions[event.key]?.();
-  };
-  return { active, onKeyDown, onClick, toggleAll };
 }

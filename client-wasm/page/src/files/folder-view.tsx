@@ -1,14 +1,15 @@
 /** One folder of a bucket. It owns the search, the selection and the open dialog. */
 
 import type { ObjectInfo } from "holdfast";
-import { FolderOpen, FolderPlus, Pencil, SearchX, Trash2 } from "lucide-react";
+import { FolderOpen, FolderPlus, SearchX } from "lucide-react";
 import { type ReactNode, useMemo, useRef, useState } from "react";
+import { ArchiveDialog } from "../download/archive-dialog.js";
+import { ShareDialog } from "../links/share-dialog.js";
 import { useSession } from "../session/session.js";
 import { navigate } from "../shell/route.js";
 import { Button } from "../ui/controls.js";
 import { isDenied, messageOf } from "../ui/errors.js";
-import { formatNumber, plural } from "../ui/format.js";
-import { Badge, Empty, Failure, Loading } from "../ui/states.js";
+import { Empty, Failure, Loading } from "../ui/states.js";
 import { Interrupted } from "../uploads/interrupted.js";
 import { UploadButtons } from "../uploads/upload-buttons.js";
 import { Breadcrumbs } from "./breadcrumbs.js";
@@ -16,24 +17,20 @@ import { DeleteDialog } from "./delete-dialog.js";
 import { Details } from "./details.js";
 import { type Entry, folderOf, keyOf } from "./entry.js";
 import { FileList } from "./file-list.js";
+import { FileTiles } from "./file-tiles.js";
+import { ListingFooter } from "./listing-footer.js";
 import { MetadataDialog } from "./metadata-dialog.js";
 import { NewFolderDialog, RenameDialog } from "./name-dialogs.js";
-import { ShareDialog } from "../links/share-dialog.js";
-import { type Listing, useListing } from "./use-listing.js";
-
-const STATUS = {
-  loading: <Badge>Loading</Badge>,
-  live: <Badge tone="good">Live</Badge>,
-  reconnecting: <Badge tone="warn">Reconnecting</Badge>,
-  error: <Badge tone="bad">Disconnected</Badge>,
-};
+import { type Listing, type Search, useListing } from "./use-listing.js";
+import { useViewChoice, ViewControls } from "./view-controls.js";
 
 export function FolderView({ bucket, prefix }: { bucket: string; prefix: string }) {
   const store = useSession().store(bucket);
-  const [search, setSearch] = useState("");
-  const listing = useListing(store, prefix, search);
+  const [search, setSearch] = useState<Search>({ text: "", match: "contains" });
+  const view = useViewChoice();
+  const listing = useListing(store, prefix, search, view.order);
   const { entries, objects } = listing;
-  const [selection, setSelection] = useState<ReadonlySet<string>>(new Set());
+  const [selection, onSelection] = useState<ReadonlySet<string>>(new Set());
   const [openKey, setOpenKey] = useState<string>();
   const [dialog, setDialog] = useState<ReactNode>();
   const grid = useRef<HTMLDivElement>(null);
@@ -43,13 +40,16 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
   );
   const opened = openKey === undefined ? undefined : objects.find(({ key }) => key === openKey);
 
+  const folder = folderOf(prefix);
   const modal = { store, onClose: () => setDialog(undefined) };
   const onDone = () => {
-    setSelection(new Set());
+    onSelection(new Set());
     setOpenKey(undefined);
   };
   const onDelete = (targets: Entry[]) => setDialog(<DeleteDialog {...modal} entries={targets} onDone={onDone} />);
   const onRename = (entry?: Entry) => entry && setDialog(<RenameDialog {...modal} entry={entry} onDone={onDone} />);
+  const onSelectAll = (isOn: boolean) => onSelection(new Set(isOn ? entries.map(keyOf) : []));
+  const onArchive = () => setDialog(<ArchiveDialog {...modal} folder={folder} entries={selected} />);
   const onShare = (info: ObjectInfo) => setDialog(<ShareDialog {...modal} info={info} />);
   const onEdit = (info: ObjectInfo) => setDialog(<MetadataDialog {...modal} info={info} />);
   const onOpen = (entry: Entry) =>
@@ -59,55 +59,36 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
     // On a phone the list is hidden until the next render.
     requestAnimationFrame(() => grid.current?.focus());
   };
+  const gridProps = { grid, entries, selection, selected, openKey, onOpen, onDelete, onRename, onSelection };
+  // Another search or order starts at the top.
+  const arrangement = JSON.stringify([listing.listed, listing.filter, view.order]);
 
   return (
     <>
-      <Breadcrumbs bucket={bucket} prefix={prefix} />
-      <div className="toolbar row wrap">
-        <input
-          type="search"
-          aria-label="Search by prefix"
-          placeholder="Search by prefix"
-          autoCapitalize="off"
-          value={search}
-          onChange={(event) => setSearch(event.target.value)}
-        />
-        <Button icon={FolderPlus} onClick={() => setDialog(<NewFolderDialog {...modal} folder={folderOf(prefix)} />)}>
-          New folder
-        </Button>
-        <UploadButtons store={store} folder={folderOf(prefix)} />
+      <div className="folder-header row wrap">
+        <Breadcrumbs bucket={bucket} prefix={prefix} />
+        <div className="toolbar row wrap">
+          <Button icon={FolderPlus} onClick={() => setDialog(<NewFolderDialog {...modal} folder={folder} />)}>
+            New folder
+          </Button>
+          <UploadButtons store={store} folder={folder} />
+        </div>
       </div>
+      <ViewControls search={search} onSearch={setSearch} {...view} />
       <Interrupted store={store} />
       <div className="browser">
         <div className="card listing">
-          {entries.length > 0 && listing.status !== "error" ? (
-            <FileList
-              key={listing.listed}
-              {...{ grid, entries, selection, selected, openKey, onOpen, onDelete, onRename }}
-              onSelection={setSelection}
-            />
+          {entries.length === 0 || listing.status === "error" ? (
+            <Placeholder listing={listing} prefix={prefix} />
+          ) : view.layout === "list" ? (
+            <FileList key={arrangement} {...gridProps} order={view.order} onOrder={view.onOrder} />
           ) : (
-            <Placeholder listing={listing} isSearch={listing.listed !== prefix} />
+            <FileTiles key={arrangement} {...gridProps} store={store} prefix={prefix} />
           )}
-          <footer className="row">
-            <span className="grow muted">
-              {selected.length > 0
-                ? `${formatNumber(selected.length)} selected`
-                : entries.length > 0 &&
-                  `${plural(listing.prefixes.length, "folder")}, ${plural(objects.length, "file")}`}
-            </span>
-            {selected.length === 1 && (
-              <Button icon={Pencil} onClick={() => onRename(selected[0])}>
-                Rename
-              </Button>
-            )}
-            {selected.length > 0 && (
-              <Button icon={Trash2} tone="danger" onClick={() => onDelete(selected)}>
-                Delete
-              </Button>
-            )}
-            <span role="status">{STATUS[listing.status]}</span>
-          </footer>
+          <ListingFooter
+            {...{ store, listing, selected, onRename, onDelete, onArchive }}
+            onSelectAll={view.layout === "tiles" ? onSelectAll : undefined}
+          />
         </div>
         {opened && (
           <Details
@@ -123,16 +104,17 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
   );
 }
 
-function Placeholder({ listing: { status, error, retry }, isSearch }: { listing: Listing; isSearch: boolean }) {
+function Placeholder({ listing, prefix }: { listing: Listing; prefix: string }) {
+  const { status, error, retry, listed, filter } = listing;
   if (status === "error")
     return (
       <Failure title={isDenied(error) ? "Access denied" : "Could not list this folder"} error={error} onRetry={retry} />
     );
   if (status === "loading") return <Loading label={error ? `${messageOf(error)}. Retrying…` : "Loading…"} />;
-  if (isSearch)
+  if (listed !== prefix || filter !== "")
     return (
       <Empty icon={SearchX} title="No matches">
-        Search matches the start of a name and is case-sensitive.
+        {filter === "" ? "“Starts with” is case-sensitive." : "The search does not look inside subfolders."}
       </Empty>
     );
   return (

@@ -8,11 +8,14 @@ import type { ObjectInfo, Store } from "holdfast";
 import { useState } from "react";
 import { formatBytes } from "../ui/format.js";
 import { Loaded } from "../ui/states.js";
-import { kindOf, nameOf } from "./entry.js";
+import { isResizable, kindOf, nameOf } from "./entry.js";
 
 const TEXT_BYTES_MAX = 64 << 10;
 /** Seeking in a long video makes new requests. */
 const MEDIA_URL_MS = 4 * 3_600_000;
+/** Fills the panel on a screen with two device pixels per CSS pixel. */
+const PICTURE = { width: 800, height: 800, fit: "contain", format: "auto" } as const;
+const ANIMATION_BYTES_MAX = 4 << 20;
 
 interface Props {
   store: Store;
@@ -48,14 +51,22 @@ function TextPreview({ store, info: { key, version, size } }: Props) {
 
 function MediaPreview({ store, info }: Props) {
   const { key, version } = info;
-  const [hasFailed, setFailed] = useState(false);
+  // Resizing would stop an animation.
+  const isSmallGif = info.contentType === "image/gif" && info.size <= ANIMATION_BYTES_MAX;
+  const [source, setSource] = useState<"resized" | "original" | "none">(
+    isResizable(info) && !isSmallGif ? "resized" : "original",
+  );
+  const image = source === "resized" ? PICTURE : {};
   const query = useQuery({
-    queryKey: ["media", store.bucket, key, version],
-    queryFn: ({ signal }) => store.signedUrl(key, { signal, version, expiresIn: MEDIA_URL_MS }),
+    queryKey: ["media", store.bucket, key, version, image],
+    queryFn: ({ signal }) => store.signedUrl(key, { signal, version, expiresIn: MEDIA_URL_MS, ...image }),
     gcTime: 0,
   });
-  if (hasFailed) return <small>The browser could not display this file.</small>;
-  const onError = () => setFailed(true);
+  // During an upgrade, nodes may refuse to sign image options.
+  if (source === "resized" && query.isError) setSource("original");
+  if (source === "none") return <small>The browser could not display this file.</small>;
+  // Browsers show formats that nodes do not resize.
+  const onError = () => setSource(source === "resized" ? "original" : "none");
   const Player = kindOf(info) === "audio" ? "audio" : "video";
   return (
     <Loaded query={query}>

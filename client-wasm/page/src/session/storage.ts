@@ -25,4 +25,6 @@ function entry(area: "sessionStorage" | "localStorage", name: string) {
 export const savedToken = entry("sessionStorage", "token");
 export const savedLocation = entry("sessionStorage", "location");
 export const savedScrub = entry("sessionStorage", "scrub");
+export const savedLayout = entry("localStorage", "layout");
+export const savedOrder = entry("localStorage", "order");
 export const savedTheme = entry("localStorage", "theme");
