@@ -27,7 +27,9 @@ export class XhrTransport implements Transport {
       xhr.onload = () => {
         const reply: unknown = xhr.response;
         const bytes = reply instanceof ArrayBuffer ? new Uint8Array(reply) : new Uint8Array();
-        resolve({ status: xhr.status, header: (name) => xhr.getResponseHeader(name), body: bytes });
+        // Chromium logs an error for each header that is asked for but not exposed.
+        const exposed = `\n${xhr.getAllResponseHeaders().toLowerCase()}`;
+        resolve({ status: xhr.status, header: (name) => (exposed.includes(`\n${name}:`) ? xhr.getResponseHeader(name) : null), body: bytes });
       };
       xhr.onerror = fail;
       xhr.ontimeout = fail;
