@@ -7,8 +7,8 @@ import { delimiter, join } from "node:path";
 import { playwright } from "../serve.mjs";
 
 /** Uses `$CHROMIUM`, or looks on the PATH. */
-export async function launchChromium(scope) {
-  const browser = await playwright.chromium.launch({ executablePath: process.env.CHROMIUM ?? find("chromium"), args: ["--no-proxy-server"] });
+export async function launchChromium(scope, flags = []) {
+  const browser = await playwright.chromium.launch({ executablePath: process.env.CHROMIUM ?? find("chromium"), args: ["--no-proxy-server", ...flags] });
   scope.defer(() => browser.close());
   return browser;
 }
