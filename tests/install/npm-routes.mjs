@@ -5,12 +5,13 @@ import { cpSync, existsSync, readFileSync } from "node:fs";
 
 import { checkApp, serveFolder, withPage } from "./browser.mjs";
 import { buildOptions, GIT_URL } from "./git-source.mjs";
+import { addImageExamples, checkImages } from "./next-images.mjs";
 import { installLocalStore, tarball } from "./npm-packages.mjs";
 import { freeUrl, Project } from "./project.mjs";
 
 /** @import { Route } from "./run.mjs" */
 
-const IMPORT_MAP = '<script type="importmap">{ "imports": { "holdfast": "/node_modules/holdfast/dist/index.js" } }</script>';
+const IMPORT_MAP = '<script type="importmap">{ "imports": { "holdfast": "/node_modules/holdfast/dist/browser.js" } }</script>';
 
 /** @type {Route} */
 export const npm = async (project, { packages }) => {
@@ -61,7 +62,8 @@ const NEXT_TOOLS = ["next@16", "react@19", "react-dom@19", "typescript@5", "@typ
 
 export const next = appRoute(NEXT_TOOLS, async (project, endpoint) => {
   const program = project.path("node_modules/.bin/next");
-  const env = { NEXT_TELEMETRY_DISABLED: "1", STORE_ENDPOINT: endpoint };
+  const env = { NEXT_TELEMETRY_DISABLED: "1", STORE_ENDPOINT: endpoint, NEXT_PUBLIC_ENDPOINT: endpoint };
+  addImageExamples(project, endpoint);
   await project.run(program, ["build"], { env });
   const { hostname, port, origin } = await freeUrl();
   const server = project.start(program, ["start", "--hostname", hostname, "--port", port], { env });
@@ -70,6 +72,7 @@ export const next = appRoute(NEXT_TOOLS, async (project, endpoint) => {
   assert(html.includes("<output>ok</output>"), server.stderr);
   console.log("  server component: put and get");
   await checkApp("client component", origin, endpoint);
+  await checkImages(origin, endpoint);
 });
 
 /**
