@@ -34,19 +34,18 @@ export async function deploy(shared, binary, screenshots) {
   const adminOf = (bucket) => new Store({ bucket, endpoints: node.url, token: node.adminKey });
 
   async function contextOf(scope, name, react) {
-    const [link, complaints, calls] = [await Link.open(scope, node.port), [], []];
+    const [link, complaints] = [await Link.open(scope, node.port), []];
     const users = Object.fromEntries(["ann", "bob"].map((user) => {
       return [user, { token: node.issuer.token(`${user}-${name}`), folder: `users/${user}-${name}/` }];
     }));
     scope.defer(async () => {
       await page.goto(site.url);
-      for (const event of ["pageerror", "console", "request"]) page.removeAllListeners(event);
+      for (const event of ["pageerror", "console"]) page.removeAllListeners(event);
     });
     page.on("pageerror", (error) => complaints.push(error.stack));
     page.on("console", (line) => {
       if (["error", "warning"].includes(line.type()) && !REQUEST_NOISE.test(line.text())) complaints.push(line.text());
     });
-    page.on("request", (request) => request.method() === "POST" && calls.push(request.url()));
     return {
       ...users,
       node,
@@ -56,8 +55,8 @@ export async function deploy(shared, binary, screenshots) {
       complaints,
       adminOf,
       admin: adminOf(BUCKET),
-      /** How often the page has sent an RPC, such as `Usage/Get`. */
-      count: (method) => calls.filter((url) => url.endsWith(method)).length,
+      /** How often the page has called `signer`, `usage` or `watch`. Requests are not counted, since a slow one is repeated. */
+      count: (method) => page.evaluate((method) => calls[method], method),
       screenshot: (file) => screenshots && page.screenshot({ path: join(screenshots, `${file}.png`) }),
       /** Fills the page, whose globals are the exports of `entry`, `ann`, `bob`, `newStore` and Ann's `store`. */
       async load(entry) {
@@ -75,7 +74,17 @@ export async function deploy(shared, binary, screenshots) {
 
 async function installGlobals({ path, users, defaults }) {
   const { Store } = await import(`${location.origin}/dist/browser.js`);
-  const newStore = (options) => new Store({ ...defaults, ...options });
+  const calls = { signer: 0, usage: 0, watch: 0 };
+  const newStore = (options) => {
+    const store = new Store({ ...defaults, ...options });
+    for (const method of Object.keys(calls)) {
+      store[method] = (...args) => {
+        calls[method] += 1;
+        return Store.prototype[method].apply(store, args);
+      };
+    }
+    return store;
+  };
   document.body.replaceChildren();
-  Object.assign(globalThis, await import(path), users, { newStore, store: newStore({ token: users.ann.token }) });
+  Object.assign(globalThis, await import(path), users, { calls, newStore, store: newStore({ token: users.ann.token }) });
 }

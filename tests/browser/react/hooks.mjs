@@ -35,7 +35,7 @@ export const scenarios = {
     await page.evaluate(() => show(h(Album, { store, folder: ann.folder })));
     await picturesLoaded(page, 5);
     assert.deepEqual(await sources(), before);
-    assert.equal(count("/CreateSigner"), 1, "for all pictures, StrictMode and a remount");
+    assert.equal(await count("signer"), 1, "for all pictures, StrictMode and a remount");
   },
 
   async hydration({ page, load, admin, ann, node, scope, react }) {
@@ -117,7 +117,7 @@ export const scenarios = {
     assert.match(results[3][1], /width must be/);
     assert.match(results[4][1], /outside the signer's prefix/);
     assert(results.every(([, , src]) => src === undefined));
-    assert.equal(count("/CreateSigner"), 2);
+    assert.equal(await count("signer"), 2);
   },
 
   async outage({ page, load, link }) {
@@ -146,6 +146,6 @@ export const scenarios = {
     await admin.delete(`${ann.folder}a`);
     await page.evaluate(() => now.refresh());
     await page.waitForFunction(() => now.usage.objects === 0);
-    assert.deepEqual([count("/Watch"), count("Usage/Get")], [0, 3]);
+    assert.deepEqual([await count("watch"), await count("usage")], [0, 3]);
   },
 };

@@ -116,7 +116,7 @@ export const scenarios = {
     }, node.issuer.token(ann.folder.split("/")[1], { jti: "renewed" }));
     await page.waitForFunction(() => now.uploads[1]?.state === "done");
     assert(await page.evaluate(() => commits.every(isFull)));
-    assert.equal(count("/CreateSigner"), 1);
+    assert.equal(await count("signer"), 1);
   },
 
   async "retry-as-next-user"(context) {
