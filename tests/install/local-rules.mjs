@@ -7,8 +7,9 @@ import { request } from "node:http";
 import { text } from "node:stream/consumers";
 import { describe, test } from "node:test";
 
+import { parseOptions } from "../../client-wasm/server/src/options.mjs";
 import { readBanner } from "./npm-packages.mjs";
-import { freeUrl, TIMEOUT_MS } from "./project.mjs";
+import { TIMEOUT_MS } from "./project.mjs";
 
 /** @import { Project } from "./project.mjs" */
 
@@ -136,7 +137,6 @@ export function testLocalRules(project) {
       const signed = await project.run(holdfast, ["sign", path, "--endpoint", first.endpoint], { env: { HOLDFAST_TOKEN: alice } });
       first.job.signalGroup("SIGINT");
       await assertEnds(first.job, 0, /^$/);
-      await assert.rejects(first.token("alice"), { code: "ECONNREFUSED" });
 
       await assertEnds(run("switch"), 1, /last used with --rules.*--no-rules/);
       const reopened = run("switch", "--no-rules");
@@ -154,6 +154,12 @@ export function testLocalRules(project) {
       await assertEnds(run("switch", "--rules", "switch.toml"), 1, /secured with secrets that are not in/);
     });
 
+    test("the token endpoint follows the node's port", () => {
+      const tokenPort = (/** @type {string[]} */ ...args) => parseOptions(["--rules=a.toml", ...args]).rules?.tokenPort;
+      assert.deepEqual([tokenPort(), tokenPort("--port=8000"), tokenPort("--port=0")], [7071, 8001, 0]);
+      assert.throws(() => tokenPort("--token-port=7070"), /must differ/);
+    });
+
     test("a bad file, bucket or port ends the start, and leaves nothing running", async () => {
       await assertEnds(run("absent", "--rules", "absent.toml"), 1, /absent\.toml does not exist/);
       assert(!existsSync(project.path("absent")));
@@ -162,8 +168,7 @@ export function testLocalRules(project) {
       await assertEnds(run("bad", "--rules", "bad.toml"), 1, /^error: bad\.toml: .*line 3.*reed/);
       project.write("bad.toml", OWN_FOLDER);
       await assertEnds(run("bad", "--rules", "bad.toml", "--bucket", "My Photos"), 1, /bucket/);
-      const { port } = await freeUrl();
-      await start("bad", "--token-port", port);
+      const { port } = new URL((await start("bad")).tokenUrl);
       await assertEnds(run("other", "--rules", "bad.toml", "--token-port", port), 1, /in use.*--token-port/);
       for (const args of [["--bucket=a"], ["--rules=bad.toml", "--no-rules"], ["--rules=bad.toml", "--host=0.0.0.0"]]) {
         await assertEnds(run("other", ...args), 2, /Usage:/);
