@@ -12,7 +12,7 @@ import type { ShareLink, ShareOptions } from "./url-types.js";
 import { text } from "./words.js";
 
 /** The nodes' limit: ten years. */
-const EXPIRES_DAYS_MAX = 3_650;
+const EXPIRES_DAYS_MAX = 3_653;
 /** Delays hedging: of two requests that revoke one link, the second finds none. */
 const REVOKE_WORK_MS = 1_500;
 
