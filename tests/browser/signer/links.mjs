@@ -62,7 +62,7 @@ export async function issuers({ cluster }) {
   const list = () => cluster.store("", { token: issuer.token("ann", { iss: settings.url }) }).listPage("users/ann/");
   await admin.setIssuer({ ...settings, secret: issuer.secret });
   const listed = await admin.listIssuers();
-  assert.deepEqual(listed.map(({ name }) => name).sort(), ["default", "second"]);
+  assert.deepEqual(listed.map(({ name, hasSecret }) => `${name} ${hasSecret}`).sort(), ["default true", "second true"]);
   assert(JSON.stringify(listed).includes(settings.url) && !JSON.stringify(listed).includes(issuer.secret));
   // The token is accepted, but no rule names this issuer.
   await assert.rejects(list(), { code: "forbidden" });

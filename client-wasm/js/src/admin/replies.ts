@@ -82,8 +82,11 @@ export function keysOf({ keys }: ListKeysResponse): api.AccessKey[] {
   }));
 }
 
-export function issuersOf({ issuers }: ListIssuersResponse): api.Issuer[] {
-  return issuers.map((issuer) => pick(issuer, "name", "url", "audience", "jwksUrl", "publicKey", "algorithms"));
+export function issuersOf({ issuers, withSecret }: ListIssuersResponse): api.Issuer[] {
+  return issuers.map((issuer) => ({
+    ...pick(issuer, "name", "url", "audience", "jwksUrl", "publicKey", "algorithms"),
+    hasSecret: withSecret.includes(issuer.name),
+  }));
 }
 
 export function uploadsOf({ uploads, truncated }: ListUploadsResponse): api.UploadList {

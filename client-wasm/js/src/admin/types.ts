@@ -47,7 +47,10 @@ export interface IssuerRequest {
 }
 
 /** An issuer as it is listed. Settings that it does not have are empty. */
-export interface Issuer extends Required<Omit<IssuerRequest, "secret">> {}
+export interface Issuer extends Required<Omit<IssuerRequest, "secret">> {
+  /** False also from nodes older than 0.2. */
+  readonly hasSecret: boolean;
+}
 
 export interface AccessKey extends Required<KeyRequest> {
   readonly id: string;
