@@ -23,6 +23,8 @@ export default defineConfig({
     noDiscovery: true,
     include: ["react", "react/jsx-dev-runtime", "react-dom/client", "lucide-react", "@uppy/core", "@uppy/dashboard"],
   },
+  // "use client" matters only to frameworks with server components.
+  build: { rolldownOptions: { onLog: (level, log, report) => log.code === "MODULE_LEVEL_DIRECTIVE" || report(level, log) } },
   server: {
     watch: { ignored: ["**/.state/**", `${PACKAGE}/**`] },
     // The state folder holds the admin key, so the root as a whole is not served.
