@@ -11,7 +11,7 @@ import { bundle, require } from "./bundle.mjs";
 
 const WAIT_MS = 120_000;
 /** What the browser and Uppy log about requests. Any other warning fails a scenario. */
-const REQUEST_NOISE = /^(Failed to load resource|Refused to get unsafe header|\[Uppy\])/;
+const REQUEST_NOISE = /^(Failed to load resource|\[Uppy\])/;
 
 export const sharp = require("sharp");
 
