@@ -2,5 +2,5 @@
 
 import { options } from "./options.mjs";
 
-const names = options.only?.split(",") ?? ["files", "photos", "access", "usage", "cluster", "large", "package"];
+const names = options.only?.split(",") ?? ["files", "photos", "access", "sharing", "usage", "cluster", "large", "package"];
 await Promise.all(names.map((name) => import(`./${name}.mjs`)));

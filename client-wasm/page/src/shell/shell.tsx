@@ -11,6 +11,7 @@ import {
   Server,
   ShieldCheck,
   SunMoon,
+  Users,
 } from "lucide-react";
 import { useEffect, useRef } from "react";
 import { KeysView } from "../access/keys-view.js";
@@ -20,6 +21,7 @@ import { BucketsView } from "../buckets/buckets-view.js";
 import { OpenLocation } from "../buckets/open-location.js";
 import { ClusterView } from "../cluster/cluster-view.js";
 import { FolderView } from "../files/folder-view.js";
+import { IssuersView } from "../issuers/issuers-view.js";
 import { LinksView } from "../links/links-view.js";
 import { useSession } from "../session/session.js";
 import { IconButton } from "../ui/controls.js";
@@ -34,13 +36,14 @@ const ICONS = {
   files: Folder,
   links: Link,
   keys: KeyRound,
+  issuers: Users,
   rules: ShieldCheck,
   quotas: Gauge,
   uploads: CloudUpload,
   cluster: Server,
 };
 const VIEWS = {
-  admin: ["files", "links", "keys", "rules", "quotas", "uploads", "cluster"],
+  admin: ["files", "links", "keys", "issuers", "rules", "quotas", "uploads", "cluster"],
   monitor: ["cluster"],
   data: ["files", "links"],
 } as const;
@@ -89,6 +92,7 @@ export function Shell() {
         {view === "files" && bucket === "" && (role === "admin" ? <BucketsView /> : <OpenLocation view="files" />)}
         {view === "links" && <LinksView />}
         {view === "keys" && <KeysView />}
+        {view === "issuers" && <IssuersView />}
         {view === "rules" && <RulesView />}
         {view === "quotas" && <QuotasView />}
         {view === "uploads" && <UnfinishedView />}
