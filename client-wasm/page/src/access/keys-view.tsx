@@ -82,7 +82,7 @@ export function KeysView() {
           action={() => admin.revokeKey(revoking.id).then(() => query.refetch())}
           onClose={() => setRevoking(undefined)}
         >
-          <p>Clients that use this key lose access, and links signed with it stop working. This cannot be undone.</p>
+          <p>Clients that use this key lose access, and its share links and signed links stop working. This cannot be undone.</p>
         </ActionDialog>
       )}
     </>

@@ -25,7 +25,7 @@ export function IssuersView() {
         action={() => admin.deleteIssuer(name).then(() => query.refetch())}
         onClose={onClose}
       >
-        <p>Its users lose access, and the URLs that they have signed stop working. Their files stay.</p>
+        <p>Its users lose access, and their share links and signed URLs stop working. Their files stay.</p>
       </ActionDialog>,
     );
   const empty = hasToken ? (
