@@ -53,6 +53,10 @@ impl Point {
     /// Execution is at the point.
     #[inline]
     pub fn reach(&'static self) {
+        // The simulator runs the client's core natively, and every page would download the sentences.
+        if cfg!(target_arch = "wasm32") {
+            return;
+        }
         if !self.reached.load(Ordering::Relaxed) {
             self.reach_first();
         }

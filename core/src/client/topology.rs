@@ -73,9 +73,8 @@ impl Topology {
         for node in &mut nodes {
             node.url = check_url(&node.url)?;
         }
-        let mut ids: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
-        ids.sort_unstable();
-        if ids.windows(2).any(|pair| pair[0] == pair[1]) {
+        // Quadratic, because a sort would add 2 kB to every page's download.
+        if nodes.iter().enumerate().any(|(at, node)| nodes[..at].iter().any(|other| other.id == node.id)) {
             return Err(Invalid::new("the topology names a node twice"));
         }
         if placement.len() != usize::from(Partition::COUNT) * replication * 2 {
@@ -110,7 +109,10 @@ impl Topology {
 pub fn check_url(url: &str) -> Result<String, Invalid> {
     let mut trimmed = String::from(url.trim_end_matches('/'));
     let scheme_bytes = trimmed.bytes().take_while(u8::is_ascii_alphabetic).count();
-    trimmed[..scheme_bytes].make_ascii_lowercase();
+    // The panic of an index would bring Unicode tables into the wasm core.
+    if let Some(scheme) = trimmed.get_mut(..scheme_bytes) {
+        scheme.make_ascii_lowercase();
+    }
     let rest = trimmed.strip_prefix("http://").or_else(|| trimmed.strip_prefix("https://"));
     match rest {
         _ if trimmed.len() > URL_BYTES_MAX => Err(Invalid::new("the node's address is over 512 bytes")),
