@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use holdfast_tests::place;
+use walrus::ir::Unreachable;
+use walrus::{FunctionKind, Module, ModuleConfig};
 use wasm_bindgen_cli_support::Bindgen;
 
 /// The target that the core is built for.
@@ -22,6 +24,16 @@ const WASM_FEATURES: [&str; 7] = [
     "--enable-nontrapping-float-to-int",
     "--enable-reference-types",
     "--enable-multivalue",
+];
+
+/// Parts of the mangled names of the standard library's functions that only format a message and panic.
+const PANICS: [&str; 6] = [
+    "4core9panicking",
+    "4core6option13unwrap_failed",
+    "4core6option13expect_failed",
+    "4core6result13unwrap_failed",
+    "4core5slice5index16slice_index_fail",
+    "20copy_from_slice_impl17len_mismatch_fail",
 ];
 
 /// Builds `client-wasm/js/dist` in `repository`: the npm package, ready to be packed. Installs the package's own
@@ -112,7 +124,7 @@ fn build_core(repository: &Path) -> Result<PathBuf, String> {
 fn bind(module: &Path, generated: &Path) -> Result<(), String> {
     let mut bindgen = Bindgen::new();
     bindgen
-        .input_path(module)
+        .input_module("core", with_bare_panics(module)?)
         .out_name("core")
         .web(true)
         .and_then(|bindgen| {
@@ -127,6 +139,22 @@ fn bind(module: &Path, generated: &Path) -> Result<(), String> {
                 .generate(generated)
         })
         .map_err(|error| format!("wasm-bindgen: {error:#}"))
+}
+
+/// The core's panic handler traps without reading its message. Trapping at once does the same, and lets `wasm-opt` drop the
+/// code that prepares each message.
+fn with_bare_panics(path: &Path) -> Result<Module, String> {
+    let mut config = ModuleConfig::new();
+    config.generate_name_section(false).generate_producers_section(false);
+    let mut module = config.parse_file(path).map_err(|error| format!("{}: {error:#}", path.display()))?;
+    for function in module.funcs.iter_mut() {
+        let panics = function.name.as_ref().is_some_and(|name| PANICS.iter().any(|part| name.contains(part)));
+        if let (true, FunctionKind::Local(body)) = (panics, &mut function.kind) {
+            let entry = body.entry_block();
+            body.block_mut(entry).instrs = vec![(Unreachable {}.into(), Default::default())];
+        }
+    }
+    Ok(module)
 }
 
 /// Makes the module smaller, in place.
