@@ -52,7 +52,7 @@ pub struct Sign {
 
 /// A connection for a command that prints URLs.
 #[derive(clap::Args, Clone, Debug)]
-pub struct Addressed {
+pub(super) struct Addressed {
     /// The address in the URLs, such as a load balancer's [default: the first endpoint]
     #[arg(long, env = "HOLDFAST_PUBLIC_URL", value_name = "URL")]
     public_url: Option<String>,

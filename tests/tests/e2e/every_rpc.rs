@@ -67,7 +67,7 @@ fn sources(paths: impl IntoIterator<Item = std::path::PathBuf>) -> String {
 #[test]
 fn every_rpc_is_in_every_client() {
     let npm = sources(
-        ["store.ts", "access-types.ts", "admin/admin.ts"]
+        ["store.ts", "access-types.ts", "url-types.ts", "admin/admin.ts"]
             .map(|file| repository().join("client-wasm/js/src").join(file)),
     );
     let rust = sources(repository().join("client/src").read_dir().unwrap().map(|file| file.unwrap().path()));
