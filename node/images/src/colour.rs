@@ -3,6 +3,16 @@
 use image::{DynamicImage, RgbImage, RgbaImage};
 use moxcms::{ColorProfile, DataColorSpace, Layout, TransformOptions};
 
+/// Printers' profiles have up to 3 MB.
+const PROFILE_BYTES_MAX: usize = 4 << 20;
+/// A profile's header is followed by the number of its tags, and their table.
+const TAG_COUNT_AT: usize = 128;
+/// What a conversion from the profile reads.
+const COLOUR_TAGS: [&[u8; 4]; 12] = [
+    b"rXYZ", b"gXYZ", b"bXYZ", b"rTRC", b"gTRC", b"bTRC", b"kTRC", b"wtpt", b"chad", b"cicp", b"A2B0",
+    b"A2B1",
+];
+
 /// What the bytes of a pixel mean.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Channels {
@@ -39,7 +49,7 @@ impl Pixels {
     }
 
     fn by_profile(&self) -> Option<Vec<u8>> {
-        let profile = ColorProfile::new_from_slice(self.profile.as_ref()?).ok()?;
+        let profile = ColorProfile::new_from_slice(&with_colour_tags_only(self.profile.as_ref()?)?).ok()?;
         let convert = |bytes: &[u8], from: Layout, to: Layout| {
             let srgb = ColorProfile::new_srgb();
             let transform =
@@ -64,6 +74,23 @@ impl Pixels {
             _ => None,
         }
     }
+}
+
+/// Lists each of [`COLOUR_TAGS`] at most once. The parser copies every tag and every translation of a text, and a crafted profile
+/// can point thousands of them at the same megabyte.
+fn with_colour_tags_only(profile: &[u8]) -> Option<Vec<u8>> {
+    let (count, table) =
+        profile.get(TAG_COUNT_AT..).filter(|_| profile.len() <= PROFILE_BYTES_MAX)?.split_first_chunk()?;
+    let entries = table.as_chunks::<12>().0.get(..u32::from_be_bytes(*count) as usize)?;
+    let kept: Vec<_> = COLOUR_TAGS
+        .iter()
+        .filter_map(|tag| entries.iter().find(|entry| entry.starts_with(*tag)))
+        .copied()
+        .collect();
+    let table = [&(kept.len() as u32).to_be_bytes(), kept.as_flattened()].concat();
+    let mut profile = profile.to_vec();
+    profile[TAG_COUNT_AT..][..table.len()].copy_from_slice(&table);
+    Some(profile)
 }
 
 fn without_profile(&[cyan, magenta, yellow, black]: &[u8; 4]) -> [u8; 3] {

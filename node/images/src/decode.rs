@@ -11,6 +11,7 @@ use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, ImageResult, Limits};
 
 use crate::colour::{Channels, Pixels};
+use crate::container::{WebpChunks, check_png, read_webp};
 use crate::jpeg;
 use crate::kind::Kind;
 
@@ -27,6 +28,8 @@ pub(crate) struct Header {
     pub(crate) has_alpha: bool,
     /// Bytes that decoding holds for each pixel of the source, however small the result.
     pub(crate) bytes_per_pixel: usize,
+    /// See [`WebpChunks::table_bytes`].
+    pub(crate) table_bytes: usize,
 }
 
 /// A source's pixels.
@@ -40,14 +43,21 @@ pub(crate) struct Decoded {
 
 impl Header {
     pub(crate) fn read(kind: Kind, source: &[u8]) -> Result<Self, Error> {
-        if kind == Kind::Jpeg {
-            return jpeg::header(source);
-        }
+        let WebpChunks { frame_pixels, table_bytes } = match kind {
+            Kind::Jpeg => return jpeg::header(source),
+            Kind::Png => check_png(source).map(|()| WebpChunks::default())?,
+            Kind::Webp => read_webp(source)?,
+            Kind::Gif => WebpChunks::default(),
+        };
         let mut decoder = decoder(kind, source, 0).map_err(|error| kind.damaged(error))?;
-        let colour = decoder.color_type();
+        let (colour, size) = (decoder.color_type(), decoder.dimensions());
+        if frame_pixels > u64::from(size.0) * u64::from(size.1) {
+            return Err(kind.damaged("a frame is larger than its canvas"));
+        }
         Ok(Self {
             kind,
-            size: decoder.dimensions(),
+            size,
+            table_bytes,
             // Browsers show a picture whose EXIF is damaged.
             orientation: decoder.orientation().unwrap_or(Orientation::NoTransforms),
             has_alpha: colour.has_alpha(),

@@ -31,6 +31,7 @@ pub(crate) fn header(source: &[u8]) -> Result<Header, Error> {
         size: (width as u32, height as u32),
         orientation: orientation.unwrap_or(Orientation::NoTransforms),
         has_alpha: false,
+        table_bytes: 0,
         bytes_per_pixel: size_of::<i16>() * coefficients.unwrap_or(0),
     })
 }

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod colour;
+mod container;
 mod decode;
 mod encode;
 mod jpeg;
@@ -69,10 +70,10 @@ impl Job {
         let upright = Geometry::new(turned(header.size), &options);
         let geometry = Geometry { crop: turned(upright.crop), result: turned(upright.result) };
         let job = Self { header, geometry, options };
-        if job.memory_bytes() > JOB_BYTES_MAX {
+        if job.pixel_bytes() > JOB_BYTES_MAX {
             let message = format!(
                 "resizing this {kind} of {width} x {height} pixels needs {} MiB of memory, and the limit is {} MiB",
-                job.memory_bytes() >> 20,
+                job.pixel_bytes() >> 20,
                 JOB_BYTES_MAX >> 20
             );
             return Err(Error::owned(Code::TooLarge(JOB_BYTES_MAX as u64), message));
@@ -80,8 +81,13 @@ impl Job {
         Ok(job)
     }
 
-    /// An upper estimate of the memory that [`Self::run`] takes.
+    /// An upper estimate of the memory that [`Self::run`] takes, at most [`JOB_BYTES_MAX`]. Only a crafted lossless WebP can
+    /// take more than that, up to 900 MiB for its code tables, and it is then given the maximum so that it runs alone.
     pub fn memory_bytes(&self) -> usize {
+        (self.pixel_bytes() + self.header.table_bytes).min(JOB_BYTES_MAX)
+    }
+
+    fn pixel_bytes(&self) -> usize {
         let Self { header, geometry, .. } = self;
         let (decoded_width, _) = header.decoded_size(geometry);
         let (width, height) = (geometry.result.0 as usize, geometry.result.1 as usize);

@@ -100,3 +100,46 @@ fn a_changed_byte_gives_a_picture_or_a_typed_error() {
         }
     }
 }
+
+#[test]
+fn a_profiles_texts_and_repeated_tags_are_never_parsed() {
+    // 40,000 `desc` tags, each with 40,000 translations that span the whole tag: terabytes if they were copied.
+    let (entries, size) = (40_000_u32, 1_u32 << 20);
+    let mut profile = moxcms::ColorProfile::new_display_p3().encode().unwrap()[..128].to_vec();
+    let words = |words: &[u32]| words.iter().flat_map(|word| word.to_be_bytes()).collect::<Vec<_>>();
+    profile.extend(words(&[entries]));
+    profile.extend([&b"desc"[..], &words(&[132 + 12 * entries, size])].concat().repeat(entries as usize));
+    profile.extend([&b"mluc"[..], &words(&[0, entries, 12])].concat());
+    profile.extend([&b"enUS"[..], &words(&[size - 32, 16])].concat().repeat(entries as usize));
+    profile.resize((132 + 12 * entries + size) as usize, 1);
+    let length = profile.len() as u32;
+    profile[..4].copy_from_slice(&length.to_be_bytes());
+    let mut file = Vec::new();
+    let mut encoder = jpeg_encoder::Encoder::new(&mut file, 80);
+    encoder.add_icc_profile(&profile).unwrap();
+    encoder.encode(picture().as_bytes(), 96, 64, jpeg_encoder::ColorType::Rgb).unwrap();
+    assert_eq!(resize(&file, width(10)).unwrap().content_type, "image/jpeg");
+}
+
+#[test]
+fn chunks_that_declare_more_than_their_picture_are_refused() {
+    let [_, png, webp, ..] = files();
+    let texts = [&png[..33], &b"\0\0\0\x02tEXta\0crc.".repeat(10_001), &png[33..]].concat();
+    let extended = |flags: u8, more: &[u8]| {
+        let chunks =
+            [b"WEBPVP8X\x0a\0\0\0", &[flags, 0, 0, 0, 0, 0, 0, 0, 0, 0][..], &webp[12..], more].concat();
+        [&b"RIFF"[..], &(chunks.len() as u32).to_le_bytes(), &chunks].concat()
+    };
+    for (file, says) in [
+        (texts, "text chunks"),
+        (extended(0, b""), "larger than its canvas"),
+        (extended(8, b"EXIF\xf0\xff\xff\xff"), "ends too early"),
+    ] {
+        let message = Job::plan(&file, width(10)).unwrap_err().message;
+        assert!(message.contains(says), "{message}");
+    }
+    assert_eq!(
+        resize(&[&webp[..], b"appended by a program"].concat(), width(10)).unwrap().content_type,
+        "image/webp"
+    );
+}
