@@ -10,7 +10,7 @@ use futures_util::TryStreamExt as _;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::image::{ImageFormat, ImageOptions};
-use holdfast_core::record::{BODY_BYTES_MAX, Record};
+use holdfast_core::record::{BODY_BYTES_MAX, Object, Record};
 use holdfast_core::sometimes;
 use node_env::trail::{Stage, carried, timed};
 use node_env::{Blocking, tasks};
@@ -123,10 +123,8 @@ impl Picture {
         let source = api.open(&context.renewed(), name).await?;
         let record = source.record().clone();
         // As a task, so that a caller who hangs up frees neither its turn nor the memory before the work has ended.
-        let making = tasks::spawn(carried(async move {
-            let make = make(&api, &context, &source, options);
-            (api.images.variants.get_or_make(source.object().hash, options, make).await, turn)
-        }));
+        let making =
+            tasks::spawn(carried(async move { (make(&api, &context, &source, options).await, turn) }));
         let (made, _turn) = timed(Stage::Queue, "resize", making).await.map_err(|_| STOPPING)?;
         let variant = made?;
         // Within its turn, so that nothing more is resized for a caller who does not read.
@@ -135,30 +133,38 @@ impl Picture {
     }
 }
 
-/// The inner error is the source's own.
 async fn make(
     api: &ObjectApi,
     context: &RequestContext,
     source: &Opened,
     options: ImageOptions,
-) -> Result<Result<Variant, Error>, Error> {
+) -> Result<Variant, Error> {
+    let (principal, Object { hash, size, .. }) = (&context.principal, source.object());
+    if let Some(made) = api.images.variants.get(*hash, options) {
+        return made;
+    }
     check_size(source)?;
-    let (principal, size) = (&context.principal, source.object().size);
+    // The waits for this account's shares come first: once it makes the variant, other accounts wait for it.
     if let Some(account) = api.authorizer.account(principal) {
         api.limiter.pace(principal, account, (RESIZE_OPERATIONS + size / BYTES_PER_OPERATION) as u32).await?;
     }
     let memory = api.budgets().images.charge(principal);
-    memory.reserve(size as usize).await?;
-    let bytes = match source.at_hand(0..size)? {
-        Some(bytes) => bytes,
-        None => read_picture(source).await?,
+    memory.reserve(*size as usize).await?;
+    let resize = async {
+        let bytes = match source.at_hand(0..*size)? {
+            Some(bytes) => bytes,
+            None => read_picture(source).await?,
+        };
+        sometimes!("a picture is resized");
+        match api.images.pool.resize(bytes, options).await {
+            Ok(resized) => {
+                Ok(Ok(Variant { bytes: resized.bytes.into(), content_type: resized.content_type }))
+            }
+            Err(error) if error.code.is_transient() => Err(error),
+            Err(error) => Ok(Err(error)),
+        }
     };
-    sometimes!("a picture is resized");
-    match api.images.pool.resize(bytes, options).await {
-        Ok(resized) => Ok(Ok(Variant { bytes: resized.bytes.into(), content_type: resized.content_type })),
-        Err(error) if error.code.is_transient() => Err(error),
-        Err(error) => Ok(Err(error)),
-    }
+    api.images.variants.get_or_make(*hash, options, resize).await
 }
 
 /// Stops after the first chunk of anything else, such as a film.
