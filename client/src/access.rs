@@ -141,7 +141,13 @@ impl Client {
             version: view.version.map(|version| version.to_text()).unwrap_or_default(),
             image: view.image.to_query(),
         };
-        let v1::SignResponse { token, expires_unix_ms } = call!(self, AccessClient, sign, request, 0)?;
+        let v1::SignResponse { token, expires_unix_ms, knows_options } =
+            call!(self, AccessClient, sign, request, 0)?;
+        if !knows_options && !view.image.is_empty() {
+            return Err(Error::invalid(
+                "image options need cluster feature level 3: upgrade every node".to_owned(),
+            ));
+        }
         let url = object_url(self.public_url(), bucket, key) + &view.query_with(&token);
         Ok(SignedUrl { url, token, expires_unix_ms })
     }

@@ -38,13 +38,6 @@ impl FeatureLevel {
         if self < Self::USAGE { Err(refusal) } else { Ok(()) }
     }
 
-    /// Errors unless every node knows the tokens of signers and share links.
-    pub fn check_signers_and_shares(self) -> Result<(), Invalid> {
-        let refusal =
-            Invalid::new("signers and share links need cluster feature level 3: upgrade every node");
-        if self < Self::USAGE { Err(refusal) } else { Ok(()) }
-    }
-
     /// The level that members with these supported levels can use together with this version.
     pub fn common(supported: impl IntoIterator<Item = Self>) -> Self {
         supported.into_iter().min().unwrap_or(Self::FIRST).min(Self::SUPPORTED)

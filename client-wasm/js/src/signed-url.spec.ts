@@ -14,6 +14,7 @@ test("a signed URL has the node's token, or none on an open cluster", async (con
   assert.equal(url, `${bed.cluster.urls[0]}/o/b/a/b%20%23?token=hfs_abc&download=x%26y`);
   const sent = await messageOf(bed.requests[0]);
   assert.deepEqual([sent.text(1), sent.text(2), sent.repeated(3).length, sent.number(4), sent.number(5)], ["b", "a/b #", 2, 2, 2 ** 33]);
+  await assert.rejects(store.signedUrl("k", { width: 9 }), { code: "invalid", message: /feature level 3/ });
   token = "";
   assert.equal(await store.signedUrl("k"), await store.url("k"));
   assert.match(await store.signedUrl("k", { version: '"1-a"', download: true }), /\/k\?version=1-a&download$/);

@@ -8,8 +8,8 @@ import { encode, type Field, Message } from "./protobuf.js";
 import { parametersOf, queryOf } from "./url-query.js";
 import { check, text } from "./words.js";
 
-/** Its result is a URL at the public address, or else at the node that answered. */
-export function signing(urls: ObjectUrls, key: string, options: SignedUrlOptions): Operation<string> {
+/** Its result gives a URL at the public address, or else at the node that answered. It may throw, which in `read` would cause a retry. */
+export function signing(urls: ObjectUrls, key: string, options: SignedUrlOptions): Operation<() => string> {
   const { expiresIn = "1h", verbs = ["read"], maxSize, download } = options;
   const seconds = secondsOf(expiresIn, "expiresIn", SIGNED_DAYS_MAX);
   // On the wire, zero and an empty list mean the default, which grants more than the caller asked for.
@@ -27,6 +27,13 @@ export function signing(urls: ObjectUrls, key: string, options: SignedUrlOptions
     bucket: urls.bucket,
     key,
     encode: () => request,
-    read: (message, { url }) => urls.of(key, [queryOf({ token: new Message(message).text(1) }), query], url),
+    read(message, { url }) {
+      const response = new Message(message);
+      return () => {
+        // An older node's token would open the original, with its metadata.
+        check(response.number(3) === 1 || queryOf(image) === "", "image options need cluster feature level 3: upgrade every node");
+        return urls.of(key, [queryOf({ token: response.text(1) }), query], url);
+      };
+    },
   };
 }

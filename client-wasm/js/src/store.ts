@@ -361,7 +361,8 @@ export class BaseStore {
   async signedUrl(key: string, options: SignedUrlOptions = {}): Promise<string> {
     const [store, given] = [this[UNPROXIED](), captured("signedUrl", options)];
     const limits = store.#limits(given);
-    return store.#parts.use("urls", limits, (part) => run(store.#client, part.signing(store.#urls, key, given), limits));
+    const urlOf = await store.#parts.use("urls", limits, (part) => run(store.#client, part.signing(store.#urls, key, given), limits));
+    return urlOf();
   }
 
   /**

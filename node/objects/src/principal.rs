@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::access::{Caller, Verb};
+use holdfast_core::access::Caller;
 use holdfast_core::admission::Account;
 use holdfast_core::attribute::take_attributes;
 use holdfast_core::ids::UploadId;
@@ -14,6 +14,7 @@ use holdfast_core::image::ImageOptions;
 use crate::access::AUDIT;
 use crate::access::jwt::claims_bytes;
 use crate::admission::Transit;
+use crate::shares::store::FoundShare;
 
 /// Who makes a request, and from where. Only [`crate::ObjectApi::admit`] makes one that is not anonymous.
 #[derive(Clone, Debug, Default)]
@@ -54,11 +55,21 @@ pub(crate) struct Identity {
     pub(crate) owner: Option<String>,
     /// When its token expires.
     pub(crate) expires_unix_ms: u64,
+    /// If it is a share link.
+    pub(crate) share: Option<Box<FoundShare>>,
 }
 
 impl Identity {
     pub(crate) fn new(caller: Caller, label: String, authority: String, owner: Option<String>) -> Self {
-        Self { caller, id: hash128(&[label.as_bytes()]), label, authority, owner, expires_unix_ms: u64::MAX }
+        Self {
+            caller,
+            id: hash128(&[label.as_bytes()]),
+            label,
+            authority,
+            owner,
+            expires_unix_ms: u64::MAX,
+            share: None,
+        }
     }
 
     /// About the memory that it takes.
@@ -117,7 +128,7 @@ impl Principal {
         let identity = self.identity.as_ref()?;
         match &identity.caller {
             // It may be revoked at any time.
-            Caller::Link(link) if link.verbs.contains(&Verb::Share) => Some(0),
+            _ if identity.share.is_some() => Some(0),
             Caller::Link(_) => Some(identity.expires_unix_ms.saturating_sub(now_unix_ms) / 1000),
             _ => None,
         }

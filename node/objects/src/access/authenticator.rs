@@ -56,7 +56,7 @@ pub(crate) struct Authenticator {
     settings: Arc<SettingsStore>,
     ambient: Arc<dyn Ambient>,
     issuer_keys: KeyCache,
-    shares: ShareStore,
+    pub(crate) shares: ShareStore,
     /// By their tokens' hashes.
     roots: Vec<(blake3::Hash, Arc<Identity>)>,
 }
@@ -122,12 +122,8 @@ impl Authenticator {
             let identity = match verified_id(&self.data_key, &name.bucket, token) {
                 Some(id) => {
                     let _admission = admit(None).await?;
-                    let rights = Box::pin(self.shares.rights(&name.bucket, id)).await?;
-                    unexpired(
-                        rights.ok_or_else(|| unauthenticated("the share link was revoked"))?,
-                        "share link",
-                        now,
-                    )?
+                    let (rights, found) = Box::pin(self.shares.find(&name.bucket, id)).await?;
+                    Identity { share: Some(Box::new(found)), ..unexpired(rights, "share link", now)? }
                 }
                 None => {
                     let rights = LinkToken::verify_granted(token, &self.data_key, name, view);

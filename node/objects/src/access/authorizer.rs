@@ -334,6 +334,9 @@ impl Authorizer {
         // A revocation also ends a transfer that is under way.
         if let (Some(authenticator), Some(identity)) = (&self.authenticator, &principal.identity) {
             authenticator.check_authority(identity, &settings)?;
+            if let Some(share) = &identity.share {
+                Box::pin(authenticator.shares.confirm(share)).await?;
+            }
         }
         Ok(settings)
     }

@@ -2,6 +2,7 @@
 
 use holdfast_core::access::{Action, BucketPolicy, Caller, SignerTerm, Verb, decide};
 use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, KEY_BYTES_MAX, ObjectName};
 use holdfast_proto::v1;
 
@@ -36,7 +37,11 @@ pub(crate) async fn sign(
         let max_size = Some(max_size).filter(|max| *max > 0);
         LinkToken { expires_unix_ms, max_size, ..link }.viewing(&view).sign(data_key)
     });
-    Ok(v1::SignResponse { token: token.unwrap_or_default(), expires_unix_ms })
+    if token.is_some() && !view.image.is_empty() {
+        // An older node would serve the original, with its metadata.
+        check_level(authorizer)?;
+    }
+    Ok(v1::SignResponse { token: token.unwrap_or_default(), expires_unix_ms, knows_options: true })
 }
 
 pub(crate) async fn create_signer(
@@ -59,12 +64,22 @@ pub(crate) async fn create_signer(
     };
     let delegated = delegate(authorizer, context, &BucketName::new(&bucket)?, &prefix, &[Verb::Read]).await?;
     if let Some((link, data_key)) = delegated {
-        authorizer.backend.ready()?;
-        authorizer.backend.extensions().feature_level().check_signers_and_shares()?;
+        check_level(authorizer)?;
         let (grant, secret) = LinkToken { expires_unix_ms, ..link }.grant(data_key);
         (response.grant, response.secret) = (grant, secret.to_vec().into());
     }
     Ok(response)
+}
+
+/// Errors unless every node enforces all that a URL can carry.
+pub(crate) fn check_level(authorizer: &Authorizer) -> Result<(), Error> {
+    authorizer.backend.ready()?;
+    if authorizer.backend.extensions().feature_level() >= FeatureLevel::USAGE {
+        return Ok(());
+    }
+    Err(invalid(
+        "signers, share links and signed image options need cluster feature level 3: upgrade every node",
+    ))
 }
 
 /// The caller's right to `verbs` on a key or prefix, for a URL to carry. Errors unless it has them all. `None`: the caller has

@@ -13,7 +13,7 @@ use crate::access::authenticator::lasting_authority;
 use crate::access::authorizer::{Authorizer, refusal};
 use crate::access::invalid;
 use crate::access::link::{LinkToken, parse_view};
-use crate::access::signer::delegate;
+use crate::access::signer::{check_level, delegate};
 use crate::admission::limiter::Limiter;
 use crate::context::RequestContext;
 use crate::page_token::{decode_page_token, encode_page_token};
@@ -61,8 +61,7 @@ impl Shares {
         if expires_in_s > LIFETIME_S_MAX {
             return Err(invalid("a share link expires within ten years, or never"));
         }
-        backend.ready()?;
-        backend.extensions().feature_level().check_signers_and_shares()?;
+        check_level(authorizer)?;
         let start = creator_of(principal) + &blake3::hash(&request_id.to_bytes()).to_hex()[..ID_DIGITS[1]];
         if let Some(share) = self.store.made_before(&key_of(&name.bucket, &start), context.deadline).await? {
             return Ok(self.with_token(&name.bucket, share));

@@ -15,11 +15,13 @@ use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
 use holdfast_core::record::Object;
 use holdfast_core::sometimes;
 use holdfast_proto::v1;
+use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
 use crate::access::data_key::DataKey;
 use crate::access::link::LinkToken;
+use crate::access::settings_store::FRESH_FOR;
 use crate::context::DEADLINE_DEFAULT;
 use crate::request::{Head, object_of};
 use crate::stream_writer::{StreamedPut, Trailer};
@@ -34,6 +36,14 @@ const KEPT_EXPIRED_MS: u64 = 7 * 86_400_000;
 /// Reads and changes those registers, for any caller.
 #[derive(Clone)]
 pub(crate) struct ShareStore(pub(crate) Writer);
+
+/// The link of one request.
+#[derive(Debug)]
+pub(crate) struct FoundShare {
+    name: ObjectName,
+    /// When the latest read that found it began.
+    at: Mutex<Instant>,
+}
 
 /// Links without their tokens, each with its register's key.
 pub(super) struct Page {
@@ -65,14 +75,22 @@ pub(super) fn has_expired(share: &v1::Share, now_unix_ms: u64) -> bool {
 }
 
 impl ShareStore {
-    /// A linearizable read. `None`: it was revoked.
-    pub(crate) async fn rights(&self, bucket: &BucketName, id: &str) -> Result<Option<LinkToken>, Error> {
-        let record = match self.0.backend.get(name_of(&key_of(bucket, id))?, soon()).await {
-            Err(error) if error.code == Code::NotFound => return Ok(None),
-            record => record?,
-        };
+    /// A linearizable read. Errors with `Unauthenticated` if it was revoked.
+    pub(crate) async fn find(&self, bucket: &BucketName, id: &str) -> Result<(LinkToken, FoundShare), Error> {
+        let found = FoundShare { name: name_of(&key_of(bucket, id))?, at: Mutex::new(Instant::now()) };
+        let record = self.0.backend.get(found.name.clone(), soon()).await.map_err(as_revoked)?;
         let rights = LinkToken::decode(object_of(&record)?.body.as_deref().unwrap_or_default());
-        rights.map(Some).map_err(|_| Error::new(Code::Integrity, "the share link's record is corrupt"))
+        Ok((rights.map_err(|_| Error::new(Code::Integrity, "the share link's record is corrupt"))?, found))
+    }
+
+    /// Looks a link up again for a request that has waited in a queue, or is still downloading.
+    pub(crate) async fn confirm(&self, found: &FoundShare) -> Result<(), Error> {
+        let now = Instant::now();
+        if now >= *found.at.lock() + FRESH_FOR {
+            self.0.backend.head(found.name.clone(), soon()).await.map_err(as_revoked)?;
+            *found.at.lock() = now;
+        }
+        Ok(())
     }
 
     pub(super) async fn insert(
@@ -141,6 +159,14 @@ impl ShareStore {
     ) -> Result<Option<v1::Share>, Error> {
         let found = self.page(start, "", deadline).await?.shares.into_iter().next();
         Ok(found.inspect(|_| sometimes!("a repeated request finds its share link")).map(|(_, share)| share))
+    }
+}
+
+fn as_revoked(error: Error) -> Error {
+    if error.code == Code::NotFound {
+        Error::new(Code::Unauthenticated, "the share link was revoked")
+    } else {
+        error
     }
 }
 

@@ -1,5 +1,6 @@
 //! Signers, URLs that cover a version or a picture size, and share links.
 
+use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -187,6 +188,19 @@ fn a_share_link_lasts_until_it_is_revoked_or_its_right_ends() {
             assert_eq!((status(&first.url), status(&second.url)), (401, 200));
         }
         assert!(!alice.revoke_share("b", &first.id).await.unwrap());
+
+        // A download that is under way ends too. The object is larger than the sockets' buffers.
+        alice.put("b", "users/alice/film", vec![1; 24 << 20], PutOptions::default()).await.unwrap();
+        let film = alice.share("b", "users/alice/film", Default::default()).await.unwrap();
+        let (address, path) = film.url.strip_prefix("http://").unwrap().split_once('/').unwrap();
+        let mut download = std::net::TcpStream::connect(address).unwrap();
+        write!(download, "GET /{path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n").unwrap();
+        let mut received = vec![0; 12];
+        download.read_exact(&mut received).unwrap();
+        alice.revoke_share("b", &film.id).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(1100)).await;
+        drop(download.read_to_end(&mut received));
+        assert!(received.starts_with(b"HTTP/1.1 200") && received.len() < 24 << 20);
 
         bed.admin.configure_bucket("b", OWN_FOLDER).await.unwrap();
         assert!(follow(&second.url).text().contains("may no longer share"));
