@@ -58,8 +58,7 @@ impl Header {
             kind,
             size,
             table_bytes,
-            // Browsers show a picture whose EXIF is damaged.
-            orientation: decoder.orientation().unwrap_or(Orientation::NoTransforms),
+            orientation: orientation_in(decoder.exif_metadata().ok().flatten().as_deref()),
             has_alpha: colour.has_alpha(),
             // A conversion to 8 bits or a premultiplied copy; WebP's decoder has a canvas and a frame of its own.
             bytes_per_pixel: usize::from(colour.bytes_per_pixel()) + if kind == Kind::Webp { 10 } else { 4 },
@@ -108,6 +107,12 @@ impl Header {
         };
         Ok(Pixels { size: self.size, channels, bytes, profile })
     }
+}
+
+/// Browsers show a picture whose EXIF is damaged. Some programs write a JPEG's prefix into a WebP or PNG too.
+pub(crate) fn orientation_in(exif: Option<&[u8]>) -> Orientation {
+    let tiff = exif.map(|exif| exif.strip_prefix(b"Exif\0\0").unwrap_or(exif));
+    tiff.and_then(Orientation::from_exif_chunk).unwrap_or(Orientation::NoTransforms)
 }
 
 fn decoder(kind: Kind, source: &[u8], frame_bytes: u64) -> ImageResult<Box<dyn ImageDecoder + '_>> {

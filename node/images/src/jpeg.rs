@@ -4,13 +4,12 @@ use std::io::Cursor;
 
 use holdfast_core::error::Error;
 use holdfast_core::image::Geometry;
-use image::metadata::Orientation;
 use zune_jpeg::errors::DecodeErrors;
 use zune_jpeg::zune_core::colorspace::ColorSpace;
 use zune_jpeg::zune_core::options::{DecoderOptions, JpegScale};
 
 use crate::colour::{Channels, Pixels};
-use crate::decode::{Header, METADATA_BYTES_MAX};
+use crate::decode::{Header, METADATA_BYTES_MAX, orientation_in};
 use crate::kind::Kind;
 
 /// Encoders write about ten. Each costs a pass over the whole picture, however few bytes it has.
@@ -21,7 +20,6 @@ type Decoder<'a> = zune_jpeg::JpegDecoder<Cursor<&'a [u8]>>;
 pub(crate) fn header(source: &[u8]) -> Result<Header, Error> {
     let decoder = opened(source)?;
     let (width, height) = decoder.dimensions().unwrap_or_default();
-    let orientation = decoder.exif().and_then(|exif| Orientation::from_exif_chunk(exif));
     let coefficients = decoder
         .info()
         .map(|info| usize::from(info.components))
@@ -29,7 +27,7 @@ pub(crate) fn header(source: &[u8]) -> Result<Header, Error> {
     Ok(Header {
         kind: Kind::Jpeg,
         size: (width as u32, height as u32),
-        orientation: orientation.unwrap_or(Orientation::NoTransforms),
+        orientation: orientation_in(decoder.exif().map(Vec::as_slice)),
         has_alpha: false,
         table_bytes: 0,
         bytes_per_pixel: size_of::<i16>() * coefficients.unwrap_or(0),
