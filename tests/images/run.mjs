@@ -39,7 +39,9 @@ await scenario("results match sharp's, and have no metadata", async ({ node, get
     await node.put(name, source);
     // Decoded first: at a reduced size sharp rounds twice, and a side may be a pixel off.
     const upright = await sharp(source).autoOrient().png({ compressionLevel: 0 }).toBuffer();
-    for (const size of [{ width: 90 }, { height: 280 }, { width: 150, height: 150 }, { width: 500, height: 200, fit: "contain" }, { width: 700, height: 700 }]) {
+    // sharp changes the shape of a box that exceeds the source.
+    const boxes = name === "sliver.png" ? [] : [{ width: 150, height: 150 }];
+    for (const size of [...boxes, { width: 90 }, { height: 280 }, { width: 500, height: 200, fit: "contain" }, { width: 900, height: 900, fit: "contain" }]) {
       const result = await bytesOf(await get(name, { ...size, format: "png" }));
       const apart = await difference(result, reference(upright, size)).catch((error) => assert.fail(`${name}: ${error.message}`));
       // Unconverted Display P3 is 11 apart. Colour engines differ in how they map a printer's black.

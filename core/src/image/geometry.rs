@@ -17,14 +17,15 @@ pub struct Geometry {
 }
 
 impl Geometry {
-    /// For an upright source, whose sides are not 0. The sizes are sharp's with `withoutEnlargement`.
+    /// For an upright source, whose sides are not 0.
     pub fn new(source: (u32, u32), options: &ImageOptions) -> Self {
         let (width, height) = (u64::from(source.0), u64::from(source.1));
         let (crop, result) = match (options.width, options.height, options.fit.unwrap_or_default()) {
             (Some(box_width), Some(box_height), Fit::Cover) => {
                 let wanted = (u64::from(box_width), u64::from(box_height));
-                let result = (wanted.0.min(width), wanted.1.min(height));
-                (if result == wanted { fitted(wanted, (width, height)) } else { result }, result)
+                let crop = fitted(wanted, (width, height));
+                // A box that exceeds the source keeps its shape, so that all candidates of a `srcset` have the same.
+                (crop, if wanted.0 <= width && wanted.1 <= height { wanted } else { crop })
             }
             (box_width, box_height, _) => {
                 let bound = |side: Option<u32>, own: u64| side.map_or(RESULT_SIDE_MAX, u64::from).min(own);

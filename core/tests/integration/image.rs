@@ -29,14 +29,14 @@ fn a_wrong_option_is_named() {
 }
 
 #[test]
-fn sizes_are_those_of_sharp_without_enlargement() {
+fn nothing_is_enlarged_and_a_box_keeps_its_shape() {
     for (query, crop, result) in [
         ("width=400", (4000, 3000), (400, 300)),
         ("height=400", (4000, 3000), (533, 400)),
         ("width=400&height=400", (3000, 3000), (400, 400)),
         ("width=400&height=400&fit=contain", (4000, 3000), (400, 300)),
         ("width=4096", (4000, 3000), (4000, 3000)),
-        ("width=3500&height=3500", (3500, 3000), (3500, 3000)),
+        ("width=3500&height=3500", (3000, 3000), (3000, 3000)),
         ("quality=50", (4000, 3000), (4000, 3000)),
     ] {
         assert_eq!(Geometry::new((4000, 3000), &options(query)), Geometry { crop, result }, "{query}");
