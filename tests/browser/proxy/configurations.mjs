@@ -40,7 +40,9 @@ export function recipe(listener, directives = "") {
       [`127.0.0.1:${used}`, `127.0.0.1:${port}`],
       [`127.0.0.1:${unused}`, `127.0.0.1:${await freePort()}`],
     ]);
-    const text = await readFile(RECIPE, "utf8");
+    // A server's own log replaces the harness's.
+    const logs = "holdfast.log holdfast; access_log access.log brief;";
+    const text = (await readFile(RECIPE, "utf8")).replace("/var/log/nginx/holdfast.log holdfast;", logs);
     const adapted = text.replace(/^ +(?:server|listen) ([^\s;]+).*;$/gm, (line, address) => {
       assert(addresses.has(address), `the recipe names an unexpected address: ${address}`);
       return line.replace(address, addresses.get(address)) + (address.endsWith(`:${used}`) ? directives : "");
