@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use holdfast_core::access::View;
+use holdfast_core::image::ImageOptions;
 use holdfast_core::term::Version;
 use holdfast_proto::v1;
 use holdfast_proto::v1::shares_client::SharesClient;
@@ -22,6 +23,8 @@ const LIST_WORK_MS: u64 = 2_000;
 pub struct ShareOptions {
     /// It reads only this version.
     pub version: Option<Version>,
+    /// It reads only this variant, which has none of the original's metadata.
+    pub image: ImageOptions,
     /// At most ten years.
     pub expires_in: Option<Duration>,
 }
@@ -36,6 +39,8 @@ pub struct ShareLink {
     pub key: String,
     /// `None`: it reads the current one.
     pub version: Option<Version>,
+    /// Empty: it reads the original.
+    pub image: ImageOptions,
     /// Anybody who has it can read the object.
     pub url: String,
     /// As an object's owner. `None` on an open cluster.
@@ -53,6 +58,12 @@ impl ShareOptions {
         Self { version: Some(version), ..self }
     }
 
+    /// With these image options.
+    #[must_use]
+    pub fn image(self, image: ImageOptions) -> Self {
+        Self { image, ..self }
+    }
+
     /// With this lifetime.
     #[must_use]
     pub fn expires_in(self, lifetime: Duration) -> Self {
@@ -68,6 +79,7 @@ impl Client {
             bucket: bucket.to_owned(),
             key: key.to_owned(),
             version: options.version.map(|version| version.to_text()).unwrap_or_default(),
+            image: options.image.to_query(),
             expires_in_s: whole_seconds(options.expires_in)?,
         };
         Ok(self.link_of(bucket, changed(call!(self, SharesClient, create, request, LIST_WORK_MS))?))
@@ -96,13 +108,14 @@ impl Client {
     }
 
     fn link_of(&self, bucket: &str, share: v1::Share) -> ShareLink {
-        let v1::Share { id, key, version, token, creator, created_unix_ms, expires_unix_ms } = share;
-        let view = View { version: version.parse().ok(), ..View::default() };
+        let v1::Share { id, key, version, token, creator, created_unix_ms, expires_unix_ms, image } = share;
+        let view = View { version: version.parse().ok(), image: image.parse().unwrap_or_default() };
         ShareLink {
             id,
             url: object_url(self.public_url(), bucket, &key) + &view.query_with(&token),
             key,
             version: view.version,
+            image: view.image,
             creator: Some(creator).filter(|creator| !creator.is_empty()),
             created_unix_ms,
             expires_unix_ms: Some(expires_unix_ms).filter(|unix_ms| *unix_ms > 0),

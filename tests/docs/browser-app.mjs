@@ -67,7 +67,7 @@ async function operateGallery(page) {
   await Promise.all([page.waitForResponse(/Shares\/List$/), page.getByText("Links").click()]);
   await page.getByRole("button", { name: "Create link" }).click();
   const link = await page.getAttribute("details a", "href");
-  assert(buffer.equals(await download(link)));
+  assert.equal((await sharp(await download(link)).metadata()).width, 1600);
   await page.getByRole("button", { name: "Revoke" }).click();
   await page.locator("details a").waitFor({ state: "detached" });
   assert.equal((await fetch(link)).status, 401);

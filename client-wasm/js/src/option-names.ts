@@ -32,7 +32,7 @@ const KNOWN = {
   srcset: URL_OPTIONS,
   signedUrl: ["expiresIn", "verbs", "maxSize", ...URL_OPTIONS, ...CALL],
   signer: ["expiresIn", "window", ...CALL],
-  "shares.create": ["version", "expiresIn", ...CALL],
+  "shares.create": ["expiresIn", ...URL_OPTIONS.filter((name) => name !== "download"), ...CALL],
   shares: CALL,
   buckets: CALL,
   head: CALL,

@@ -1,13 +1,12 @@
 /** The Shares service. A repeated request does no harm, so they are hedged and retried like reads. */
 
 import type { Client } from "./client.js";
-import { versionOf } from "./conditions.js";
 import { secondsOf } from "./duration.js";
 import type { Limits } from "./limits.js";
 import type { ObjectUrls } from "./object-urls.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { run } from "./run.js";
-import { queryOf } from "./url-query.js";
+import { parametersOf, queryOf } from "./url-query.js";
 import type { ShareLink, ShareOptions } from "./url-types.js";
 import { text } from "./words.js";
 
@@ -17,10 +16,11 @@ const EXPIRES_DAYS_MAX = 3_653;
 const REVOKE_WORK_MS = 1_500;
 
 export async function createShare(client: Client, urls: ObjectUrls, key: string, options: ShareOptions, limits: Limits): Promise<ShareLink> {
-  const { version, expiresIn } = options;
+  const { expiresIn } = options;
+  const { version, ...image } = parametersOf(options);
   const fields: Field[] = [
     [1, crypto.getRandomValues(new Uint8Array(16))], [2, urls.bucket], [3, text(key, "the key")],
-    [4, versionOf(version ?? "", "the version")], [5, expiresIn === undefined ? 0 : secondsOf(expiresIn, "expiresIn", EXPIRES_DAYS_MAX)],
+    [4, version], [5, expiresIn === undefined ? 0 : secondsOf(expiresIn, "expiresIn", EXPIRES_DAYS_MAX)], [6, queryOf(image)],
   ];
   return linkOf(urls, await call(client, urls.bucket, key, "Create", fields, limits));
 }
@@ -54,7 +54,7 @@ function linkOf(urls: ObjectUrls, share: Message): ShareLink {
     key,
     version: version || undefined,
     // A token covers the version. An open cluster gives none.
-    url: urls.of(key, [queryOf(token === "" ? { version } : { token })]),
+    url: urls.of(key, [queryOf(token === "" ? { version } : { token }), share.text(8)]),
     creator: share.text(5) || undefined,
     created: new Date(share.number(6)),
     expires: expiresMs === 0 ? null : new Date(expiresMs),

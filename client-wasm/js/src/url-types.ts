@@ -66,8 +66,8 @@ export interface ShareLink {
   readonly expires: Date | null;
 }
 
-/** Options of `shares.create`. */
-export interface ShareOptions extends CallOptions {
+/** Options of `shares.create`. With image options the link reads only that variant. */
+export interface ShareOptions extends CallOptions, ImageOptions {
   /** A version or ETag: the link reads only that. Default: whichever is current. */
   readonly version?: string | null | undefined;
   /** From one second to ten years. Default: until it is revoked. */

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use holdfast::{Code, ShareLink, ShareOptions, Version};
+use holdfast::{Code, ShareLink, ShareOptions};
 use holdfast_core::ids::BucketName;
 use serde_json::{Value, json};
 
 use super::Connection;
 use super::failure::Failure;
 use super::output::{print_rows, report, time_text};
-use super::sign::Addressed;
+use super::sign::{Addressed, Shown};
 use super::target::{Scope, Target};
 
 const COLUMNS: [&str; 5] = ["id", "key", "creator", "created", "expires"];
@@ -36,9 +36,8 @@ pub struct Create {
     /// How long the link is valid, such as 30d [default: until it is revoked]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     expires_in: Option<Duration>,
-    /// The only version that it reads [default: whichever is current]
-    #[arg(long)]
-    version: Option<Version>,
+    #[command(flatten)]
+    shown: Shown,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -75,9 +74,9 @@ pub struct Revoke {
 impl ShareCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         match self {
-            Self::Create(Create { target, expires_in, version, json, addressed }) => {
-                let mut options = ShareOptions::default();
-                (options.version, options.expires_in) = (*version, *expires_in);
+            Self::Create(Create { target, expires_in, shown, json, addressed }) => {
+                let (mut options, url) = (ShareOptions::default(), shown.options());
+                (options.version, options.image, options.expires_in) = (url.version, url.image, *expires_in);
                 let link = addressed.client()?.share(target.bucket(), target.key(), options).await;
                 let link = link.map_err(Failure::of_settings)?;
                 if link.creator.is_none() {
@@ -113,6 +112,7 @@ fn row(link: &ShareLink) -> Value {
         "id": link.id,
         "key": link.key,
         "version": link.version.map(|version| version.to_text()),
+        "image": link.image.to_query(),
         "url": link.url,
         "creator": link.creator,
         "created": time_text(link.created_unix_ms),

@@ -25,6 +25,18 @@ pub struct Sign {
     /// The largest upload, such as 10Mi
     #[arg(long, value_name = "BYTES")]
     max_size: Option<ByteCount>,
+    #[command(flatten)]
+    shown: Shown,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    addressed: Addressed,
+}
+
+/// What a URL shows of its object.
+#[derive(clap::Args, Clone, Debug)]
+pub(super) struct Shown {
     /// The only version that it reads [default: whichever is current]
     #[arg(long)]
     version: Option<Version>,
@@ -43,11 +55,6 @@ pub struct Sign {
     /// jpeg, png, webp or auto [default: the picture's own]
     #[arg(long)]
     format: Option<ImageFormat>,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
-    #[command(flatten)]
-    addressed: Addressed,
 }
 
 /// A connection for a command that prints URLs.
@@ -58,6 +65,15 @@ pub(super) struct Addressed {
     public_url: Option<String>,
     #[command(flatten)]
     connection: Connection,
+}
+
+impl Shown {
+    pub(super) fn options(&self) -> UrlOptions {
+        let mut url = UrlOptions::default();
+        (url.version, url.image.width, url.image.height) = (self.version, self.width, self.height);
+        (url.image.fit, url.image.quality, url.image.format) = (self.fit, self.quality, self.format);
+        url
+    }
 }
 
 impl Addressed {
@@ -77,9 +93,7 @@ impl Sign {
             expires_in: Some(self.expires_in),
             max_size: self.max_size.map(|count| count.0),
         };
-        let mut url = UrlOptions::default();
-        (url.version, url.image.width, url.image.height) = (self.version, self.width, self.height);
-        (url.image.fit, url.image.quality, url.image.format) = (self.fit, self.quality, self.format);
+        let url = self.shown.options();
         let signed =
             self.addressed.client()?.sign_url(self.target.bucket(), self.target.key(), options, url).await?;
         if self.json {

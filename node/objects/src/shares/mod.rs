@@ -52,8 +52,8 @@ impl Shares {
         context: &RequestContext,
         request: v1::CreateShareRequest,
     ) -> Result<v1::Share, Error> {
-        let v1::CreateShareRequest { request_id, bucket, key, version, expires_in_s } = request;
-        let (name, view) = (ObjectName::new(&bucket, &key)?, parse_view(&version, "")?);
+        let v1::CreateShareRequest { request_id, bucket, key, version, expires_in_s, image } = request;
+        let (name, view) = (ObjectName::new(&bucket, &key)?, parse_view(&version, &image)?);
         let (authorizer, principal, backend) = (&self.authorizer, &context.principal, &self.store.0.backend);
         let delegated = delegate(authorizer, context, &name.bucket, &key, &[Verb::Share, Verb::Read]).await?;
         let request_id =
@@ -84,6 +84,7 @@ impl Shares {
             id: start + &blake3::hash(&self.store.0.fresh_upload_id().to_bytes()).to_hex()[..ID_DIGITS[2]],
             key,
             version,
+            image: view.image.to_query(),
             creator: principal.owner().unwrap_or_default().to_owned(),
             expires_unix_ms: expires.unwrap_or(0),
             ..v1::Share::default()

@@ -103,6 +103,7 @@ impl ShareStore {
         let fields = [
             ("key", &share.key),
             ("version", &share.version),
+            ("image", &share.image),
             ("expires", &share.expires_unix_ms.to_string()),
         ];
         let metadata = BTreeMap::from(fields.map(|(name, value)| (name.to_owned(), value.clone())));
@@ -176,6 +177,7 @@ fn shown(register: &str, mut head: Object) -> v1::Share {
         id: register.rsplit(':').next().unwrap_or_default().to_owned(),
         key: field("key"),
         version: field("version"),
+        image: field("image"),
         expires_unix_ms: field("expires").parse().unwrap_or(0),
         token: String::new(),
         creator: Attribute::OWNER.of(&head.headers).unwrap_or_default().to_owned(),

@@ -154,6 +154,11 @@ fn a_share_link_lasts_until_it_is_revoked_or_its_right_ends() {
             ["&width=64", "&width=65"].map(|size| follow(&(first.url.clone() + size)).status),
             [200, 403]
         );
+        let resized = share(&alice, ShareOptions::default().image(width(33).image)).await.unwrap();
+        assert_eq!(
+            ["&width=33", "&width=64", ""].map(|size| follow(&resized.url.replace("&width=33", size)).status),
+            [200, 403, 403]
+        );
         put(&alice, "users/alice/other").await;
         assert_eq!(follow(&first.url.replace("cat%20%C3%A9.gif", "other")).status, 403);
         assert_eq!(follow(&first.url.replace(&first.id, &second.id)).status, 401);
@@ -174,7 +179,7 @@ fn a_share_link_lasts_until_it_is_revoked_or_its_right_ends() {
         let listed = async |client: &Client, prefix| client.shares("b", prefix).await.unwrap();
         let own = listed(&alice, "").await;
         assert!(
-            own.len() == 3 && [&first, &second, &pinned].iter().all(|link| own.contains(link)),
+            own.len() == 4 && [&first, &second, &pinned, &resized].iter().all(|link| own.contains(link)),
             "{own:?}"
         );
         assert_eq!(first.creator.as_deref(), Some("user:default:alice"));
