@@ -28,8 +28,8 @@ pub(crate) struct Header {
     pub(crate) has_alpha: bool,
     /// Bytes that decoding holds for each pixel of the source, however small the result.
     pub(crate) bytes_per_pixel: usize,
-    /// See [`WebpChunks::table_bytes`].
-    pub(crate) table_bytes: usize,
+    /// What an odd file could take beyond that: a WebP's code tables, or a copy of a JPEG without its end marker.
+    pub(crate) extra_bytes: usize,
 }
 
 /// A source's pixels.
@@ -57,7 +57,7 @@ impl Header {
         Ok(Self {
             kind,
             size,
-            table_bytes,
+            extra_bytes: table_bytes,
             orientation: orientation_in(decoder.exif_metadata().ok().flatten().as_deref()),
             has_alpha: colour.has_alpha(),
             // A conversion to 8 bits or a premultiplied copy; WebP's decoder has a canvas and a frame of its own.

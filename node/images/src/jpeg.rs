@@ -14,6 +14,7 @@ use crate::kind::Kind;
 
 /// Encoders write about ten. Each costs a pass over the whole picture, however few bytes it has.
 const SCANS_MAX: usize = 64;
+const END: &[u8] = &[0xff, 0xd9];
 
 type Decoder<'a> = zune_jpeg::JpegDecoder<Cursor<&'a [u8]>>;
 
@@ -29,7 +30,7 @@ pub(crate) fn header(source: &[u8]) -> Result<Header, Error> {
         size: (width as u32, height as u32),
         orientation: orientation_in(decoder.exif().map(Vec::as_slice)),
         has_alpha: false,
-        table_bytes: 0,
+        extra_bytes: if source.ends_with(END) { 0 } else { source.len() },
         bytes_per_pixel: size_of::<i16>() * coefficients.unwrap_or(0),
     })
 }
@@ -40,7 +41,17 @@ pub(crate) fn eighths(Geometry { crop, result }: &Geometry) -> u32 {
     [1, 2, 4].into_iter().find(suffices).unwrap_or(8)
 }
 
+/// Browsers show a file that lacks only its end marker. A progressive one may have lost whole scans.
 pub(crate) fn decode(source: &[u8], geometry: &Geometry) -> Result<Pixels, Error> {
+    decode_complete(source, geometry).or_else(|error| match opened(source)?.buffers_all_coefficients() {
+        Some(false) if !source.ends_with(END) => {
+            decode_complete(&[source, END].concat(), geometry).or(Err(error))
+        }
+        _ => Err(error),
+    })
+}
+
+fn decode_complete(source: &[u8], geometry: &Geometry) -> Result<Pixels, Error> {
     let mut decoder = opened(source)?;
     let (channels, space) = match decoder.input_colorspace() {
         Some(ColorSpace::CMYK | ColorSpace::YCCK) => (Channels::InvertedCmyk, ColorSpace::CMYK),

@@ -84,7 +84,7 @@ impl Job {
     /// An upper estimate of the memory that [`Self::run`] takes, at most [`JOB_BYTES_MAX`]. Only a crafted lossless WebP can
     /// take more than that, up to 900 MiB for its code tables, and it is then given the maximum so that it runs alone.
     pub fn memory_bytes(&self) -> usize {
-        (self.pixel_bytes() + self.header.table_bytes).min(JOB_BYTES_MAX)
+        (self.pixel_bytes() + self.header.extra_bytes).min(JOB_BYTES_MAX)
     }
 
     fn pixel_bytes(&self) -> usize {

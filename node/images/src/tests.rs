@@ -55,6 +55,22 @@ fn a_truncated_file_is_refused_at_every_scale() {
 }
 
 #[test]
+fn a_jpeg_needs_no_end_marker() {
+    let mut file = Vec::new();
+    let encoder = jpeg_encoder::Encoder::new(&mut file, 80);
+    encoder.encode(picture().as_bytes(), 96, 64, jpeg_encoder::ColorType::Rgb).unwrap();
+    for options in [width(10), width(90)] {
+        assert_eq!(
+            resize(&file[..file.len() - 2], options).unwrap().bytes,
+            resize(&file, options).unwrap().bytes
+        );
+        for cut in [20, 200, file.len() / 2] {
+            assert!(resize(&file[..file.len() - cut], options).is_err(), "{cut}");
+        }
+    }
+}
+
+#[test]
 fn declared_dimensions_are_refused_before_any_pixel() {
     let [mut jpeg, _, _, mut gif, mut progressive] = files();
     let declare = |file: &mut [u8], marker: u8, side: u16| {
