@@ -45,6 +45,9 @@ fn page(error: &Error) -> String {
     let (title, advice) = match error.code {
         Code::Unauthenticated if error.message.ends_with("has expired") => ("This link has expired", ASK),
         Code::Unauthenticated if error.message.ends_with("was revoked") => ("This link was withdrawn", ASK),
+        Code::Forbidden if error.message.contains("image_sizes") => {
+            ("This picture size is not available", "Open the link as you received it.")
+        }
         Code::Unauthenticated | Code::Forbidden => {
             ("This link does not give access", "Check that it was copied completely, or ask for a new one.")
         }

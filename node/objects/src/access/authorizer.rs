@@ -218,7 +218,7 @@ impl Authorizer {
                 "this URL opens only the picture size that it was signed for".to_owned()
             }
             Err(ImageDenial::Unlisted) => format!(
-                "without a token or a signature for these options, bucket {bucket} serves only its image_sizes {}, at the \
+                "without a token or a signature for these options, bucket {bucket} needs a width or height from its image_sizes {}, at the \
                  default quality and not as format=png",
                 policy.image_sizes
             ),

@@ -55,13 +55,14 @@ impl Shares {
         let v1::CreateShareRequest { request_id, bucket, key, version, expires_in_s, image } = request;
         let (name, view) = (ObjectName::new(&bucket, &key)?, parse_view(&version, &image)?);
         let (authorizer, principal, backend) = (&self.authorizer, &context.principal, &self.store.0.backend);
+        // First, because no rule can have the verb before that.
+        check_level(authorizer)?;
         let delegated = delegate(authorizer, context, &name.bucket, &key, &[Verb::Share, Verb::Read]).await?;
         let request_id =
             OpId::from_slice(&request_id).map_err(|_| invalid("request_id must have 16 bytes"))?;
         if expires_in_s > LIFETIME_S_MAX {
             return Err(invalid("a share link expires within ten years, or never"));
         }
-        check_level(authorizer)?;
         let start = creator_of(principal) + &blake3::hash(&request_id.to_bytes()).to_hex()[..ID_DIGITS[1]];
         if let Some(share) = self.store.made_before(&key_of(&name.bucket, &start), context.deadline).await? {
             return Ok(self.with_token(&name.bucket, share));
