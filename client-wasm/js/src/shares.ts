@@ -17,7 +17,7 @@ const REVOKE_WORK_MS = 1_500;
 
 export async function createShare(client: Client, urls: ObjectUrls, key: string, options: ShareOptions, limits: Limits): Promise<ShareLink> {
   const { expiresIn } = options;
-  const { version, ...image } = parametersOf(options);
+  const { version, ...image } = parametersOf({ ...options, version: options.version ?? null });
   const fields: Field[] = [
     [1, crypto.getRandomValues(new Uint8Array(16))], [2, urls.bucket], [3, text(key, "the key")],
     [4, version], [5, expiresIn === undefined ? 0 : secondsOf(expiresIn, "expiresIn", EXPIRES_DAYS_MAX)], [6, queryOf(image)],
