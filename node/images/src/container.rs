@@ -49,7 +49,7 @@ pub(crate) fn read_webp(source: &[u8]) -> Result<WebpChunks, Error> {
                 found.frame_pixels = found.frame_pixels.max(side([w0, w1]) * side([h0, h1]));
             }
             (b"VP8L" | b"ALPH", _) => {
-                found.table_bytes = found.table_bytes.max(WEBP_TABLE_BYTES_PER_BYTE * length)
+                found.table_bytes = found.table_bytes.max(WEBP_TABLE_BYTES_PER_BYTE * length);
             }
             (b"ICCP" | b"EXIF", _) if length > METADATA_BYTES_MAX => {
                 return Err(Kind::Webp.damaged("it has over 16 MiB of metadata"));
