@@ -10,6 +10,8 @@ use holdfast::{Client, ImageFormat, ImageOptions, PutOptions, ShareLink, UrlOpti
 use http::StatusCode;
 use parking_lot::Mutex;
 
+use super::settings::Span;
+use super::users::is_in_outage;
 use crate::client::SimClient;
 use crate::fired::fire;
 use crate::random::Random;
@@ -84,7 +86,7 @@ impl Links {
     }
 
     async fn follow(&self, session: &Session<'_>, at: usize, random: &mut Random) -> Result<(), String> {
-        let Known { link, state: before, .. } = self.0.lock()[at].clone();
+        let (Known { link, state: before, .. }, began) = (self.0.lock()[at].clone(), session.web.moment());
         let Some(response) = session.web.follow(&link.url, random, ANSWER_WITHIN).await else {
             return Ok(());
         };
@@ -92,7 +94,9 @@ impl Links {
             (StatusCode::OK, _) if before == State::Revoked => {
                 Err(format!("{link:?} is served after its revocation"))
             }
-            (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, State::Live) => {
+            (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, State::Live)
+                if !is_in_outage(Span { began, ended: session.web.moment() }) =>
+            {
                 Err(format!("{link:?} is refused, and nobody revoked it: {:?}", response.body()))
             }
             (status, _) => {

@@ -53,6 +53,11 @@ pub(crate) fn on_point(sentence: &str) {
     }
 }
 
+/// Whether some node may have checked a call against old settings, because it could not refresh them.
+pub(super) fn is_in_outage(call: Span) -> bool {
+    OUTAGES.with_borrow(|times| times.iter().any(|at| call.began <= *at + OUTAGE && *at <= call.ended))
+}
+
 #[derive(Default)]
 pub(super) struct Users(Mutex<Model>, Owners, Links);
 
@@ -280,12 +285,7 @@ impl Users {
                 format!("the values {a} and {b} of {name} were each seen after the other"),
             ));
         }
-        let is_in_outage = |call: &Call| {
-            OUTAGES.with_borrow(|times| {
-                times.iter().any(|at| call.span.began <= *at + OUTAGE && *at <= call.span.ended)
-            })
-        };
-        let wrong = model.calls.iter().find(|call| !model.explains(call) && !is_in_outage(call))?;
+        let wrong = model.calls.iter().find(|call| !model.explains(call) && !is_in_outage(call.span))?;
         let Call { caller, owner, what, span, is_served } = wrong;
         let verdict = if *is_served { "served without a grant" } else { "denied despite its grant" };
         Some(Failure::of_oracle(
