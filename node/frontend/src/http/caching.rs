@@ -65,8 +65,13 @@ impl Caching {
     /// Sets what a 304 carries too.
     pub(super) fn set(&self, headers: &mut HeaderMap, object: &Object, tag: &str) {
         headers.insert(ETAG, ascii(format!("\"{tag}\"")));
-        headers.extend(cache_control(object, self.is_pinned).map(|value| (CACHE_CONTROL, value)));
-        headers.extend(stored(object, "expires").map(|value| (EXPIRES, value)));
+        for (name, value) in
+            [(CACHE_CONTROL, cache_control(object, self.is_pinned)), (EXPIRES, stored(object, "expires"))]
+        {
+            if let Some(value) = value {
+                headers.insert(name, value);
+            }
+        }
         let modified = UNIX_EPOCH.checked_add(Duration::from_millis(object.modified_unix_ms));
         if let Some(modified) = modified.filter(|_| object.modified_unix_ms < YEAR_9999_UNIX_MS) {
             headers.insert(LAST_MODIFIED, ascii(httpdate::fmt_http_date(modified)));

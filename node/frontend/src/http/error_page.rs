@@ -28,15 +28,14 @@ pub(super) fn reply(error: &Error, is_navigation: bool) -> Response<Body> {
     if !is_navigation {
         return response;
     }
-    response.headers_mut().extend(
-        [
-            (CONTENT_TYPE, "text/html; charset=utf-8"),
-            (CONTENT_SECURITY_POLICY, POLICY),
-            (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-            (REFERRER_POLICY, "no-referrer"),
-        ]
-        .map(|(name, value)| (name, HeaderValue::from_static(value))),
-    );
+    for (name, value) in [
+        (CONTENT_TYPE, "text/html; charset=utf-8"),
+        (CONTENT_SECURITY_POLICY, POLICY),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (REFERRER_POLICY, "no-referrer"),
+    ] {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
     response.map(|_| Body::new(Full::from(page(error))))
 }
 

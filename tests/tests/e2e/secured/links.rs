@@ -132,6 +132,7 @@ fn a_signed_url_covers_its_version_and_picture_size() {
         let (path, html) = ("/o/b/%3Cscript%3E", ("accept", "text/html,*/*;q=0.8"));
         let page = bed.ask("", "GET", path, &[html, ("sec-fetch-mode", "navigate")], b"");
         assert!(page.status == 401 && page.text().contains("<h1>") && page.text().contains("&lt;script&gt;"));
+        assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
         assert_eq!(bed.ask("", "GET", path, &[html], b"").header("content-type"), Some("application/json"));
     });
 }
