@@ -2,6 +2,7 @@
 
 import type { CallOptions, UrlOptions } from "./types.js";
 import type { Duration } from "./url-types.js";
+import type { Retention } from "./version-types.js";
 
 /**
  * A JWT, an access key or a signed URL's token; or a function that returns one, or nothing for an anonymous request.
@@ -11,14 +12,17 @@ export type TokenSource =
   | string
   | ((request: { readonly refresh: boolean }) => string | null | undefined | Promise<string | null | undefined>);
 
-/** An action that a rule can allow. `create` writes a new key, `replace` an existing one, and `share` makes a share link. */
-export type Verb = "read" | "list" | "create" | "replace" | "delete" | "share";
+/**
+ * An action that a rule can allow. `create` writes a new key, `replace` an existing one, and `share` makes a share link.
+ * `history` reaches old versions and the trash, and `purge` removes them for good.
+ */
+export type Verb = "read" | "list" | "create" | "replace" | "delete" | "share" | "history" | "purge";
 
 /** Options of `signedUrl`. The signature covers the version and the image options. */
 export interface SignedUrlOptions extends CallOptions, UrlOptions {
   /** From one second to seven days; rounded up to seconds. Default: one hour. */
   readonly expiresIn?: Duration;
-  /** Default: `["read"]`. Nodes refuse `share`. */
+  /** Default: `["read"]`. Nodes refuse `share`, `history` and `purge`. */
   readonly verbs?: readonly Exclude<Verb, "list">[];
   /** The largest upload in bytes. Default: the signer's own limit. */
   readonly maxSize?: number;
@@ -39,10 +43,14 @@ export interface PrefixUsage {
   readonly objects: number;
   /** The sum of their sizes. */
   readonly bytes: number;
-  /** What counts towards a quota: each object as at least 1 KiB, plus `uploadBytes`. */
+  /** What counts towards a quota: each object and old version as at least 1 KiB, plus `uploadBytes`. */
   readonly chargedBytes: number;
   /** Of unfinished uploads. The parts of S3 multipart uploads count only for the whole bucket. */
   readonly uploadBytes: number;
+  /** Noncurrent versions and delete markers. */
+  readonly versions: number;
+  /** The sum of their sizes. */
+  readonly versionBytes: number;
   /** The one of `quotas` with the fewest bytes left. */
   readonly quota: Quota | undefined;
   /** That of the caller's rule first, then that of the bucket. */
@@ -78,6 +86,39 @@ export interface Rule extends WriteLimits {
   readonly claims?: Readonly<Record<string, string | number | boolean>>;
 }
 
+/** Deletes by age. Ages are strings such as `"12h"`, `"30d"` or `"1y"`; whole days are rounded up to the next midnight UTC. */
+export interface ExpiryRule {
+  readonly id?: string;
+  /** Default: true. */
+  readonly enabled?: boolean;
+  /** Default: the whole bucket. */
+  readonly prefix?: string;
+  /** S3 tags that an object must have. */
+  readonly tags?: Readonly<Record<string, string>>;
+  /** Bytes, or a string such as `"50Mi"`. */
+  readonly largerThan?: number | string;
+  readonly smallerThan?: number | string;
+  /** Deletes current objects of this age. A bucket with versions keeps them as old versions. */
+  readonly after?: string;
+  /** In place of `after`: a day, such as `"2027-03-01"`. */
+  readonly on?: string;
+  /** Removes versions that have been noncurrent for this long. */
+  readonly versionsAfter?: string;
+  /** Exempts this many of each key's newest noncurrent versions. */
+  readonly keepVersions?: number;
+  /** Removes delete markers that have no version beneath them. */
+  readonly markers?: boolean;
+  /** Aborts unfinished uploads of this age. */
+  readonly uploadsAfter?: string;
+}
+
+/** The retention that new versions get: both fields, or neither. */
+export interface LockConfig {
+  readonly mode?: Retention["mode"];
+  /** Such as `"30d"`. */
+  readonly retain?: string;
+}
+
 /** A bucket's settings. */
 export interface BucketConfig extends WriteLimits {
   /** Objects can be read without a token. */
@@ -87,6 +128,14 @@ export interface BucketConfig extends WriteLimits {
   /** The sizes that anonymous callers and share links may ask for: `400` allows that width, height or square, `"400x300"` that box. */
   readonly imageSizes?: readonly (number | string)[];
   readonly allow?: readonly Rule[];
+  /** Keeps every overwritten and deleted object. Once on, it can only be suspended. */
+  readonly versioning?: boolean | "suspended";
+  /** Versioning that keeps old versions for this long, such as `"30d"`. */
+  readonly trash?: string;
+  /** Object Lock. It implies versioning, and cannot be removed. */
+  readonly lock?: LockConfig;
+  /** Up to 1,000 rules. */
+  readonly expire?: readonly ExpiryRule[];
 }
 
 /** A bucket of the cluster. */
@@ -117,6 +166,6 @@ export interface Buckets {
   create(name: string, config?: BucketConfig | string, options?: CallOptions): Promise<BucketResult>;
   /** Replaces all settings, and creates the bucket if necessary. */
   configure(name: string, config: BucketConfig | string, options?: CallOptions): Promise<BucketResult>;
-  /** Rejects with `InvalidError` while the bucket holds an object. */
+  /** Rejects with `InvalidError` while the bucket holds an object or an old version. */
   delete(name: string, options?: CallOptions): Promise<void>;
 }

@@ -6,4 +6,5 @@ export * from "./errors.js";
 export { keepPlaying } from "./keep-playing.js";
 export type * from "./types.js";
 export type * from "./url-types.js";
+export type * from "./version-types.js";
 export type * from "./watch-types.js";

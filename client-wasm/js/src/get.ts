@@ -41,11 +41,18 @@ const UNBATCHED_MAX = 64;
 /** The assumed size of a body that a batch did not return. The core's estimate would follow the batch's short answer. */
 const LEFT_OVER_BYTES = 256 << 10;
 
+/** Encoded fields that make the requests of a get name a version. */
+export interface VersionSelector {
+  readonly get: Uint8Array;
+  readonly chunk: Uint8Array;
+}
+
 /** A node's answer; an inline body lies in `message`. */
 interface Fetched {
   readonly got: WireGot;
   readonly message: Uint8Array<ArrayBuffer>;
   readonly url: string;
+  readonly version?: VersionSelector | undefined;
 }
 
 type OnProgress = GetOptions["onProgress"];
@@ -75,7 +82,7 @@ export class Reader {
   }
 
   /** `buffers`: the pool that the body's consumer returns each chunk to, if it does. */
-  async get(key: string, options: GetOptions, limits: Limits, buffers?: Buffers): Promise<ObjectResponse> {
+  async get(key: string, options: GetOptions, limits: Limits, buffers?: Buffers, version?: VersionSelector): Promise<ObjectResponse> {
     text(key, "the key");
     const wanted = options.ifMatch === null ? null : versionOf(options.ifMatch ?? "*", "ifMatch");
     const known = versionOf(options.ifNoneMatch ?? "", "ifNoneMatch");
@@ -84,7 +91,7 @@ export class Reader {
     try {
       await this.#client.load(limits);
       await callingUser(limits);
-      const fetched = await throughOutage(this.#client, limits, () => this.#fetch(key, range, known, limits, onProgress));
+      const fetched = await throughOutage(this.#client, limits, () => this.#fetch(key, range, known, limits, onProgress, version));
       const currentVersion = fetched.got.info.version;
       if (wanted !== "*" && wanted !== currentVersion) {
         const message = "the object changed: read it again from the start";
@@ -97,7 +104,7 @@ export class Reader {
     }
   }
 
-  async #fetch(key: string, range: string, known: string, limits: Limits, onProgress: OnProgress): Promise<Fetched> {
+  async #fetch(key: string, range: string, known: string, limits: Limits, onProgress: OnProgress, version?: VersionSelector): Promise<Fetched> {
     const { handle } = this.#client;
     const encode = (core: Core, asItem: boolean): Uint8Array => core.getRequest(this.#bucket, key, range, known, asItem);
     const item = handle.use((core) => encode(core, true));
@@ -108,19 +115,22 @@ export class Reader {
       return [item];
     };
     const operation: Operation<Fetched> = {
-      path: "holdfast.v1.Objects/Get",
+      path: version ? "holdfast.v1.Versions/Get" : "holdfast.v1.Objects/Get",
       bucket: this.#bucket,
       key,
       get downloadBytes() {
         return downloadBytes;
       },
-      encode: (core) => encode(core, false),
+      encode: (core) => (version ? [encode(core, false), version.get] : encode(core, false)),
       onDownload: onProgress && (() => inlineProgress((size, share) => {
         const { start, end } = this.#wanted(range, size);
         onProgress({ loaded: Math.floor(share * (end - start)), total: end - start });
       })),
-      read: (message, { url }) => ({ got: readWhole<WireGot>(handle, Method.Get, message), message, url }),
+      read: (message, { url }) => ({ got: readWhole<WireGot>(handle, Method.Get, message), message, url, version }),
     };
+    if (version) {
+      return run(this.#client, operation, limits);
+    }
     this.#pending += 1;
     try {
       const fetched = this.#pending <= UNBATCHED_MAX && this.#mayBatchHurt()
@@ -145,7 +155,7 @@ export class Reader {
   }
 
   #response(
-    key: string, { got, message, url }: Fetched, range: string, limits: Limits, buffers: Buffers | undefined, onProgress: OnProgress,
+    key: string, { got, message, url, version }: Fetched, range: string, limits: Limits, buffers: Buffers | undefined, onProgress: OnProgress,
   ): ObjectResponse {
     const [client, bucket, info] = [this.#client, this.#bucket, infoOf(got.info)];
     const headers = new Headers({
@@ -165,10 +175,11 @@ export class Reader {
       }
       body = got.upload === ""
         ? message.subarray(got.bodyAt + start, got.bodyAt + end)
-        : streamOf({ client, bucket, key, got, limits, buffers, onProgress }, start, end);
+        : streamOf({ client, bucket, key, got, limits, buffers, onProgress, selector: version?.chunk }, start, end);
     }
     const response = new Response(body, { status: got.notModified ? 304 : range === "" ? 200 : 206, headers });
-    return Object.defineProperties(response, { info: { value: info }, url: { value: objectUrl(url, bucket, key) } }) as ObjectResponse;
+    // Plain HTTP serves no old version.
+    return Object.defineProperties(response, { info: { value: info }, url: { value: version ? "" : objectUrl(url, bucket, key) } }) as ObjectResponse;
   }
 }
 

@@ -27,6 +27,8 @@ export interface LargeBody {
   /** Where whoever reads gives each chunk back, if it does. */
   readonly buffers: Buffers | undefined;
   readonly onProgress?: ((progress: Progress) => void) | undefined;
+  /** Appended to each request, to read an old version. */
+  readonly selector?: Uint8Array | undefined;
 }
 
 /** The bytes from `start` up to, but not with, `end`. Errors when the object is replaced meanwhile. */
@@ -77,7 +79,7 @@ export function streamOf(body: LargeBody, start: number, end: number): ReadableS
 
 /** `onShare`: how much of it has arrived, below 1. */
 function readChunk(body: LargeBody, index: number, stop: AbortSignal, onShare: (share: number) => void): Promise<Uint8Array<ArrayBuffer>> {
-  const { client, bucket, key, buffers, got: { info, upload } } = body;
+  const { client, bucket, key, buffers, selector, got: { info, upload } } = body;
   const { handle, hasher } = client;
   const [id, hash] = [bytesOf(upload), bytesOf(info.hash)];
   const downloadBytes = Math.min(PIECE_BYTES, info.size - index * PIECE_BYTES);
@@ -94,7 +96,7 @@ function readChunk(body: LargeBody, index: number, stop: AbortSignal, onShare: (
         onShare(Math.min(received, downloadBytes - 1) / downloadBytes);
       };
     },
-    encode: (core) => core.readChunkRequest(bucket, key, id, info.size, hash, index),
+    encode: (core) => [core.readChunkRequest(bucket, key, id, info.size, hash, index), ...(selector ? [selector] : [])],
     room: buffers && (() => buffers.take()),
     read: async (message) => {
       const { result, bytes } = await hasher.run(handle, { kind: "verify", size: info.size, hash, index }, message);

@@ -50,6 +50,11 @@ export function limitsOf(timeoutMs: number | undefined, { signal, gate, caller }
     : { timeoutMs, deadline: now() + Math.min(timeoutMs, TIMEOUT_MAX_MS), stallMs: 0, signal, gate, caller };
 }
 
+/** The limits of the next page of a call whose timeout applies to each page. */
+export function renewed(limits: Limits): Limits {
+  return limitsOf(limits.timeoutMs, limits);
+}
+
 /** The same limits, extended for a step that may need `ms` from now. */
 export function atLeast(limits: Limits, ms: number): Limits {
   return limits.timeoutMs === undefined

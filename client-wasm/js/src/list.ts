@@ -29,11 +29,11 @@ export function pageRequest(handle: CoreHandle, scope: Scope, cursor: string, pa
 }
 
 /** Each iteration calls `begin`, and starts at the first page. */
-export function listingOf(begin: () => (cursor: string) => Promise<CursorPage>): Listing {
-  async function* pages(): AsyncGenerator<ListPage, void, undefined> {
+export function listingOf<Entry>(begin: () => (cursor: string) => Promise<CursorPage<Entry>>): Listing<Entry> {
+  async function* pages(): AsyncGenerator<ListPage<Entry>, void, undefined> {
     const pageAt = begin();
     for (let next: string | null = ""; next !== null;) {
-      const { cursor, ...page }: CursorPage = await pageAt(next);
+      const { cursor, ...page }: CursorPage<Entry> = await pageAt(next);
       next = cursor;
       yield page;
     }

@@ -9,6 +9,8 @@ const ATTRIBUTES = ["contentType", "metadata", ...STORED_HEADERS.map(([option]) 
 const OBJECT = [...ATTRIBUTES, ...CONDITION];
 const COPY = ["fromVersion", "toBucket", ...CONDITION, ...CALL];
 const GET = ["range", "onProgress", ...CONDITION, ...CALL];
+const LIST = ["delimiter", "pageSize", ...CALL];
+const PURGE = ["bypassGovernance", ...CALL];
 const URL_OPTIONS = ["version", "download", "width", "height", "fit", "quality", "format"];
 
 const KNOWN = {
@@ -20,7 +22,7 @@ const KNOWN = {
   delete: [...CONDITION, ...CALL],
   copy: COPY,
   rename: COPY,
-  list: ["delimiter", "pageSize", ...CALL],
+  list: LIST,
   listPage: ["delimiter", "pageSize", "cursor", ...CALL],
   watch: ["delimiter", "signal"],
   update: [...OBJECT, ...CALL],
@@ -33,6 +35,16 @@ const KNOWN = {
   signedUrl: ["expiresIn", "verbs", "maxSize", ...URL_OPTIONS, ...CALL],
   signer: ["expiresIn", "window", ...CALL],
   "shares.create": ["expiresIn", ...URL_OPTIONS.filter((name) => name !== "download"), ...CALL],
+  "versions.list": ["pageSize", ...CALL],
+  "versions.listAll": LIST,
+  "versions.get": GET,
+  "versions.restore": [...CONDITION, ...CALL],
+  "versions.setLock": ["versionId", "retention", "legalHold", ...PURGE],
+  "versions.rewind": ["dryRun", "onChange", "onProgress", ...CALL],
+  "trash.list": LIST,
+  "trash.undelete": CALL,
+  "trash.empty": ["all", "onProgress", ...PURGE],
+  purge: PURGE,
   shares: CALL,
   buckets: CALL,
   head: CALL,
@@ -94,6 +106,9 @@ export function copied<T>(value: T): T {
 }
 
 function advice(name: string, known: readonly string[]): string {
+  if (normalised(name) === "versionid" && known === GET) {
+    return "Use versions.get(key, versionId) to read an old version.";
+  }
   const meant = known.find((option) => [option, ...ALIASES[option] ?? []].map(normalised).includes(normalised(name)));
   if (meant === undefined) {
     return `Its options are ${known.join(", ")}.`;

@@ -1,4 +1,4 @@
-/** The part of protobuf that the Access, Usage and Watch services need. The wasm core encodes all other messages. */
+/** The part of protobuf that the Access, Usage, Versions and Watch services need. The wasm core encodes all other messages. */
 
 import { concatenated } from "./buffers.js";
 import { NotAReplyError } from "./grpc-web.js";

@@ -37,6 +37,8 @@ import type {
 } from "./types.js";
 import { UploadControl } from "./upload-control.js";
 import type { ObjectRef, Shares, Signer, SignerOptions } from "./url-types.js";
+import type { Trash, Versions } from "./version-types.js";
+import { versionsOf } from "./versions.js";
 import type { Watches } from "./watch.js";
 import type { Watch, WatchOptions } from "./watch-types.js";
 import { record, text } from "./words.js";
@@ -51,6 +53,10 @@ export class BaseStore {
   readonly buckets: Buckets;
   /** Creates, lists and revokes links that last until they are revoked. */
   readonly shares: Shares;
+  /** Lists, reads, restores, locks and purges old versions. */
+  readonly versions: Versions;
+  /** Lists deleted objects, brings them back, and purges them. */
+  readonly trash: Trash;
   /** Whether the store can reach its nodes. */
   readonly connection: Connection;
   /** @internal For `holdfast/react`. `tokens` is undefined unless the token comes from a function. */
@@ -84,6 +90,7 @@ export class BaseStore {
     this.shares = this.#sharesOf(this.#client, this.#urls);
     this.#writer = new Writer(this.#client, this.#parts, this.bucket, COALESCED_PUTS);
     this.#reader = new Reader(this.#client, this.bucket, COALESCED_GETS);
+    ({ versions: this.versions, trash: this.trash } = versionsOf(this.#client, this.#parts, this.bucket, this.#reader, (given) => this.#limits(given)));
   }
 
   /**

@@ -224,8 +224,8 @@ export interface ListOptions extends CallOptions {
 }
 
 /** A page of a listing. */
-export interface ListPage {
-  readonly objects: readonly ObjectInfo[];
+export interface ListPage<Entry = ObjectInfo> {
+  readonly objects: readonly Entry[];
   /** With a delimiter: what the rolled-up keys begin with. */
   readonly prefixes: readonly string[];
 }
@@ -237,14 +237,14 @@ export interface ListPageOptions extends ListOptions {
 }
 
 /** A page, and where the next begins. */
-export interface CursorPage extends ListPage {
+export interface CursorPage<Entry = ObjectInfo> extends ListPage<Entry> {
   /** Null on the last page. */
   readonly cursor: string | null;
 }
 
 /** A listing: its objects one by one, or page by page. Keys come in the order of their UTF-8 bytes. */
-export interface Listing extends AsyncIterable<ObjectInfo> {
-  pages(): AsyncIterable<ListPage>;
+export interface Listing<Entry = ObjectInfo> extends AsyncIterable<Entry> {
+  pages(): AsyncIterable<ListPage<Entry>>;
 }
 
 /** One of many puts. */

@@ -19,6 +19,8 @@ function usageOf(usage: Message): PrefixUsage {
     bytes: usage.number(2),
     chargedBytes: usage.number(3),
     uploadBytes: usage.number(4),
+    versions: usage.number(8),
+    versionBytes: usage.number(9),
     quota,
     quotas,
     maxSize: usage.optionalNumber(6),

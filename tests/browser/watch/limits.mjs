@@ -71,7 +71,8 @@ export const nodeScenarios = {
     const quotas = [{ prefix: FOLDER, limit: 10_240, used: 6_024 }, { prefix: "", limit: 2 ** 30, used: 8_024 }];
     await until("all replicas have the objects", async () => (await admin.usage()).objects === 3, 30_000);
     assert.deepEqual(await store.usage(FOLDER), {
-      objects: 2, bytes: 5_001, chargedBytes: 6_024, uploadBytes: 0, quota: quotas[0], quotas, maxSize: 5 * MIB, types: ["image/*"],
+      objects: 2, bytes: 5_001, chargedBytes: 6_024, uploadBytes: 0, versions: 0, versionBytes: 0,
+      quota: quotas[0], quotas, maxSize: 5 * MIB, types: ["image/*"],
     });
     await assert.rejects(store.usage(), { code: "forbidden" });
     const figures = { code: "quota-exceeded", limit: 10_240, used: 6_024 };

@@ -19,7 +19,7 @@ export interface AdminCallOptions {
 /** `admin`: everything. `monitor`: status and metrics. `data`: objects only. */
 export type Role = "admin" | "monitor" | "data";
 
-/** Only a data key has a bucket, a prefix and verbs. Each defaults to all. */
+/** Only a data key has a bucket, a prefix and verbs. The defaults are all buckets and keys, and every verb but `share`, `history` and `purge`. */
 export interface KeyRequest {
   readonly name: string;
   /** Default: `data`. */

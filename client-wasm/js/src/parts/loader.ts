@@ -12,6 +12,7 @@ interface Modules {
   readonly calls: typeof import("./calls.js");
   readonly large: typeof import("./large.js");
   readonly urls: typeof import("./urls.js");
+  readonly versions: typeof import("./versions.js");
   readonly watch: typeof import("./watch.js");
 }
 

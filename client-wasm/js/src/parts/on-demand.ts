@@ -9,6 +9,7 @@ export const ON_DEMAND: PartSources = {
   calls: chunk(() => import("./calls.js")),
   large: chunk(() => import("./large.js")),
   urls: chunk(() => import("./urls.js")),
+  versions: chunk(() => import("./versions.js")),
   watch: chunk(() => import("./watch.js")),
 };
 

@@ -1,0 +1,50 @@
+/** Single pages of Versions.List and Versions.ListTrash. The empty cursor asks for the first. */
+
+import type { CoreHandle } from "../core-host.js";
+import { scopeOf } from "../list.js";
+import { encode, Message } from "../protobuf.js";
+import { run } from "../run.js";
+import type { CursorPage, ListOptions } from "../types.js";
+import type { ObjectVersion, TrashEntry, VersionInfo } from "../version-types.js";
+import type { VersionCall } from "../versions.js";
+import { check, text } from "../words.js";
+import { versionInfoOf } from "./version-info.js";
+
+export function versionsOfKey(call: VersionCall<ListOptions>, key: string, cursor: string): Promise<CursorPage<VersionInfo>> {
+  check(text(key, "the key") !== "", "the key is empty: versions.listAll() lists a prefix");
+  return page(call, "List", { prefix: "", key, cursor }, versionInfoOf);
+}
+
+export function versionsUnder(call: VersionCall<ListOptions>, prefix: string, cursor: string): Promise<CursorPage<VersionInfo>> {
+  return page(call, "List", { prefix, key: "", cursor }, versionInfoOf);
+}
+
+export function trashUnder(call: VersionCall<ListOptions>, prefix: string, cursor: string): Promise<CursorPage<TrashEntry>> {
+  return page(call, "ListTrash", { prefix, key: "", cursor }, trashEntryOf);
+}
+
+function page<T>(
+  { client, bucket, options, limits }: VersionCall<ListOptions>,
+  method: string,
+  { prefix, key, cursor }: Readonly<Record<"prefix" | "key" | "cursor", string>>,
+  entryOf: (handle: CoreHandle, bytes: Uint8Array) => T,
+): Promise<CursorPage<T>> {
+  const scope = scopeOf(bucket, prefix, options);
+  return run(client, {
+    path: `holdfast.v1.Versions/${method}`,
+    bucket,
+    key,
+    encode: (core) => [core.listRequest(...scope, cursor, options.pageSize ?? 0), encode(key === "" ? [] : [[6, key]])],
+    read(bytes) {
+      const reply = new Message(bytes);
+      return { objects: reply.repeated(1).map((entry) => entryOf(client.handle, entry)), prefixes: reply.texts(2), cursor: reply.text(3) || null };
+    },
+  }, limits);
+}
+
+function trashEntryOf(handle: CoreHandle, bytes: Uint8Array): TrashEntry {
+  const entry = new Message(bytes);
+  const version = versionInfoOf(handle, entry.repeated(1).at(-1) ?? new Uint8Array()) as ObjectVersion;
+  const keptUntilMs = entry.number(3);
+  return { ...version, deleted: new Date(entry.number(2)), keptUntil: keptUntilMs === 0 ? null : new Date(keptUntilMs) };
+}
