@@ -2,15 +2,15 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { ISSUER, jwt, SECRET } from "./jwt.mjs";
 import { consoleUrl, initSecrets, startNode } from "./nodes.mjs";
 import { options } from "./options.mjs";
+import { suite } from "./suites.mjs";
 
-test("access on a secured node", async (t) => {
+suite("access on a secured node", async (t) => {
   const { folder: cwd, flag, token } = initSecrets();
   const node = await startNode(t, [flag]);
   writeFileSync(join(cwd, "secret"), SECRET);

@@ -11,21 +11,55 @@ import { options } from "./options.mjs";
 const DESKTOP = { width: 1280, height: 800 };
 const PHONE = { width: 375, height: 800 };
 
-/** @param {import("node:test").TestContext} t */
+/**
+ * Even headless, each window would load its address bar's popups, which takes a second of CPU. The flag replaces Playwright's own,
+ * so the rest repeats those of its entries that affect pages.
+ */
+const DISABLED_FEATURES = [
+  "WebUIOmniboxPopup",
+  "WebUIOmniboxAimPopup",
+  "AimEnabled",
+  "AvoidCorsURLLoaderRestartOnRedirect",
+  "AvoidUnnecessaryBeforeUnloadCheckSync",
+  "DestroyProfileOnBrowserClose",
+  "HttpsFirstBalancedModeAutoEnable",
+  "HttpsUpgrades",
+  "LensOverlay",
+  "MediaRouter",
+  "NetworkTimeServiceQuerying",
+  "OptimizationHints",
+  "PaintHolding",
+  "PreconnectToSearch",
+  "ThirdPartyStoragePartitioning",
+  "Translate",
+];
+
+/** @type {Promise<import("playwright-core").Browser> | undefined} */
+let browser;
+
+/** A tab with storage of its own, in the browser that all suites share. @param {import("node:test").TestContext} t */
 export async function openTab(t) {
+  browser ??= launch();
+  const context = await (await browser).newContext({ viewport: DESKTOP, reducedMotion: "reduce" });
+  t.after(() => context.close());
+  context.setDefaultTimeout(WAIT_MS);
+  return new Tab(t, await context.newPage());
+}
+
+export async function closeBrowser() {
+  await (await browser)?.close();
+}
+
+function launch() {
   const candidates = (process.env.PATH ?? "")
     .split(delimiter)
     .flatMap((folder) => ["chromium", "chromium-browser", "google-chrome"].map((name) => join(folder, name)));
   const executablePath = options.chromium ?? process.env.CHROMIUM ?? candidates.find(existsSync);
   assert(executablePath, "Chromium was not found: install it, or pass --chromium");
-  const browser = await chromium.launch({
+  return chromium.launch({
     executablePath,
-    args: ["--disable-gpu", "--disable-quic", "--disable-background-networking"],
+    args: ["--disable-gpu", "--disable-quic", "--disable-background-networking", `--disable-features=${DISABLED_FEATURES}`],
   });
-  t.after(() => browser.close());
-  const context = await browser.newContext({ viewport: DESKTOP, reducedMotion: "reduce" });
-  context.setDefaultTimeout(WAIT_MS);
-  return new Tab(t, await context.newPage());
 }
 
 class Tab {
@@ -117,7 +151,7 @@ class Tab {
       await shoot(colorScheme);
       /** @type {axe.Result[]} */
       const violations = await page.evaluate(
-        "axe.run({ runOnly: ['wcag2a', 'wcag2aa'], preload: false }).then((result) => result.violations)",
+        "axe.run({ runOnly: ['wcag2a', 'wcag2aa'], resultTypes: ['violations'], preload: false }).then((result) => result.violations)",
       );
       this.#problems.push(...violations.map(({ id, nodes }) => `${name}, ${colorScheme}: ${id} at ${nodes[0]?.html}`));
     }

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { consoleUrl, initSecrets, scratch, startNode, until } from "./nodes.mjs";
+import { suite } from "./suites.mjs";
 
-test("a secured cluster of four nodes", async (t) => {
+suite("a secured cluster of four nodes", async (t) => {
   const { flag, token } = initSecrets();
   const flags = [flag, `--registry-dir=${scratch}/registry`, "--bootstrap-nodes=4", "--wave=1024"];
   /** @param {number} rack */
@@ -56,7 +56,7 @@ test("a secured cluster of four nodes", async (t) => {
   });
 });
 
-test("an open cluster", async (t) => {
+suite("an open cluster", async (t) => {
   const flags = [`--registry-dir=${scratch}/open-registry`, "--bootstrap-nodes=3"];
   const [first] = await Promise.all([startNode(t, flags), startNode(t, flags), startNode(t, flags)]);
   const tab = await openTab(t);
@@ -71,7 +71,7 @@ test("an open cluster", async (t) => {
   });
 });
 
-test("a single node", async (t) => {
+suite("a single node", async (t) => {
   // Garbage is counted at checkpoints.
   const { url } = await startNode(t, ["--checkpoint-log=1MiB"]);
   const store = new Store({ endpoints: url, bucket: "churn" });

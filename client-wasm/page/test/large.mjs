@@ -1,18 +1,18 @@
 // A bucket with all its objects in one folder. Times and bytes are reported, not asserted.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { consoleUrl, startNode } from "./nodes.mjs";
 import { options } from "./options.mjs";
+import { suite } from "./suites.mjs";
 
 const [COUNT, LOADS, IDLE_MS] = options.full ? [100_000, 5, 60_000] : [3_000, 1, 3_000];
 /** @param {number} at */
 const nameAt = (at) => `file-${String(at).padStart(6, "0")}.txt`;
 
-test(`a bucket of ${COUNT} objects`, async (t) => {
+suite(`a bucket of ${COUNT} objects`, async (t) => {
   const node = await startNode(t, [], options.keep);
   const store = new Store({ endpoints: node.url, bucket: `large-${COUNT}` });
   for (let from = (await store.head(nameAt(COUNT - 1))) ? COUNT : 0; from < COUNT; from += 1_000) {

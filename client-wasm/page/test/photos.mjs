@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 import { unzipSync } from "fflate";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { consoleUrl, initSecrets, startNode, until } from "./nodes.mjs";
 import { landscape } from "./pictures.mjs";
+import { suite } from "./suites.mjs";
 
 const PLACES = ["alps", "bay", "canyon", "dunes", "fjord", "glacier", "harbour", "island", "lagoon", "mesa", "ridge"];
 /** Keys under odd/, and their paths in an archive of that folder. */
@@ -26,7 +26,7 @@ const ODD_NAMES = {
   [`${"ü".repeat(200)}.txt`]: `${"ü".repeat(110)}.txt`,
 };
 
-test("photos on a secured node", async (t) => {
+suite("photos on a secured node", async (t) => {
   const { flag, token } = initSecrets();
   const node = await startNode(t, [flag]);
   const store = new Store({ endpoints: node.url, bucket: "photos", token });

@@ -1,6 +1,11 @@
 // The console in Chromium, against real nodes. options.mjs has the usage.
 
+import { closeBrowser } from "./browser.mjs";
 import { options } from "./options.mjs";
+import { runSuites } from "./suites.mjs";
 
-const names = options.only?.split(",") ?? ["files", "photos", "access", "sharing", "usage", "cluster", "large", "package"];
-await Promise.all(names.map((name) => import(`./${name}.mjs`)));
+// The longest first, so that none is left to run alone at the end.
+const names = options.only?.split(",") ?? ["files", "access", "photos", "sharing", "usage", "large", "cluster", "package"];
+for (const name of names) await import(`./${name}.mjs`);
+await runSuites();
+await closeBrowser();

@@ -1,17 +1,17 @@
 // The Quotas and Uploads views, with more users' folders than the console reads at once.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { consoleUrl, initSecrets, startNode, until } from "./nodes.mjs";
 import { options } from "./options.mjs";
+import { suite } from "./suites.mjs";
 
 const FOLDERS = options.full ? 5_000 : 520;
 /** @param {number} at */
 const folderAt = (at) => `users/${String(at).padStart(4, "0")}/`;
 
-test(`usage of ${FOLDERS} folders, and unfinished uploads`, async (t) => {
+suite(`usage of ${FOLDERS} folders, and unfinished uploads`, async (t) => {
   const { flag, token } = initSecrets();
   const node = await startNode(t, [flag]);
   const connection = { endpoints: node.url, bucket: "photos", token };
