@@ -3,11 +3,14 @@
 import type { CoreHandle } from "./core-host.js";
 import { infoOf, readList } from "./messages.js";
 import type { Operation } from "./operation.js";
-import type { CursorPage, Listing, ListOptions, ListPage } from "./types.js";
+import type { CursorPage, Listing, ListOptions } from "./types.js";
 import { text } from "./words.js";
 
 /** Names a listing. */
 export type Scope = readonly [bucket: string, prefix: string, delimiter: string];
+
+/** The listing that such pages make up. */
+export type ListingOf<Page extends CursorPage<unknown>> = Listing<Page["objects"][number], Omit<Page, "cursor">>;
 
 /** Checks the types of the caller's arguments. */
 export function scopeOf(bucket: string, prefix: string, { delimiter }: ListOptions): Scope {
@@ -29,11 +32,11 @@ export function pageRequest(handle: CoreHandle, scope: Scope, cursor: string, pa
 }
 
 /** Each iteration calls `begin`, and starts at the first page. */
-export function listingOf<Entry>(begin: () => (cursor: string) => Promise<CursorPage<Entry>>): Listing<Entry> {
-  async function* pages(): AsyncGenerator<ListPage<Entry>, void, undefined> {
+export function listingOf<Page extends CursorPage<unknown>>(begin: () => (cursor: string) => Promise<Page>): ListingOf<Page> {
+  async function* pages(): AsyncGenerator<Omit<Page, "cursor">, void, undefined> {
     const pageAt = begin();
     for (let next: string | null = ""; next !== null;) {
-      const { cursor, ...page }: CursorPage<Entry> = await pageAt(next);
+      const { cursor, ...page }: Page = await pageAt(next);
       next = cursor;
       yield page;
     }

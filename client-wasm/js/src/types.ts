@@ -243,8 +243,8 @@ export interface CursorPage<Entry = ObjectInfo> extends ListPage<Entry> {
 }
 
 /** A listing: its objects one by one, or page by page. Keys come in the order of their UTF-8 bytes. */
-export interface Listing<Entry = ObjectInfo> extends AsyncIterable<Entry> {
-  pages(): AsyncIterable<ListPage<Entry>>;
+export interface Listing<Entry = ObjectInfo, Page = ListPage<Entry>> extends AsyncIterable<Entry> {
+  pages(): AsyncIterable<Page>;
 }
 
 /** One of many puts. */

@@ -1,7 +1,7 @@
 /** Public types for old versions, the trash and locks. */
 
 import type { StoreError } from "./errors.js";
-import type { CallOptions, ConditionOptions, GetOptions, Listing, ListOptions, ObjectInfo, ObjectResponse } from "./types.js";
+import type { CallOptions, ConditionOptions, GetOptions, Listing, ListOptions, ListPage, ObjectInfo, ObjectResponse } from "./types.js";
 
 /** Until its date, a version cannot be removed. An admin key may bypass `governance`; nobody can bypass `compliance`. */
 export interface Retention {
@@ -39,6 +39,12 @@ export interface TrashEntry extends ObjectVersion {
   readonly deleted: Date;
   /** When expiry may remove it. Null: no rule does. */
   readonly keptUntil: Date | null;
+}
+
+/** A page of the trash. It may be empty although more follow. */
+export interface TrashPage extends ListPage<TrashEntry> {
+  /** The bucket's. Only while it is `enabled` can every delete be undone. */
+  readonly versioning: "off" | "enabled" | "suspended" | undefined;
 }
 
 /** Options of `versions.restore`. The condition is about the key's current object. */
@@ -119,7 +125,7 @@ export interface Versions {
 /** The deleted objects of a bucket with `trash` or `versioning`. */
 export interface Trash {
   /** Needs the verbs `list` and `history`. */
-  list(prefix?: string, options?: ListOptions): Listing<TrashEntry>;
+  list(prefix?: string, options?: ListOptions): Listing<TrashEntry, TrashPage>;
   /** Brings a deleted object back. Rejects with `ConditionFailedError` if the key has an object, and `NotFoundError` if none is kept. */
   undelete(key: string, options?: CallOptions): Promise<ObjectInfo>;
   /** Removes all of a key's versions for good, except a current object, and counts them. Needs the verb `purge`. */

@@ -3,10 +3,10 @@
 import type { Client } from "./client.js";
 import type { Reader } from "./get.js";
 import { type Limits, renewed } from "./limits.js";
-import { listingOf } from "./list.js";
+import { type ListingOf, listingOf } from "./list.js";
 import { captured } from "./option-names.js";
 import type { PartLoader } from "./parts/loader.js";
-import type { CallOptions, CursorPage, Listing } from "./types.js";
+import type { CallOptions, CursorPage } from "./types.js";
 import type { Trash, Versions } from "./version-types.js";
 
 /** What one call works with. */
@@ -32,9 +32,9 @@ export function versionsOf(
     return parts.use("versions", limits, (part) => action(part, { client, bucket, options, limits }));
   }
 
-  function paged<Options extends CallOptions, T>(
-    name: CallName, given: Options, page: (part: Part, call: VersionCall<Options>, cursor: string) => Promise<CursorPage<T>>,
-  ): Listing<T> {
+  function paged<Options extends CallOptions, Page extends CursorPage<unknown>>(
+    name: CallName, given: Options, page: (part: Part, call: VersionCall<Options>, cursor: string) => Promise<Page>,
+  ): ListingOf<Page> {
     const options = captured(name, given);
     return listingOf(() => {
       const first = limitsFor(options);

@@ -5,41 +5,45 @@ import { scopeOf } from "../list.js";
 import { encode, Message } from "../protobuf.js";
 import { run } from "../run.js";
 import type { CursorPage, ListOptions } from "../types.js";
-import type { ObjectVersion, TrashEntry, VersionInfo } from "../version-types.js";
+import type { ObjectVersion, TrashEntry, TrashPage, VersionInfo } from "../version-types.js";
 import type { VersionCall } from "../versions.js";
 import { check, text } from "../words.js";
 import { versionInfoOf } from "./version-info.js";
 
 export function versionsOfKey(call: VersionCall<ListOptions>, key: string, cursor: string): Promise<CursorPage<VersionInfo>> {
   check(text(key, "the key") !== "", "the key is empty: versions.listAll() lists a prefix");
-  return page(call, "List", { prefix: "", key, cursor }, versionInfoOf);
+  return page(call, "List", { prefix: "", key, cursor }, (reply) => entriesOf(call.client.handle, reply, versionInfoOf));
 }
 
 export function versionsUnder(call: VersionCall<ListOptions>, prefix: string, cursor: string): Promise<CursorPage<VersionInfo>> {
-  return page(call, "List", { prefix, key: "", cursor }, versionInfoOf);
+  return page(call, "List", { prefix, key: "", cursor }, (reply) => entriesOf(call.client.handle, reply, versionInfoOf));
 }
 
-export function trashUnder(call: VersionCall<ListOptions>, prefix: string, cursor: string): Promise<CursorPage<TrashEntry>> {
-  return page(call, "ListTrash", { prefix, key: "", cursor }, trashEntryOf);
+export function trashUnder(call: VersionCall<ListOptions>, prefix: string, cursor: string): Promise<CursorPage<TrashEntry> & TrashPage> {
+  return page(call, "ListTrash", { prefix, key: "", cursor }, (reply) => ({
+    ...entriesOf(call.client.handle, reply, trashEntryOf),
+    versioning: (reply.text(4) || undefined) as TrashPage["versioning"],
+  }));
 }
 
-function page<T>(
+function page<Page>(
   { client, bucket, options, limits }: VersionCall<ListOptions>,
   method: string,
   { prefix, key, cursor }: Readonly<Record<"prefix" | "key" | "cursor", string>>,
-  entryOf: (handle: CoreHandle, bytes: Uint8Array) => T,
-): Promise<CursorPage<T>> {
+  pageOf: (reply: Message) => Page,
+): Promise<Page> {
   const scope = scopeOf(bucket, prefix, options);
   return run(client, {
     path: `holdfast.v1.Versions/${method}`,
     bucket,
     key,
     encode: (core) => [core.listRequest(...scope, cursor, options.pageSize ?? 0), encode(key === "" ? [] : [[6, key]])],
-    read(bytes) {
-      const reply = new Message(bytes);
-      return { objects: reply.repeated(1).map((entry) => entryOf(client.handle, entry)), prefixes: reply.texts(2), cursor: reply.text(3) || null };
-    },
+    read: (reply) => pageOf(new Message(reply)),
   }, limits);
+}
+
+function entriesOf<Entry>(handle: CoreHandle, reply: Message, entryOf: (handle: CoreHandle, bytes: Uint8Array) => Entry): CursorPage<Entry> {
+  return { objects: reply.repeated(1).map((entry) => entryOf(handle, entry)), prefixes: reply.texts(2), cursor: reply.text(3) || null };
 }
 
 function trashEntryOf(handle: CoreHandle, bytes: Uint8Array): TrashEntry {
