@@ -17,12 +17,15 @@ suite("files on an open node that is reachable only under /storage/", async (t) 
   const store = new Store({ endpoints: node.url, bucket: "media" });
   const tab = await openTab(t);
   const { page } = tab;
-  await page.route(`${node.url}/**`, (route) => route.abort());
+  // Not page.route, which would pause every request of the suite.
+  const devtools = await page.context().newCDPSession(page);
+  await devtools.send("Network.enable", { maxPostDataSize: 1 });
+  await devtools.send("Network.setBlockedURLs", { urls: [`${node.url}/*`] });
   const keys = async (prefix = "") => (await store.listPage(prefix)).objects.map(({ key }) => key);
   const folder = join(scratch, "trip");
   const large = join(folder, "raw/large.bin");
   mkdirSync(join(folder, "raw"), { recursive: true });
-  writeFileSync(large, randomBytes(24 << 20));
+  writeFileSync(large, randomBytes(8 << 20));
   writeFileSync(join(folder, "plan.txt"), "plan");
   /** Holds back all chunks but the first few, until the returned function is called. */
   const holdChunks = async () => {
@@ -39,6 +42,7 @@ suite("files on an open node that is reachable only under /storage/", async (t) 
   await tab.step("a new bucket shows another client's writes", async () => {
     await page.goto(url);
     await tab.sees("No buckets yet");
+    await assert.rejects(page.evaluate((direct) => fetch(direct, { mode: "no-cors" }).then(() => "reached"), `${node.url}/readyz`));
     await tab.review("buckets-empty");
     await tab.click("New bucket");
     await tab.field("Name").fill("Not Valid");
@@ -138,7 +142,7 @@ suite("files on an open node that is reachable only under /storage/", async (t) 
     const release = await holdChunks();
     await tab.field("Folder to upload").setInputFiles(folder);
     await tab.sees("already exists");
-    await tab.sees(/MiB of 24 MiB/);
+    await tab.sees(/MiB of 8 MiB/);
     await tab.click("Pause all");
     await tab.sees("Paused at");
     release();
@@ -156,7 +160,7 @@ suite("files on an open node that is reachable only under /storage/", async (t) 
   await tab.step("an upload resumes after a reload", async () => {
     const release = await holdChunks();
     await Promise.all([page.waitForResponse("**/*Chunks/Write"), tab.field("Files to upload").setInputFiles(large)]);
-    await tab.sees(/MiB of 24 MiB/);
+    await tab.sees(/MiB of 8 MiB/);
     await page.reload();
     release();
     await tab.sees("large.bin was interrupted");
@@ -172,7 +176,6 @@ suite("files on an open node that is reachable only under /storage/", async (t) 
     await tab.field("Name").fill("new");
     await tab.confirm("Open folder");
     await tab.sees("This folder is empty");
-    const devtools = await page.context().newCDPSession(page);
     for (const type of /** @type {const} */ (["dragEnter", "dragOver", "drop"])) {
       await devtools.send("Input.dispatchDragEvent", {
         type,
