@@ -97,7 +97,7 @@ suite("access on a secured node", async (t) => {
     await tab.field("Bucket").fill("photos");
     await tab.field("Prefix").fill("users/ann/");
     await tab.field("delete").uncheck();
-    assert.equal(await tab.field("share").isChecked(), false);
+    for (const verb of ["share", "history", "purge"]) assert.equal(await tab.field(verb).isChecked(), false);
     await tab.review("key-form");
     await tab.click("Create key");
     scoped.id = await tab.field("Key ID (S3 access key ID)").inputValue();

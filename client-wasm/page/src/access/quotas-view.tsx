@@ -41,11 +41,14 @@ function BucketUsage({ bucket: { name, config } }: { bucket: BucketInfo }) {
   const quotas = quotasOf(config);
   return (
     <Loaded query={query}>
-      {({ objects, bytes, chargedBytes, uploadBytes }) => (
+      {({ objects, bytes, chargedBytes, uploadBytes, versions, versionBytes }) => (
         <>
           <div className="stats">
             <Stat label="Objects" value={formatNumber(objects)} note={formatDate(query.dataUpdatedAt)} />
             <Stat label="Size" value={formatBytes(bytes)} note="Before replication" />
+            {versions > 0 && (
+              <Stat label="Old versions" value={formatBytes(versionBytes)} note={`${formatNumber(versions)}, with delete markers`} />
+            )}
             <Stat label="Unfinished uploads" value={formatBytes(uploadBytes)} note="Until they end or expire" />
             <Stat label="Counted for quotas" value={formatBytes(chargedBytes)} note="At least 1 KiB per object" />
           </div>

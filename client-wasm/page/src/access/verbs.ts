@@ -1,5 +1,5 @@
 import type { Verb } from "holdfast";
 
-/** Without `share`, which publishes files for good and so must be chosen. */
+/** Without those that must be chosen: `share` publishes files for good, `history` shows deleted ones, and `purge` destroys them. */
 export const DEFAULT_VERBS: readonly Verb[] = ["read", "list", "create", "replace", "delete"];
-export const VERBS: readonly Verb[] = [...DEFAULT_VERBS, "share"];
+export const VERBS: readonly Verb[] = [...DEFAULT_VERBS, "share", "history", "purge"];
