@@ -2,7 +2,7 @@ import { Database, Plus, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { useSession } from "../session/session.js";
 import { hrefOf, navigate } from "../shell/route.js";
-import { Button, Field, IconButton } from "../ui/controls.js";
+import { Button, Checkbox, Field, IconButton } from "../ui/controls.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { onConflict } from "../ui/errors.js";
 import { formatDate, plural } from "../ui/format.js";
@@ -45,6 +45,7 @@ export function BucketsView() {
                 rules: ({ name, config }) => (
                   <a href={hrefOf("rules", name)}>{plural(settingsOf(config)?.allow?.length ?? 0, "rule")}</a>
                 ),
+                trash: ({ name, config }) => <a href={hrefOf("trash", name)}>{trashOf(config)}</a>,
                 "image sizes": ({ config }) => imageSizesOf(config),
                 created: ({ created }) => (created ? formatDate(created) : "On first write"),
                 actions: ({ name }) => (
@@ -64,7 +65,7 @@ export function BucketsView() {
           action={() => buckets.delete(deleting).then(() => query.refetch())}
           onClose={() => setDeleting(undefined)}
         >
-          <p>This removes the bucket's rules and quotas. Only an empty bucket can be deleted.</p>
+          <p>This removes the bucket's rules and quotas. Only an empty bucket with an empty trash can be deleted.</p>
         </ActionDialog>
       )}
     </>
@@ -83,6 +84,13 @@ function AccessBadge({ config }: { config: string }) {
   );
 }
 
+function trashOf(config: string): string {
+  const settings = settingsOf(config);
+  if (settings === undefined) return "Unknown";
+  if (settings.versioning === "suspended") return "Suspended";
+  return settings.trash ?? (settings.versioning || settings.lock ? "On" : "Off");
+}
+
 /** The sizes that anonymous callers and share links may ask for. */
 function imageSizesOf(config: string): string {
   const settings = settingsOf(config);
@@ -93,8 +101,11 @@ function imageSizesOf(config: string): string {
 function CreateBucket({ onClose }: { onClose(): void }) {
   const { buckets, queries } = useSession();
   const [name, setName] = useState("");
+  const [hasTrash, setTrash] = useState(false);
   const create = async () => {
-    await buckets.create(name).catch(onConflict("A bucket with this name already exists."));
+    await buckets
+      .create(name, hasTrash ? 'trash = "30d"\n' : undefined)
+      .catch(onConflict("A bucket with this name already exists."));
     await queries.invalidateQueries({ queryKey: ["buckets"] });
     navigate("files", name);
   };
@@ -107,6 +118,7 @@ function CreateBucket({ onClose }: { onClose(): void }) {
         onValue={setName}
         hint="Up to 63 lowercase letters, digits, hyphens and dots."
       />
+      <Checkbox label="Keep deleted and replaced files for 30 days" checked={hasTrash} onValue={setTrash} />
     </ActionDialog>
   );
 }

@@ -6,6 +6,10 @@ export interface Settings {
   readonly public_read?: boolean;
   readonly image_sizes?: readonly (number | string)[] | null;
   readonly quota?: number | string | null;
+  readonly versioning?: boolean | "suspended" | null;
+  readonly trash?: string | null;
+  readonly lock?: object | null;
+  readonly expire?: readonly object[] | null;
   readonly allow?: readonly {
     readonly prefix: string;
     readonly anonymous?: boolean;

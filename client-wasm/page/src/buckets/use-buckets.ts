@@ -1,7 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { useSession } from "../session/session.js";
 
-export function useBuckets() {
+export function useBuckets(enabled = true) {
   const { buckets } = useSession();
-  return useQuery({ queryKey: ["buckets"], queryFn: ({ signal }) => buckets.list({ signal }) });
+  return useQuery({ queryKey: ["buckets"], queryFn: ({ signal }) => buckets.list({ signal }), enabled });
 }

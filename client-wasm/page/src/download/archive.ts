@@ -5,9 +5,9 @@ import type { ObjectInfo, Store } from "holdfast";
 import type { Entry } from "../files/entry.js";
 import { formatBytes, formatNumber } from "../ui/format.js";
 import { ArchiveNames } from "./archive-names.js";
+import { BLOB_BYTES_MAX as BYTES_MAX, blobOf } from "./blob.js";
 
 const FILES_MAX = 10_000;
-const BYTES_MAX = 1 << 30;
 export const LIMITS = `${formatNumber(FILES_MAX)} files and ${formatBytes(BYTES_MAX)}`;
 /** Small files are fetched together, since one round trip for each would take minutes. */
 const BATCH_FILES_MAX = 100;
@@ -91,15 +91,6 @@ function* batchesOf(members: readonly Member[]): Generator<Member[]> {
     bytes += member.info.size;
   }
   yield batch;
-}
-
-/** `Response.blob()` lets the browser spill to disk, but Chromium replaces the stream's error with "Failed to fetch". */
-async function blobOf(stream: ReadableStream<Uint8Array>): Promise<Blob> {
-  const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
-  const [piped, blob] = await Promise.allSettled([stream.pipeTo(writable), new Response(readable).blob()]);
-  if (piped.status === "rejected") throw piped.reason;
-  if (blob.status === "rejected") throw new Error("The browser has no room for this archive.", { cause: blob.reason });
-  return blob.value;
 }
 
 function tooLarge(limit: string): Error {

@@ -1,35 +1,53 @@
 import type { Store } from "holdfast";
-import { useState } from "react";
+import { useRef, useState } from "react";
+import { type Undoable, undoableDelete } from "../history/undo-bar.js";
+import { useVersioning, type Versioning } from "../history/versioning.js";
 import { ActionDialog } from "../ui/dialog.js";
-import { formatNumber, plural } from "../ui/format.js";
+import { plural } from "../ui/format.js";
 import { type Entry, keyOf } from "./entry.js";
+import { KeyList } from "./key-list.js";
 
-const NAMES_SHOWN = 6;
 /** Keys between progress reports. */
 const BATCH_KEYS = 250;
+const CONSEQUENCES: Record<Versioning | "pending" | "error", string> = {
+  enabled: "This can be undone: deleted files go to the trash.",
+  suspended: "This may be final: versioning is suspended, so only versions written while it was enabled are kept.",
+  off: "This cannot be undone.",
+  unsupported: "This cannot be undone.",
+  denied: "You cannot undo this. If the bucket keeps old versions, an administrator can.",
+  pending: "Checking whether this can be undone…",
+  error: "This may be final: the check for a trash failed.",
+};
 
 interface Props {
   store: Store;
+  prefix: string;
   entries: Entry[];
   onDone(): void;
+  /** Also called after an error or a stop, for the files deleted until then. */
+  onUndoable(undoable: Undoable | undefined): void;
   onClose(): void;
 }
 
-export function DeleteDialog({ store, entries, onDone, onClose }: Props) {
+export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onClose }: Props) {
   const [progress, setProgress] = useState(0);
-  const folders = entries.filter((entry) => typeof entry === "string");
+  const deleted = useRef<string[]>([]).current;
+  const query = useVersioning(store, prefix);
+  const state = query.isFetching ? "pending" : query.isSuccess ? query.data : "error";
   const remove = async (signal: AbortSignal) => {
-    const keys = entries.filter((entry) => typeof entry !== "string").map(keyOf);
-    let count = progress;
-    for (let at = 0; at < keys.length; at += BATCH_KEYS) {
-      const results = await store.deleteMany(keys.slice(at, at + BATCH_KEYS), { signal });
-      count += results.filter((result) => result.ok && result.value).length;
-      setProgress(count);
-      const failure = results.find((result) => !result.ok);
-      if (failure) throw failure.error;
-    }
-    for (const folder of folders) {
-      count += await store.deletePrefix(folder, { signal, onProgress: ({ deleted }) => setProgress(count + deleted) });
+    const versioning = state === "pending" ? (await query.refetch({ cancelRefetch: false })).data : state;
+    try {
+      for await (const keys of batchesOf(store, entries, signal)) {
+        signal.throwIfAborted();
+        // Without the signal: an undo needs the outcome for every key.
+        const results = await store.deleteMany(keys);
+        deleted.push(...keys.filter((_, at) => results[at]?.ok && results[at].value));
+        setProgress(deleted.length);
+        const errors = results.flatMap((result) => (result.ok ? [] : [result.error]));
+        if (errors.length > 0) throw errors.find(({ code }) => code === "outcome-unknown") ?? errors[0];
+      }
+    } finally {
+      if (deleted.length > 0) onUndoable(versioning === "enabled" ? undoableDelete(store, deleted) : undefined);
     }
     onDone();
   };
@@ -42,13 +60,20 @@ export function DeleteDialog({ store, entries, onDone, onClose }: Props) {
       action={remove}
       onClose={onClose}
     >
-      <ul className="notice neutral mono">
-        {entries.slice(0, NAMES_SHOWN).map((entry) => (
-          <li key={keyOf(entry)}>{keyOf(entry)}</li>
-        ))}
-        {entries.length > NAMES_SHOWN && <li>and {formatNumber(entries.length - NAMES_SHOWN)} more</li>}
-      </ul>
-      <p>{folders.length > 0 && "Folders are deleted with everything in them. "}This cannot be undone.</p>
+      <KeyList keys={entries.map(keyOf)} />
+      <p aria-live="polite">
+        {entries.some((entry) => typeof entry === "string") && "Folders are deleted with everything in them. "}
+        {CONSEQUENCES[state]}
+      </p>
     </ActionDialog>
   );
+}
+
+/** The selected files, and then those in the selected folders. */
+async function* batchesOf(store: Store, entries: Entry[], signal: AbortSignal): AsyncGenerator<string[]> {
+  const keys = entries.filter((entry) => typeof entry !== "string").map(keyOf);
+  for (let at = 0; at < keys.length; at += BATCH_KEYS) yield keys.slice(at, at + BATCH_KEYS);
+  for (const folder of entries.filter((entry) => typeof entry === "string")) {
+    for await (const { objects } of store.list(folder, { signal, pageSize: BATCH_KEYS }).pages()) yield objects.map(keyOf);
+  }
 }

@@ -2,9 +2,11 @@
 
 import { useMutation } from "@tanstack/react-query";
 import type { ObjectInfo, Store } from "holdfast";
-import { Download, Link, Pencil, Trash2, X } from "lucide-react";
-import { useEffect, useRef } from "react";
+import { Download, History, Link, Pencil, Trash2, X } from "lucide-react";
+import { useEffect, useRef, useState } from "react";
 import { saveObject } from "../download/save.js";
+import { VersionList } from "../history/version-list.js";
+import { IfVersioned } from "../history/versioning.js";
 import { Button, IconButton } from "../ui/controls.js";
 import { formatBytes, formatDate, plural } from "../ui/format.js";
 import { Facts } from "../ui/layout.js";
@@ -22,22 +24,42 @@ interface Props {
   onClose(): void;
 }
 
-export function Details({ store, info, onShare, onEdit, onRename, onDelete, onClose }: Props) {
+export function Details(props: Props) {
+  const { store, info, onClose } = props;
   const panel = useRef<HTMLElement>(null);
   useEffect(() => panel.current?.focus(), []);
-  const download = useMutation({ mutationFn: () => saveObject(store, info.key) });
+  // On demand, so that users without `history` cause no denied request for each file.
+  const [isHistory, setHistory] = useState(false);
   return (
     <section
       ref={panel}
       className="card stack details"
       aria-label="File details"
       tabIndex={-1}
-      onKeyDown={(event) => event.key === "Escape" && onClose()}
+      onKeyDown={(event) => event.key === "Escape" && !event.currentTarget.querySelector("dialog") && onClose()}
     >
       <div className="row">
         <h2 className="grow">{nameOf(info)}</h2>
+        <Button icon={History} aria-pressed={isHistory} onClick={() => setHistory(!isHistory)}>
+          History
+        </Button>
         <IconButton icon={X} label="Close details" onClick={onClose} />
       </div>
+      {isHistory ? (
+        <IfVersioned store={store} prefix={info.key}>
+          {() => <VersionList store={store} objectKey={info.key} watched={info.version} />}
+        </IfVersioned>
+      ) : (
+        <CurrentVersion {...props} />
+      )}
+    </section>
+  );
+}
+
+function CurrentVersion({ store, info, onShare, onEdit, onRename, onDelete }: Props) {
+  const download = useMutation({ mutationFn: () => saveObject(store, info.key) });
+  return (
+    <>
       <div className="preview">
         <Preview key={info.version} store={store} info={info} />
       </div>
@@ -77,6 +99,6 @@ export function Details({ store, info, onShare, onEdit, onRename, onDelete, onCl
         </Button>
       </div>
       {Object.keys(info.metadata).length > 0 ? <Facts facts={info.metadata} /> : <small>No custom metadata.</small>}
-    </section>
+    </>
   );
 }

@@ -1,12 +1,14 @@
 /** One folder of a bucket. It owns the search, the selection and the open dialog. */
 
 import type { ObjectInfo } from "holdfast";
-import { FolderOpen, FolderPlus, SearchX } from "lucide-react";
+import { FolderOpen, FolderPlus, History, SearchX, Trash2 } from "lucide-react";
 import { type ReactNode, useMemo, useRef, useState } from "react";
 import { ArchiveDialog } from "../download/archive-dialog.js";
+import { RewindDialog } from "../history/rewind-dialog.js";
+import { type Undoable, UndoBar } from "../history/undo-bar.js";
 import { ShareDialog } from "../links/share-dialog.js";
 import { useSession } from "../session/session.js";
-import { navigate } from "../shell/route.js";
+import { hrefOf, navigate } from "../shell/route.js";
 import { Button } from "../ui/controls.js";
 import { isDenied, messageOf } from "../ui/errors.js";
 import { Empty, Failure, Loading } from "../ui/states.js";
@@ -33,6 +35,8 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
   const [selection, onSelection] = useState<ReadonlySet<string>>(new Set());
   const [openKey, setOpenKey] = useState<string>();
   const [dialog, setDialog] = useState<ReactNode>();
+  // The serial number gives each new one a fresh bar.
+  const [last, setLast] = useState<{ serial: number; undoable?: Undoable | undefined }>({ serial: 0 });
   const grid = useRef<HTMLDivElement>(null);
   const selected = useMemo(
     () => (selection.size > 0 ? entries.filter((entry) => selection.has(keyOf(entry))) : []),
@@ -46,7 +50,9 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
     onSelection(new Set());
     setOpenKey(undefined);
   };
-  const onDelete = (targets: Entry[]) => setDialog(<DeleteDialog {...modal} entries={targets} onDone={onDone} />);
+  const onUndoable = (undoable?: Undoable) => setLast(({ serial }) => ({ serial: serial + 1, undoable }));
+  const undoableModal = { ...modal, prefix, onUndoable };
+  const onDelete = (targets: Entry[]) => setDialog(<DeleteDialog {...undoableModal} entries={targets} onDone={onDone} />);
   const onRename = (entry?: Entry) => entry && setDialog(<RenameDialog {...modal} entry={entry} onDone={onDone} />);
   const onSelectAll = (isOn: boolean) => onSelection(new Set(isOn ? entries.map(keyOf) : []));
   const onArchive = () => setDialog(<ArchiveDialog {...modal} folder={folder} entries={selected} />);
@@ -68,6 +74,13 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
       <div className="folder-header row wrap">
         <Breadcrumbs bucket={bucket} prefix={prefix} />
         <div className="toolbar row wrap">
+          <a className="button" href={hrefOf("trash", bucket, prefix)}>
+            <Trash2 />
+            Trash
+          </a>
+          <Button icon={History} onClick={() => setDialog(<RewindDialog {...undoableModal} />)}>
+            Restore to a time
+          </Button>
           <Button icon={FolderPlus} onClick={() => setDialog(<NewFolderDialog {...modal} folder={folder} />)}>
             New folder
           </Button>
@@ -76,6 +89,7 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
       </div>
       <ViewControls search={search} onSearch={setSearch} {...view} />
       <Interrupted store={store} />
+      {last.undoable && <UndoBar key={last.serial} {...last.undoable} onClose={() => onUndoable()} />}
       <div className="browser">
         <div className="card listing">
           {entries.length === 0 || listing.status === "error" ? (

@@ -30,11 +30,14 @@ export function Preview({ store, info }: Props) {
   return kind === "text" ? <TextPreview store={store} info={info} /> : <MediaPreview store={store} info={info} />;
 }
 
-function TextPreview({ store, info: { key, version, size } }: Props) {
+export function TextPreview({ store, info: { key, version, size }, versionId }: Props & { versionId?: string }) {
   const range = { start: 0, end: Math.min(size, TEXT_BYTES_MAX) };
   const query = useQuery({
-    queryKey: ["text", store.bucket, key, version],
-    queryFn: async ({ signal }) => (await store.get(key, { signal, range })).text(),
+    queryKey: ["text", store.bucket, key, version, versionId],
+    queryFn: async ({ signal }) => {
+      const options = { signal, range };
+      return (await (versionId ? store.versions.get(key, versionId, options) : store.get(key, options))).text();
+    },
     gcTime: 0,
   });
   return (

@@ -21,6 +21,7 @@ import { BucketsView } from "../buckets/buckets-view.js";
 import { OpenLocation } from "../buckets/open-location.js";
 import { ClusterView } from "../cluster/cluster-view.js";
 import { FolderView } from "../files/folder-view.js";
+import { TrashView } from "../history/trash-view.js";
 import { IssuersView } from "../issuers/issuers-view.js";
 import { LinksView } from "../links/links-view.js";
 import { useSession } from "../session/session.js";
@@ -29,7 +30,7 @@ import { sentence } from "../ui/format.js";
 import { Notice } from "../ui/states.js";
 import { UnfinishedView } from "../uploads/unfinished-view.js";
 import { UploadPanel } from "../uploads/upload-panel.js";
-import { hrefOf, useRoute, type View } from "./route.js";
+import { hrefOf, useRoute } from "./route.js";
 import { toggleTheme } from "./theme.js";
 
 const ICONS = {
@@ -53,12 +54,14 @@ export function Shell() {
   const { role, hasToken, accessWarning, signOut } = useSession();
   const { view: wanted, bucket, prefix } = useRoute();
   const view = VIEWS[role].find((each) => each === wanted) ?? VIEWS[role][0];
+  // The trash belongs to Files, and has no entry in the navigation.
+  const shown = wanted === "trash" && view === "files" && bucket !== "" ? "trash" : view;
   const main = useRef<HTMLElement>(null);
   useEffect(() => {
-    document.title = [prefix, bucket, sentence(view), "Holdfast"].filter(Boolean).join(" · ");
+    document.title = [prefix, bucket, sentence(shown), "Holdfast"].filter(Boolean).join(" · ");
     // Navigating may have removed the focused element.
     if (document.activeElement === document.body) main.current?.focus();
-  }, [view, bucket, prefix]);
+  }, [shown, bucket, prefix]);
 
   return (
     <div className="shell">
@@ -86,10 +89,11 @@ export function Shell() {
       </header>
       <main key={view} ref={main} tabIndex={-1}>
         {accessWarning && <Notice tone="warn">{sentence(accessWarning)}</Notice>}
-        {view === "files" && bucket !== "" && (
+        {shown === "files" && bucket !== "" && (
           <FolderView key={`${bucket}/${prefix}`} bucket={bucket} prefix={prefix} />
         )}
         {view === "files" && bucket === "" && (role === "admin" ? <BucketsView /> : <OpenLocation view="files" />)}
+        {shown === "trash" && <TrashView key={`${bucket}/${prefix}`} bucket={bucket} prefix={prefix} />}
         {view === "links" && <LinksView />}
         {view === "keys" && <KeysView />}
         {view === "issuers" && <IssuersView />}
@@ -103,7 +107,7 @@ export function Shell() {
   );
 }
 
-function NavLink({ view, bucket, isCurrent }: { view: View; bucket: string; isCurrent: boolean }) {
+function NavLink({ view, bucket, isCurrent }: { view: keyof typeof ICONS; bucket: string; isCurrent: boolean }) {
   const Icon = ICONS[view];
   const href = hrefOf(view, ["links", "rules", "quotas", "uploads"].includes(view) ? bucket : "");
   return (

@@ -29,6 +29,18 @@ export function Dialog({ title, onClose, children }: DialogProps) {
   );
 }
 
+/** A dialog with nothing to confirm. */
+export function InfoDialog({ title, onClose, children }: DialogProps) {
+  return (
+    <Dialog title={title} onClose={onClose}>
+      {children}
+      <div className="row end">
+        <Button onClick={onClose}>Close</Button>
+      </div>
+    </Dialog>
+  );
+}
+
 interface ActionDialogProps extends DialogProps {
   confirm: string;
   /** Default: "Cancel" until the action starts, then "Close", because its effects stay. */
