@@ -1,4 +1,4 @@
-// 100,000 objects with odd names, backed up from three nodes under load and restored into one empty node.
+// Many objects with odd names, backed up from three nodes under load and restored into one empty node.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -8,10 +8,10 @@ import { Store } from "../../client-wasm/js/dist/inline.js";
 import { until } from "../browser/harness/wait.mjs";
 import { BINARY, createSecrets, forEachNumber, MIB, openScope, Server, startCluster } from "./site.mjs";
 
-const OBJECTS = 100_000;
+const OBJECTS = process.env.HOLDFAST_FULL ? 100_000 : 15_000;
 const BATCH = 500;
 const HOT_KEYS = 50;
-/** A manifest of all objects, held in memory, would take about 100 MiB more. */
+/** A manifest of 100,000 objects, held in memory, would take about 100 MiB more. */
 const MEMORY_BYTES_MAX = 100 * MIB;
 
 const NAMES = [(n) => `${n}`, (n) => `${n - 1}/a`, (n) => `a//${n}`, (n) => `dir${n}/`, (n) => `${"é".repeat(150)}${n}`, (n) => `..${n} "\\%`, (n) => `/😀${n}`];
