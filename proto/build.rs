@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use prost::Message as _;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files = ["objects", "chunks", "streams", "cluster", "access", "watch", "usage", "shares", "peer"]
-        .map(|name| format!("proto/holdfast/v1/{name}.proto"));
+    let files =
+        ["objects", "chunks", "streams", "cluster", "access", "watch", "usage", "shares", "versions", "peer"]
+            .map(|name| format!("proto/holdfast/v1/{name}.proto"));
     for file in &files {
         println!("cargo:rerun-if-changed={file}");
     }
@@ -21,6 +22,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .bytes(".")
         .btree_map(".")
+        // Rare and large: every peer message would take their size.
+        .boxed(".holdfast.v1.Record.versions")
+        .boxed(".holdfast.v1.Forward.operation.change")
         .codec_path("crate::codec::BoundedCodec")
         .client_mod_attribute(".", "#[cfg(feature = \"grpc\")]")
         .server_mod_attribute(".", "#[cfg(feature = \"grpc\")]")

@@ -37,8 +37,32 @@ impl Attribute {
     /// Who put it: `user:ISSUER:SUBJECT`, `key:ID` or `root`. An issuer's name has 63 bytes at most, and a subject 255.
     pub const OWNER: Self =
         Self { name: "hf:owner", public_name: Some("owner"), level: FeatureLevel::USAGE, bytes_max: 324 };
+    /// Its [id](crate::versions::VersionId), unless that is `null`.
+    pub const VERSION_ID: Self = Self::of_version("hf:version-id", 40);
+    /// `MODE UNIX_MS`: see [`Lock`](crate::versions::Lock).
+    pub const RETENTION: Self = Self::of_version("hf:retention", 32);
+    /// `on` or `off`.
+    pub const LEGAL_HOLD: Self = Self::of_version("hf:legal-hold", 3);
+    /// It stands for a delete marker.
+    pub const MARKER: Self = Self::of_version("hf:marker", 1);
+    /// Only in a side register: see [`Entry`](crate::versions::Entry). It is not among [`Self::ALL`], so no put can bring it.
+    pub const COPY: Self = Self::of_version("hf:copy", 0);
     /// Those that the layers beneath the front ends know. S3 has more, under [`ATTRIBUTE_PREFIX`].
-    pub const ALL: &[Self] = &[Self::TAGS, Self::OWNER];
+    pub const ALL: &[Self] =
+        &[Self::TAGS, Self::OWNER, Self::VERSION_ID, Self::RETENTION, Self::LEGAL_HOLD, Self::MARKER];
+    /// Those that change without a new version.
+    pub const EDITABLE: &[Self] = &[Self::TAGS, Self::RETENTION, Self::LEGAL_HOLD];
+
+    const fn of_version(name: &'static str, bytes_max: usize) -> Self {
+        Self { name, public_name: None, level: FeatureLevel::USAGE, bytes_max }
+    }
+
+    /// Removes the id and the lock, which a copy of an object does not inherit.
+    pub fn remove_those_of_version(headers: &mut Headers) {
+        for attribute in [Self::VERSION_ID, Self::RETENTION, Self::LEGAL_HOLD] {
+            attribute.set(headers, None);
+        }
+    }
 
     /// Its value.
     pub fn of(self, headers: &Headers) -> Option<&str> {

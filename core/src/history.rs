@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use crate::ids::OpId;
 use crate::sometimes;
 use crate::term::Version;
+use crate::versions::VersionId;
 
 /// Entries a key remembers. More than the operations that can be in flight on one hot key at a time in practice, at
 /// about 60 bytes each, and only on keys that are rewritten.
@@ -24,6 +25,30 @@ pub enum Effect {
     Deleted(Version),
     /// It was fenced: it never took effect and never will.
     Fenced,
+    /// It added an object or a delete marker to the key's [versions](crate::versions).
+    Added {
+        /// The record's version.
+        version: Version,
+        /// The id that it got.
+        id: VersionId,
+        /// Whether it was a delete.
+        is_marker: bool,
+    },
+    /// It removed or edited versions, at this ballot. It wrote no bytes that the key did not have.
+    Revised(Version),
+}
+
+impl Effect {
+    /// The ballot at which it took effect; `None`: it was fenced.
+    pub fn version(self) -> Option<Version> {
+        match self {
+            Self::Put(version)
+            | Self::Deleted(version)
+            | Self::Added { version, .. }
+            | Self::Revised(version) => Some(version),
+            Self::Fenced => None,
+        }
+    }
 }
 
 /// What the history can say of an op id.

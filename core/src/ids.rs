@@ -3,6 +3,7 @@
 //! Each is checked when it is made, so that the rest of the code never checks again. No randomness here: the edges
 //! bring the bits.
 
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use core::fmt;
@@ -20,6 +21,11 @@ pub const KEY_BYTES_MAX: usize = 1024;
 pub const SYSTEM_BUCKET: &str = "holdfast.system.5f1c9a7e";
 /// Begins the key of the access settings in that bucket.
 pub const SETTINGS_KEY: &str = "settings";
+/// Begins the name of a *shadow bucket*, which holds a bucket's [side registers](crate::versions). Clients cannot name one, and
+/// they sort after all other buckets.
+pub const SHADOW: &str = "~";
+/// A side register's key ends in byte 1, which sorts below all that a key can hold, and 16 hex digits.
+const SIDE_SUFFIX_BYTES: usize = 17;
 
 macro_rules! id128 {
     ($(#[$doc:meta])* $name:ident) => {
@@ -144,6 +150,22 @@ impl BucketName {
         Ok(Self(name.into()))
     }
 
+    /// Checks a name from the disk or a peer, which may be that of a shadow bucket.
+    pub fn stored(name: &str) -> Result<Self, Invalid> {
+        name.strip_prefix(SHADOW).map_or_else(|| Self::new(name), |own| Ok(Self::new(own)?.shadow()))
+    }
+
+    /// The bucket of its side registers.
+    #[must_use]
+    pub fn shadow(&self) -> Self {
+        Self([SHADOW, self.as_str()].concat().into())
+    }
+
+    /// Whether it holds side registers.
+    pub fn is_shadow(&self) -> bool {
+        self.0.starts_with(SHADOW)
+    }
+
     /// The name.
     pub fn as_str(&self) -> &str {
         &self.0
@@ -179,6 +201,20 @@ impl ObjectKey {
         Ok(Self(key.into()))
     }
 
+    /// Checks a key from the disk or a peer, which is a side register's if `bucket` is a shadow bucket.
+    pub fn stored(bucket: &str, key: &str) -> Result<Self, Invalid> {
+        if !bucket.starts_with(SHADOW) {
+            return Self::new(key);
+        }
+        let (own, number) = split_side_key(key).ok_or(Invalid::new("not the key of a side register"))?;
+        Ok(Self::new(own)?.side(number))
+    }
+
+    /// The newest version comes first.
+    fn side(&self, number: u64) -> Self {
+        Self(format!("{self}\u{1}{:016x}", !number).into())
+    }
+
     /// The key.
     pub fn as_str(&self) -> &str {
         &self.0
@@ -189,6 +225,12 @@ impl fmt::Display for ObjectKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
+}
+
+fn split_side_key(key: &str) -> Option<(&str, u64)> {
+    let (own, digits) =
+        key.split_once('\u{1}').filter(|(_, digits)| digits.len() + 1 == SIDE_SUFFIX_BYTES)?;
+    Some((own, !u64::from_str_radix(digits, 16).ok()?))
 }
 
 /// A bucket and a key: what a register is named by.
@@ -206,6 +248,24 @@ impl ObjectName {
         Ok(Self { bucket: BucketName::new(bucket)?, key: ObjectKey::new(key)? })
     }
 
+    /// Checks a name from the disk or a peer, which may be that of a side register.
+    pub fn stored(bucket: &str, key: &str) -> Result<Self, Invalid> {
+        Ok(Self { bucket: BucketName::stored(bucket)?, key: ObjectKey::stored(bucket, key)? })
+    }
+
+    /// The side register of one of its versions. It is in the same partition.
+    #[must_use]
+    pub fn side(&self, number: u64) -> Self {
+        Self { bucket: self.bucket.shadow(), key: self.key.side(number) }
+    }
+
+    /// If it is a side register: the key and the number that it is of.
+    pub fn origin(&self) -> Option<(Self, u64)> {
+        let bucket = BucketName(self.bucket.as_str().strip_prefix(SHADOW)?.into());
+        let (key, number) = split_side_key(self.key.as_str())?;
+        Some((Self { bucket, key: ObjectKey(key.into()) }, number))
+    }
+
     /// Whether it holds the access settings. They may use a disk's reserve: a full disk must not keep a key valid.
     pub fn is_settings(&self) -> bool {
         self.bucket.as_str() == SYSTEM_BUCKET && self.key.as_str().starts_with(SETTINGS_KEY)
@@ -213,6 +273,9 @@ impl ObjectName {
 
     /// The partition it belongs to: top 10 bits of BLAKE3(bucket ‖ 0x00 ‖ key). Clients compute it too.
     pub fn partition(&self) -> Partition {
+        if let Some((origin, _)) = self.origin() {
+            return origin.partition();
+        }
         let mut hasher = blake3::Hasher::new();
         hasher.update(self.bucket.as_str().as_bytes());
         hasher.update(&[0]);
@@ -240,7 +303,10 @@ impl Partition {
 
     /// Of a name in the form `bucket 0x00 key`: the same as [`ObjectName::partition`].
     pub fn of_name(bytes: &[u8]) -> Self {
-        Self::of_hash(blake3::hash(bytes))
+        let origin = bytes
+            .strip_prefix(SHADOW.as_bytes())
+            .map(|side| &side[..side.len().saturating_sub(SIDE_SUFFIX_BYTES)]);
+        Self::of_hash(blake3::hash(origin.unwrap_or(bytes)))
     }
 
     fn of_hash(hash: blake3::Hash) -> Self {

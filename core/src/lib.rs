@@ -37,4 +37,5 @@ pub mod sometimes;
 pub mod term;
 pub mod upload;
 pub mod usage;
+pub mod versions;
 pub mod watch;

@@ -1,15 +1,18 @@
 //! The value of one register: an object or a tombstone, with the history of its last operations.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
 use bytes::Bytes;
 
+use crate::attribute::Attribute;
 use crate::error::Invalid;
 use crate::head::Head;
 use crate::history::History;
 use crate::ids::UploadId;
 use crate::term::Version;
+use crate::versions::Versions;
 
 /// Largest body that is kept in a record, in bytes: one chunk. Larger ones are uploads.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
@@ -31,6 +34,8 @@ pub struct Record {
     pub state: State,
     /// The last operations on the key and their results.
     pub history: History,
+    /// The key's versions, unless it has only a null one or none. From feature level 3.
+    pub versions: Option<Box<Versions>>,
 }
 
 /// What a key holds.
@@ -40,7 +45,7 @@ pub enum State {
     Object(Object),
     /// Nothing any more (or nothing yet, when an operation was fenced on an absent key).
     Tombstone {
-        /// When it was deleted, by the clock of the node that led: for people only.
+        /// When it was deleted, by the [replicas' clocks](crate::versions::Clock): for people and expiry, never for order.
         deleted_unix_ms: u64,
     },
 }
@@ -58,7 +63,7 @@ pub struct Object {
     pub headers: BTreeMap<String, String>,
     /// BLAKE3 of the body.
     pub hash: [u8; 32],
-    /// When the write was decided, by the clock of the node that led: for people only, never for order.
+    /// When the write was decided, by the [replicas' clocks](crate::versions::Clock): for people and expiry, never for order.
     pub modified_unix_ms: u64,
     /// The upload that brought the body, where that is not kept in the record.
     pub upload: Option<UploadId>,
@@ -78,9 +83,19 @@ impl Object {
     ) -> Self {
         Self { size, content_type, metadata, headers, hash, modified_unix_ms, upload: None, body: None }
     }
+
+    /// Whether it stands for a [delete marker](crate::versions::marker).
+    pub fn is_marker(&self) -> bool {
+        Attribute::MARKER.of(&self.headers).is_some()
+    }
 }
 
 impl Record {
+    /// Without old versions.
+    pub fn new(version: Version, state: State, history: History) -> Self {
+        Self { version, state, history, versions: None }
+    }
+
     /// The object's version; `None` for a tombstone. What conditions compare.
     pub fn object_version(&self) -> Option<Version> {
         self.object().map(|_| self.version)

@@ -8,6 +8,7 @@ use holdfast_core::history::{Effect, History};
 use holdfast_core::ids::{NodeId, ObjectKey, OpId, UploadId};
 use holdfast_core::record::{Object, Record, State};
 use holdfast_core::term::{Ballot, ConfigVersion, Term, Version};
+use holdfast_core::versions::{VersionId, Versions};
 
 use crate::v1;
 
@@ -53,12 +54,19 @@ impl TryFrom<v1::Ballot> for Ballot {
 impl From<&History> for v1::History {
     fn from(history: &History) -> Self {
         let entries = history.entries().iter().map(|(op, effect)| {
-            let (version, deleted) = match effect {
-                Effect::Put(version) => (Some(version.0.into()), false),
-                Effect::Deleted(version) => (Some(version.0.into()), true),
-                Effect::Fenced => (None, false),
+            let (number, epoch) = match *effect {
+                Effect::Added { id: VersionId::Numbered { epoch, number }, .. } => (Some(number), epoch),
+                Effect::Added { id: VersionId::Null, .. } => (Some(0), 0),
+                _ => (None, 0),
             };
-            v1::history::Entry { op_id: id_bytes(op.to_bytes()), version, deleted }
+            v1::history::Entry {
+                op_id: id_bytes(op.to_bytes()),
+                version: effect.version().map(|version| version.0.into()),
+                deleted: matches!(effect, Effect::Deleted(_) | Effect::Added { is_marker: true, .. }),
+                number,
+                epoch,
+                revised: matches!(effect, Effect::Revised(_)),
+            }
         });
         let floor = match history.floor() {
             OpId(0) => bytes::Bytes::new(),
@@ -75,10 +83,16 @@ impl TryFrom<v1::History> for History {
         let floor =
             if history.floor.is_empty() { OpId::default() } else { OpId::from_slice(&history.floor)? };
         let entries = history.entries.into_iter().map(|entry| {
-            let effect = match (entry.version, entry.deleted) {
-                (Some(version), false) => Effect::Put(Version(version.try_into()?)),
-                (Some(version), true) => Effect::Deleted(Version(version.try_into()?)),
-                (None, _) => Effect::Fenced,
+            let version = entry.version.map(Ballot::try_from).transpose()?.map(Version);
+            let effect = match (version, entry.number, entry.epoch) {
+                (None, ..) => Effect::Fenced,
+                (Some(version), Some(number), epoch) => {
+                    let id = if epoch == 0 { VersionId::Null } else { VersionId::Numbered { epoch, number } };
+                    Effect::Added { version, id, is_marker: entry.deleted }
+                }
+                (Some(version), ..) if entry.revised => Effect::Revised(version),
+                (Some(version), ..) if entry.deleted => Effect::Deleted(version),
+                (Some(version), ..) => Effect::Put(version),
             };
             Ok((OpId::from_slice(&entry.op_id)?, effect))
         });
@@ -87,20 +101,34 @@ impl TryFrom<v1::History> for History {
     }
 }
 
+impl From<&Object> for v1::Object {
+    fn from(object: &Object) -> Self {
+        let wire = Self {
+            size: object.size,
+            hash: bytes::Bytes::copy_from_slice(&object.hash),
+            modified_unix_ms: object.modified_unix_ms,
+            upload: upload_to_wire(object.upload),
+            inline_body: object.body.clone(),
+            ..Self::default()
+        };
+        wire.with_head(Head::of(object))
+    }
+}
+
+impl TryFrom<v1::Object> for Object {
+    type Error = Invalid;
+
+    fn try_from(mut wire: v1::Object) -> Result<Self, Invalid> {
+        let object =
+            Self::new(wire.take_head(), wire.size, hash_from_slice(&wire.hash)?, wire.modified_unix_ms);
+        Ok(Self { upload: upload_from_wire(&wire.upload)?, body: wire.inline_body, ..object })
+    }
+}
+
 impl From<&Record> for v1::Record {
     fn from(record: &Record) -> Self {
         let state = match &record.state {
-            State::Object(object) => {
-                let wire = v1::Object {
-                    size: object.size,
-                    hash: bytes::Bytes::copy_from_slice(&object.hash),
-                    modified_unix_ms: object.modified_unix_ms,
-                    upload: upload_to_wire(object.upload),
-                    inline_body: object.body.clone(),
-                    ..v1::Object::default()
-                };
-                v1::record::State::Object(wire.with_head(Head::of(object)))
-            }
+            State::Object(object) => v1::record::State::Object(object.into()),
             State::Tombstone { deleted_unix_ms } => {
                 v1::record::State::Tombstone(v1::Tombstone { deleted_unix_ms: *deleted_unix_ms })
             }
@@ -109,6 +137,7 @@ impl From<&Record> for v1::Record {
             version: Some(record.version.0.into()),
             state: Some(state),
             history: Some((&record.history).into()),
+            versions: record.versions.as_deref().map(|versions| Box::new(versions.into())),
         }
     }
 }
@@ -119,25 +148,15 @@ impl TryFrom<v1::Record> for Record {
     fn try_from(record: v1::Record) -> Result<Self, Invalid> {
         let version = record.version.ok_or(Invalid::new("a record without a version"))?;
         let state = match record.state.ok_or(Invalid::new("a record without a state"))? {
-            v1::record::State::Object(mut wire) => {
-                let object = Object::new(
-                    wire.take_head(),
-                    wire.size,
-                    hash_from_slice(&wire.hash)?,
-                    wire.modified_unix_ms,
-                );
-                State::Object(Object {
-                    upload: upload_from_wire(&wire.upload)?,
-                    body: wire.inline_body,
-                    ..object
-                })
-            }
+            v1::record::State::Object(wire) => State::Object(wire.try_into()?),
             v1::record::State::Tombstone(tombstone) => {
                 State::Tombstone { deleted_unix_ms: tombstone.deleted_unix_ms }
             }
         };
         let history = record.history.map(History::try_from).transpose()?.unwrap_or_default();
-        Ok(Self { version: Version(version.try_into()?), state, history })
+        let versions =
+            record.versions.map(|versions| Versions::try_from(*versions).map(Box::new)).transpose()?;
+        Ok(Self { version: Version(version.try_into()?), state, history, versions })
     }
 }
 

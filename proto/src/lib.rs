@@ -6,6 +6,7 @@ mod client_convert;
 #[cfg(feature = "grpc")]
 pub mod codec;
 pub mod convert;
+mod version_convert;
 
 /// Package `holdfast.v1`.
 #[allow(missing_docs, unreachable_pub, unused_qualifications, clippy::all, reason = "generated code")]

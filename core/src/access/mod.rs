@@ -22,6 +22,7 @@ pub use signer::{SignerTerm, View};
 pub use verb::Verb;
 
 use crate::image::ImageSizes;
+use crate::versions::UndoPolicy;
 
 /// The issuer of rules that name none.
 pub const DEFAULT_ISSUER: &str = "default";
@@ -40,6 +41,8 @@ pub struct BucketPolicy {
     pub image_sizes: ImageSizes,
     /// These bind every caller, administrators too.
     pub limits: Limits,
+    /// Its versions, locks and expiry.
+    pub undo: UndoPolicy,
     /// A request is allowed if any one of them allows it.
     pub rules: Vec<Rule>,
 }

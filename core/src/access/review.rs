@@ -5,6 +5,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::{BucketPolicy, Limits, Rule, Verb};
+use crate::versions::{ExpiryRule, UndoPolicy};
 
 /// Sentences for people.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -24,8 +25,12 @@ pub fn review(old: &BucketPolicy, new: &BucketPolicy, issuers: &[&str]) -> Revie
     for (word, of, other) in [("removed", old, new), ("added", new, old)] {
         let only = of.rules.iter().filter(|rule| !other.rules.contains(rule));
         changes.extend(only.map(|rule| format!("{word} rule: {}", describe(rule))));
+        let only = of.undo.expiry.iter().filter(|rule| !other.undo.expiry.contains(rule));
+        changes
+            .extend(only.map(|rule| format!("{word} expiry rule {:?}: {}", rule.id, describe_expiry(rule))));
     }
-    let mut warnings = Vec::new();
+    let mut warnings =
+        Vec::from_iter(new.undo.expiry.iter().filter_map(|rule| expiry_mistake(rule, &new.undo)));
     if new.rules.is_empty() && !old.rules.is_empty() {
         warnings.push("all rules were removed: users have lost their access to this bucket".to_string());
     }
@@ -99,6 +104,9 @@ fn settings(policy: &BucketPolicy) -> Vec<(&'static str, String)> {
         ("public_read", policy.public_read.to_string()),
         ("cors_origins", list(&policy.cors_origins)),
         ("image_sizes", policy.image_sizes.to_string()),
+        ("versioning", policy.undo.keep.versioning.name().to_string()),
+        ("trash", trash_ms(&policy.undo).map_or("none".to_string(), age)),
+        ("lock", lock(&policy.undo)),
     ];
     own.into_iter().chain(limits(&policy.limits)).collect()
 }
@@ -112,6 +120,60 @@ fn limits(Limits { max_size, types, quota }: &Limits) -> [(&'static str, String)
 
 fn list(texts: &[String]) -> String {
     if texts.is_empty() { UNLIMITED.to_string() } else { texts.join(" ") }
+}
+
+fn trash_ms(policy: &UndoPolicy) -> Option<u64> {
+    policy.trash.as_ref()?.versions_after_ms
+}
+
+fn lock(policy: &UndoPolicy) -> String {
+    match policy.keep.retention {
+        Some(default) => format!("{} for {}", default.mode.name(), age(default.duration_ms)),
+        None => if policy.has_lock { "without default retention" } else { "none" }.to_string(),
+    }
+}
+
+/// In the largest unit that divides it.
+fn age(ms: u64) -> String {
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")];
+    let (length, unit) =
+        units.into_iter().find(|(length, _)| ms.is_multiple_of(*length)).unwrap_or((1, "ms"));
+    format!("{}{unit}", ms / length)
+}
+
+fn expiry_mistake(rule: &ExpiryRule, policy: &UndoPolicy) -> Option<String> {
+    let removes_versions = rule.versions_after_ms.or(rule.keep_versions.map(|_| 0));
+    let is_unfiltered =
+        rule.prefix.is_empty() && rule.tags.is_empty() && rule.larger_than.or(rule.smaller_than).is_none();
+    let mistake = if rule.is_disabled {
+        return None;
+    } else if is_unfiltered && rule.after_ms.or(rule.on_unix_ms).is_some() && !policy.has_versions() {
+        "it has no filter, so it deletes every object of the bucket for good"
+    } else if removes_versions.is_some() && !policy.has_versions() {
+        "it names noncurrent versions, and the bucket keeps none: add `versioning = true`"
+    } else if removes_versions.is_some_and(|age_ms| Some(age_ms) < trash_ms(policy)) {
+        "it removes versions sooner than `trash` does"
+    } else {
+        return None;
+    };
+    Some(format!("expiry rule {:?}: {mistake}", rule.id))
+}
+
+fn describe_expiry(rule: &ExpiryRule) -> String {
+    let parts = [
+        rule.is_disabled.then(|| "disabled".to_string()),
+        Some(format!("under {:?}", rule.prefix)),
+        (!rule.tags.is_empty()).then(|| format!("tags {:?}", rule.tags)),
+        rule.larger_than.map(|bytes| format!("larger than {bytes} bytes")),
+        rule.smaller_than.map(|bytes| format!("smaller than {bytes} bytes")),
+        rule.after_ms.map(|ms| format!("objects after {}", age(ms))),
+        rule.on_unix_ms.map(|_| "objects from a date on".to_string()),
+        rule.versions_after_ms.map(|ms| format!("noncurrent versions after {}", age(ms))),
+        rule.keep_versions.map(|count| format!("keeps {count} noncurrent versions")),
+        rule.markers.then(|| "lone delete markers".to_string()),
+        rule.uploads_after_ms.map(|ms| format!("unfinished uploads after {}", age(ms))),
+    ];
+    Vec::from_iter(parts.into_iter().flatten()).join("; ")
 }
 
 fn describe(rule: &Rule) -> String {

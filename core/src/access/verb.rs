@@ -20,12 +20,24 @@ pub enum Verb {
     Delete,
     /// Make a link that reads an object until it is revoked.
     Share,
+    /// List, read and bring back noncurrent versions.
+    History,
+    /// Remove versions for good.
+    Purge,
 }
 
 impl Verb {
     /// All of them.
-    pub const ALL: [Self; 6] =
-        [Self::Read, Self::List, Self::Create, Self::Replace, Self::Delete, Self::Share];
+    pub const ALL: [Self; 8] = [
+        Self::Read,
+        Self::List,
+        Self::Create,
+        Self::Replace,
+        Self::Delete,
+        Self::Share,
+        Self::History,
+        Self::Purge,
+    ];
 
     /// Its name in rules.
     pub fn name(self) -> &'static str {
@@ -36,6 +48,8 @@ impl Verb {
             Self::Replace => "replace",
             Self::Delete => "delete",
             Self::Share => "share",
+            Self::History => "history",
+            Self::Purge => "purge",
         }
     }
 }
@@ -45,7 +59,9 @@ impl FromStr for Verb {
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
         Self::ALL.into_iter().find(|verb| verb.name() == text).ok_or_else(|| {
-            Invalid::owned(format!("unknown verb {text:?}: use read, list, create, replace, delete or share"))
+            Invalid::owned(format!(
+                "unknown verb {text:?}: use read, list, create, replace, delete, share, history or purge"
+            ))
         })
     }
 }

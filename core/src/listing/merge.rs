@@ -1,12 +1,13 @@
 //! The merge: judges each key by the copies of a majority, in key order, and rolls up.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::mem;
 
 use super::position::Position;
-use super::query::Query;
+use super::query::{Keys, Query};
 use super::sources::{Quorums, Sources};
 use crate::ids::{NodeId, ObjectKey, ObjectName, Partition};
 use crate::limit::Limit;
@@ -14,6 +15,7 @@ use crate::placement::Layout;
 use crate::record::{Object, Record, State};
 use crate::sometimes;
 use crate::term::{Ballot, Version};
+use crate::versions::{Versions, marker};
 
 /// Most entries of one page of a node: with heads of some 300 bytes a message of a few hundred KiB.
 const ENTRIES_PER_PAGE_MAX: Limit = Limit::new("entries per replica page", 1000, 3);
@@ -87,6 +89,8 @@ pub struct ListMerge {
     /// Doubtful keys.
     doubts: BTreeMap<ObjectKey, Doubt>,
     listing: Listing,
+    /// Of the listed keys that have some, unless only live keys are listed.
+    versions: BTreeMap<ObjectKey, Box<Versions>>,
     /// The last key without an object behind the last that was listed, from which another page can go on.
     passed: Option<ObjectKey>,
     /// Keys so far that are not listed themselves: without an object, or behind the first of their common prefix.
@@ -136,7 +140,7 @@ struct Copies {
 #[allow(clippy::large_enum_variant, reason = "there are few at a time")]
 enum Doubt {
     Asked,
-    Resolved(Option<(Version, Object)>),
+    Resolved(Option<Record>),
 }
 
 /// What the copies say of one key.
@@ -161,6 +165,7 @@ impl ListMerge {
             found: BTreeMap::new(),
             doubts: BTreeMap::new(),
             listing: Listing::default(),
+            versions: BTreeMap::new(),
             passed: None,
             unlisted: 0,
             finished: false,
@@ -211,7 +216,7 @@ impl ListMerge {
         // Not asked for, or not needed any more since its common prefix is listed already.
         let Some(doubt) = self.doubts.get_mut(key) else { return Vec::new() };
         sometimes!(record.is_some(), "a listing settles a doubtful key by reading it");
-        *doubt = Doubt::Resolved(record.and_then(live));
+        *doubt = Doubt::Resolved(record.filter(|record| self.query.keys().include(record)));
         if self.finished { Vec::new() } else { self.advance() }
     }
 
@@ -223,6 +228,11 @@ impl ListMerge {
         self.finished = true;
         self.listing.next_after = Some(next_after);
         Some(mem::take(&mut self.listing))
+    }
+
+    /// The versions of the keys on the finished page.
+    pub fn into_versions(self) -> BTreeMap<ObjectKey, Box<Versions>> {
+        self.versions
     }
 
     /// Whether a page is what was asked for: else it cannot be trusted to be without gaps.
@@ -339,7 +349,7 @@ impl ListMerge {
         match found.copies.iter().position(is_chosen) {
             Some(at) => {
                 sometimes!(next.is_some(), "a listing meets a moving key that the next replicas hold too");
-                if found.copies[at].record.object().is_some() {
+                if self.query.keys().include(&found.copies[at].record) {
                     Verdict::Live(Some(at))
                 } else {
                     Verdict::Gone
@@ -365,16 +375,17 @@ impl ListMerge {
             }
             None => {
                 let found = self.found.pop_first();
-                let object = match (copies, self.doubts.remove(&key)) {
-                    (Some(at), _) => {
-                        found.and_then(|(_, mut found)| live(found.copies.swap_remove(at).record))
-                    }
-                    (None, Some(Doubt::Resolved(object))) => object,
+                let record = match (copies, self.doubts.remove(&key)) {
+                    (Some(at), _) => found.map(|(_, mut found)| found.copies.swap_remove(at).record),
+                    (None, Some(Doubt::Resolved(record))) => record,
                     (None, _) => None,
                 };
                 self.cursor.move_after(key.as_str());
-                let (version, object) = object.expect("it was judged to be there");
-                self.listing.objects.push((key, version, object));
+                let Record { version, state, versions, .. } = record.expect("it was judged to be there");
+                if let Some(versions) = versions.filter(|_| self.query.keys() != Keys::Live) {
+                    self.versions.insert(key.clone(), versions);
+                }
+                self.listing.objects.push((key, version, head_of(state)));
             }
         }
     }
@@ -469,10 +480,9 @@ impl ListMerge {
     }
 }
 
-/// The object of a record, without its body; `None` for a tombstone.
-fn live(record: Record) -> Option<(Version, Object)> {
-    match record.state {
-        State::Object(object) => Some((record.version, Object { body: None, ..object })),
-        State::Tombstone { .. } => None,
+fn head_of(state: State) -> Object {
+    match state {
+        State::Object(object) => Object { body: None, ..object },
+        State::Tombstone { deleted_unix_ms } => marker(deleted_unix_ms),
     }
 }

@@ -15,4 +15,4 @@ mod query;
 mod sources;
 
 pub use merge::{Effect, Entry, ListMerge, Listing};
-pub use query::{LIST_LIMIT_MAX, Query};
+pub use query::{Keys, LIST_LIMIT_MAX, Query};

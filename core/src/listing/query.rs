@@ -5,6 +5,7 @@ use alloc::string::{String, ToString};
 use super::position::Position;
 use crate::error::Invalid;
 use crate::ids::{BucketName, KEY_BYTES_MAX};
+use crate::record::Record;
 
 /// Most objects and common prefixes on one page (S3's limit). At most about 3.5 KiB each with the largest metadata
 /// and key, so a page stays below the 4 MiB that gRPC clients take by default.
@@ -20,6 +21,29 @@ pub struct Query {
     after: Option<String>,
     /// `1..=LIST_LIMIT_MAX`.
     limit: usize,
+    keys: Keys,
+}
+
+/// Which keys a listing shows. Except in the first, a delete marker stands as an [object](crate::versions::marker).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Keys {
+    /// Those with an object.
+    Live,
+    /// Those with any version.
+    Versioned,
+    /// Those with versions beneath a delete marker.
+    Deleted,
+}
+
+impl Keys {
+    /// Whether a key with this record is one of them.
+    pub fn include(self, record: &Record) -> bool {
+        match (self, record.object(), &record.versions) {
+            (Self::Live | Self::Versioned, Some(_), _) | (Self::Versioned, _, Some(_)) => true,
+            (Self::Deleted, None, Some(versions)) => !versions.kept.is_empty(),
+            _ => false,
+        }
+    }
 }
 
 impl Query {
@@ -52,7 +76,19 @@ impl Query {
             delimiter: owned(delimiter),
             after: owned(after),
             limit,
+            keys: Keys::Live,
         })
+    }
+
+    /// The same, for other keys than the live ones.
+    #[must_use]
+    pub fn of(self, keys: Keys) -> Self {
+        Self { keys, ..self }
+    }
+
+    /// Which keys it shows.
+    pub fn keys(&self) -> Keys {
+        self.keys
     }
 
     /// The bucket.
@@ -87,7 +123,7 @@ impl Query {
     }
 
     /// The common prefix that stands for `key`: up to and including the first delimiter after the prefix.
-    pub(crate) fn common_prefix<'k>(&self, key: &'k str) -> Option<&'k str> {
+    pub fn common_prefix<'k>(&self, key: &'k str) -> Option<&'k str> {
         let delimiter = self.delimiter.as_deref()?;
         let rest = key.strip_prefix(self.prefix.as_str())?;
         let end = self.prefix.len() + rest.find(delimiter)? + delimiter.len();

@@ -1,5 +1,6 @@
 //! What a request does to a key's current record: a pure function, the heart of every verb.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use crate::condition::Condition;
@@ -9,6 +10,9 @@ use crate::ids::OpId;
 use crate::record::{Object, Record, State};
 use crate::sometimes;
 use crate::term::{Ballot, Term, Version};
+use crate::versions::{
+    Change, Changed, Clock, Decider, Needs, Next, Prepared, Refusal, Verdict, VersionId, stamp_of,
+};
 
 /// Whether other attempts of the same operation may be about: one that is half written at a minority can be completed
 /// by any later leader, one that is still on its way can arrive at any time.
@@ -46,6 +50,10 @@ pub enum Request {
         /// The leader's wall clock, for people only.
         unix_ms: u64,
     },
+    /// Change the key's [versions](crate::versions).
+    Change(Box<ChangeRequest>),
+    /// Write a copy (whole) to a side register, unless that has one with the same stamp or a higher one. So it needs no op id.
+    Save(Arc<Object>),
     /// Settle what became of an operation; fence it if it has not taken effect.
     Outcome {
         /// The operation that is asked about.
@@ -63,12 +71,30 @@ pub enum Request {
     },
 }
 
+/// See [`Request::Change`].
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct ChangeRequest {
+    /// The operation.
+    pub op: OpId,
+    /// Whether it is the only one of the operation.
+    pub attempt: Attempt,
+    /// What must hold of the current object.
+    pub condition: Condition,
+    /// What to do.
+    pub change: Change,
+    /// The replicas' time.
+    pub clock: Clock,
+    /// What was done after an [`Answer::Needs`].
+    pub prepared: Option<Prepared>,
+}
+
 impl Request {
     /// The operation that it changes the key by, or asks about.
     pub(super) fn op(&self) -> Option<OpId> {
         match self {
             Self::Put { op, .. } | Self::Delete { op, .. } | Self::Outcome { op, .. } => Some(*op),
-            Self::Resolve | Self::Renew { .. } => None,
+            Self::Change(request) => Some(request.op),
+            Self::Resolve | Self::Renew { .. } | Self::Save(_) => None,
         }
     }
 }
@@ -90,6 +116,16 @@ pub enum Answer {
         /// The tombstone: the one that it wrote, or the one that was there (`None`: there is none).
         version: Option<Version>,
     },
+    /// The change took effect, now or at an earlier try.
+    Changed(Box<Changed>),
+    /// The change is refused. As with a failed condition, that also holds for other attempts.
+    NotChanged(Refusal),
+    /// Nothing is decided: take these steps, and ask again with the same op id.
+    Needs(Box<Needs>),
+    /// Nothing is decided: the key has versions, so ask again with a [`Request::Change`].
+    HasVersions,
+    /// The side register holds that copy, or a newer one.
+    Saved,
     /// The operation committed and wrote this version.
     Committed(Version),
     /// The operation never took effect and never will.
@@ -148,6 +184,10 @@ impl Current<'_> {
         self.record.map_or_else(|| History::from_parts([], self.forgotten), |record| record.history.clone())
     }
 
+    fn has_versions(self) -> bool {
+        self.record.is_some_and(|record| record.versions.is_some())
+    }
+
     fn seen(self, op: OpId) -> Seen {
         match self.record {
             Some(record) => record.history.seen(op),
@@ -172,12 +212,12 @@ pub fn decide(current: Current<'_>, request: &Request, ballot: Ballot) -> Decisi
             if let Some(refusal) = refusal(current.record, *condition) {
                 return refuse(current, *op, *attempt, refusal, object.modified_unix_ms, ballot);
             }
+            if current.has_versions() {
+                return Decision::Now(Answer::HasVersions);
+            }
             let version = Version(ballot);
-            let record = Record {
-                version,
-                state: State::Object(Object::clone(object)),
-                history: remember(current, *op, OpEffect::Put(version)),
-            };
+            let history = remember(current, *op, OpEffect::Put(version));
+            let record = Record::new(version, State::Object(Object::clone(object)), history);
             let modified_unix_ms = Some(object.modified_unix_ms);
             Decision::Apply(Arc::new(record), Answer::Put { version, modified_unix_ms })
         }
@@ -190,13 +230,21 @@ pub fn decide(current: Current<'_>, request: &Request, ballot: Ballot) -> Decisi
             {
                 return refuse(current, *op, *attempt, refusal, *unix_ms, ballot);
             }
+            if current.has_versions() {
+                return Decision::Now(Answer::HasVersions);
+            }
             let version = Version(ballot);
-            let record = Record {
-                version,
-                state: State::Tombstone { deleted_unix_ms: *unix_ms },
-                history: remember(current, *op, OpEffect::Deleted(version)),
-            };
+            let record = nothing(remember(current, *op, OpEffect::Deleted(version)), *unix_ms, ballot);
             Decision::Apply(Arc::new(record), Answer::Deleted { found: true, version: Some(version) })
+        }
+        Request::Change(request) => decide_change(current, request, ballot),
+        Request::Save(copy) => {
+            if current.record.and_then(Record::object).and_then(stamp_of) >= stamp_of(copy) {
+                sometimes!("a side register has the copy that it is sent, or a newer one");
+                return Decision::WhenChosen(Answer::Saved);
+            }
+            let record = Record::new(Version(ballot), State::Object(Object::clone(copy)), current.history());
+            Decision::Apply(Arc::new(record), Answer::Saved)
         }
         Request::Outcome { op, unix_ms } => decide_outcome(current, *op, *unix_ms, ballot),
         Request::Resolve => Decision::WhenChosen(Answer::Chosen(None)),
@@ -208,18 +256,65 @@ pub fn decide(current: Current<'_>, request: &Request, ballot: Ballot) -> Decisi
     }
 }
 
+fn decide_change(current: Current<'_>, request: &ChangeRequest, ballot: Ballot) -> Decision {
+    let ChangeRequest { op, attempt, condition, ref change, clock, ref prepared } = *request;
+    if let Seen::Known(effect) = current.seen(op)
+        && let Some(version) = effect.version()
+    {
+        sometimes!("a change of versions comes again and is answered with its first result");
+        let id = if let OpEffect::Added { id, .. } = effect { id } else { VersionId::Null };
+        let object = current.record.filter(|record| record.version == version).and_then(Record::object);
+        let modified_unix_ms = object.map(|object| object.modified_unix_ms);
+        return Decision::WhenChosen(Answer::Changed(Box::new(Changed {
+            modified_unix_ms,
+            ..Changed::new(version, id)
+        })));
+    }
+    if let Some(decision) = decided_before(current, op) {
+        return decision;
+    }
+    let refused = |answer| refuse(current, op, attempt, answer, clock.stamp_unix_ms, ballot);
+    let is_in_vain = || nothing_to_delete(current.record).filter(|_| matches!(change, Change::Delete(_)));
+    if let Some(answer) = refusal(current.record, condition).or_else(is_in_vain) {
+        return refused(answer);
+    }
+    let decider = Decider { record: current.record, op, ballot, clock, prepared: prepared.as_ref() };
+    let Next { state, versions, changed } = match decider.decide(change) {
+        Ok(next) => next,
+        Err(Verdict::Needs(needs)) => return Decision::WhenChosen(Answer::Needs(needs)),
+        Err(Verdict::Refused(Refusal::Outdated)) => {
+            return Decision::WhenChosen(Answer::NotChanged(Refusal::Outdated));
+        }
+        Err(Verdict::Refused(refusal)) => return refused(Answer::NotChanged(refusal)),
+    };
+    let (version, state) = match state {
+        Some(state) => (Version(ballot), state),
+        None => current.record.map(|record| (record.version, record.state.clone())).expect("it has versions"),
+    };
+    let effect = match change {
+        Change::Write { .. } | Change::Delete(_) => {
+            OpEffect::Added { version, id: changed.id, is_marker: matches!(state, State::Tombstone { .. }) }
+        }
+        _ => OpEffect::Revised(changed.version),
+    };
+    let record = Record { version, state, history: remember(current, op, effect), versions };
+    Decision::Apply(Arc::new(record), Answer::Changed(Box::new(changed)))
+}
+
 /// The answer to a mutation that was decided before, or is too old to tell.
 fn decided_before(current: Current<'_>, op: OpId) -> Option<Decision> {
     let object_version = current.record.and_then(Record::object_version);
     match current.seen(op) {
-        Seen::Known(OpEffect::Put(version)) => {
+        Seen::Known(OpEffect::Put(version) | OpEffect::Added { version, is_marker: false, .. }) => {
             let object = current.record.and_then(Record::object).filter(|_| object_version == Some(version));
             let modified_unix_ms = object.map(|object| object.modified_unix_ms);
             sometimes!(object.is_some(), "a put comes again and is answered with its first result");
             sometimes!(object.is_none(), "a put comes again after its object was replaced");
             Some(Decision::WhenChosen(Answer::Put { version, modified_unix_ms }))
         }
-        Seen::Known(OpEffect::Deleted(version)) => {
+        Seen::Known(
+            OpEffect::Deleted(version) | OpEffect::Added { version, .. } | OpEffect::Revised(version),
+        ) => {
             sometimes!("a delete comes again and is answered with its first result");
             Some(Decision::WhenChosen(Answer::Deleted { found: true, version: Some(version) }))
         }
@@ -267,7 +362,12 @@ fn refuse(
 
 fn decide_outcome(current: Current<'_>, op: OpId, unix_ms: u64, ballot: Ballot) -> Decision {
     match current.seen(op) {
-        Seen::Known(OpEffect::Put(version) | OpEffect::Deleted(version)) => {
+        Seen::Known(
+            OpEffect::Put(version)
+            | OpEffect::Deleted(version)
+            | OpEffect::Added { version, .. }
+            | OpEffect::Revised(version),
+        ) => {
             sometimes!("the outcome of an operation is asked, and it took effect");
             Decision::WhenChosen(Answer::Committed(version))
         }
@@ -297,9 +397,9 @@ fn fence(current: Current<'_>, op: OpId, unix_ms: u64, ballot: Ballot) -> Arc<Re
     })
 }
 
-/// The first record of a key of which nothing is held.
+/// A new tombstone.
 fn nothing(history: History, unix_ms: u64, ballot: Ballot) -> Record {
-    Record { version: Version(ballot), state: State::Tombstone { deleted_unix_ms: unix_ms }, history }
+    Record::new(Version(ballot), State::Tombstone { deleted_unix_ms: unix_ms }, history)
 }
 
 fn remember(current: Current<'_>, op: OpId, effect: OpEffect) -> History {

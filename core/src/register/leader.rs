@@ -528,6 +528,11 @@ impl Leader {
                         }
                         (held.record.clone(), None)
                     }
+                    // Steps for an outdated record only cost time: the change is decided anew after them.
+                    Known::Chosen(_) if matches!(answer, Answer::Needs(_)) => {
+                        slot.answer_front(&mut self.tokens, answer, effects);
+                        continue;
+                    }
                     Known::Chosen(_) if !slot.is_confirmed(front.since) => {
                         sometimes!(
                             "a leader asks a majority whether it still leads before it answers from memory"

@@ -31,7 +31,7 @@ pub mod replica;
 mod slot;
 
 pub use counted::Counted;
-pub use decide::{Answer, Attempt, Request};
+pub use decide::{Answer, Attempt, ChangeRequest, Request};
 pub use digest::{Digest, DigestKey};
 pub use leader::{Effect, Leader, Token};
 pub use lost::Lost;

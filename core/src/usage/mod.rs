@@ -28,10 +28,14 @@ pub struct Usage {
     pub objects: u64,
     /// The sum of their sizes.
     pub bytes: u64,
-    /// The same, with each as at least [`OBJECT_BYTES_MIN`].
+    /// The sum of the sizes of objects and noncurrent versions, with each as at least [`OBJECT_BYTES_MIN`].
     pub padded_bytes: u64,
     /// Of unfinished uploads.
     pub upload_bytes: u64,
+    /// The number of noncurrent versions and markers.
+    pub versions: u64,
+    /// The sum of their sizes.
+    pub version_bytes: u64,
 }
 
 /// One replica's usage of a prefix. Partitions without any are left out.
@@ -40,7 +44,12 @@ pub type ByPartition = BTreeMap<Partition, Usage>;
 impl Usage {
     /// Of one object.
     pub fn of_object(size: u64) -> Self {
-        Self { objects: 1, bytes: size, padded_bytes: size.max(OBJECT_BYTES_MIN), upload_bytes: 0 }
+        Self { objects: 1, bytes: size, padded_bytes: size.max(OBJECT_BYTES_MIN), ..Self::default() }
+    }
+
+    /// What the usage of a shadow bucket adds to its bucket's.
+    pub fn of_copies(Self { objects, bytes, padded_bytes, .. }: Self) -> Self {
+        Self { versions: objects, version_bytes: bytes, padded_bytes, ..Self::default() }
     }
 
     /// Of unfinished uploads.
@@ -59,6 +68,8 @@ impl Usage {
             bytes: operation(self.bytes, other.bytes),
             padded_bytes: operation(self.padded_bytes, other.padded_bytes),
             upload_bytes: operation(self.upload_bytes, other.upload_bytes),
+            versions: operation(self.versions, other.versions),
+            version_bytes: operation(self.version_bytes, other.version_bytes),
         }
     }
 }

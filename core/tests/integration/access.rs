@@ -132,7 +132,7 @@ fn an_owner_rule_narrows_only_what_no_other_rule_allows() {
     };
     assert_eq!(
         Verb::ALL.map(|verb| own_only(verb, "k")),
-        [Ok(true), Err(Denial::NoGrant), Ok(false), Ok(true), Ok(true), Ok(true)]
+        [Ok(true), Err(Denial::NoGrant), Ok(false), Ok(true), Ok(true), Ok(true), Ok(true), Ok(true)]
     );
     assert_eq!(own_only(Verb::Delete, "open/k"), Ok(false));
 }

@@ -22,7 +22,7 @@ fn object(body: Option<Bytes>) -> Record {
         upload: None,
         body,
     });
-    Record { version: Version(Ballot::ZERO), state, history: History::default() }
+    Record { version: Version(Ballot::ZERO), state, history: History::default(), versions: None }
 }
 
 fn tombstone() -> Record {

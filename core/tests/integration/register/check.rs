@@ -204,6 +204,7 @@ fn effects_of(history: &History, calls: &[Call]) -> Vec<Taken> {
             Effect::Put(version) => effects.push((*version, *op, true)),
             Effect::Deleted(version) => effects.push((*version, *op, false)),
             Effect::Fenced => {}
+            Effect::Added { .. } | Effect::Revised(_) => unreachable!("these calls keep no versions"),
         }
     }
     effects.sort_unstable();
@@ -317,20 +318,20 @@ fn attempts_besides(calls: &[Call], at: usize, op: OpId) -> impl Iterator<Item =
 pub fn writes(request: &Request) -> Option<OpId> {
     match request {
         Request::Put { op, .. } | Request::Delete { op, .. } => Some(*op),
-        Request::Outcome { .. } | Request::Resolve | Request::Renew { .. } => None,
+        _ => None,
     }
 }
 
 fn op_of(request: &Request) -> Option<OpId> {
     match request {
         Request::Put { op, .. } | Request::Delete { op, .. } | Request::Outcome { op, .. } => Some(*op),
-        Request::Resolve | Request::Renew { .. } => None,
+        _ => None,
     }
 }
 
 fn condition_of(request: &Request) -> Condition {
     match request {
         Request::Put { condition, .. } | Request::Delete { condition, .. } => *condition,
-        Request::Outcome { .. } | Request::Resolve | Request::Renew { .. } => Condition::Always,
+        _ => Condition::Always,
     }
 }

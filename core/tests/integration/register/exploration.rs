@@ -555,6 +555,11 @@ fn kind_of(answer: &Answer) -> &'static str {
         Answer::Forgotten => "forgotten",
         Answer::Chosen(_) => "chosen",
         Answer::Renewed => "renewed",
+        Answer::Changed(_)
+        | Answer::NotChanged(_)
+        | Answer::Needs(_)
+        | Answer::HasVersions
+        | Answer::Saved => unreachable!("these calls keep no versions"),
         Answer::ConditionFailed { .. } => "condition failed",
         Answer::Refused(Code::StaleOpId(_)) => "stale op id",
         Answer::Refused(Code::Fenced) => "refused: fenced",

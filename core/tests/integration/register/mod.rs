@@ -7,4 +7,5 @@ mod numbers;
 mod random;
 mod scenarios;
 mod steps;
+mod versions;
 mod world;

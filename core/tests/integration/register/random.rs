@@ -270,7 +270,7 @@ impl World {
             }
             match request {
                 Request::Put { attempt, .. } | Request::Delete { attempt, .. } => *attempt = Attempt::Again,
-                Request::Outcome { .. } | Request::Resolve | Request::Renew { .. } => {
+                _ => {
                     unreachable!("clients begin with mutations")
                 }
             }
