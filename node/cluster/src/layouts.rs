@@ -16,6 +16,7 @@ use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::placement::Layout;
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
+use holdfast_core::versions::Clock;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
@@ -147,6 +148,17 @@ impl Cluster {
     /// The cluster as known now.
     pub fn view(&self) -> Option<Arc<ClusterView>> {
         self.view.read().clone()
+    }
+
+    /// The time by the clocks of a partition's replicas.
+    pub fn clock(&self, partition: Partition) -> Clock {
+        let (own, now) = (self.env.ambient.unix_ms(), Instant::now());
+        let Some(view) = self.view() else { return Clock::agreed(own, &mut [], 1) };
+        let replicas = &view.layout.partition(partition).replicas;
+        let clock_of = |node: &NodeId| {
+            if *node == self.me { Some(own) } else { self.peers.links.get(*node)?.unix_ms(now) }
+        };
+        Clock::agreed(own, &mut Vec::from_iter(replicas.iter().filter_map(clock_of)), replicas.len())
     }
 
     /// Puts a view in force. Under the lock `changing`, or before anybody else can.

@@ -42,6 +42,11 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// How long a replica may take.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// The pause between two rounds.
+pub(crate) fn period(expiry: Duration) -> Duration {
+    (expiry / ROUNDS).max(EVERY_MIN)
+}
+
 /// What may go, by partition.
 type Old = BTreeMap<Partition, Vec<Tombstone>>;
 
@@ -58,7 +63,7 @@ pub(crate) struct GarbageCollector {
 impl GarbageCollector {
     pub(crate) async fn run(self, expiry: Duration) {
         loop {
-            sleep((expiry / ROUNDS).max(EVERY_MIN)).await;
+            sleep(period(expiry)).await;
             if self.store.failed().is_some() {
                 return;
             }

@@ -32,6 +32,11 @@ impl<'a> LedScan<'a> {
         Self { cluster, proposer, store, after: Some(Bytes::new()) }
     }
 
+    /// The same, from after this stored key.
+    pub(crate) fn after(self, key: &'static str) -> Self {
+        Self { after: Some(Bytes::from_static(key.as_bytes())), ..self }
+    }
+
     /// The next batch of what `page` finds after a stored key, in the led partitions whose quorum `is_wanted`. Those are
     /// chosen anew for each batch. An error of the store ends the pass.
     pub(crate) async fn next<T: Send + 'static>(

@@ -7,6 +7,7 @@ mod anti_entropy;
 mod body_repair;
 mod bootstrap;
 mod controller;
+mod copy_sweeper;
 mod fencer;
 mod garbage_collector;
 mod layout_editor;
@@ -37,6 +38,7 @@ use node_storage::store::Store;
 use crate::anti_entropy::AntiEntropy;
 use crate::bootstrap::Bootstrap;
 use crate::controller::Controller;
+use crate::copy_sweeper::CopySweeper;
 use crate::fencer::Fencer;
 use crate::garbage_collector::GarbageCollector;
 use crate::leader_balancer::LeaderBalancer;
@@ -173,6 +175,10 @@ impl Maintenance {
             fencer,
         };
         workers.spawn(collector.run(options.tombstone_expiry));
+        let versions = replication.versions.clone();
+        let sweeper =
+            CopySweeper { cluster: cluster(), store: store(), proposer: proposer.clone(), versions };
+        workers.spawn(sweeper.run(garbage_collector::period(options.tombstone_expiry)));
 
         let reporter = Arc::new(Reporter {
             cluster: cluster(),

@@ -91,18 +91,16 @@ impl Acceptor {
         if let ReplicaOp::Install { record, .. } = &op {
             self.pacer.count(record.body_len());
         }
-        if let ReplicaOp::Accept { record, .. } | ReplicaOp::Install { record, .. } = &op
-            && record.object().is_some_and(|object| !object.headers.is_empty())
-        {
-            // A replica that is cut off from the registry learns the level this way.
+        let (ReplicaOp::Accept { name, record, .. } | ReplicaOp::Install { name, record, .. }) = &op else {
+            return self.submit(op, on_done);
+        };
+        // A replica that is cut off from the registry learns the level this way.
+        if record.versions.is_some() || name.bucket.is_shadow() {
+            self.cluster.peers.identity.gate.raise(FeatureLevel::USAGE);
+        } else if record.object().is_some_and(|object| !object.headers.is_empty()) {
             self.cluster.peers.identity.gate.raise(FeatureLevel::HEADERS);
         }
-        let hint = match &op {
-            ReplicaOp::Accept { name, .. } | ReplicaOp::Install { name, .. } => {
-                Some((self.hints.clone(), name.clone()))
-            }
-            _ => None,
-        };
+        let hint = (!name.bucket.is_shadow()).then(|| (self.hints.clone(), name.clone()));
         let on_done = move |answer| {
             if let (Ok(ReplicaAnswer::Stored), Some((hints, name))) = (&answer, hint) {
                 hints.on_stored(name);
@@ -110,7 +108,7 @@ impl Acceptor {
             on_done(answer);
         };
         let Some(body) = op.large_body() else { return self.submit(op, on_done) };
-        let this = self.clone();
+        let (this, register) = (self.clone(), name.clone());
         tasks::spawn(async move {
             let _claim = this.blobs.claim_of(body.upload).write_owned().await;
             // The pace is for what is copied.
@@ -128,7 +126,7 @@ impl Acceptor {
             let is_past = matches!(answer, Ok(ReplicaAnswer::Stored | ReplicaAnswer::Superseded(_)));
             on_done(answer);
             if is_past {
-                this.blobs.on_named(&body).await;
+                this.blobs.on_named(&body, &register).await;
             }
         });
     }
@@ -241,7 +239,7 @@ impl Acceptor {
     }
 
     pub(crate) fn on_read(self: &Arc<Self>, read: v1::Read, reply: Respond) {
-        let name = match ObjectName::new(&read.bucket, &read.key) {
+        let name = match ObjectName::stored(&read.bucket, &read.key) {
             Ok(name) => name,
             Err(invalid) => return reply(Reply::Error((&Error::from(invalid)).into())),
         };
@@ -279,7 +277,7 @@ fn stored_op(
     ballot: Option<v1::Ballot>,
     record: Option<v1::Record>,
 ) -> Result<(ObjectName, Ballot, Record), Invalid> {
-    let name = ObjectName::new(bucket, key)?;
+    let name = ObjectName::stored(bucket, key)?;
     let ballot = ballot.ok_or(Invalid::new("a proposal without a ballot"))?.try_into()?;
     let record = record.ok_or(Invalid::new("a proposal without a record"))?.try_into()?;
     Ok((name, ballot, record))

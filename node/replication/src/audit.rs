@@ -92,7 +92,7 @@ impl Audit {
 
     pub(crate) fn tell_listed(&self, query: &Query, listing: &Listing) {
         let Some(witness) = self.witness() else { return };
-        for (key, version, object) in &listing.objects {
+        for (key, version, object) in listing.objects.iter().filter(|(.., object)| !object.is_marker()) {
             let name = ObjectName { bucket: query.bucket().clone(), key: key.clone() };
             witness.sees(Fact::Served { name: &name, version: *version, object });
         }

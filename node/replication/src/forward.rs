@@ -15,7 +15,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::forward::Operation as Wire;
 use holdfast_proto::v1::forward_reply::Result as WireResult;
 
-use crate::mutation::{Deleted, NewObject, OutcomeAnswer};
+use crate::mutation::{Deleted, Mutation, NewObject, OutcomeAnswer};
 use crate::router::{Done, Operation};
 
 /// What arrived from a peer.
@@ -85,6 +85,19 @@ pub(crate) fn request(
             to_life: None,
             attempt: 0,
         }),
+        Operation::Change(Mutation { op, condition, retry }, change) => {
+            let (op_id, condition) = (op.to_bytes().to_vec().into(), condition_to_wire(*condition));
+            let request = v1::VersionRequest {
+                bucket,
+                key,
+                op_id,
+                condition,
+                retry: *retry || astray,
+                ..Default::default()
+            };
+            Wire::Change(Box::new(v1::VersionChange::new(request, change)))
+        }
+        Operation::Inspect => Wire::Inspect(v1::GetRequest { bucket, key, ..v1::GetRequest::default() }),
         Operation::Outcome { op } => {
             Wire::Outcome(v1::OutcomeRequest { bucket, key, op_id: op.to_bytes().to_vec().into() })
         }
@@ -116,7 +129,7 @@ pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
     let head_only = forward.head_only;
     match forward.operation.ok_or(Invalid::new("a forward without an operation"))? {
         Wire::Put(mut put) => {
-            let name = ObjectName::new(&put.bucket, &put.key)?;
+            let name = ObjectName::stored(&put.bucket, &put.key)?;
             let object = NewObject::new(put.take_head(), put.body, None, hash_from_slice(&put.hash)?);
             let operation = Operation::Put {
                 op: OpId::from_slice(&put.op_id)?,
@@ -127,7 +140,7 @@ pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
             Ok((name, Arrived::Operation(operation)))
         }
         Wire::Complete(mut complete) => {
-            let name = ObjectName::new(&complete.bucket, &complete.key)?;
+            let name = ObjectName::stored(&complete.bucket, &complete.key)?;
             let (upload, hash) = (UploadId::from_slice(&complete.upload)?, hash_from_slice(&complete.hash)?);
             let object = NewObject::new(
                 complete.take_head(),
@@ -144,7 +157,7 @@ pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
             Ok((name, Arrived::Operation(operation)))
         }
         Wire::Delete(delete) => {
-            let name = ObjectName::new(&delete.bucket, &delete.key)?;
+            let name = ObjectName::stored(&delete.bucket, &delete.key)?;
             let operation = Operation::Delete {
                 op: OpId::from_slice(&delete.op_id)?,
                 condition: condition_from_wire(delete.condition.as_ref())?,
@@ -152,18 +165,28 @@ pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
             };
             Ok((name, Arrived::Operation(operation)))
         }
+        Wire::Change(change) => {
+            let (request, change) = change.checked()?;
+            let (op, condition) =
+                (OpId::from_slice(&request.op_id)?, condition_from_wire(request.condition.as_ref())?);
+            let operation = Operation::Change(Mutation { op, condition, retry: request.retry }, change);
+            Ok((ObjectName::stored(&request.bucket, &request.key)?, Arrived::Operation(operation)))
+        }
+        Wire::Inspect(get) => {
+            Ok((ObjectName::stored(&get.bucket, &get.key)?, Arrived::Operation(Operation::Inspect)))
+        }
         Wire::Outcome(outcome) => {
-            let name = ObjectName::new(&outcome.bucket, &outcome.key)?;
+            let name = ObjectName::stored(&outcome.bucket, &outcome.key)?;
             Ok((name, Arrived::Operation(Operation::Outcome { op: OpId::from_slice(&outcome.op_id)? })))
         }
         Wire::Resolve(get) => {
-            let name = ObjectName::new(&get.bucket, &get.key)?;
+            let name = ObjectName::stored(&get.bucket, &get.key)?;
             Ok((name, Arrived::Operation(Operation::Resolve { head_only })))
         }
         Wire::Renew(get) => {
-            Ok((ObjectName::new(&get.bucket, &get.key)?, Arrived::Operation(Operation::Renew)))
+            Ok((ObjectName::stored(&get.bucket, &get.key)?, Arrived::Operation(Operation::Renew)))
         }
-        Wire::Get(get) => Ok((ObjectName::new(&get.bucket, &get.key)?, Arrived::Get { head_only })),
+        Wire::Get(get) => Ok((ObjectName::stored(&get.bucket, &get.key)?, Arrived::Get { head_only })),
     }
 }
 
@@ -183,6 +206,11 @@ pub(crate) fn reply(name: &ObjectName, put: bool, done: Result<Done, Error>) -> 
         Ok(Done::Deleted(deleted)) => WireResult::Delete(deleted.to_wire()),
         Ok(Done::Outcome(outcome)) => WireResult::Outcome(outcome_to_wire(outcome)),
         Ok(Done::Renewed) => WireResult::Renewed(v1::Renewed {}),
+        Ok(Done::Changed(changed)) => WireResult::Changed((*changed).into()),
+        Ok(Done::Inspected(record)) => {
+            WireResult::Inspected(v1::Inspected { record: record.as_ref().map(Into::into) })
+        }
+        Ok(Done::HasVersions) => unreachable!("the router hands it to the reviser"),
         Err(error) => WireResult::Error((&error).into()),
     };
     v1::ForwardReply { result: Some(result) }
@@ -209,6 +237,12 @@ pub(crate) fn result(
         }
         (Operation::Resolve { .. }, Some(WireResult::Get(get))) => get_result(name, with_body, get),
         (Operation::Renew, Some(WireResult::Renewed(_))) => Ok(Done::Renewed),
+        (Operation::Change(..), Some(WireResult::Changed(changed))) => {
+            Ok(Done::Changed(Box::new(changed.try_into()?)))
+        }
+        (Operation::Inspect, Some(WireResult::Inspected(found))) => {
+            Ok(Done::Inspected(found.record.map(Record::try_from).transpose()?))
+        }
         _ => Err(Error::new(Code::Internal, "unexpected response type from a peer")),
     }
 }
@@ -236,11 +270,7 @@ fn record(
         return Err(Invalid::new("a peer answered for another key"));
     }
     let (version, object) = info_from_wire(info)?;
-    Ok(Record {
-        version,
-        state: State::Object(Object { upload, body, ..object }),
-        history: History::default(),
-    })
+    Ok(Record::new(version, State::Object(Object { upload, body, ..object }), History::default()))
 }
 
 fn outcome_to_wire(outcome: OutcomeAnswer) -> v1::OutcomeResponse {

@@ -21,6 +21,7 @@ mod read_repair;
 mod reports;
 mod router;
 mod usage;
+mod versions;
 
 use std::io;
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use crate::blobs::sealer::Sealer;
 use crate::blobs::server::BlobServer;
 use crate::copies::CopyReader;
 use crate::read_repair::ReadRepair;
+use crate::versions::reviser::Reviser;
 
 pub use acceptor::{Acceptor, Tombstones};
 pub use blobs::local::LocalBlobs;
@@ -58,6 +60,8 @@ pub use quorum_reader::{Found, QuorumReader};
 pub use reports::{PeerReports, in_ms};
 pub use router::Router;
 pub use usage::{UPLOADS_LISTED_MAX, UsageReader, largest_uploads};
+pub use versions::reviser::{locked, lost_version, no_such_version};
+pub use versions::{ListedVersions, VersionStore};
 
 /// Records and chunks under repair at a time.
 const REPAIRS_MAX: usize = 64;
@@ -71,7 +75,8 @@ pub struct Replication {
     pub reader: Arc<QuorumReader>,
     pub lister: Arc<Lister>,
     pub usage: Arc<UsageReader>,
-    pub replicator: BlobReplicator,
+    pub versions: Arc<VersionStore>,
+    pub replicator: Arc<BlobReplicator>,
     pub changes: Arc<ChangeFeed>,
     pub blobs: Arc<LocalBlobs>,
     pub blob_repair: Arc<BlobRepair>,
@@ -119,7 +124,7 @@ impl Replication {
         let server =
             BlobServer::new(store(), blobs.clone(), sealer.clone(), fetcher.clone(), blob_repair.clone());
         let server = Arc::new(server);
-        let replicator = BlobReplicator::new(cluster(), server.clone(), fetcher);
+        let replicator = Arc::new(BlobReplicator::new(cluster(), server.clone(), fetcher));
 
         let acceptor = Arc::new(Acceptor {
             cluster: cluster(),
@@ -136,7 +141,7 @@ impl Replication {
         let router = Arc::new(Router {
             cluster: cluster(),
             store: store(),
-            ambient: env.ambient.clone(),
+            reviser: Reviser::new(replicator.clone()),
             proposer: proposer.clone(),
             copies: copies.clone(),
             audit: audit(),
@@ -159,6 +164,14 @@ impl Replication {
         let lister =
             Arc::new(Lister { cluster: cluster(), store: store(), reader: reader.clone(), audit: audit() });
         let usage = Arc::new(UsageReader { cluster: cluster(), store: store(), blobs: blobs.clone() });
+        let versions = Arc::new(VersionStore {
+            cluster: cluster(),
+            store: store(),
+            ambient: env.ambient.clone(),
+            router: router.clone(),
+            reader: reader.clone(),
+            lister: lister.clone(),
+        });
         let peer_service = Arc::new(PeerService {
             cluster: cluster(),
             store: store(),
@@ -186,6 +199,7 @@ impl Replication {
             reader,
             lister,
             usage,
+            versions,
             replicator,
             changes,
             blobs,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::ids::{BucketName, NodeId, ObjectKey, ObjectName, Partition};
-use holdfast_core::listing::{Effect, Entry, ListMerge, Listing, Query};
+use holdfast_core::listing::{Effect, Entry, Keys, ListMerge, Listing, Query};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::audit::Audit;
 use crate::inventory::list_ballots;
 use crate::quorum_reader::QuorumReader;
+use crate::versions::ListedVersions;
 
 /// A node that takes longer for a page is not waited for alone.
 const SLOW_AFTER: Duration = Duration::from_millis(150);
@@ -32,6 +33,10 @@ const SLOW_AFTER: Duration = Duration::from_millis(150);
 const PAGE_TIME: Duration = Duration::from_secs(1);
 /// Pause before a listing that too few nodes answered is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Ranges of version numbers in one replica's page. With its largest heads that stays within a peer frame.
+const PAGE_RANGES_MAX: usize = 200_000;
+/// What an edit of tags counts as among them.
+const EDIT_RANGES: usize = 1000;
 
 #[allow(clippy::large_enum_variant, reason = "each is looked at at once, and not kept")]
 enum Event {
@@ -60,6 +65,14 @@ impl Lister {
 
     /// One page of a listing.
     pub async fn list(self: &Arc<Self>, query: Query, deadline: Instant) -> Result<Listing, Error> {
+        self.list_with_versions(query, deadline).await.map(|(listing, _)| listing)
+    }
+
+    pub(crate) async fn list_with_versions(
+        self: &Arc<Self>,
+        query: Query,
+        deadline: Instant,
+    ) -> Result<(Listing, ListedVersions), Error> {
         loop {
             let view = self.cluster.view().ok_or_else(no_layout)?;
             if let Some(listing) = self.try_list(&view, &query, deadline).await? {
@@ -110,8 +123,9 @@ impl Lister {
                 };
                 page
             };
-            buckets.extend(page.entries.iter().filter_map(|entry| Some(name_of(&entry.key)?.bucket)));
-            let Some(last) = name_of(&page.reached) else { return Some(buckets) };
+            let own = |key: &[u8]| name_of(key).filter(|name| !name.bucket.is_shadow());
+            buckets.extend(page.entries.iter().filter_map(|entry| Some(own(&entry.key)?.bucket)));
+            let Some(last) = own(&page.reached) else { return Some(buckets) };
             after = format!("{}\u{1}", last.bucket).into();
         }
     }
@@ -122,7 +136,7 @@ impl Lister {
         view: &ClusterView,
         query: &Query,
         deadline: Instant,
-    ) -> Result<Option<Listing>, Error> {
+    ) -> Result<Option<(Listing, ListedVersions)>, Error> {
         let mut answering = vec![self.cluster.me];
         answering.extend(
             view.layout
@@ -144,10 +158,12 @@ impl Lister {
                         waiting.insert(node, Instant::now() + SLOW_AFTER);
                         self.ask_page(view, query, node, from, limit, sender.clone());
                     }
-                    Effect::Resolve(name) => self.resolve_for_list(name, deadline, sender.clone()),
+                    Effect::Resolve(name) => {
+                        self.resolve_for_list(name, query.keys(), deadline, sender.clone());
+                    }
                     Effect::Done(listing) => {
                         self.audit.tell_listed(query, &listing);
-                        return Ok(Some(listing));
+                        return Ok(Some((listing, merge.into_versions())));
                     }
                     Effect::Unavailable(_) => return Ok(None),
                 }
@@ -157,7 +173,7 @@ impl Lister {
                 && let Some(listing) = merge.stop()
             {
                 self.audit.tell_listed(query, &listing);
-                return Ok(Some(listing));
+                return Ok(Some((listing, merge.into_versions())));
             }
             if now >= deadline {
                 return Ok(None);
@@ -203,6 +219,7 @@ impl Lister {
             from: from.into(),
             limit: u32::try_from(limit).unwrap_or(u32::MAX),
             placement_id: view.placement_id(),
+            with_versions: query.keys() != Keys::Live,
         };
         if node == self.cluster.me {
             let this = self.clone();
@@ -235,6 +252,7 @@ impl Lister {
     fn resolve_for_list(
         self: &Arc<Self>,
         name: ObjectName,
+        keys: Keys,
         deadline: Instant,
         sender: mpsc::UnboundedSender<Event>,
     ) {
@@ -242,10 +260,12 @@ impl Lister {
         tasks::spawn(async move {
             // A read, not the leader at once: it mends what it meets that lags behind, so that later pages have less to
             // doubt.
-            let record = match this.reader.read(&name, true, 0, deadline).await {
-                Ok(record) => Ok(Some(record)),
-                Err(error) if error.code == Code::NotFound => Ok(None),
-                Err(error) => Err(error),
+            let record = match keys {
+                Keys::Live => match this.reader.read(&name, true, 0, deadline).await {
+                    Err(error) if error.code == Code::NotFound => Ok(None),
+                    record => record.map(Some),
+                },
+                Keys::Versioned | Keys::Deleted => this.reader.inspect(&name, deadline).await,
             };
             drop(sender.send(Event::Resolved(name.key, record)));
         });
@@ -263,7 +283,20 @@ impl Lister {
         }
         let bucket = BucketName::new(&list.bucket)?;
         let limit = usize::try_from(list.limit).unwrap_or(usize::MAX);
-        let page = self.store.scan(&bucket, &list.prefix, ScanStart::From(&list.from), limit)?;
+        let mut page = self.store.scan(&bucket, &list.prefix, ScanStart::From(&list.from), limit)?;
+        let mut ranges = 0;
+        let too_large = page.entries.iter_mut().position(|Entry { record, .. }| {
+            record.versions.take_if(|_| !list.with_versions);
+            ranges += record
+                .versions
+                .as_ref()
+                .map_or(0, |it| it.kept.ranges() + it.edit.as_ref().map_or(0, |_| EDIT_RANGES));
+            ranges > PAGE_RANGES_MAX
+        });
+        if let Some(end) = too_large {
+            page.entries.truncate(end);
+            page.complete = false;
+        }
         // What has moved away meanwhile may be gone already.
         match self.is_placed(list.placement_id) {
             true => Ok((page.entries, page.complete)),

@@ -1,6 +1,7 @@
 //! What a write consists of, and what it answers.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_core::condition::Condition;
@@ -11,6 +12,7 @@ use holdfast_core::history::History;
 use holdfast_core::ids::{OpId, UploadId};
 use holdfast_core::record::{Object, Record, State};
 use holdfast_core::term::Version;
+use holdfast_core::versions::{Change, Changed, Keep};
 use holdfast_proto::v1;
 
 /// An object to be put, as it came from the client.
@@ -51,7 +53,20 @@ impl NewObject {
     /// The record of this object, without its body.
     pub fn to_head(&self, version: Version, modified_unix_ms: u64) -> Record {
         let object = Object { body: None, ..self.to_object(modified_unix_ms) };
-        Record { version, state: State::Object(object), history: History::default() }
+        Record::new(version, State::Object(object), History::default())
+    }
+
+    /// The change that adds it to a key's versions.
+    pub fn to_change(&self, keep: Keep) -> Change {
+        Change::Write { object: Arc::new(self.to_object(0)), keep }
+    }
+
+    /// The record that such a change has written, without its body. `now_unix_ms` serves if it has been replaced since.
+    pub fn to_written(&self, changed: &Changed, now_unix_ms: u64) -> Record {
+        let mut object = Object { body: None, ..self.to_object(now_unix_ms) };
+        object.modified_unix_ms = changed.modified_unix_ms.unwrap_or(object.modified_unix_ms);
+        changed.id.set(&mut object);
+        Record::new(changed.version, State::Object(object), History::default())
     }
 }
 

@@ -101,6 +101,25 @@ impl QuorumReader {
         }
     }
 
+    /// The key's record without its body, also if it is a tombstone. Linearizable. Needs feature level 3.
+    pub(crate) async fn inspect(
+        &self,
+        name: &ObjectName,
+        deadline: Instant,
+    ) -> Result<Option<Record>, Error> {
+        let view = self.cluster.view().ok_or_else(no_layout)?;
+        let quorum = view.quorum(name.partition());
+        if quorum.contains(self.cluster.me)
+            && let Found::Chosen(held) = self.quorum_read(quorum, name, true, deadline).await
+        {
+            return Ok(held.map(|(_, record)| record));
+        }
+        match Box::pin(self.router.route(name, &Operation::Inspect, 0, deadline)).await? {
+            Done::Inspected(record) => Ok(record),
+            _ => Err(Error::new(Code::Internal, "unexpected response type from the leader")),
+        }
+    }
+
     /// Whether all are there of whom too few can tell what they hold: the leader may know how to go on.
     fn may_have_lost(&self, quorum: &Quorum) -> bool {
         quorum.voters().len() > 1

@@ -11,10 +11,10 @@ use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
 use holdfast_core::record::{BODY_BYTES_MAX, Record};
 use holdfast_core::register::{Answer, Attempt, Request};
 use holdfast_core::sometimes;
+use holdfast_core::versions::{Change, Changed, Keep};
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView, no_layout};
-use node_env::Ambient;
 use node_storage::store::{Store, StoreError};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -23,6 +23,7 @@ use crate::copies::CopyReader;
 use crate::forward;
 use crate::mutation::{Deleted, Mutation, NewObject, OutcomeAnswer};
 use crate::proposer::Proposer;
+use crate::versions::reviser::Reviser;
 
 /// How long a peer that should lead may take before the next replica is tried. Above a slow disk's fsync; a peer that
 /// is gone or hangs is noticed sooner, by its link.
@@ -51,9 +52,12 @@ pub(crate) enum Operation {
         condition: Condition,
         retry: bool,
     },
+    Change(Mutation, Change),
     Outcome {
         op: OpId,
     },
+    /// The whole head, also of a tombstone.
+    Inspect,
     Resolve {
         head_only: bool,
     },
@@ -67,7 +71,15 @@ impl Operation {
         let body_bytes = match self {
             Self::Put { object, .. } => object.body.len(),
             Self::Resolve { head_only: false } | Self::Renew => BODY_BYTES_MAX,
-            Self::Delete { .. } | Self::Outcome { .. } | Self::Resolve { head_only: true } => 0,
+            // The body that it saves or brings back, and its own.
+            Self::Change(_, Change::Write { object, .. }) => {
+                BODY_BYTES_MAX + object.body.as_ref().map_or(0, |body| body.len())
+            }
+            Self::Change(..) => BODY_BYTES_MAX,
+            Self::Delete { .. }
+            | Self::Outcome { .. }
+            | Self::Inspect
+            | Self::Resolve { head_only: true } => 0,
         };
         FORWARD_PATIENCE + Duration::from_millis(body_bytes as u64 / BODY_BYTES_PER_MS)
     }
@@ -82,6 +94,10 @@ pub(crate) enum Done {
     Deleted(Deleted),
     Outcome(OutcomeAnswer),
     Renewed,
+    Changed(Box<Changed>),
+    Inspected(Option<Record>),
+    /// It is a change of versions, or has met a key with some: it is for the [`Reviser`]. Only the leader sees this.
+    HasVersions,
 }
 
 enum Target {
@@ -94,9 +110,9 @@ enum Target {
 pub struct Router {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) store: Store,
-    pub(crate) ambient: Arc<dyn Ambient>,
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) copies: Arc<CopyReader>,
+    pub(crate) reviser: Reviser,
     pub(crate) audit: Audit,
 }
 
@@ -126,6 +142,20 @@ impl Router {
         let Mutation { op, condition, retry } = mutation;
         match self.route(name, &Operation::Delete { op, condition, retry }, 0, deadline).await? {
             Done::Deleted(deleted) => Ok(deleted),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Changes a key's versions. A delete of nothing errors with `NotFound`, and an outdated change with `ConditionFailed`.
+    pub async fn change(
+        &self,
+        name: &ObjectName,
+        mutation: Mutation,
+        change: Change,
+        deadline: Instant,
+    ) -> Result<Changed, Error> {
+        match self.route(name, &Operation::Change(mutation, change), 0, deadline).await? {
+            Done::Changed(changed) => Ok(*changed),
             _ => Err(unexpected()),
         }
     }
@@ -162,13 +192,19 @@ impl Router {
         let mut patience = operation.forward_patience();
         // Many others wait for the same key.
         let mut crowded = false;
-        let changes = matches!(operation, Operation::Put { .. } | Operation::Delete { .. });
+        let changes =
+            matches!(operation, Operation::Put { .. } | Operation::Delete { .. } | Operation::Change(..));
         // Whether a try with this op id may still be on its way somewhere.
         let mut astray = false;
         while Instant::now() < deadline {
             let Some(view) = self.cluster.view() else { return Err(no_layout()) };
             let ended = match self.target(&view, partition, &avoid, hops) {
-                Target::Here => self.lead_here(name, operation, astray, deadline).await,
+                Target::Here => match self.lead_here(name, operation, astray, deadline).await {
+                    Ok(Done::HasVersions) => {
+                        Box::pin(self.revise_here(name, operation, astray, deadline)).await
+                    }
+                    ended => ended,
+                },
                 Target::Peer(node) => {
                     let limit = patience.min(deadline - Instant::now());
                     let ask =
@@ -301,7 +337,7 @@ impl Router {
     }
 
     /// Whether it is for want of room that no majority of a partition's voters takes a new object.
-    async fn is_full(&self, partition: Partition) -> bool {
+    pub(crate) async fn is_full(&self, partition: Partition) -> bool {
         let Some(view) = self.cluster.view() else { return false };
         let quorum = view.quorum(partition);
         let answers = |node| node == self.cluster.me || self.cluster.peers.links.is_healthy(node);
@@ -329,14 +365,48 @@ impl Router {
         !quorum.is_majority(|node| with_room.contains(&Some(node)))
     }
 
-    async fn lead_here(
+    /// A plain put or delete comes here if its sender's settings are stale.
+    async fn revise_here(
         &self,
         name: &ObjectName,
         operation: &Operation,
         astray: bool,
         deadline: Instant,
     ) -> Result<Done, Error> {
-        let unix_ms = self.ambient.unix_ms();
+        let (mutation, change) = match *operation {
+            Operation::Change(mutation, ref change) => (mutation, change.clone()),
+            Operation::Put { op, condition, retry, ref object } => {
+                (Mutation { op, condition, retry }, object.to_change(Keep::default()))
+            }
+            Operation::Delete { op, condition, retry } => {
+                (Mutation { op, condition, retry }, Change::Delete(Keep::default()))
+            }
+            _ => return Err(unexpected()),
+        };
+        let mutation = Mutation { retry: mutation.retry || astray, ..mutation };
+        match (operation, self.reviser.carry_out(self, name, (mutation, &change), deadline).await) {
+            (Operation::Put { object, .. }, Ok(changed)) => Ok(Done::Record(
+                object.to_written(&changed, self.cluster.clock(name.partition()).stamp_unix_ms),
+            )),
+            (Operation::Delete { .. }, Ok(changed)) => {
+                Ok(Done::Deleted(Deleted { found: true, version: Some(changed.version) }))
+            }
+            (Operation::Delete { .. }, Err(Error { code: Code::NotFound, tombstone, .. })) => {
+                Ok(Done::Deleted(Deleted { found: false, version: tombstone.map(|version| *version) }))
+            }
+            (_, changed) => changed.map(Box::new).map(Done::Changed),
+        }
+    }
+
+    /// One request to this node's leader, without any step in side registers.
+    pub(crate) async fn lead_here(
+        &self,
+        name: &ObjectName,
+        operation: &Operation,
+        astray: bool,
+        deadline: Instant,
+    ) -> Result<Done, Error> {
+        let unix_ms = self.cluster.clock(name.partition()).stamp_unix_ms;
         let is_full = match operation {
             // The bytes of a large one are there already.
             Operation::Put { object, .. } if object.upload.is_none() && !name.is_settings() => {
@@ -366,7 +436,8 @@ impl Router {
                 unix_ms,
             },
             Operation::Outcome { op } => Request::Outcome { op: *op, unix_ms },
-            Operation::Resolve { .. } => Request::Resolve,
+            Operation::Change(..) => return Ok(Done::HasVersions),
+            Operation::Resolve { .. } | Operation::Inspect => Request::Resolve,
             Operation::Renew => Request::Renew { unix_ms },
         };
         match self.proposer.lead(name, request, deadline).await {
@@ -392,6 +463,10 @@ impl Router {
                 _ => Ok(Done::Outcome(OutcomeAnswer::Unknown)),
             },
             Answer::Renewed => Ok(Done::Renewed),
+            Answer::HasVersions => Ok(Done::HasVersions),
+            Answer::Chosen(held) if matches!(operation, Operation::Inspect) => {
+                Ok(Done::Inspected(held.map(|(_, record)| record.head())))
+            }
             Answer::Chosen(None) => Err(Error::not_found(None)),
             Answer::Chosen(Some((ballot, head))) => {
                 let head_only = matches!(operation, Operation::Resolve { head_only: true });
@@ -410,28 +485,36 @@ impl Router {
                     None => Err(Error::new(Code::Unavailable, "the object changed while it was read")),
                 }
             }
+            other => Err(self.failure(name, other)),
+        }
+    }
+
+    /// The error that any request may end with.
+    pub(crate) fn failure(&self, name: &ObjectName, answer: Answer) -> Error {
+        match answer {
             Answer::ConditionFailed { object, tombstone } => {
-                Err(refused(Code::ConditionFailed(object)).with_tombstone(tombstone))
+                refused(Code::ConditionFailed(object)).with_tombstone(tombstone)
             }
-            Answer::Refused(code) => Err(refused(code)),
+            Answer::Refused(code) => refused(code),
             Answer::NotLeader(highest) => {
                 self.cluster.note_term(name.partition(), highest);
-                Err(Error::new(Code::Unavailable, "another node took over"))
+                Error::new(Code::Unavailable, "another node took over")
             }
-            Answer::Unavailable => Err(Error::new(Code::Unavailable, "no quorum of replicas answered")),
-            Answer::Crowded => Err(Error::new(Code::Timeout, CROWDED)),
-            Answer::OutcomeUnknown => Err(outcome_unknown()),
+            Answer::Unavailable => Error::new(Code::Unavailable, "no quorum of replicas answered"),
+            Answer::Crowded => Error::new(Code::Timeout, CROWDED),
+            Answer::OutcomeUnknown => outcome_unknown(),
+            _ => unexpected(),
         }
     }
 }
 
-const CROWDED: &str = "too many operations are queued on this key: retry later";
+pub(crate) const CROWDED: &str = "too many operations are queued on this key: retry later";
 
-fn attempt(again: bool) -> Attempt {
+pub(crate) fn attempt(again: bool) -> Attempt {
     if again { Attempt::Again } else { Attempt::Only }
 }
 
-fn refused(code: Code) -> Error {
+pub(crate) fn refused(code: Code) -> Error {
     let message = match &code {
         Code::ConditionFailed(Some(_)) => {
             "precondition failed: the key has a different version; read it before retrying"

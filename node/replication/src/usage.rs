@@ -157,24 +157,33 @@ impl UsageReader {
     async fn count_here(&self, asked: &v1::CountUsage) -> Result<Reply, Error> {
         let is_placed = || self.cluster.view().is_some_and(|view| view.placement_id() == asked.placement_id);
         let (bucket, was_placed) = (BucketName::new(&asked.bucket)?, is_placed());
-        let Some(mut sums) = self.store.usage(&bucket, &asked.prefix).await? else {
+        let own = self.store.usage(&bucket, &asked.prefix).await?;
+        let Some((mut sums, copies)) = own.zip(self.store.usage(&bucket.shadow(), &asked.prefix).await?)
+        else {
             return Ok(Reply::CountUsage(v1::CountUsageReply { counting: true, entries: Vec::new() }));
         };
         // What has moved away meanwhile may be gone already.
         if !was_placed || !is_placed() {
             return Ok(Reply::ConfigUnknown(v1::ConfigUnknown {}));
         }
+        for (partition, usage) in copies {
+            add_to(&mut sums, partition, Usage::of_copies(usage));
+        }
         for (_, upload, _) in self.blobs.unfinished(&bucket, &asked.prefix).await {
             add_to(&mut sums, upload.name.partition(), Usage::of_uploads(upload.bytes));
         }
-        let entry =
-            |(partition, Usage { objects, bytes, padded_bytes, upload_bytes }): (Partition, Usage)| Entry {
-                partition: partition.number().into(),
-                objects,
-                bytes,
-                padded_bytes,
-                upload_bytes,
-            };
+        let entry = |(
+            partition,
+            Usage { objects, bytes, padded_bytes, upload_bytes, versions, version_bytes },
+        ): (Partition, Usage)| Entry {
+            partition: partition.number().into(),
+            objects,
+            bytes,
+            padded_bytes,
+            upload_bytes,
+            versions,
+            version_bytes,
+        };
         Ok(Reply::CountUsage(v1::CountUsageReply {
             counting: false,
             entries: sums.into_iter().map(entry).collect(),
@@ -204,8 +213,11 @@ pub fn largest_uploads(mut uploads: Vec<v1::UnfinishedUpload>, truncated: bool) 
 }
 
 fn by_partition(entries: Vec<Entry>) -> ByPartition {
-    let read = |Entry { partition, objects, bytes, padded_bytes, upload_bytes }| {
-        Some((Partition::new(partition).ok()?, Usage { objects, bytes, padded_bytes, upload_bytes }))
+    let read = |Entry { partition, objects, bytes, padded_bytes, upload_bytes, versions, version_bytes }| {
+        Some((
+            Partition::new(partition).ok()?,
+            Usage { objects, bytes, padded_bytes, upload_bytes, versions, version_bytes },
+        ))
     };
     entries.into_iter().filter_map(read).collect()
 }

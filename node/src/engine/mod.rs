@@ -2,6 +2,7 @@
 
 mod operations;
 mod readiness;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,7 +18,7 @@ use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
-use holdfast_core::term::Term;
+use holdfast_core::term::{Term, Version};
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
@@ -170,19 +171,31 @@ impl Engine {
         self.check_headers(&object.headers)?;
         if let Some((upload, size)) = object.upload {
             let body = LargeBody { name: name.clone(), upload, size, hash: object.hash };
-            if let Err(refusal) = self.replication.replicator.seal_everywhere(&body, deadline).await {
-                if !mutation.retry || refusal.code.is_transient() {
-                    return Err(refusal);
-                }
-                // Bytes that are gone, or have no room now, may have been an object's: then an earlier attempt took
-                // effect.
-                let version = self.outcome(name, mutation.op, deadline).await?.or(refusal)?;
-                sometimes!("a large object was replaced before the retry of its put");
+            if let Some(version) = self.seal(body, mutation, deadline).await? {
                 return Ok(object.to_head(version, self.ambient.unix_ms()));
             }
         }
         let _timed = self.timed();
         self.replication.router.put(&name, mutation, object, deadline).await
+    }
+
+    /// Makes a body durable before its put. Answers a version if an earlier attempt has written it, and it is gone since.
+    async fn seal(
+        &self,
+        body: LargeBody,
+        mutation: Mutation,
+        deadline: Instant,
+    ) -> Result<Option<Version>, Error> {
+        let Err(refusal) = self.replication.replicator.seal_everywhere(&body, deadline).await else {
+            return Ok(None);
+        };
+        if !mutation.retry || refusal.code.is_transient() {
+            return Err(refusal);
+        }
+        // Bytes that are gone, or have no room now, may have been an object's: then an earlier attempt took effect.
+        let version = self.outcome(body.name, mutation.op, deadline).await?.or(refusal)?;
+        sometimes!("a large object was replaced before the retry of its put");
+        Ok(Some(version))
     }
 
     /// Errors unless every node would keep these headers.
@@ -354,6 +367,10 @@ impl PeerHandler for Engine {
             Ask::Report(asked) => reply(Reply::Report(self.maintenance.on_report(asked))),
             request => self.replication.peer_service.handle(request, reply),
         }
+    }
+
+    fn unix_ms(&self) -> u64 {
+        self.ambient.unix_ms()
     }
 
     fn tracer(&self) -> Option<&Tracer> {

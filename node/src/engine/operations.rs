@@ -4,17 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use holdfast_core::error::Error;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
+use holdfast_core::versions::{Change, Changed};
 use holdfast_proto::v1;
 use node_objects::{
     Deleted, Extensions, LargeBody, Mutation, NewChunk, NewObject, Operations, OutcomeAnswer, Proved,
 };
-use node_replication::{ChangeFeed, UsageReader};
+use node_replication::{ChangeFeed, UsageReader, VersionStore};
 use tokio::time::Instant;
 
 use crate::engine::Engine;
@@ -68,5 +70,19 @@ impl Extensions for Engine {
 
     fn usage(&self) -> Option<Arc<UsageReader>> {
         (self.feature_level() >= FeatureLevel::USAGE).then(|| self.replication.usage.clone())
+    }
+
+    fn versions(&self) -> Option<Arc<VersionStore>> {
+        (self.feature_level() >= FeatureLevel::USAGE).then(|| self.replication.versions.clone())
+    }
+
+    fn change(
+        &self,
+        name: ObjectName,
+        mutation: Mutation,
+        change: Change,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Changed, Error>> {
+        Box::pin(self.change_versions(name, mutation, change, deadline))
     }
 }

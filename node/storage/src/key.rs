@@ -16,5 +16,5 @@ pub fn storage_key(name: &ObjectName) -> Vec<u8> {
 /// The name in a stored key; `None` when it is none of ours.
 pub fn name_of(key: &[u8]) -> Option<ObjectName> {
     let (bucket, key) = std::str::from_utf8(key).ok()?.split_once('\0')?;
-    ObjectName::new(bucket, key).ok()
+    ObjectName::stored(bucket, key).ok()
 }

@@ -11,7 +11,7 @@ use holdfast_proto::convert::hash_from_slice;
 /// The bytes of a large object, as its record names them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LargeBody {
-    /// Whose they are.
+    /// Whose they are: never a side register, but its key.
     pub name: ObjectName,
     /// The upload that brought them.
     pub upload: UploadId,
@@ -25,7 +25,12 @@ impl LargeBody {
     /// That of an object; `None`: its body is in the record.
     pub fn of(name: &ObjectName, object: &Object) -> Option<Self> {
         let upload = object.upload?;
-        Some(Self { name: name.clone(), upload, size: object.size, hash: object.hash })
+        Some(Self {
+            name: name.origin().map_or_else(|| name.clone(), |(key, _)| key),
+            upload,
+            size: object.size,
+            hash: object.hash,
+        })
     }
 
     /// As a request names it. Errors where no object can be so.

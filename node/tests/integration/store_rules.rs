@@ -99,7 +99,7 @@ async fn operations_of_one_batch_see_each_other() {
 fn deleted(key: &str, ballot: Ballot, op: u128) -> ReplicaOp {
     let history = History::from_parts([(OpId(op), Effect::Deleted(Version(ballot)))], OpId::default());
     let state = State::Tombstone { deleted_unix_ms: 0 };
-    let record = Record { version: Version(ballot), state, history };
+    let record = Record { version: Version(ballot), state, history, versions: None };
     ReplicaOp::Accept { name: name(key), ballot, record: record.into() }
 }
 

@@ -234,7 +234,7 @@ impl Truth {
                 Effect::Put(version) | Effect::Deleted(version) => {
                     v1::DeleteResponse { deleted: true, version: version.to_text() }
                 }
-                Effect::Fenced => unreachable!("a fence is an error"),
+                _ => unreachable!("a fence is an error, and these nodes keep no versions"),
             }),
         }
     }
@@ -401,10 +401,10 @@ impl Objects for Peer {
             let op = OpId::from_slice(&op_id)?;
             let stored = truth.entry(&bucket, &key);
             let (kind, version) = match stored.history.seen(op) {
-                Seen::Known(Effect::Put(version) | Effect::Deleted(version)) => {
+                Seen::Known(effect) if let Some(version) = effect.version() => {
                     (Kind::Committed, version.to_text())
                 }
-                Seen::Known(Effect::Fenced) | Seen::Never => {
+                Seen::Known(_) | Seen::Never => {
                     stored.history.push(op, Effect::Fenced);
                     (Kind::Fenced, String::new())
                 }

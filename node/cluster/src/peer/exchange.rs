@@ -41,6 +41,11 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// A peer said that it is stopping, in this life of it; 0: it does not say.
     fn on_leaving(&self, peer: NodeId, life: u64);
 
+    /// This node's wall clock, which its peers compare with theirs. 0: it does not tell.
+    fn unix_ms(&self) -> u64 {
+        0
+    }
+
     /// Continues the traces that requests are part of.
     fn tracer(&self) -> Option<&Tracer> {
         None
@@ -194,7 +199,8 @@ impl Exchange {
                 Err(another_cluster(&self.me.cluster, &ping.cluster))
             }
         });
-        let pong = Reply::Pong(v1::Pong { standing: Some(self.me.gate.standing()), ..self.me.pong() });
+        let (standing, unix_ms) = (Some(self.me.gate.standing()), self.handler.unix_ms());
+        let pong = Reply::Pong(v1::Pong { standing, unix_ms, ..self.me.pong() });
         let refusal = |code: &str, message: String| {
             let detail = v1::ErrorDetail {
                 code: code.to_owned(),
@@ -255,7 +261,7 @@ impl Exchange {
     }
 
     fn pong(&self) -> Reply {
-        Reply::Pong(self.me.pong())
+        Reply::Pong(v1::Pong { unix_ms: self.handler.unix_ms(), ..self.me.pong() })
     }
 }
 

@@ -122,10 +122,16 @@ struct State {
     leaving_until: Option<Instant>,
     /// The peer's, by its greeting; 0: none yet, or it does not say.
     life: u64,
+    /// Its wall clock by its last pong, and when that came.
+    clock: Option<(u64, Instant)>,
     line: Line,
 }
 
 impl State {
+    fn on_pong(&mut self, pong: &v1::Pong, now: Instant) {
+        self.clock = Some((pong.unix_ms, now)).filter(|_| pong.unix_ms > 0);
+    }
+
     /// None of it is waited for any longer.
     fn take_pending(&mut self) -> BTreeMap<u64, Pending> {
         self.pending_bytes = 0;
@@ -188,6 +194,7 @@ impl PeerLink {
             last_heard: None,
             leaving_until: None,
             life: 0,
+            clock: None,
             line: Line::default(),
         });
         let shared = Arc::new(Shared { node, state, suspected: AtomicBool::new(true), signals });
@@ -218,6 +225,12 @@ impl PeerLink {
     /// Its process's number, by its last greeting; 0: none yet.
     pub fn life(&self) -> u64 {
         self.shared.state.lock().life
+    }
+
+    /// Its wall clock now, from its last pong. The time that the pong took to come is missing.
+    pub fn unix_ms(&self, now: Instant) -> Option<u64> {
+        let (unix_ms, at) = self.shared.state.lock().clock?;
+        Some(unix_ms.saturating_add(now.saturating_duration_since(at).as_millis() as u64))
     }
 
     /// It said that it is stopping, in this life of it: others are asked first for a while.
@@ -331,7 +344,9 @@ impl Shared {
             if state.outbox.is_none() {
                 return;
             }
-            let idle = state.last_heard.is_none_or(|at| now - at >= IDLE_PROBE_EVERY);
+            // Only a pong tells its clock, however much else it says.
+            let heard = state.clock.map(|(_, at)| at).or(state.last_heard);
+            let idle = heard.is_none_or(|at| now - at >= IDLE_PROBE_EVERY);
             (!state.pending.is_empty(), state.leaving_until.is_some(), idle)
         };
         if owes || leaving {
@@ -343,12 +358,13 @@ impl Shared {
         }
     }
 
-    fn on_connected(&self, outbox: Outbox<PeerRequest>, life: u64, moved: Arc<Moved>) {
+    fn on_connected(&self, outbox: Outbox<PeerRequest>, pong: &v1::Pong, moved: Arc<Moved>) {
         let now = Instant::now();
         {
             let mut state = self.state.lock();
             state.outbox = Some(outbox);
-            state.life = life;
+            state.life = pong.life;
+            state.on_pong(pong, now);
             state.line = Line { moved, ..Line::default() };
             state.owing_since = now;
             state.quiet_looks = 0;
@@ -370,6 +386,9 @@ impl Shared {
             // What stood for the sign of life that was awaited.
             state.pending.remove(&SILENCE);
             for reply in frame.replies {
+                if let Some(Reply::Pong(pong)) = &reply.body {
+                    state.on_pong(pong, now);
+                }
                 let Some(pending) = state.pending.remove(&reply.id) else { continue };
                 state.pending_bytes -= pending.bytes;
                 if let Some(step) = pending.step {
@@ -457,6 +476,14 @@ fn request_bytes(request: &Request) -> usize {
         Request::Forward(v1::Forward { operation: Some(v1::forward::Operation::Put(put)), .. }) => {
             return put.body.len() + 256;
         }
+        Request::Forward(v1::Forward { operation: Some(v1::forward::Operation::Change(change)), .. }) => {
+            return change
+                .object
+                .as_ref()
+                .and_then(|it| it.inline_body.as_ref())
+                .map_or(0, bytes::Bytes::len)
+                + 256;
+        }
         _ => return 256,
     };
     let body = record.as_ref().and_then(|record| match &record.state {
@@ -510,7 +537,7 @@ impl Runner {
         Connection { outbox, mut writer, mut frames, pong, moved }: Connection,
         pass: &Pass,
     ) {
-        self.shared.on_connected(outbox, pong.life, moved);
+        self.shared.on_connected(outbox, &pong, moved);
         loop {
             tokio::select! {
                 biased;

@@ -57,7 +57,7 @@ impl Identity {
 
     /// The answer to a ping.
     pub fn pong(&self) -> v1::Pong {
-        v1::Pong { node: self.node.to_bytes().to_vec().into(), life: self.life, standing: None }
+        v1::Pong { node: self.node.to_bytes().to_vec().into(), life: self.life, ..v1::Pong::default() }
     }
 }
 

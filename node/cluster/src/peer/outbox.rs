@@ -284,7 +284,7 @@ mod tests {
     fn reply(id: u64, bytes: usize) -> PeerReply {
         PeerReply {
             id,
-            body: Some(Body::Pong(v1::Pong { standing: None, node: vec![7; bytes].into(), life: 0 })),
+            body: Some(Body::Pong(v1::Pong { node: vec![7; bytes].into(), ..v1::Pong::default() })),
         }
     }
 

@@ -160,6 +160,7 @@ impl ChunkFetcher {
             size: body.size,
             hash: body.hash.to_vec().into(),
             index,
+            ..v1::ReadChunkRequest::default()
         });
         match ask_replica(node, ask).await.unwrap_or(Err(LinkError)) {
             Ok(Reply::ReadChunk(chunk)) => {

@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
 use crate::blobs::LOOK_AGAIN;
+use crate::blobs::kept::KeptBodies;
 use crate::blobs::unnamed::{OWNERS_BYTES_MAX, Owned, Unnamed, parse_owners};
 
 /// Keeps the owners of unfinished uploads over a restart. Without it they are only not counted.
@@ -40,6 +41,7 @@ const CLAIMS_KEPT: usize = 64;
 pub struct LocalBlobs {
     pub(super) files: Uploads,
     store: Store,
+    kept: KeptBodies,
     env: Env,
     /// How long an upload that nobody goes on with is kept.
     expiry: Duration,
@@ -54,7 +56,16 @@ impl LocalBlobs {
     pub(crate) fn new(files: Uploads, store: Store, env: Env, expiry: Duration) -> Self {
         let pulse = Arc::new(Pulse::new(SWEEP_EVERY.min(expiry)));
         let unnamed = Mutex::new(Unnamed::new(expiry));
-        Self { files, expiry, unnamed, store, env, pulse, claims: Mutex::default() }
+        Self {
+            files,
+            expiry,
+            unnamed,
+            kept: KeptBodies::new(store.clone()),
+            store,
+            env,
+            pulse,
+            claims: Mutex::default(),
+        }
     }
 
     /// Held by whoever seals, names, mends or removes an upload; shared by those who write its chunks.
@@ -119,8 +130,19 @@ impl LocalBlobs {
 
     /// The bytes that the own replica's record of an object names.
     pub(crate) async fn body_of(&self, name: &ObjectName) -> Result<Option<LargeBody>, StoreError> {
-        let held = self.store.read_aside(name, false).await?;
-        Ok(held.and_then(|(_, record)| LargeBody::of(name, record.object()?)))
+        self.kept.body_of(name).await
+    }
+
+    /// The bytes of this upload, if the own replica has a version of `owner` that names them.
+    pub(crate) async fn named(
+        &self,
+        owner: &ObjectName,
+        upload: UploadId,
+    ) -> Result<Option<LargeBody>, StoreError> {
+        match self.body_of(owner).await?.filter(|body| body.upload == upload) {
+            None => self.kept.find(owner, upload).await,
+            current => Ok(current),
+        }
     }
 
     /// Removes the bytes that nobody needs.
@@ -158,19 +180,32 @@ impl LocalBlobs {
         }
     }
 
-    /// A record names it, or did a moment ago.
-    pub(crate) async fn on_named(&self, body: &LargeBody) {
+    /// A record of `register` names it, or did a moment ago.
+    pub(crate) async fn on_named(&self, body: &LargeBody, register: &ObjectName) {
         // In this order: another record may replace it at any moment.
         self.release(body.upload);
-        if !self.names(body).await {
+        if !self.is_named_by(register, body).await && !self.names(body).await {
             sometimes!("a record with an upload comes to a replica that has a newer one");
             self.on_unnamed(vec![body.upload]);
         }
     }
 
-    /// Whether the own replica's record names these bytes: then they are here, or were.
+    /// Whether a record of the own replica names these bytes: then they are here, or were.
     pub(crate) async fn names(&self, body: &LargeBody) -> bool {
-        self.body_of(&body.name).await.is_ok_and(|named| named.as_ref() == Some(body))
+        self.named(&body.name, body.upload).await.is_ok_and(|named| named.as_ref() == Some(body))
+    }
+
+    /// The same for one register.
+    pub(crate) async fn is_named_by(&self, register: &ObjectName, body: &LargeBody) -> bool {
+        self.body_of(register).await.is_ok_and(|named| named.as_ref() == Some(body))
+    }
+
+    /// Whether they need no seal. Only a finished file is looked for among old versions, so a new one costs no scan.
+    pub(crate) async fn holds(&self, body: &LargeBody) -> bool {
+        self.is_named_by(&body.name, body).await
+            || !self.files.is_coming(body.upload)
+                && self.files.footer(body.upload).await.is_ok_and(|footer| footer.is_some())
+                && self.names(body).await
     }
 
     /// The next uploads that no record names any more.
@@ -198,10 +233,11 @@ impl LocalBlobs {
 
     /// `owners`: those that were stored, at a start.
     async fn find(&self, mut owners: Option<BTreeMap<UploadId, Owned>>) {
-        let all = match self.files.all().await {
+        let mut all = match self.files.all().await {
             Ok(all) => all,
             Err(error) => return drop(self.judged(error)),
         };
+        all.sort_by_cached_key(|(_, footer)| footer.as_ref().map(|footer| footer.owner.clone()));
         for (id, footer) in all {
             if !self.is_named(id, footer.as_ref()).await {
                 sometimes!("a node finds an upload that its last life has left");
@@ -220,14 +256,10 @@ impl LocalBlobs {
         expiry.saturating_sub(Duration::from_millis(now.saturating_sub(written))).max(expiry / FOUND_FOR_PART)
     }
 
-    /// Whether the record of its owner names an upload. Also when that cannot be read.
+    /// Whether a version of its owner names an upload. Also when that cannot be read.
     pub(crate) async fn is_named(&self, id: UploadId, footer: Option<&Footer>) -> bool {
         let Some(footer) = footer else { return false };
-        match self.store.read_aside(&footer.owner, false).await {
-            Ok(held) => held
-                .is_some_and(|(_, record)| record.object().is_some_and(|object| object.upload == Some(id))),
-            Err(_) => true,
-        }
+        self.named(&footer.owner, id).await != Ok(None)
     }
 
     /// How large the object is that an upload has become here; `None`: it comes in, or there is none.

@@ -5,6 +5,7 @@
 mod aborted;
 mod asking;
 pub(crate) mod fetcher;
+mod kept;
 pub(crate) mod local;
 pub(crate) mod repair;
 pub(crate) mod replicator;

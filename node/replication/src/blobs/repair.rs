@@ -172,9 +172,9 @@ impl BlobRepair {
         checked.is_ok()
     }
 
-    /// Whether the own replica's record is known to name other bytes by now, or none.
+    /// Whether it is known that no record of the own replica names these bytes any more.
     pub async fn is_replaced(&self, body: &LargeBody) -> bool {
-        self.blobs.body_of(&body.name).await.is_ok_and(|named| named.as_ref() != Some(body))
+        self.blobs.named(&body.name, body.upload).await.is_ok_and(|named| named.as_ref() != Some(body))
     }
 
     /// Somebody has asked for a chunk that is damaged here.
@@ -212,7 +212,7 @@ impl BlobRepair {
     async fn mend_chunk(self: &Arc<Self>, body: &LargeBody, index: u64, looks: bool) -> bool {
         // Whoever has it may be restoring the whole file.
         let Ok(_claim) = self.blobs.claim_of(body.upload).try_write_owned() else { return false };
-        match self.blobs.body_of(&body.name).await {
+        match self.blobs.named(&body.name, body.upload).await {
             Ok(named) if named.as_ref() == Some(body) => {}
             Ok(_) => {
                 self.damage.forget(body.upload);
@@ -226,7 +226,7 @@ impl BlobRepair {
                 Err(UploadError::Absent) => {
                     let restored = self.sealer.restore(body, true).await;
                     if restored.is_ok() {
-                        self.blobs.on_named(body).await;
+                        self.blobs.on_named(body, &body.name).await;
                         self.damage.forget(body.upload);
                     }
                     restored

@@ -49,7 +49,7 @@ impl Sealer {
     /// Makes sure that a proposed record's bytes are here, durably. What is missing comes from others: a majority had
     /// them when it was proposed.
     pub(crate) async fn hold(&self, body: &LargeBody, is_copy: bool) -> Result<(), UploadError> {
-        if self.blobs.names(body).await { Ok(()) } else { self.restore(body, is_copy).await }
+        if self.blobs.holds(body).await { Ok(()) } else { self.restore(body, is_copy).await }
     }
 
     /// Has all bytes of a body that a record names, whatever is here of them.
@@ -77,8 +77,8 @@ impl Sealer {
     async fn is_anothers(&self, body: &LargeBody) -> bool {
         let footer = self.blobs.files.footer(body.upload).await.ok().flatten();
         let Some(footer) = footer.filter(|footer| footer.owner != body.name) else { return false };
-        match self.blobs.body_of(&footer.owner).await {
-            Ok(named) => named.is_some_and(|named| named.upload == body.upload),
+        match self.blobs.named(&footer.owner, body.upload).await {
+            Ok(named) => named.is_some(),
             Err(error) => error != StoreError::Lost,
         }
     }

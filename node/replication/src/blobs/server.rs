@@ -138,7 +138,7 @@ impl BlobServer {
         let body = LargeBody::from_wire(name, &asked.upload, asked.size, &asked.hash)?;
         let _claim = self.blobs.claim_of(body.upload).write_owned().await;
         // Another try of the same put may have come as far as its record.
-        if !self.blobs.names(&body).await {
+        if !self.blobs.holds(&body).await {
             let sealed = self.seal_or_replace(&body).await;
             self.hurry_if_aborted(body.upload);
             sealed.map_err(|error| self.blobs.judged(error))?;
@@ -198,10 +198,10 @@ impl BlobServer {
         let name = (&*asked.bucket, &*asked.key);
         let body = LargeBody::from_wire(name, &asked.upload, asked.size, &asked.hash)?;
         // Access is decided by the name, so the file must be that object's. A replaced one says so in its footer.
-        if !self.blobs.names(&body).await {
+        if !self.blobs.is_named_by(&body.name, &body).await {
             let footer =
                 self.blobs.files.footer(body.upload).await.map_err(|error| self.blobs.judged(error))?;
-            if footer.is_some_and(|footer| footer.owner != body.name) {
+            if footer.is_some_and(|footer| footer.owner != body.name) && !self.blobs.names(&body).await {
                 return Err(UploadError::Absent.into());
             }
         }

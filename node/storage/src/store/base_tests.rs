@@ -31,8 +31,12 @@ fn generation_of(keys: impl IntoIterator<Item = Bytes>, seq: u64, size: usize) -
         upload: None,
         body: Some(body),
     };
-    let record =
-        Record { version: Version(ballot), state: State::Object(object), history: History::default() };
+    let record = Record {
+        version: Version(ballot),
+        state: State::Object(object),
+        history: History::default(),
+        versions: None,
+    };
     let mut generation = Generation::default();
     for key in keys {
         let encoded = format::encode(&key, ballot, &record);

@@ -171,7 +171,8 @@ mod tests {
     fn segment() -> (Vec<u8>, Vec<u8>) {
         let key = crate::storage_key(&ObjectName::new("bucket", "key").unwrap());
         let state = State::Tombstone { deleted_unix_ms: 5 };
-        let record = Record { version: Version(ballot()), state, history: Default::default() };
+        let record =
+            Record { version: Version(ballot()), state, history: Default::default(), versions: None };
         let inside = format::encode(&key, ballot(), &record);
         let mut frame = vec![0; FRAME_HEADER_BYTES];
         push_promise(&mut frame, Partition::new(1023).unwrap(), ballot().term);

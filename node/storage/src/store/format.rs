@@ -168,6 +168,8 @@ struct Listed {
     version: Option<v1::Ballot>,
     #[prost(oneof = "v1::record::State", tags = "2, 3")]
     state: Option<v1::record::State>,
+    #[prost(message, optional, boxed, tag = "5")]
+    versions: Option<Box<v1::KeptVersions>>,
 }
 
 fn decode<M: prost::Message + Default>(
@@ -191,7 +193,7 @@ pub(super) fn decode_head(key: &[u8], head: &Bytes) -> Result<(Ballot, Record), 
 
 /// The same without the history.
 pub(super) fn decode_listed(key: &[u8], head: &Bytes) -> Result<(Ballot, Record), StoreError> {
-    let whole = |Listed { version, state }| v1::Record { version, state, history: None };
+    let whole = |Listed { version, state, versions }| v1::Record { version, state, history: None, versions };
     let (checked, record) = decode(key, head, whole)?;
     Ok((checked.ballot, without_body(record)))
 }

@@ -41,6 +41,7 @@ fn golden_record() -> Record {
             body: Some(body),
         }),
         history: History::from_parts(entries, OpId(77)),
+        versions: None,
     }
 }
 
@@ -120,6 +121,7 @@ fn records() -> impl Strategy<Value = Record> {
         version: Version(version),
         state,
         history,
+        versions: None,
     })
 }
 

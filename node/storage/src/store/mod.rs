@@ -81,7 +81,9 @@ pub use identity::{raise_level, stored_level};
 pub use operation::{ReplicaAnswer, ReplicaOp};
 pub use options::{CHECKPOINT_LOG_BYTES, CHECKPOINT_QUIET_S, StoreOptions};
 pub use ranges::RangePage;
-pub use scan::{BallotPage, Checked, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombstone, TombstonePage};
+pub use scan::{
+    BallotPage, Checked, KeptPage, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombstone, TombstonePage,
+};
 pub use stats::StoreStats;
 
 use crate::storage_key;
@@ -281,6 +283,12 @@ impl Store {
     ) -> Result<TombstonePage, StoreError> {
         self.shared.check()?;
         scan::tombstones(&self.shared, partitions, after, until)
+    }
+
+    /// The large bodies in up to `limit` side registers of a key, with numbers below `below`.
+    pub fn kept_bodies(&self, owner: &ObjectName, below: u64, limit: usize) -> Result<KeptPage, StoreError> {
+        self.shared.check()?;
+        scan::kept_bodies(&self.shared, owner, below, limit)
     }
 
     /// Reads some records with their bodies, for nobody, from after the stored key `after` on. `None`: there are no

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_core::history::Effect;
 use holdfast_core::ids::{ObjectName, Partition};
 use holdfast_core::record::{BODY_BYTES_MAX, Record};
 use holdfast_core::register::{Digest, Purge};
-use holdfast_core::term::{Ballot, ConfigVersion, Term};
+use holdfast_core::term::{Ballot, ConfigVersion, Term, Version};
 
 use super::error::StoreError;
 use super::format::{self, Encoded};
@@ -239,7 +240,8 @@ impl Task {
                     let key = storage_key(&name);
                     let value = format::encode(&key, ballot, &record);
                     // What is completed, or written again with another history, is there already.
-                    let grows = has_body(&record) && record.version.0 == ballot && !name.is_settings();
+                    let is_new = record.version.0 == ballot && !is_revised_at(&record, ballot);
+                    let grows = has_body(&record) && is_new && !name.is_settings();
                     Self::Accept { key, partition: name.partition(), ballot, value, grows }
                 }
             },
@@ -290,6 +292,11 @@ impl Task {
 
 fn has_body(record: &Record) -> bool {
     record.object().is_some_and(|object| object.body.is_some())
+}
+
+/// Removing the current version brings another one's body back. That must work on a full disk, or it could not be emptied.
+fn is_revised_at(record: &Record, ballot: Ballot) -> bool {
+    record.history.entries().iter().any(|(_, effect)| *effect == Effect::Revised(Version(ballot)))
 }
 
 /// A replica acknowledges a record only if it holds every byte that the record names.

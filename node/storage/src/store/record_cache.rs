@@ -100,7 +100,12 @@ mod tests {
             upload: None,
             body: body.map(Bytes::from_static),
         };
-        Record { version: Version(Ballot::ZERO), state: State::Object(object), history: History::default() }
+        Record {
+            version: Version(Ballot::ZERO),
+            state: State::Object(object),
+            history: History::default(),
+            versions: None,
+        }
     }
 
     #[test]

@@ -22,7 +22,7 @@ use super::location;
 use super::memtable::{Entry, Held};
 use super::shared::Shared;
 use crate::LargeBody;
-use crate::name_of;
+use crate::{name_of, storage_key};
 
 /// Most heads of one page, whatever was asked: bounds the work of one call.
 pub const SCAN_ENTRIES_MAX: usize = 1000;
@@ -104,8 +104,8 @@ pub(super) fn page(shared: &Shared, span: &Span) -> Result<ScanPage, StoreError>
     check_lost(lost.as_deref(), None, start, reached)?;
     let entry = |(key, row): (Bytes, Row)| {
         let (ballot, record) = format::decode_listed(&key, row.head())?;
-        let text = key.split(|byte| *byte == 0).nth(1).and_then(|text| std::str::from_utf8(text).ok());
-        let text = text.and_then(|text| ObjectKey::new(text).ok());
+        let text = std::str::from_utf8(&key).ok().and_then(|text| text.split_once('\0'));
+        let text = text.and_then(|(bucket, text)| ObjectKey::stored(bucket, text).ok());
         let text = text.ok_or_else(|| StoreError::Integrity("a stored key is invalid".to_owned()))?;
         Ok(listing::Entry { key: text, ballot, record })
     };
@@ -189,10 +189,41 @@ pub(super) fn tombstones(
         // Damage is for those who want the record.
         let (ballot, record) = format::decode_head(&key, row.head()).ok()?;
         let newest = record.history.newest();
-        (record.object().is_none() && newest <= until).then_some(())?;
+        (record.object().is_none() && record.versions.is_none() && newest <= until).then_some(())?;
         Some(Tombstone { name: name_of(&key)?, ballot, newest })
     };
     Ok(TombstonePage { entries: rows.into_iter().filter_map(tombstone).collect(), reached })
+}
+
+/// The large bodies in consecutive side registers of one key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct KeptPage {
+    /// With their numbers, the newest first.
+    pub bodies: Vec<(u64, LargeBody)>,
+    /// The next page is of the numbers below this; `None`: there is none.
+    pub below: Option<u64>,
+}
+
+pub(super) fn kept_bodies(
+    shared: &Shared,
+    owner: &ObjectName,
+    below: u64,
+    limit: usize,
+) -> Result<KeptPage, StoreError> {
+    let [start, end] = [below, 0].map(|number| [&storage_key(&owner.side(number))[..], b"\0"].concat());
+    if below == 0 {
+        return Ok(KeptPage { bodies: Vec::new(), below: None });
+    }
+    let lost = shared.lost();
+    let rows = merged(shared, &start, Some(&end), limit)?;
+    check_lost(lost.as_deref(), Some(&[owner.partition()].into_iter().collect()), &start, Some(&end))?;
+    let number_of = |key: &[u8]| Some(name_of(key)?.origin()?.1);
+    let mut bodies = Vec::new();
+    for (key, row) in rows.iter().filter(|(_, row)| format::says_body(row.head(), format::Place::Upload)) {
+        let (_, record) = shared.counted(format::decode_listed(key, row.head()))?;
+        bodies.extend(number_of(key).zip(record.object().and_then(|object| LargeBody::of(owner, object))));
+    }
+    Ok(KeptPage { bodies, below: rows.get(limit - 1).and_then(|(key, _)| number_of(key)) })
 }
 
 /// A stored key, and its head if that is whole.

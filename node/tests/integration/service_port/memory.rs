@@ -124,6 +124,7 @@ impl Operations for Memory {
                 body: object.upload.is_none().then_some(object.body),
             }),
             history: History::default(),
+            versions: None,
         };
         let head = record.head();
         objects.insert(name, record);

@@ -42,7 +42,12 @@ pub fn record(name: &ObjectName, ballot: Ballot) -> Record {
 
 pub fn tombstone(ballot: Ballot) -> Record {
     let history = History::from_parts([(OpId(9), Effect::Deleted(Version(ballot)))], OpId(3));
-    Record { version: Version(ballot), state: State::Tombstone { deleted_unix_ms: 4 }, history }
+    Record {
+        version: Version(ballot),
+        state: State::Tombstone { deleted_unix_ms: 4 },
+        history,
+        versions: None,
+    }
 }
 
 pub fn object(ballot: Ballot, body: Vec<u8>) -> Record {
@@ -58,7 +63,7 @@ pub fn object(ballot: Ballot, body: Vec<u8>) -> Record {
         upload: None,
         body: Some(Bytes::from(body)),
     };
-    Record { version: Version(ballot), state: State::Object(object), history }
+    Record { version: Version(ballot), state: State::Object(object), history, versions: None }
 }
 
 pub fn accept(key: &str, ballot: Ballot) -> ReplicaOp {

@@ -1,0 +1,70 @@
+//! Finds the side register on this replica that names an upload. The file's owner stays the key, whichever version it is of.
+
+use std::collections::BTreeMap;
+
+use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::limit::Limit;
+use node_storage::LargeBody;
+use node_storage::store::{Store, StoreError};
+use parking_lot::Mutex;
+
+/// The version that was just replaced is among the first, and the one that is asked for most.
+const FIRST_PAGE_ROWS: Limit = Limit::new("first rows of side registers", 8, 1);
+const PAGE_ROWS: Limit = Limit::new("rows of side registers", 2048, 2);
+
+pub(super) struct KeptBodies {
+    store: Store,
+    /// Where the last key's uploads were seen. A start and a scrub ask for one version after the other, and so scan once.
+    hints: Mutex<Option<(ObjectName, BTreeMap<UploadId, u64>)>>,
+}
+
+impl KeptBodies {
+    pub(super) fn new(store: Store) -> Self {
+        Self { store, hints: Mutex::default() }
+    }
+
+    /// The body that one register names.
+    pub(super) async fn body_of(&self, register: &ObjectName) -> Result<Option<LargeBody>, StoreError> {
+        let held = self.store.read_aside(register, false).await?;
+        Ok(held.and_then(|(_, record)| LargeBody::of(register, record.object()?)))
+    }
+
+    /// Errors where records that could name it are lost.
+    pub(super) async fn find(
+        &self,
+        owner: &ObjectName,
+        upload: UploadId,
+    ) -> Result<Option<LargeBody>, StoreError> {
+        let hint = self
+            .hints
+            .lock()
+            .as_ref()
+            .filter(|(of, _)| of == owner)
+            .and_then(|(_, all)| all.get(&upload).copied());
+        if let Some(number) = hint
+            && let Some(body) = self.body_of(&owner.side(number)).await?.filter(|body| body.upload == upload)
+        {
+            return Ok(Some(body));
+        }
+        let (mut below, mut rows) = (Some(u64::MAX), FIRST_PAGE_ROWS.get());
+        while let Some(number) = below {
+            let name = owner.clone();
+            let page = self.store.ask_aside(move |store| store.kept_bodies(&name, number, rows)).await??;
+            (below, rows) = (page.below, PAGE_ROWS.get());
+            self.remember(owner, &page.bodies);
+            if let Some((_, body)) = page.bodies.into_iter().find(|(_, body)| body.upload == upload) {
+                return Ok(Some(body));
+            }
+        }
+        Ok(None)
+    }
+
+    fn remember(&self, owner: &ObjectName, bodies: &[(u64, LargeBody)]) {
+        let mut hints = self.hints.lock();
+        // One key that is rewritten for months would otherwise keep all its removed versions here.
+        hints.take_if(|(of, all)| !bodies.is_empty() && (of != owner || all.len() >= 64 * PAGE_ROWS.get()));
+        for (number, body) in bodies {
+            hints.get_or_insert_with(|| (owner.clone(), BTreeMap::new())).1.insert(body.upload, *number);
+        }
+    }
+}
