@@ -358,6 +358,7 @@ impl Running {
         let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)));
         workers.spawn(api.multipart().sweeper(settings.upload_expiry));
         workers.spawn(api.shares().sweeper());
+        workers.spawn(api.expiry_worker());
         let (stopping, watches) = (stop_clients.clone(), api.watches().clone());
         workers.spawn(async move {
             stopping.cancelled().await;

@@ -14,6 +14,7 @@ use crate::context::RequestContext;
 use crate::multipart::UnfinishedUploads;
 use crate::object_api::ObjectApi;
 use crate::usage::bucket_totals::{BucketTotals, BucketUsage};
+use crate::versions::expirer::Expirer;
 use crate::writer::Writer;
 
 /// The only way from a front end to the cluster's state.
@@ -24,6 +25,7 @@ pub struct AdminApi {
     warning: String,
     bucket_totals: Arc<BucketTotals>,
     uploads: UnfinishedUploads,
+    expirer: Expirer,
     /// A scrub is polled under one id, and logged once.
     last_scrub: AtomicU64,
 }
@@ -41,6 +43,7 @@ impl AdminApi {
                 objects.authorizer.clone(),
             )),
             uploads: UnfinishedUploads::new(objects.writer.clone()),
+            expirer: objects.expirer(),
             last_scrub: AtomicU64::new(0),
         }
     }
@@ -96,6 +99,19 @@ impl AdminApi {
             .principal
             .log_action("abort upload", &format!("{}/{} {}", upload.bucket, upload.key, upload.id));
         Ok(())
+    }
+
+    /// Applies a bucket's expiry rules to one page of keys, or tells what they would delete.
+    pub async fn expire(
+        &self,
+        context: &RequestContext,
+        request: v1::ExpireRequest,
+    ) -> Result<v1::ExpireResponse, Error> {
+        self.check(context, &Caller::Admin)?;
+        if !request.dry_run && request.page_token.is_empty() {
+            context.principal.log_action("expire", &request.bucket);
+        }
+        self.expirer.expire_page(request, context.deadline).await
     }
 
     /// Starts the scrub with this id, or reports its progress.

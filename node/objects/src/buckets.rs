@@ -5,12 +5,16 @@
 use holdfast_core::access::{Caller, Verb};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
+use holdfast_core::versions::{UndoPolicy, Versioning};
 use holdfast_proto::v1;
 
 use crate::access::authorizer::{Authorizer, check_not_reserved};
+use crate::access::bucket_config::parse_bucket_config;
 use crate::access::editor::SettingsEditor;
 use crate::access::invalid;
 use crate::access::settings::{Document, StoredBucket};
+use crate::access::settings_store::FRESH_FOR;
+use crate::access::undo_config::UndoEdit;
 use crate::context::RequestContext;
 use crate::writer::Writer;
 
@@ -69,7 +73,7 @@ impl<'a> Buckets<'a> {
             return Ok(true);
         }
         let exists = self.editor.has_objects(bucket).await?;
-        if exists && let Err(error) = self.add_record(bucket, "").await {
+        if exists && let Err(error) = self.add_record(bucket, "", "").await {
             tracing::debug!(%bucket, %error, "the bucket stays without a record");
         }
         Ok(exists)
@@ -78,7 +82,7 @@ impl<'a> Buckets<'a> {
     /// Creates a bucket unless it exists. A caller who may create objects in it may do so, as with a native put.
     pub async fn create(&self, bucket: &BucketName, region: &str) -> Result<(), Error> {
         self.authorizer.check(self.context, bucket, self.own_prefix(), &[Verb::Create]).await?;
-        self.add_record(bucket, region).await
+        self.add_record(bucket, region, "").await
     }
 
     /// The region that it was created in, if one was named. Tell only those whom [`Self::exists`] may be told.
@@ -137,6 +141,47 @@ impl<'a> Buckets<'a> {
         self.editor.change("configure bucket", bucket.as_str(), &self.request_id(), &set).await.map(drop)
     }
 
+    /// Its settings for versions, locks and expiry, linearizable. Tell only those whom [`Self::exists`] may be told.
+    pub async fn undo_policy(&self, bucket: &BucketName) -> Result<UndoPolicy, Error> {
+        Ok(self.authorizer.settings.read(self.context.deadline).await?.policy(bucket.as_str()).undo.clone())
+    }
+
+    /// Rewrites one of those, and sets or removes the document `source` with it. Needs an administrator. Errors with
+    /// `ConditionFailed` if the bucket's other settings rule it out.
+    pub async fn edit_undo(
+        &self,
+        bucket: &BucketName,
+        edit: &UndoEdit,
+        source: Option<(&str, Option<&str>)>,
+    ) -> Result<(), Error> {
+        self.authorizer.check_editor(self.context)?;
+        check_not_reserved(bucket)?;
+        let set = |document: &mut Document| {
+            let stored = document.buckets.entry(bucket.to_string()).or_default();
+            check_state(&parse_bucket_config(&stored.config)?.undo, edit)?;
+            stored.configure(edit.applied_to(&stored.config)?)?;
+            if let Some((name, text)) = source {
+                stored.attributes.remove(name);
+                let text = text.filter(|text| text.len() <= ATTRIBUTE_BYTES_MAX);
+                stored.attributes.extend(text.map(|text| (name.to_owned(), text.to_owned())));
+            }
+            Ok(())
+        };
+        self.editor.change("configure bucket", bucket.as_str(), &self.request_id(), &set).await.map(drop)
+    }
+
+    /// Creates a bucket with Object Lock. Needs an administrator. Errors with `ConditionFailed` if it exists without.
+    pub async fn create_locked(&self, bucket: &BucketName, region: &str) -> Result<(), Error> {
+        self.authorizer.check_editor(self.context)?;
+        check_not_reserved(bucket)?;
+        if !self.exists(bucket).await? {
+            self.add_record(bucket, region, &UndoEdit::Lock(None).applied_to("")?).await?;
+            tokio::time::sleep(FRESH_FOR).await;
+        }
+        let exists = Error::new(Code::ConditionFailed(None), "the bucket exists without Object Lock");
+        if self.undo_policy(bucket).await?.has_lock { Ok(()) } else { Err(exists) }
+    }
+
     /// Reads through the cache on a miss, so a new bucket is usable at once on every node.
     async fn has_record(&self, bucket: &BucketName) -> Result<bool, Error> {
         let has = |document: &Document| document.buckets.contains_key(bucket.as_str());
@@ -144,10 +189,11 @@ impl<'a> Buckets<'a> {
             || has(&self.authorizer.settings.read(self.context.deadline).await?.document))
     }
 
-    async fn add_record(&self, bucket: &BucketName, region: &str) -> Result<(), Error> {
+    async fn add_record(&self, bucket: &BucketName, region: &str, config: &str) -> Result<(), Error> {
         let add = |document: &mut Document| {
             let created = StoredBucket {
                 region: region.to_owned(),
+                config: config.to_owned(),
                 created_unix_ms: self.editor.writer.ambient.unix_ms(),
                 ..StoredBucket::default()
             };
@@ -175,4 +221,20 @@ impl<'a> Buckets<'a> {
     fn request_id(&self) -> [u8; 16] {
         self.editor.writer.fresh_upload_id().to_bytes()
     }
+}
+
+fn check_state(policy: &UndoPolicy, edit: &UndoEdit) -> Result<(), Error> {
+    let conflict = match edit {
+        UndoEdit::Versioning(false) if policy.has_lock => {
+            "versioning cannot be suspended in a bucket with Object Lock"
+        }
+        UndoEdit::Versioning(false) if policy.trash.is_some() => {
+            "versioning cannot be suspended while the bucket's settings have `trash`"
+        }
+        UndoEdit::Lock(_) if policy.keep.versioning != Versioning::Enabled => {
+            "Object Lock needs versioning: enable that first"
+        }
+        _ => return Ok(()),
+    };
+    Err(Error::new(Code::ConditionFailed(None), conflict))
 }

@@ -10,6 +10,7 @@ use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
 use holdfast_core::term::Version;
+use holdfast_core::versions::Keep;
 use holdfast_proto::convert::{condition_from_wire, optional_version};
 use holdfast_proto::v1;
 use node_replication::{NewChunk, NewObject};
@@ -101,10 +102,13 @@ impl Copier {
             }
         };
         let copy = CopyObject { from_version: Some(version), ..copy };
+        let keep = self.authorizer.keep(context, &copy.from.bucket).await?;
         let record = self.copy(&copy, read, Some(delete), context).await?;
         sometimes!("a rename has made its copy");
         // Its condition makes it the same however often it comes, so it needs no op id of the client's.
-        let remove = |condition| self.writer.delete(copy.from.clone(), None, condition, false, deadline);
+        let remove = |condition| {
+            self.writer.delete_kept(&copy.from, (None, false), condition, (keep, false), deadline)
+        };
         match delete.guard(&copy.from, Condition::IfVersion(version), false, deadline, remove).await {
             // Either way the key holds another object now.
             Err(error) if !matches!(error.code, Code::ConditionFailed(_) | Code::Forbidden) => {
@@ -180,11 +184,11 @@ impl Copier {
             condition,
             object: new_object(head, object, upload),
         };
-        let writer = self.writer.clone();
+        let (writer, keep) = (self.writer.clone(), permit.keep);
         let written = permit
             .put(put, deadline, move |put| {
                 let writer = writer.clone();
-                async move { writer.put(put, deadline).await }
+                async move { writer.put_kept(put, keep, deadline).await }
             })
             .await;
         let written = written.map_err(|error| match error.code {
@@ -236,17 +240,24 @@ impl Copier {
             let (old, condition) = (object_of(&record)?, Condition::IfVersion(record.version));
             let intent =
                 Intent { name: &name, condition, size: old.size, content_type: Some(&head.content_type) };
-            self.authorizer.check_write(context, intent, None).await?.reach.check(&name, &record)?;
+            // A version that is kept counts beside the new one.
+            let is_versioned = self.authorizer.keep(context, &name.bucket).await? != Keep::default();
+            let growth = is_versioned.then(|| Step::Body.into());
+            let permit = self.authorizer.check_write(context, intent, growth).await?;
+            permit.reach.check(&name, &record)?;
             let is_kept = |name: &str| is_attribute(name) && !replaced.iter().any(|other| other.name == name);
             head.headers.extend(old.headers.clone().into_iter().filter(|(name, _)| is_kept(name)));
             let object = new_object(head, old, old.upload.zip(Some(old.size)));
-            Ok(Put { name: name.clone(), op, retry, condition, object })
+            Ok((Put { name: name.clone(), op, retry, condition, object }, permit))
         };
         match (checked.await, op) {
             (Err(refusal), Some(op)) if retry && !refusal.code.is_transient() => {
                 self.writer.written_before(&name, op, refusal, deadline).await
             }
-            (put, _) => self.writer.put(put?, deadline).await,
+            (checked, _) => {
+                let (put, permit) = checked?;
+                self.writer.put_kept(put, permit.keep, deadline).await
+            }
         }
     }
 
@@ -359,7 +370,8 @@ fn not_yet(why: &str) -> Error {
     Error::owned(Code::Unavailable, format!("copy incomplete; retry to resume: {why}"))
 }
 
-/// The same body once more.
-fn new_object(head: Head, object: &Object, upload: Option<(UploadId, u64)>) -> NewObject {
+/// The same body once more, without the id and the lock of its version.
+pub(crate) fn new_object(mut head: Head, object: &Object, upload: Option<(UploadId, u64)>) -> NewObject {
+    Attribute::remove_those_of_version(&mut head.headers);
     NewObject::new(head, object.body.clone().unwrap_or_default(), upload, object.hash)
 }

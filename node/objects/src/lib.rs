@@ -21,6 +21,7 @@ mod request;
 mod shares;
 mod stream_writer;
 mod usage;
+mod versions;
 mod watch;
 mod writer;
 
@@ -30,6 +31,7 @@ pub use access::data_key::DataKey;
 pub use access::editor::SettingsEditor;
 #[cfg(fuzzing)]
 pub use access::fuzz;
+pub use access::undo_config::{UndoEdit, YEAR_MS};
 pub use access::{AccessOptions, Fetch, UserLimits};
 pub use admin_api::AdminApi;
 pub use admission::limiter::Admission;
@@ -55,4 +57,7 @@ pub use request::{
 pub use shares::Shares;
 pub use stream_writer::{NewBody, StreamedPut, Trailer};
 pub use usage::bucket_totals::BucketUsage;
+pub use versions::{
+    Extent, ListedVersion, Operation, Position, Purged, VersionApi, VersionPage, numbered_id, version_info,
+};
 pub use watch::Watches;

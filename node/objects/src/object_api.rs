@@ -14,6 +14,7 @@ use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::image::ImageOptions;
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
+use holdfast_core::versions::VersionId;
 use holdfast_proto::v1;
 use node_env::{Ambient, Blocking, trail};
 use node_replication::{Deleted, NewChunk, OutcomeAnswer};
@@ -38,6 +39,9 @@ use crate::shares::Shares;
 use crate::shares::store::ShareStore;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Step};
+use crate::versions::VersionApi;
+use crate::versions::current_uploads::CurrentUploads;
+use crate::versions::expirer::Expirer;
 use crate::watch::Watches;
 use crate::writer::Writer;
 
@@ -57,6 +61,7 @@ pub struct ObjectApi {
     pub(crate) images: Images,
     shares: Shares,
     open_uploads: Arc<OpenUploads>,
+    current_uploads: CurrentUploads,
 }
 
 impl ObjectApi {
@@ -84,6 +89,7 @@ impl ObjectApi {
             watches: Arc::new(Watches::new(writer.clone(), authorizer.clone(), budgets.watches.clone())),
             budgets,
             open_uploads,
+            current_uploads: CurrentUploads::new(),
             backend,
             authorizer,
             writer,
@@ -210,6 +216,20 @@ impl ObjectApi {
         &self.shares
     }
 
+    /// The calls on old versions, the trash and locks.
+    pub fn versions<'a>(self: &'a Arc<Self>, context: &'a RequestContext) -> VersionApi<'a> {
+        VersionApi::new(self, context)
+    }
+
+    /// The worker that applies the buckets' expiry rules.
+    pub fn expiry_worker(&self) -> impl Future<Output = ()> + use<> {
+        self.expirer().run()
+    }
+
+    pub(crate) fn expirer(&self) -> Expirer {
+        Expirer { writer: self.writer.clone(), settings: self.authorizer.settings.clone() }
+    }
+
     /// The calls on buckets that S3 needs.
     pub fn buckets<'a>(&'a self, context: &'a RequestContext) -> Buckets<'a> {
         Buckets::new(context, &self.authorizer, &self.writer)
@@ -280,12 +300,36 @@ impl ObjectApi {
         body: &LargeBody,
         index: u64,
     ) -> Result<Proved, Error> {
-        if !self.authorizer.reach(context, &body.name, Verb::Read).await?.is_all() {
+        let is_all = self.authorizer.reach(context, &body.name, Verb::Read).await?.is_all();
+        let bucket = &body.name.bucket;
+        let is_guarded = self.authorizer.is_enforced
+            && self
+                .authorizer
+                .settings_for(&context.principal, bucket)
+                .await?
+                .policy(bucket.as_str())
+                .undo
+                .has_versions();
+        if !is_all || is_guarded && !self.current_uploads.is_readable(body) {
             let record = self.head(context, body.name.clone()).await?;
             if object_of(&record)?.upload != Some(body.upload) {
                 return Err(Error::new(Code::NotFound, "the object was replaced"));
             }
+            self.current_uploads.on_current(body);
         }
+        self.backend.read_chunk(body, index, context.deadline).await
+    }
+
+    /// The same, of the version `id` if there is one.
+    pub async fn read_version_chunk(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        body: &LargeBody,
+        id: Option<VersionId>,
+        index: u64,
+    ) -> Result<Proved, Error> {
+        let Some(id) = id else { return self.read_chunk(context, body, index).await };
+        Box::pin(self.versions(context).check_chunk(body, id)).await?;
         self.backend.read_chunk(body, index, context.deadline).await
     }
 
@@ -427,10 +471,35 @@ impl ObjectApi {
         condition: Condition,
         retry: bool,
     ) -> Result<Deleted, Error> {
+        self.delete_and(context, name, (op, retry), condition, false).await.map(|(deleted, _)| deleted)
+    }
+
+    /// Deletes as S3 does: in a bucket with versions a key without an object gets a marker too. Answers the marker's id.
+    pub async fn mark_deleted(
+        &self,
+        context: &RequestContext,
+        name: ObjectName,
+        condition: Condition,
+    ) -> Result<Option<VersionId>, Error> {
+        // No quota counts a lone marker.
+        let marks_absent = self.authorizer.account(&context.principal).is_none();
+        self.delete_and(context, name, (None, false), condition, marks_absent).await.map(|(_, marker)| marker)
+    }
+
+    async fn delete_and(
+        &self,
+        context: &RequestContext,
+        name: ObjectName,
+        (op, retry): (Option<OpId>, bool),
+        condition: Condition,
+        marks_absent: bool,
+    ) -> Result<(Deleted, Option<VersionId>), Error> {
         let reach = self.authorizer.reach(context, &name, Verb::Delete).await?;
         self.check_op_id(context, &name, op).await?;
         trail::note(|notes| notes.deletes += 1);
-        let delete = |condition| self.writer.delete(name.clone(), op, condition, retry, context.deadline);
+        let keep = (self.authorizer.keep(context, &name.bucket).await?, marks_absent);
+        let delete =
+            |condition| self.writer.delete_kept(&name, (op, retry), condition, keep, context.deadline);
         reach.guard(&name, condition, retry, context.deadline, delete).await
     }
 
@@ -584,7 +653,7 @@ impl ObjectApi {
         self.writer.written(name, version, context.deadline).await
     }
 
-    async fn check_op_id(
+    pub(crate) async fn check_op_id(
         &self,
         context: &RequestContext,
         name: &ObjectName,

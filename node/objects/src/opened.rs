@@ -9,6 +9,7 @@ use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::{Object, Record};
+use holdfast_core::versions::VersionId;
 use holdfast_proto::v1;
 use node_storage::{LargeBody, Proved};
 
@@ -30,6 +31,8 @@ pub struct Opened {
     name: ObjectName,
     /// Never a tombstone.
     record: Record,
+    /// It was asked for by its version id.
+    is_by_id: bool,
 }
 
 impl Opened {
@@ -40,7 +43,12 @@ impl Opened {
         record: Record,
     ) -> Result<Self, Error> {
         object_of(&record)?;
-        Ok(Self { api, context, name, record })
+        Ok(Self { api, context, name, record, is_by_id: false })
+    }
+
+    /// The same, of a version that need not be current.
+    pub(crate) fn by_id(self) -> Self {
+        Self { is_by_id: true, ..self }
     }
 
     /// Its record.
@@ -77,14 +85,14 @@ impl Opened {
             None => return stream::iter([unproved(self.object().body.as_ref(), bytes)]).boxed(),
         };
         let (api, context, shape) = (self.api.clone(), self.context.clone(), body.shape());
+        let id = self.is_by_id.then(|| VersionId::of(self.object()));
         let reads = shape.chunks_with(bytes.clone()).map(move |index| {
             let (api, context, body, bytes) = (api.clone(), context.clone(), body.clone(), bytes.clone());
             async move {
-                let chunk = match api.read_chunk(&context.renewed(), &body, index).await {
+                let read = || async { api.read_version_chunk(&context.renewed(), &body, id, index).await };
+                let chunk = match read().await {
                     // A chunk that is read ahead is not polled while its client is slow, and its deadline runs all the same.
-                    Err(error) if error.code.is_transient() => {
-                        api.read_chunk(&context.renewed(), &body, index).await?
-                    }
+                    Err(error) if error.code.is_transient() => read().await?,
                     chunk => chunk?,
                 };
                 let place = shape.bytes_of(index);

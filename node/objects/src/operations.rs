@@ -7,16 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use futures_util::future::ready;
-use holdfast_core::error::Error;
+use futures_util::future::{BoxFuture, ready};
+use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
+use holdfast_core::versions::{Change, Changed};
 use holdfast_proto::v1;
 use node_env::trail::{Stage, timed};
-use node_replication::{ChangeFeed, Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer, UsageReader};
+use node_replication::{
+    ChangeFeed, Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer, UsageReader, VersionStore,
+};
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
 
@@ -30,6 +33,22 @@ pub trait Extensions: Send + Sync {
     /// The usage counters. `None`: there are none, and prefixes are counted by listing them.
     fn usage(&self) -> Option<Arc<UsageReader>> {
         None
+    }
+
+    /// The reader of old versions. `None`: there are none.
+    fn versions(&self) -> Option<Arc<VersionStore>> {
+        None
+    }
+
+    /// Changes a key's versions. A delete of nothing errors with `NotFound`, and an outdated change with `ConditionFailed`.
+    fn change(
+        &self,
+        _name: ObjectName,
+        _mutation: Mutation,
+        _change: Change,
+        _deadline: Instant,
+    ) -> BoxFuture<'_, Result<Changed, Error>> {
+        Box::pin(ready(Err(Error::new(Code::Invalid, "this backend keeps no versions"))))
     }
 }
 

@@ -24,7 +24,7 @@ use crate::page_token::decode_page_token;
 
 /// The answer to a URL that names a replaced version.
 pub const VERSION_GONE: Error =
-    Error::new(Code::NotFound, "the object no longer has this version: old versions are not kept");
+    Error::new(Code::NotFound, "the object no longer has this version, and URLs open no old ones");
 
 /// A checked put.
 #[derive(Clone, Debug)]

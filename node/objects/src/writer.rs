@@ -9,6 +9,8 @@ use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Version};
+use holdfast_core::versions::{Change, Changed, Clock, Keep, UNIX_MS_MIN, VersionId, Versioning, marker};
+use node_env::trail::{Stage, timed};
 use node_env::{Ambient, tasks};
 use node_replication::{Deleted, Mutation};
 use tokio::time::Instant;
@@ -17,6 +19,7 @@ use crate::access::authorizer::WritePermit;
 use crate::context::DEADLINE_DEFAULT;
 use crate::operations::Backend;
 use crate::request::Put;
+use crate::versions::is_of_versions;
 
 /// Attempts with a fresh op id for a client that sent none, when a key's history has moved past the node's clock.
 const OWN_OP_ATTEMPTS_MAX: u32 = 8;
@@ -29,8 +32,6 @@ const OP_ID_AHEAD_MS_MAX: u64 = 366 * 86_400_000;
 const USER_OP_ID_AHEAD_MS_MAX: u64 = 49 * 3_600_000;
 /// Beyond that, how far it may be ahead of what its key refuses already.
 const OP_ID_STEP_MS_MAX: u64 = 10_000;
-/// 2020. A node whose clock is earlier has not set it, and cannot judge.
-const CLOCK_UNIX_MS_MIN: u64 = 1_577_836_800_000;
 
 /// Carries out mutations, with an op id of the node's own where the client sent none.
 #[derive(Clone)]
@@ -53,6 +54,74 @@ impl Writer {
         .await
     }
 
+    /// The same in a bucket that may keep what it replaces.
+    pub(crate) async fn put_kept(&self, put: Put, keep: Keep, deadline: Instant) -> Result<Record, Error> {
+        if keep.versioning == Versioning::Off && !is_of_versions(&put.object.headers) {
+            return self.put(put, deadline).await;
+        }
+        let Put { name, op, retry, condition, object } = put;
+        let changed =
+            Box::pin(self.change(&name, (op, retry), condition, object.to_change(keep), deadline)).await?;
+        Ok(object.to_written(&changed, self.clock(&name).stamp_unix_ms))
+    }
+
+    /// Deletes in a bucket that may keep what it deletes, and answers the marker's id then. With `marks_absent` a key without
+    /// an object gets a marker too.
+    pub(crate) async fn delete_kept(
+        &self,
+        name: &ObjectName,
+        (op, retry): (Option<OpId>, bool),
+        condition: Condition,
+        (keep, marks_absent): (Keep, bool),
+        deadline: Instant,
+    ) -> Result<(Deleted, Option<VersionId>), Error> {
+        if keep.versioning == Versioning::Off {
+            return Ok((self.delete(name.clone(), op, condition, retry, deadline).await?, None));
+        }
+        let change = if marks_absent {
+            Change::Write { object: Arc::new(marker(0)), keep }
+        } else {
+            Change::Delete(keep)
+        };
+        match Box::pin(self.change(name, (op, retry), condition, change, deadline)).await {
+            Ok(changed) => Ok((Deleted { found: true, version: Some(changed.version) }, Some(changed.id))),
+            Err(Error { code: Code::NotFound, tombstone, .. }) => {
+                Ok((Deleted { found: false, version: tombstone.map(|version| *version) }, None))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Changes a key's versions.
+    pub(crate) async fn change(
+        &self,
+        name: &ObjectName,
+        (op, retry): (Option<OpId>, bool),
+        condition: Condition,
+        change: Change,
+        deadline: Instant,
+    ) -> Result<Changed, Error> {
+        let attempt = |op, retry| {
+            let changed = self.backend.extensions().change(
+                name.clone(),
+                Mutation { op, condition, retry },
+                change.clone(),
+                deadline,
+            );
+            timed(Stage::Storage, "change", changed)
+        };
+        match op {
+            Some(op) => attempt(op, retry).await,
+            None => self.with_own_op(|op| attempt(op, false)).await,
+        }
+    }
+
+    /// The time by the clocks of a key's replicas. Below feature level 3 it is this node's.
+    pub(crate) fn clock(&self, name: &ObjectName) -> Clock {
+        let own = || Clock::agreed(self.ambient.unix_ms(), &mut [self.ambient.unix_ms()], 1);
+        self.backend.extensions().versions().map_or_else(own, |versions| versions.clock(name.partition()))
+    }
+
     /// Errors with `StaleOpId`, on which clients take a fresh one, if `op` is too far in the future.
     pub(crate) async fn check_op_id(
         &self,
@@ -63,7 +132,7 @@ impl Writer {
     ) -> Result<(), Error> {
         let now = self.ambient.unix_ms();
         let ahead_ms_max = if is_user { USER_OP_ID_AHEAD_MS_MAX } else { OP_ID_AHEAD_MS_MAX };
-        let Some(op) = op.filter(|op| now >= CLOCK_UNIX_MS_MIN && op.unix_ms() > now + ahead_ms_max) else {
+        let Some(op) = op.filter(|op| now >= UNIX_MS_MIN && op.unix_ms() > now + ahead_ms_max) else {
             return Ok(());
         };
         let floor = self.floor_of(name, deadline).await?;
@@ -197,15 +266,15 @@ impl Writer {
         put: Put,
         deadline: Instant,
     ) -> Result<Record, Error> {
-        let writer = self.clone();
-        permit.put(put, deadline, move |put| writer.clone().put_uploaded(put, deadline)).await
+        let (writer, keep) = (self.clone(), permit.keep);
+        permit.put(put, deadline, move |put| writer.clone().put_uploaded(put, keep, deadline)).await
     }
 
     /// Makes an upload an object. An attempt before this one may have done so with an upload of its own: then this one
     /// is given up, and nobody waits for that.
-    async fn put_uploaded(self, put: Put, deadline: Instant) -> Result<Record, Error> {
+    async fn put_uploaded(self, put: Put, keep: Keep, deadline: Instant) -> Result<Record, Error> {
         let repeated = put.object.upload.filter(|_| put.retry).map(|(upload, _)| (put.name.clone(), upload));
-        let record = self.put(put, deadline).await?;
+        let record = self.put_kept(put, keep, deadline).await?;
         if let Some((name, upload)) = repeated {
             let (writer, version) = (self.clone(), record.version);
             tasks::spawn(async move {

@@ -14,6 +14,7 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::record::Record;
+use holdfast_core::versions::Keep;
 use node_env::tasks;
 use node_env::trail::{self, Stage, timed};
 use parking_lot::Mutex;
@@ -51,13 +52,16 @@ pub(crate) struct WritePermit {
     pub(crate) reach: Reach,
     /// The refusal by a size or type limit that `condition` enforces.
     pub(crate) limit: Option<Box<Error>>,
+    /// What its bucket keeps.
+    pub(crate) keep: Keep,
     reservations: Vec<Reservation>,
 }
 
 impl WritePermit {
     /// For a write to the reserved bucket, on behalf of a call that was checked.
     pub(crate) fn internal() -> Self {
-        Self { condition: Condition::Always, reach: Reach::default(), limit: None, reservations: Vec::new() }
+        let (reach, keep) = (Reach::default(), Keep::default());
+        Self { condition: Condition::Always, reach, limit: None, keep, reservations: Vec::new() }
     }
 
     pub(crate) fn has_quota(&self) -> bool {
@@ -175,6 +179,26 @@ impl Authorizer {
         Ok(Reach::new(permit.is_own_only, self, &context.principal, verb).only(version))
     }
 
+    /// Whether the caller has `verb` on the key or prefix, whoever owns it. A denial is not logged.
+    pub(crate) async fn has(
+        &self,
+        context: &RequestContext,
+        bucket: &BucketName,
+        key: &str,
+        verb: Verb,
+    ) -> Result<bool, Error> {
+        let (settings, origin) =
+            (self.settings_for(&context.principal, bucket).await?, context.principal.origin.as_deref());
+        let action = Action { bucket: bucket.as_str(), key, verb, size: 0, content_type: None, origin };
+        Ok(decide(settings.policy(action.bucket), self.caller(context), &action)
+            .is_ok_and(|permit| !permit.is_own_only))
+    }
+
+    /// What a write to the bucket keeps.
+    pub(crate) async fn keep(&self, context: &RequestContext, bucket: &BucketName) -> Result<Keep, Error> {
+        Ok(self.settings_for_write(context, bucket).await?.policy(bucket.as_str()).undo.keep)
+    }
+
     /// Makes the caller the owner of a new object. A restore brings the owner along.
     pub(crate) fn record_owner(&self, principal: &Principal, headers: &mut BTreeMap<String, String>) {
         if !principal.has_attributes {
@@ -235,7 +259,7 @@ impl Authorizer {
     ) -> Result<WritePermit, Error> {
         let Intent { name: ObjectName { bucket, key }, condition, size, content_type } = intent;
         note_key(bucket, key.as_str());
-        let settings = self.settings_for(&context.principal, bucket).await?;
+        let settings = self.settings_for_write(context, bucket).await?;
         let policy = settings.policy(bucket.as_str());
         let verb = if condition.holds(None) { Verb::Create } else { Verb::Replace };
         let action = Action {
@@ -260,9 +284,12 @@ impl Authorizer {
             ));
         }
         let reach = Reach::new(second.is_own_only, self, &context.principal, Verb::Replace);
-        let mut permit = WritePermit { condition, reach, limit, reservations: Vec::new() };
+        // A restore brings each version's own retention, or none.
+        let retention = policy.undo.keep.retention.filter(|_| !context.principal.has_attributes);
+        let keep = Keep { retention, ..policy.undo.keep };
+        let mut permit = WritePermit { condition, reach, limit, keep, reservations: Vec::new() };
         let Some(growth) = growth else { return Ok(permit) };
-        let growth = Growth { reach: Some(&permit.reach), ..growth };
+        let growth = Growth { reach: Some(&permit.reach), versioning: keep.versioning, ..growth };
         // The longest prefix first, so that no two writes wait for each other; and of each prefix the lowest limit.
         let mut quotas: Vec<_> = [first.quota, second.quota, policy.limits.quota.map(|limit| (limit, 0))]
             .into_iter()
@@ -339,6 +366,19 @@ impl Authorizer {
             }
         }
         Ok(settings)
+    }
+
+    /// As [`Self::settings_for`]. An open node is as strict about their age as one that enforces them.
+    pub(crate) async fn settings_for_write(
+        &self,
+        context: &RequestContext,
+        bucket: &BucketName,
+    ) -> Result<Arc<Snapshot>, Error> {
+        if self.follows_settings && !self.is_enforced {
+            check_not_reserved(bucket)?;
+            self.settings.for_write(context.deadline).await?;
+        }
+        self.settings_for(&context.principal, bucket).await
     }
 
     fn refuse(&self, context: &RequestContext, action: &Action<'_>, denial: Denial) -> Error {

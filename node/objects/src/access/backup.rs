@@ -207,6 +207,9 @@ fn import_bucket(document: &mut Document, name: &str, bucket: &StoredBucket, ove
         Some(_) if !overwrites => Err(
             "the cluster has other settings for it: --overwrite replaces them, unless the scope is a prefix",
         ),
+        Some(known) if known.clone().configure(bucket.config.clone()).is_err() => {
+            Err("the cluster's settings have versioning or Object Lock, which cannot be turned off")
+        }
         _ => {
             document.buckets.insert(name.to_owned(), bucket.clone());
             Ok(true)

@@ -3,6 +3,7 @@
 //! Every check runs inside deserialization, so that the parser's error names the line.
 
 use std::fmt;
+use std::marker::PhantomData;
 use std::str::FromStr;
 
 use holdfast_core::access::{BucketPolicy, Claims, DEFAULT_ISSUER, Limits, Pattern, Rule, Verb};
@@ -14,6 +15,7 @@ use serde_json::Value;
 
 use crate::access::invalid;
 use crate::access::jwt::flatten_claims;
+use crate::access::undo_config::{Age, ExpiryConfig, LockConfig, VersioningConfig, undo_policy};
 use crate::byte_count::ByteCount;
 
 const CONFIG_BYTES_MAX: usize = 64 << 10;
@@ -46,6 +48,7 @@ pub fn parse_bucket_config(text: &str) -> Result<BucketPolicy, Error> {
         cors_origins,
         image_sizes: config.image_sizes,
         limits: limits(config.max_size, config.types, config.quota),
+        undo: undo_policy(config.versioning, config.trash, config.lock, config.expire)?,
         rules: config.allow.into_iter().map(|rule| rule.0).collect(),
     })
 }
@@ -68,7 +71,11 @@ struct Config {
     max_size: Option<ByteCount>,
     types: Vec<Parsed<MediaType>>,
     quota: Option<ByteCount>,
-    allow: Vec<CheckedRule>,
+    versioning: Option<VersioningConfig>,
+    trash: Option<Age>,
+    lock: Option<Checked<LockConfig>>,
+    expire: Vec<Checked<ExpiryConfig>>,
+    allow: Vec<Checked<RuleConfig>>,
 }
 
 #[derive(Deserialize)]
@@ -90,31 +97,40 @@ struct RuleConfig {
     quota: Option<ByteCount>,
 }
 
-struct CheckedRule(Rule);
+/// A table whose fields must fit together.
+pub(super) trait Check {
+    type Value;
 
-impl<'de> Deserialize<'de> for CheckedRule {
+    fn checked(self) -> Result<Self::Value, &'static str>;
+}
+
+pub(super) struct Checked<T: Check>(pub(super) T::Value);
+
+impl<'de, T: Check + Deserialize<'de>> Deserialize<'de> for Checked<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(RuleVisitor)
+        deserializer.deserialize_map(TableVisitor(PhantomData))
     }
 }
 
-/// Checks a rule while the parser still knows where its table is.
-struct RuleVisitor;
+/// Checks a table while the parser still knows where it is.
+struct TableVisitor<T>(PhantomData<T>);
 
-impl<'de> serde::de::Visitor<'de> for RuleVisitor {
-    type Value = CheckedRule;
+impl<'de, T: Check + Deserialize<'de>> serde::de::Visitor<'de> for TableVisitor<T> {
+    type Value = Checked<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a rule")
+        f.write_str("a table")
     }
 
-    fn visit_map<A: serde::de::MapAccess<'de>>(self, map: A) -> Result<CheckedRule, A::Error> {
-        let rule = RuleConfig::deserialize(serde::de::value::MapAccessDeserializer::new(map))?;
-        rule.checked().map(CheckedRule).map_err(A::Error::custom)
+    fn visit_map<A: serde::de::MapAccess<'de>>(self, map: A) -> Result<Checked<T>, A::Error> {
+        let table = T::deserialize(serde::de::value::MapAccessDeserializer::new(map))?;
+        table.checked().map(Checked).map_err(A::Error::custom)
     }
 }
 
-impl RuleConfig {
+impl Check for RuleConfig {
+    type Value = Rule;
+
     fn checked(self) -> Result<Rule, &'static str> {
         let Self { prefix: Parsed(prefix), anonymous, owner, issuer, .. } = self;
         let claims = flatten_claims(self.claims);
@@ -173,7 +189,7 @@ fn image_sizes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ImageSizes,
 }
 
 /// Deserializes a text with `FromStr`.
-struct Parsed<T>(T);
+pub(super) struct Parsed<T>(pub(super) T);
 
 impl<'de, T: FromStr<Err: fmt::Display>> Deserialize<'de> for Parsed<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

@@ -5,7 +5,7 @@ use holdfast_core::access::{DEFAULT_ISSUER, Review, review};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, KEY_BYTES_MAX};
-use holdfast_core::listing::Query;
+use holdfast_core::listing::{Keys, Query};
 use holdfast_proto::v1;
 use parking_lot::Mutex;
 
@@ -54,7 +54,8 @@ impl SettingsEditor<'_> {
     pub async fn put_bucket(&self, request: v1::PutBucketRequest) -> Result<v1::Changed, Error> {
         let v1::PutBucketRequest { request_id, name, config, create_only } = request;
         check_not_reserved(&BucketName::new(&name)?)?;
-        let (policy, reviewed) = (parse_bucket_config(&config)?, Mutex::new(Review::default()));
+        parse_bucket_config(&config)?;
+        let reviewed = Mutex::new(Review::default());
         self.change("configure bucket", &name, &request_id, &|document| {
             let created = document.buckets.get(&name).map(|bucket| bucket.created_unix_ms);
             if create_only && created.is_some() {
@@ -65,8 +66,8 @@ impl SettingsEditor<'_> {
             }
             let created_unix_ms = created.unwrap_or_else(|| self.writer.ambient.unix_ms());
             let bucket = document.buckets.entry(name.clone()).or_default();
-            let old = parse_bucket_config(&bucket.config)?;
-            (bucket.config, bucket.created_unix_ms) = (config.clone(), created_unix_ms);
+            let [old, policy] = bucket.configure(config.clone())?;
+            bucket.created_unix_ms = created_unix_ms;
             let issuers: Vec<_> = document.issuers.keys().map(String::as_str).collect();
             let mut review = review(&old, &policy, &issuers);
             if created.is_none() {
@@ -86,7 +87,9 @@ impl SettingsEditor<'_> {
         v1::DeleteByName { request_id, name }: v1::DeleteByName,
     ) -> Result<v1::Changed, Error> {
         if self.has_objects(&BucketName::new(&name)?).await? {
-            return Err(invalid(format!("bucket {name} is not empty: delete its objects first")));
+            return Err(invalid(format!(
+                "bucket {name} is not empty: delete its objects, and purge any old versions, first"
+            )));
         }
         self.change("delete bucket", &name, &request_id, &|document| {
             removed(document.buckets.remove(&name), "bucket")
@@ -277,11 +280,15 @@ impl SettingsEditor<'_> {
             .await
     }
 
+    /// Old versions and delete markers count.
     pub(crate) async fn has_objects(&self, bucket: &BucketName) -> Result<bool, Error> {
         let mut after = None;
         loop {
             let query = Query::new(bucket.clone(), "", None, after.as_deref(), 1)?;
-            let page = self.writer.backend.list(query, self.context.deadline).await?;
+            let page = match self.writer.backend.extensions().versions() {
+                Some(versions) => versions.list(query.of(Keys::Versioned), self.context.deadline).await?.0,
+                None => self.writer.backend.list(query, self.context.deadline).await?,
+            };
             after = page.next_after;
             if !page.objects.is_empty() || after.is_none() {
                 return Ok(!page.objects.is_empty());

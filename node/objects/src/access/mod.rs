@@ -19,6 +19,7 @@ pub(crate) mod settings;
 pub(crate) mod settings_level;
 pub(crate) mod settings_store;
 pub(crate) mod signer;
+pub(crate) mod undo_config;
 
 use std::hash::Hash;
 use std::sync::Arc;

@@ -10,9 +10,10 @@ use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
-use holdfast_core::record::Record;
+use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Version};
+use holdfast_core::versions::Entry;
 use tokio::time::Instant;
 
 use crate::access::authorizer::Authorizer;
@@ -60,17 +61,30 @@ impl Reach {
 
     /// Whether it covers the record. An object without an owner is nobody's.
     pub(crate) fn covers(&self, record: &Record) -> bool {
-        self.own.as_ref().zip(record.object()).is_none_or(|(own, object)| {
+        record.object().is_none_or(|object| self.covers_object(object))
+    }
+
+    pub(crate) fn covers_object(&self, object: &Object) -> bool {
+        self.own.as_ref().is_none_or(|own| {
             own.principal.owner().is_some_and(|owner| Attribute::OWNER.of(&object.headers) == Some(owner))
         })
     }
 
     /// Errors unless it covers the record.
     pub(crate) fn check(&self, name: &ObjectName, record: &Record) -> Result<(), Error> {
-        if self.version.as_ref().is_some_and(|version| **version != record.version) {
+        self.check_covered(name, record.version, self.covers(record))
+    }
+
+    /// The same for a version. A delete marker is nobody's.
+    pub(crate) fn check_entry(&self, name: &ObjectName, entry: &Entry) -> Result<(), Error> {
+        self.check_covered(name, entry.version, self.covers_object(&entry.object))
+    }
+
+    fn check_covered(&self, name: &ObjectName, version: Version, is_covered: bool) -> Result<(), Error> {
+        if self.version.as_ref().is_some_and(|only| **only != version) {
             return Err(VERSION_GONE);
         }
-        let Some(own) = self.own.as_ref().filter(|_| !self.covers(record)) else { return Ok(()) };
+        let Some(own) = self.own.as_ref().filter(|_| !is_covered) else { return Ok(()) };
         let message = format!("only its owner may {} {name}", own.verb.name());
         Err(own.authorizer.logged(&own.principal, Error::owned(Code::Forbidden, message)))
     }

@@ -60,6 +60,16 @@ pub(crate) struct StoredKey {
     pub(crate) created_unix_ms: u64,
 }
 
+impl StoredBucket {
+    /// Replaces its settings. Errors if they are invalid, or drop a protection. Answers the old ones and the new ones.
+    pub(crate) fn configure(&mut self, config: String) -> Result<[BucketPolicy; 2], Error> {
+        let (old, new) = (parse_bucket_config(&self.config)?, parse_bucket_config(&config)?);
+        old.undo.check_successor(&new.undo)?;
+        self.config = config;
+        Ok([old, new])
+    }
+}
+
 impl StoredKey {
     /// Its rights. Errors if its fields contradict each other.
     pub(crate) fn caller(&self) -> Result<Caller, Error> {
@@ -136,6 +146,10 @@ impl Snapshot {
     /// Whether any rule of any bucket looks at this claim.
     pub(crate) fn uses_claim(&self, name: &str) -> bool {
         self.used_claims.contains(name)
+    }
+
+    pub(crate) fn policies(&self) -> impl Iterator<Item = (&str, &BucketPolicy)> {
+        self.policies.iter().map(|(name, policy)| (name.as_str(), policy))
     }
 
     pub(crate) fn policy(&self, bucket: &str) -> &BucketPolicy {

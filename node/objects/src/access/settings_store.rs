@@ -45,6 +45,8 @@ pub(crate) struct SettingsStore {
     is_enforced: bool,
     name: ObjectName,
     cached: watch::Sender<Cached>,
+    /// Of the cached snapshot.
+    version: watch::Sender<Option<Version>>,
 }
 
 #[derive(Clone)]
@@ -75,6 +77,7 @@ impl SettingsStore {
             is_enforced,
             name: ObjectName::new(SYSTEM_BUCKET, &key).expect("both are plain"),
             cached: watch::Sender::new(Cached { snapshot, read_at: None, refreshing: None, failed_at: None }),
+            version: watch::Sender::default(),
         }
     }
 
@@ -118,6 +121,42 @@ impl SettingsStore {
         Ok(cached.snapshot.clone())
     }
 
+    /// Refreshes an open node's cache before a write, which destroys what it replaces unless the settings say otherwise. If
+    /// they cannot be read, the write goes on only while they are recent, or no bucket is known to keep versions.
+    pub(crate) async fn for_write(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
+        let arrived = Instant::now();
+        let is_fresh = |cached: &Cached| cached.read_at.is_some_and(|at| at + FRESH_FOR > arrived);
+        if is_fresh(&self.cached.borrow()) {
+            return Ok(());
+        }
+        let Some(versions) = self.writer.backend.extensions().versions() else { return Ok(()) };
+        let mut cached = self.cached.subscribe();
+        let refreshed = async {
+            while !is_fresh(&cached.borrow()) && !is_within(cached.borrow().failed_at, READ_TIMEOUT) {
+                self.refresh_soon();
+                let began = cached.borrow().refreshing;
+                drop(
+                    cached.wait_for(|cached| cached.refreshing.is_none() || cached.refreshing != began).await,
+                );
+            }
+        };
+        let until = arrived + READ_TIMEOUT.min(deadline.saturating_duration_since(arrived) / 4);
+        drop(timed(Stage::Auth, "access settings", timeout_at(until, refreshed)).await);
+        let Cached { snapshot, read_at, .. } = self.cached.borrow().clone();
+        let keeps_versions = match read_at {
+            _ if is_within(read_at, STALE_MAX) => return Ok(()),
+            Some(_) => snapshot.policies().any(|(_, policy)| policy.undo.has_versions()),
+            None => versions.holds_copies().await,
+        };
+        let refusal = "the bucket settings cannot be read, and may ask to keep versions: check `holdfast cluster status`";
+        if keeps_versions { Err(Error::new(Code::Unavailable, refusal)) } else { Ok(()) }
+    }
+
+    /// Tells when this node has read other settings.
+    pub(crate) fn changes(&self) -> watch::Receiver<Option<Version>> {
+        self.version.subscribe()
+    }
+
     /// Waits for the refresh that `began` then.
     async fn until_refreshed(&self, began: Instant) -> Cached {
         let until = began + if self.is_enforced { READ_TIMEOUT } else { OPEN_WAIT_MAX };
@@ -146,6 +185,9 @@ impl SettingsStore {
             let read = this.read(began + READ_TIMEOUT).await;
             this.cached.send_modify(|cached| match read {
                 Ok(snapshot) => {
+                    this.version.send_if_modified(|known| {
+                        std::mem::replace(known, snapshot.version) != snapshot.version
+                    });
                     *cached = Cached { snapshot, read_at: Some(began), refreshing: None, failed_at: None }
                 }
                 Err(error) => {

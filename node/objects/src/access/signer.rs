@@ -16,6 +16,7 @@ use crate::context::RequestContext;
 /// The lifetime of a signed URL in seconds, by default and at most.
 const LINK_S_DEFAULT: u64 = 3600;
 const LINK_S_MAX: u64 = 7 * 86_400;
+const LINK_VERBS: [Verb; 4] = [Verb::Read, Verb::Create, Verb::Replace, Verb::Delete];
 
 pub(crate) async fn sign(
     authorizer: &Authorizer,
@@ -26,8 +27,10 @@ pub(crate) async fn sign(
     let v1::SignRequest { bucket, key, verbs, expires_in_s, max_size, version, image } = request;
     let (name, view) = (ObjectName::new(&bucket, &key)?, parse_view(&version, &image)?);
     let verbs = if verbs.is_empty() { vec![Verb::Read] } else { parse_verbs(&verbs)? };
-    if expires_in_s > LINK_S_MAX || verbs.contains(&Verb::List) || verbs.contains(&Verb::Share) {
-        return Err(invalid("a signed URL lasts at most 7 days, and cannot list or share"));
+    if expires_in_s > LINK_S_MAX || !verbs.iter().all(|verb| LINK_VERBS.contains(verb)) {
+        return Err(invalid(
+            "a signed URL lasts at most 7 days, and cannot list or share, nor reach old versions",
+        ));
     }
     if !view.image.is_empty() && verbs != [Verb::Read] {
         return Err(invalid("a signed URL with image options can only read"));

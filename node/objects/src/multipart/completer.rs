@@ -10,8 +10,9 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{Hash, HashTree};
 use holdfast_core::ids::{OpId, UploadId};
-use holdfast_core::record::{BODY_BYTES_MAX, Object};
+use holdfast_core::record::{BODY_BYTES_MAX, Object, Record};
 use holdfast_core::sometimes;
+use holdfast_core::versions::{Keep, VersionId};
 use node_replication::NewObject;
 use node_storage::LargeBody;
 use tokio::time::Instant;
@@ -22,6 +23,7 @@ use crate::access::authorizer::WritePermit;
 use crate::access::invalid;
 use crate::request::{Put, new_object, new_upload, object_of};
 use crate::stream_writer::{StreamWriter, seal_timeout};
+use crate::versions::numbered_id;
 
 /// An attempt is repeated when another call has changed the record, or the copy was bad.
 const ATTEMPTS_MAX: u32 = 5;
@@ -37,21 +39,25 @@ pub(super) struct Completer<'a> {
     pub(super) size: u64,
     /// The caller's condition, as its rights restrict it.
     pub(super) condition: Condition,
+    pub(super) keep: Keep,
 }
 
 impl Completer<'_> {
-    pub(super) async fn run(&self) -> Result<(), Error> {
+    /// Answers the version's id, if this call has written a numbered one.
+    pub(super) async fn run(&self) -> Result<Option<VersionId>, Error> {
         for _ in 0..ATTEMPTS_MAX {
             let upload = self.ledger.load(self.slot).await?;
             match &upload.stored.state {
-                State::Completed { attributes } if *attributes == self.completion.attributes => return Ok(()),
+                State::Completed { attributes } if *attributes == self.completion.attributes => {
+                    return Ok(None);
+                }
                 State::Completed { .. } => return Err(no_such_upload()),
                 State::Committing { fingerprint, .. } if *fingerprint != self.copy_id(&upload).0 => {
                     self.ledger.settle(upload).await?;
                 }
                 _ => {
-                    if self.attempt(upload).await? {
-                        return Ok(());
+                    if let Some(record) = self.attempt(upload).await? {
+                        return Ok(record.object().and_then(numbered_id));
                     }
                 }
             }
@@ -59,15 +65,15 @@ impl Completer<'_> {
         Err(Error::new(Code::OutcomeUnknown, "other calls keep changing this upload; retry"))
     }
 
-    /// Whether it has put the object. If not, the record tells how to go on.
-    async fn attempt(&self, upload: MultipartUpload) -> Result<bool, Error> {
+    /// The object, if it has put it. If not, the upload's record tells how to go on.
+    async fn attempt(&self, upload: MultipartUpload) -> Result<Option<Record>, Error> {
         let (writer, name, copy) = (&self.ledger.writer, upload.name.clone(), self.copy_id(&upload));
         let attributes = || self.completion.attributes.clone();
         let object = match self.assemble(&upload, copy).await {
             Ok(object) => object,
             Err(error) if error.code.is_transient() => return Err(error),
-            Err(_) if !upload.is_open() => return self.ledger.settle(upload).await.map(|()| false),
-            Err(error) => return self.on_lost(upload, copy, Some(error)).await.map(|()| false),
+            Err(_) if !upload.is_open() => return self.ledger.settle(upload).await.map(|()| None),
+            Err(error) => return self.on_lost(upload, copy, Some(error)).await.map(|()| None),
         };
 
         sometimes!("a completion has copied its parts");
@@ -79,23 +85,24 @@ impl Completer<'_> {
             let committing = State::Committing { op: op.0, fingerprint: copy.0, attributes: attributes() };
             match self.ledger.advance(upload.clone(), committing).await? {
                 Some(upload) => (op, upload),
-                None => return self.on_lost(upload, copy, None).await.map(|()| false),
+                None => return self.on_lost(upload, copy, None).await.map(|()| None),
             }
         };
         sometimes!("a completion has recorded its op id");
         let put = Put { name: name.clone(), op: Some(op), retry: true, condition: self.condition, object };
-        let Err(error) = writer.put(put, Instant::now() + seal_timeout(self.size)).await else {
+        let written = writer.put_kept(put, self.keep, Instant::now() + seal_timeout(self.size)).await;
+        let Err(error) = written else {
             sometimes!("a completion has put its object");
             // If this fails, a retry or the sweeper finds the op id in the key's history.
             drop(self.ledger.advance(upload, State::Completed { attributes: attributes() }).await);
-            return Ok(true);
+            return written.map(Some);
         };
         if error.code.is_transient() {
             return Err(error);
         }
         self.ledger.settle(upload).await?;
         // These two have fenced the op id.
-        if matches!(error.code, Code::ConditionFailed(_) | Code::DiskFull) { Err(error) } else { Ok(false) }
+        if matches!(error.code, Code::ConditionFailed(_) | Code::DiskFull) { Err(error) } else { Ok(None) }
     }
 
     /// Frees a copy that no attempt can commit any more. `refusal` stands only if no other call has come between.

@@ -95,7 +95,7 @@ impl Slot {
             .expect("a slot is short and plain")
     }
 
-    fn record(&self) -> ObjectName {
+    pub(super) fn record(&self) -> ObjectName {
         ObjectName::new(SYSTEM_BUCKET, &format!("{UPLOADS}{}", self.0)).expect("a slot is short and plain")
     }
 
@@ -140,7 +140,7 @@ impl Ledger {
     pub(super) async fn create(&self, name: &ObjectName, head: Head) -> Result<UploadId, Error> {
         let id = UploadId(
             OpId::from_parts(
-                self.writer.ambient.unix_ms(),
+                self.writer.clock(name).stamp_unix_ms,
                 *self.writer.fresh_upload_id().to_bytes().first_chunk().expect("an id is longer"),
             )
             .0,

@@ -19,6 +19,7 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
+use holdfast_core::versions::VersionId;
 
 use crate::access::authorizer::{Authorizer, Intent, WritePermit};
 use crate::access::invalid;
@@ -146,13 +147,13 @@ impl Multipart {
     }
 
     /// Makes the object, once however often it is called. Each step has its own timeout. Errors with `Invalid` if a part
-    /// was replaced meanwhile.
+    /// was replaced meanwhile. Answers the version's id, if this call has written a numbered one.
     pub async fn complete(
         &self,
         context: &RequestContext,
         upload: &MultipartUpload,
         completion: &Completion,
-    ) -> Result<(), Error> {
+    ) -> Result<Option<VersionId>, Error> {
         let size = completion.parts.values().map(|part| part.size).sum();
         if size > holdfast_core::upload::OBJECT_BYTES_MAX {
             return Err(object_too_large());
@@ -179,13 +180,14 @@ impl Multipart {
             completion,
             size,
             condition: permit.condition,
+            keep: permit.keep,
         };
-        completer.run().await.map_err(permit.name_cause())?;
+        let id = completer.run().await.map_err(permit.name_cause())?;
         if permit.has_quota() {
             // They are being deleted anyway. The client's next write must not meet them in its quota.
             drop(self.ledger.delete_parts(&upload.slot).await);
         }
-        Ok(())
+        Ok(id)
     }
 
     /// Errors if an earlier attempt may have completed the upload, and settles that for the client's retry.

@@ -15,17 +15,18 @@ const SWEEP_EVERY_MAX: Duration = Duration::from_secs(3600);
 pub(super) async fn run(ledger: Ledger, expiry: Duration) {
     loop {
         tokio::time::sleep(expiry.min(SWEEP_EVERY_MAX)).await;
-        let before = ledger.writer.ambient.unix_ms().saturating_sub(expiry.as_millis() as u64);
-        log(expire_uploads(&ledger, before).await);
+        log(expire_uploads(&ledger, expiry).await);
         log(delete_orphans(&ledger).await);
     }
 }
 
-async fn expire_uploads(ledger: &Ledger, before_unix_ms: u64) -> Result<(), Error> {
+async fn expire_uploads(ledger: &Ledger, expiry: Duration) -> Result<(), Error> {
     let mut records = ledger.objects(UPLOADS.to_owned(), |key, record| {
         Some((Slot::parse(key.as_str().strip_prefix(UPLOADS)?)?, record.modified_unix_ms))
     });
     while let Some((slot, modified_unix_ms)) = records.try_next().await? {
+        let before_unix_ms =
+            ledger.writer.clock(&slot.record()).past_unix_ms.saturating_sub(expiry.as_millis() as u64);
         if modified_unix_ms < before_unix_ms {
             log(expire(ledger, &slot, before_unix_ms).await);
         }

@@ -3,7 +3,7 @@
 use futures_util::{StreamExt as _, TryStreamExt as _, future};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::ids::{BucketName, ObjectName, UploadId};
+use holdfast_core::ids::{BucketName, ObjectName, OpId, UploadId};
 use holdfast_core::listing::Query;
 use holdfast_proto::v1;
 use node_replication::{UPLOADS_LISTED_MAX, largest_uploads};
@@ -54,6 +54,12 @@ impl UnfinishedUploads {
             future::try_join(multipart.try_collect(), reader.uploads(request, deadline)).await?;
         uploads.extend(chunked.uploads);
         Ok(largest_uploads(uploads, chunked.truncated))
+    }
+
+    /// The latest that an entry can have begun. A chunked upload tells only its last use.
+    pub(crate) fn began_unix_ms(upload: &v1::UnfinishedUpload, now_unix_ms: u64) -> u64 {
+        let created = upload.id.parse().ok().filter(|_| upload.multipart).map(OpId::unix_ms);
+        created.unwrap_or(now_unix_ms.saturating_sub(upload.idle_ms))
     }
 
     pub(crate) async fn abort(&self, upload: &v1::UnfinishedUpload, deadline: Instant) -> Result<(), Error> {

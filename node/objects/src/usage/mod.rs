@@ -39,6 +39,8 @@ pub(crate) async fn usage(
         bytes: usage.bytes,
         charged_bytes: usage.charged_bytes(),
         upload_bytes: usage.upload_bytes,
+        versions: usage.versions,
+        version_bytes: usage.version_bytes,
         quotas,
         max_size: limits.max_size,
         types: limits.types,

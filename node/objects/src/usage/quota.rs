@@ -10,8 +10,10 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::CHUNK_BYTES;
 use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::record::Object;
 use holdfast_core::sometimes;
 use holdfast_core::usage::{Demand, Meter, OBJECT_BYTES_MIN, Stage, Usage, Verdict};
+use holdfast_core::versions::{VersionId, Versioning};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::meters::{Cell, Meters, Scope};
@@ -43,6 +45,8 @@ pub(crate) struct Growth<'a> {
     pub(crate) moved: Option<&'a ObjectName>,
     /// Which objects it may replace. `None`: all.
     pub(crate) reach: Option<&'a Reach>,
+    /// What is kept as an old version frees nothing.
+    pub(crate) versioning: Versioning,
 }
 
 /// Which step of a write is admitted.
@@ -79,7 +83,7 @@ enum Room {
 
 impl From<Step> for Growth<'_> {
     fn from(step: Step) -> Self {
-        Self { step, upload: None, part: None, moved: None, reach: None }
+        Self { step, upload: None, part: None, moved: None, reach: None, versioning: Versioning::Off }
     }
 }
 
@@ -223,9 +227,12 @@ impl Quotas {
     ) -> Result<Demand, Error> {
         let (mut net, replaced) = (gross, (intent.condition != Condition::IfAbsent).then_some(intent.name));
         for name in replaced.into_iter().chain(growth.part) {
-            net.replaces += self.charged_bytes(name, growth.reach, deadline).await?;
+            let versioning = if name == intent.name { growth.versioning } else { Versioning::Off };
+            net.replaces += self.charged_bytes(name, growth.reach, versioning, deadline).await?;
         }
-        if growth.moved.is_some_and(|from| from.key.as_str().starts_with(prefix)) {
+        if growth.versioning == Versioning::Off
+            && growth.moved.is_some_and(|from| from.key.as_str().starts_with(prefix))
+        {
             net.moves = gross.size;
         }
         Ok(net)
@@ -252,11 +259,16 @@ impl Quotas {
         &self,
         name: &ObjectName,
         reach: Option<&Reach>,
+        versioning: Versioning,
         deadline: Instant,
     ) -> Result<u64, Error> {
+        let is_freed =
+            |object: &&Object| versioning != Versioning::Enabled && VersionId::of(object) == VersionId::Null;
         match self.backend.head(name.clone(), deadline).await {
             Ok(record) if reach.is_some_and(|reach| !reach.covers(&record)) => Ok(0),
-            Ok(record) => Ok(record.object().map_or(0, |object| object.size.max(OBJECT_BYTES_MIN))),
+            Ok(record) => {
+                Ok(record.object().filter(is_freed).map_or(0, |object| object.size.max(OBJECT_BYTES_MIN)))
+            }
             Err(error) if error.code == Code::NotFound => Ok(0),
             Err(error) => Err(error),
         }
@@ -287,8 +299,12 @@ fn refusal(usage: Usage, name: &ObjectName, (prefix, limit): (&str, u64)) -> Err
         0 => String::new(),
         bytes => format!(", {bytes} of them by unfinished uploads"),
     };
+    let kept = match usage.versions {
+        0 => String::new(),
+        count => format!(", {} by {count} old versions until they are purged", usage.version_bytes),
+    };
     let message = format!(
-        "this write would exceed the quota of {limit} bytes for {}/{prefix}: {used} are used{unfinished}",
+        "this write would exceed the quota of {limit} bytes for {}/{prefix}: {used} are used{unfinished}{kept}",
         name.bucket
     );
     Error::owned(Code::QuotaExceeded, message).with_quota(limit, used)

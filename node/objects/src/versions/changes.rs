@@ -1,0 +1,363 @@
+//! Restore, undelete, purge, and edits of tags and locks.
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::access::Verb;
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{ObjectName, OpId};
+use holdfast_core::record::Record;
+use holdfast_core::term::Version;
+use holdfast_core::versions::{Change, Changed, Edit, Entry, Numbers, VersionId};
+use node_replication::{locked, no_such_version};
+
+use super::reader::{Found, Key};
+use super::{VersionApi, object_entry};
+use crate::access::authorizer::Intent;
+use crate::access::reach::Reach;
+use crate::copier::new_object;
+use crate::request::{Head, Put};
+use crate::usage::quota::Step;
+
+/// Changes that may lose a race, before the client is asked to back off.
+const ATTEMPTS_MAX: u32 = 8;
+/// Locks that a purge reads at a time.
+const READS: usize = 32;
+
+/// One mutation of a key.
+#[derive(Clone, Debug)]
+pub struct Operation {
+    /// The key.
+    pub name: ObjectName,
+    /// `None`: the client sent none, so it cannot retry, and the node makes one.
+    pub op: Option<OpId>,
+    /// An earlier try with this op id may still be on its way.
+    pub retry: bool,
+}
+
+/// Which versions of a key a purge removes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Extent {
+    /// All but a current object.
+    Old,
+    /// All, and it fails with `ConditionFailed` unless the key is deleted.
+    Trash,
+    /// All.
+    All,
+}
+
+/// What a purge removed.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Purged {
+    /// Versions and markers. 0 if an earlier attempt removed them.
+    pub removed: u64,
+    /// The one version was a delete marker.
+    pub was_marker: bool,
+}
+
+impl Operation {
+    /// With an op id of the node's own.
+    pub fn new(name: ObjectName) -> Self {
+        Self { name, op: None, retry: false }
+    }
+}
+
+impl VersionApi<'_> {
+    /// Writes a version again as the newest one, with its owner. `edit` may give it another head.
+    pub async fn restore(
+        &self,
+        operation: &Operation,
+        id: VersionId,
+        condition: Condition,
+        edit: impl FnOnce(Head) -> Head + Send,
+    ) -> Result<Record, Error> {
+        self.begin(operation, &[Verb::Create, Verb::Replace]).await?;
+        let restored = async {
+            let entry = object_entry(self.find(&operation.name, Some(id), true).await?)?;
+            self.write_again(operation, &entry, condition, edit(Head::of(&entry.object))).await
+        };
+        self.settle_put(operation, restored.await).await
+    }
+
+    /// Brings a deleted key's newest object back, with its id and time.
+    pub async fn undelete(&self, operation: &Operation) -> Result<Record, Error> {
+        let (name, reader, deadline) = (&operation.name, &self.reader()?, self.context.deadline);
+        let reach = &self.reach(name, Verb::History).await?;
+        self.begin(operation, &[Verb::Create]).await?;
+        let undelete = || async {
+            let nothing = || {
+                Error::new(
+                    Code::NotFound,
+                    "the trash holds nothing of this key: it was purged, has expired, or never existed",
+                )
+            };
+            let key = reader.key(name, deadline).await?.ok_or_else(nothing)?;
+            if !key.current.is_marker() {
+                return Err(Error::new(
+                    Code::ConditionFailed(Some(key.current.version)),
+                    "this key is not deleted: restore a version instead",
+                ));
+            }
+            let entry = reader.deleted(&key, deadline).await?.ok_or_else(nothing)?.entry;
+            reach.check_entry(name, &entry)?;
+            let revive = Change::Revive { seen: key.versions.revision, number: entry.number };
+            let changed = self.change(operation, Condition::Always, revive).await?;
+            Ok(changed.map(|changed| Entry { version: changed.version, ..entry }.into_record()))
+        };
+        self.settle_put(operation, until_current(undelete).await).await
+    }
+
+    /// Removes one version for good.
+    pub async fn purge_version(
+        &self,
+        operation: &Operation,
+        id: VersionId,
+        bypasses_governance: bool,
+    ) -> Result<Purged, Error> {
+        let (name, reader, deadline) = (&operation.name, &self.reader()?, self.context.deadline);
+        let reach = &self.begin_purge(operation, bypasses_governance).await?;
+        let purge = || async {
+            let key = reader.key(name, deadline).await?.ok_or_else(no_such_version)?;
+            let number = key.versions.number_of(id).ok_or_else(no_such_version)?;
+            let entry = reader.entry(&key, number, false, deadline).await?.entry();
+            if !reach.is_all() {
+                reach.check_entry(name, entry.as_ref().ok_or_else(no_such_version)?)?;
+            }
+            let changed = self
+                .change(operation, pin(reach, &key, id), Change::Remove { id, bypasses_governance })
+                .await?;
+            Ok(changed
+                .map(|it| Purged { removed: it.removed, was_marker: entry.is_some_and(|it| it.is_marker()) }))
+        };
+        self.settle_purge(operation, id.to_string(), until_current(purge).await).await
+    }
+
+    /// Removes versions that the key has now, in one step.
+    pub async fn purge(
+        &self,
+        operation: &Operation,
+        extent: Extent,
+        bypasses_governance: bool,
+    ) -> Result<Purged, Error> {
+        let (name, reader, deadline) = (&operation.name, &self.reader()?, self.context.deadline);
+        let mut reaches = vec![self.begin_purge(operation, bypasses_governance).await?];
+        if extent == Extent::All {
+            reaches.push(self.reach(name, Verb::Delete).await?);
+        }
+        let purge = || async {
+            let key = reader.key(name, deadline).await?;
+            if let Some(live) = key.as_ref().filter(|key| extent == Extent::Trash && !key.current.is_marker())
+            {
+                return Err(Error::new(
+                    Code::ConditionFailed(Some(live.current.version)),
+                    "this key is not in the trash: it has an object",
+                ));
+            }
+            let numbers = key.as_ref().map(|key| match extent == Extent::All || key.current.is_marker() {
+                true => key.versions.all(),
+                false => key.versions.kept.clone(),
+            });
+            let Some((key, numbers)) = key.zip(numbers).filter(|(_, numbers)| !numbers.is_empty()) else {
+                return Err(no_such_version());
+            };
+            if key.versions.locked || !reaches.iter().all(Reach::is_all) {
+                self.check_removable(&key, &numbers, &reaches, bypasses_governance).await?;
+            }
+            let condition = if extent == Extent::Trash { Condition::IfAbsent } else { Condition::Always };
+            let changed = self
+                .change(operation, condition, Change::Trim { seen: key.versions.revision, numbers })
+                .await?;
+            Ok(changed.map(|changed| Purged { removed: changed.removed, was_marker: false }))
+        };
+        match self.settle_purge(operation, "all versions".to_owned(), until_current(purge).await).await {
+            Err(error) if error.code == Code::NotFound => Ok(Purged::default()),
+            purged => purged,
+        }
+    }
+
+    /// Changes the tags or the lock of a version; without `id`, of the current object. Answers the version afterwards.
+    pub async fn edit(
+        &self,
+        operation: &Operation,
+        id: Option<VersionId>,
+        edit: &Edit,
+    ) -> Result<Entry, Error> {
+        let name = &operation.name;
+        let reach = &self.reach(name, Verb::Replace).await?;
+        self.begin(operation, &[Verb::Replace]).await?;
+        if edit.retention.is_some() || edit.legal_hold.is_some() {
+            self.check_lock(name, edit.retention.flatten()).await?;
+        }
+        if edit.bypasses_governance {
+            self.check_admin("bypassing governance retention")?;
+        }
+        let change = || async {
+            let entry = object_entry(self.head(name, id).await?)?;
+            reach.check_entry(name, &entry)?;
+            let mut edit = edit.clone();
+            if edit.legal_hold == Some(false) && entry.lock().legal_hold == Some(true) {
+                self.check_admin("releasing a legal hold")?;
+            } else if edit.legal_hold == Some(false) && !self.is_admin() {
+                // A hold may be placed meanwhile.
+                edit.legal_hold = None;
+            }
+            let is_replaceable = entry.is_current && (id.is_none() || entry.id() == VersionId::Null);
+            let condition =
+                if is_replaceable { Condition::IfVersion(entry.version) } else { Condition::Always };
+            let changed = self.change(operation, condition, Change::Edit(entry.id(), edit.clone())).await?;
+            Ok(changed.map(|changed| edited(entry, &edit, changed.version)))
+        };
+        let entry = match self.settle(operation, until_current(change).await).await? {
+            Ok(entry) => entry,
+            Err(_) => self.head(name, id).await?,
+        };
+        if edit.bypasses_governance || edit.legal_hold.is_some() {
+            self.context.principal.log_action("set lock", &format!("{name} {}", entry.id()));
+        }
+        Ok(entry)
+    }
+
+    pub(super) async fn write_again(
+        &self,
+        operation: &Operation,
+        entry: &Entry,
+        condition: Condition,
+        head: Head,
+    ) -> Result<Record, Error> {
+        let (Operation { name, op, retry }, object) = (operation.clone(), &entry.object);
+        let intent =
+            Intent { name: &name, condition, size: object.size, content_type: Some(&head.content_type) };
+        let permit = self.authorizer.check_write(self.context, intent, Some(Step::Body.into())).await?;
+        let object = new_object(head, object, object.upload.zip(Some(object.size)));
+        self.api
+            .writer
+            .put_permitted(permit, Put { name, op, retry, condition, object }, self.context.deadline)
+            .await
+    }
+
+    async fn check_removable(
+        &self,
+        key: &Key,
+        numbers: &Numbers,
+        reaches: &[Reach],
+        bypasses_governance: bool,
+    ) -> Result<(), Error> {
+        let (reader, past_unix_ms) = (&self.reader()?, self.api.writer.clock(&key.name).past_unix_ms);
+        self.api.admit_batch(self.context, numbers.len().min(u32::MAX.into()) as usize)?;
+        let check = |number| async move {
+            let Found::Entry(entry) = reader.entry(key, number, false, self.context.deadline).await? else {
+                return Ok(());
+            };
+            if !entry.is_marker() {
+                reaches.iter().try_for_each(|reach| reach.check_entry(&key.name, &entry))?;
+            }
+            if entry.lock().allows_removal(past_unix_ms, bypasses_governance) {
+                Ok(())
+            } else {
+                Err(locked(entry.lock()))
+            }
+        };
+        stream::iter(Vec::from_iter(numbers.iter())).map(check).buffer_unordered(READS).try_collect().await
+    }
+
+    /// The checks whose refusal fences nothing.
+    async fn begin(&self, operation: &Operation, verbs: &[Verb]) -> Result<(), Error> {
+        let name = &operation.name;
+        self.authorizer.permit(self.context, &name.bucket, name.key.as_str(), verbs).await?;
+        self.api.check_op_id(self.context, name, operation.op).await
+    }
+
+    async fn begin_purge(&self, operation: &Operation, bypasses_governance: bool) -> Result<Reach, Error> {
+        self.begin(operation, &[Verb::Purge]).await?;
+        if bypasses_governance {
+            self.check_admin("bypassing governance retention")?;
+        }
+        self.reach(&operation.name, Verb::Purge).await
+    }
+
+    /// `None`: the key has changed since it was read.
+    async fn change(
+        &self,
+        operation: &Operation,
+        condition: Condition,
+        change: Change,
+    ) -> Result<Option<Changed>, Error> {
+        let Operation { name, op, retry } = operation;
+        match self.api.writer.change(name, (*op, *retry), condition, change, self.context.deadline).await {
+            Err(Error { code: Code::ConditionFailed(_), .. }) => Ok(None),
+            changed => changed.map(Some),
+        }
+    }
+
+    /// A retry that is refused may follow an attempt that took effect: then it answers that one's version. Otherwise the
+    /// operation is fenced, and the refusal final.
+    async fn settle<T>(
+        &self,
+        operation: &Operation,
+        result: Result<T, Error>,
+    ) -> Result<Result<T, Version>, Error> {
+        match (result, operation.op.filter(|_| operation.retry)) {
+            (Err(refusal), Some(op))
+                if !refusal.code.is_transient() && !matches!(refusal.code, Code::StaleOpId(_)) =>
+            {
+                let outcome = self
+                    .api
+                    .writer
+                    .backend
+                    .outcome(operation.name.clone(), op, self.context.deadline)
+                    .await?;
+                outcome.or(refusal).map(Err)
+            }
+            (result, _) => result.map(Ok),
+        }
+    }
+
+    async fn settle_put(
+        &self,
+        operation: &Operation,
+        result: Result<Record, Error>,
+    ) -> Result<Record, Error> {
+        match self.settle(operation, result).await? {
+            Ok(record) => Ok(record),
+            Err(version) => self.api.writer.written(&operation.name, version, self.context.deadline).await,
+        }
+    }
+
+    async fn settle_purge(
+        &self,
+        operation: &Operation,
+        what: String,
+        result: Result<Purged, Error>,
+    ) -> Result<Purged, Error> {
+        let purged = self.settle(operation, result).await?.unwrap_or_default();
+        if purged.removed > 0 {
+            self.context.principal.log_action("purge", &format!("{} {what}", operation.name));
+        }
+        Ok(purged)
+    }
+}
+
+/// Repeats an attempt that answers `None`, because the key changed between its read and its change.
+async fn until_current<T, F: Future<Output = Result<Option<T>, Error>>>(
+    attempt: impl Fn() -> F,
+) -> Result<T, Error> {
+    for _ in 0..ATTEMPTS_MAX {
+        if let Some(done) = attempt().await? {
+            return Ok(done);
+        }
+    }
+    Err(Error::new(Code::Overloaded, "other writers keep changing this key: retry later"))
+}
+
+/// Another owner's write can take over the id `null`, and always changes the current object.
+fn pin(reach: &Reach, key: &Key, id: VersionId) -> Condition {
+    match key.current.is_marker() {
+        _ if reach.is_all() || id != VersionId::Null => Condition::Always,
+        true => Condition::IfAbsent,
+        false => Condition::IfVersion(key.current.version),
+    }
+}
+
+fn edited(mut entry: Entry, edit: &Edit, version: Version) -> Entry {
+    edit.apply(&mut entry.object.headers);
+    Entry { version: if entry.is_current { version } else { entry.version }, ..entry }
+}

@@ -1,0 +1,400 @@
+//! Applies the buckets' expiry rules: in the background to the keys that this node tends, or to one page on request.
+//!
+//! The own replica only suggests keys. Each is then read from a quorum, judged by rules that were just read, and changed on the
+//! condition that it is still so.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::limit::Limit;
+use holdfast_core::listing::{Keys, LIST_LIMIT_MAX};
+use holdfast_core::sometimes;
+use holdfast_core::versions::{Change, Clock, Due, Entry, Numbers, UNIX_MS_MIN, UndoPolicy, VersionId};
+use holdfast_proto::v1;
+use holdfast_proto::v1::expire_response::Entry as Expired;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::reader::{Key, Reader};
+use super::{Position, of_bucket};
+use crate::access::authorizer::check_not_reserved;
+use crate::access::bucket_config::parse_bucket_config;
+use crate::access::invalid;
+use crate::access::settings_store::SettingsStore;
+use crate::context::DEADLINE_DEFAULT;
+use crate::multipart::UnfinishedUploads;
+use crate::request::list_query;
+use crate::writer::Writer;
+
+/// An idle node learns of new rules within this time.
+const POLL_EVERY: Duration = Duration::from_secs(30);
+/// Rounds begin four times within the shortest age, and within these bounds.
+const ROUND_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3600));
+/// After each page it rests this many times as long as its reads took.
+const RESTS: u32 = 10;
+const KEYS_AT_ONCE: usize = 8;
+/// Versions of one key that are judged, and removed, in one step.
+const STEP_VERSIONS: Limit = Limit::new("expired versions", 256, 1);
+/// A request begins no further key after this.
+const PAGE_TIME: Duration = Duration::from_secs(1);
+
+/// Expires for any caller.
+#[derive(Clone)]
+pub(crate) struct Expirer {
+    pub(crate) writer: Writer,
+    pub(crate) settings: Arc<SettingsStore>,
+}
+
+/// One pass over some keys, under one policy.
+struct Pass<'a> {
+    writer: &'a Writer,
+    reader: &'a Reader,
+    policy: &'a UndoPolicy,
+    mode: Mode,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// Reads the own replica.
+    Suggest,
+    /// With the time that is added to the clock.
+    DryRun(u64),
+    Delete,
+}
+
+/// What one step finds due of a key.
+#[derive(Default)]
+struct Step {
+    entries: Vec<Expired>,
+    numbers: Numbers,
+    deletes_object: bool,
+    /// The version with which the next step goes on.
+    next: Option<u64>,
+}
+
+impl Expirer {
+    /// The worker.
+    pub(crate) async fn run(self) {
+        let mut last_round: Option<(Instant, _)> = None;
+        loop {
+            let mut changes = self.settings.changes();
+            let mut pause = POLL_EVERY;
+            if let Ok(reader) = Reader::new(&self.writer.backend) {
+                let settings = self.settings.current().await.unwrap_or_else(|_| self.settings.last_known());
+                let policies =
+                    Vec::from_iter(settings.policies().filter(|(_, it)| it.undo.rules().next().is_some()));
+                let shortest = policies.iter().filter_map(|(_, policy)| policy.undo.shortest_age_ms()).min();
+                let every = (Duration::from_millis(shortest.unwrap_or(u64::MAX)) / 4)
+                    .clamp(ROUND_EVERY.0, ROUND_EVERY.1);
+                // Any change of the settings may be a new rule, but S3 clients make many.
+                let is_due = last_round.is_none_or(|(at, version)| {
+                    at.elapsed() >= if version == settings.version { every } else { every.min(POLL_EVERY) }
+                });
+                if is_due && !policies.is_empty() {
+                    for (bucket, policy) in &policies {
+                        if let Err(error) = self.expire_bucket(&reader, bucket, &policy.undo).await {
+                            tracing::warn!(bucket, %error, "expiry is incomplete; the next round repeats it");
+                        }
+                    }
+                    last_round = Some((Instant::now(), settings.version));
+                }
+                pause = pause.min(every);
+            }
+            sleep(ROUND_EVERY.0).await;
+            drop(timeout(pause - ROUND_EVERY.0, changes.changed()).await);
+        }
+    }
+
+    /// Answers `Versions.Expire`. Unfinished uploads come with the last page.
+    pub(crate) async fn expire_page(
+        &self,
+        request: v1::ExpireRequest,
+        deadline: Instant,
+    ) -> Result<v1::ExpireResponse, Error> {
+        let v1::ExpireRequest { bucket, prefix, dry_run, config, ahead_ms, page_token } = request;
+        let (mut query, began) = (list_query(&bucket, &prefix, "", "", 0)?, Instant::now());
+        check_not_reserved(query.bucket())?;
+        let policy = &match config {
+            _ if !dry_run && (config.is_some() || ahead_ms > 0) => {
+                return Err(invalid("other settings or another time need a dry run"));
+            }
+            Some(config) => parse_bucket_config(&config)?.undo,
+            None => self.settings.read(deadline).await?.policy(&bucket).undo.clone(),
+        };
+        let (reader, name) = (&Reader::new(&self.writer.backend)?, query.bucket().clone());
+        let pass = Pass {
+            writer: &self.writer,
+            reader,
+            policy,
+            mode: if dry_run { Mode::DryRun(ahead_ms) } else { Mode::Delete },
+        };
+        let from = (!page_token.is_empty())
+            .then(|| Position::of_token(&bucket, &prefix, "", &page_token))
+            .transpose()?;
+        let (keys, first, next_after) = match from {
+            _ if policy.rules().next().is_none() => return Ok(v1::ExpireResponse::default()),
+            Some(Position { after, version: Some(VersionId::Numbered { number, .. }) }) => (
+                Vec::from_iter(reader.key(&ObjectName::new(&bucket, &after)?, deadline).await?),
+                number,
+                Some(after),
+            ),
+            from => {
+                query = from.into_iter().fold(query, |query, from| query.continued(from.after));
+                let (keys, listing) = reader.keys(query.of(Keys::Versioned), deadline).await?;
+                (keys, 0, listing.next_after)
+            }
+        };
+        let (mut entries, mut next) = (Vec::new(), next_after.map(|after| Position { after, version: None }));
+        for key in &keys {
+            let step = pass.step(key, first).await?;
+            entries.extend(step.entries);
+            if step.next.is_some() || entries.len() >= LIST_LIMIT_MAX || began.elapsed() >= PAGE_TIME {
+                let version = step.next.map(|number| VersionId::Numbered { epoch: 1, number });
+                next = Some(Position { after: key.name.key.to_string(), version });
+                break;
+            }
+        }
+        if next.is_none() {
+            entries.extend(pass.uploads(&name, &prefix).await?);
+        }
+        Ok(v1::ExpireResponse {
+            entries,
+            next_page_token: next.map(|next| next.to_token(&bucket, &prefix, "")).unwrap_or_default(),
+        })
+    }
+
+    async fn expire_bucket(&self, reader: &Reader, name: &str, policy: &UndoPolicy) -> Result<(), Error> {
+        let (bucket, mut expired) = (&BucketName::new(name)?, 0);
+        let suggest = Pass { writer: &self.writer, reader, policy, mode: Mode::Suggest };
+        for prefix in outermost(policy.rules().map(|rule| &*rule.prefix)) {
+            let mut after = Some(String::new());
+            while let Some(from) = after {
+                let (began, mut suspects) = (Instant::now(), Vec::new());
+                let keys;
+                (keys, after) = reader.store.local_page(bucket, prefix, &from).await?;
+                for key in keys.into_iter().filter_map(|(name, record)| Key::of(name, &record)) {
+                    suspects.extend((suggest.all_steps(&key).await? > 0).then_some(key.name));
+                }
+                sleep(RESTS * began.elapsed()).await;
+                expired += self.expire_keys(reader, bucket, suspects).await?;
+            }
+        }
+        if policy.rules().any(|rule| rule.uploads_after_ms.is_some())
+            && reader.store.tends(of_bucket(bucket).partition())
+        {
+            let settings = self.settings.read(soon()).await?;
+            expired += Pass { policy: &settings.policy(name).undo, mode: Mode::Delete, ..suggest }
+                .uploads(bucket, "")
+                .await?
+                .len();
+        }
+        if expired > 0 {
+            tracing::info!(%bucket, expired, "expired objects, versions or uploads");
+        }
+        Ok(())
+    }
+
+    /// One key that cannot be reached or has no room must not hold up the others.
+    async fn expire_keys(
+        &self,
+        reader: &Reader,
+        bucket: &BucketName,
+        names: Vec<ObjectName>,
+    ) -> Result<usize, Error> {
+        let mut expired = 0;
+        for names in names.chunks(16 * KEYS_AT_ONCE) {
+            let settings = self.settings.read(soon()).await?;
+            let pass = &Pass {
+                writer: &self.writer,
+                reader,
+                policy: &settings.policy(bucket.as_str()).undo,
+                mode: Mode::Delete,
+            };
+            let expire = |name: ObjectName| async move {
+                let done = async {
+                    Ok::<_, Error>(match reader.key(&name, soon()).await? {
+                        Some(key) => pass.all_steps(&key).await?,
+                        None => 0,
+                    })
+                };
+                done.await
+                    .inspect_err(
+                        |error| tracing::debug!(%name, %error, "a key is left for the next round of expiry"),
+                    )
+                    .unwrap_or(0)
+            };
+            expired += stream::iter(names.to_vec())
+                .map(expire)
+                .buffer_unordered(KEYS_AT_ONCE)
+                .fold(0, async |sum, some| sum + some)
+                .await;
+        }
+        Ok(expired)
+    }
+}
+
+impl Pass<'_> {
+    /// Answers how much was due. A suggestion ends at the first find.
+    async fn all_steps(&self, key: &Key) -> Result<usize, Error> {
+        let mut step = self.step(key, 0).await?;
+        let mut found = step.entries.len();
+        while let Some(first) = step.next.filter(|_| self.mode != Mode::Suggest || found == 0) {
+            let again = if self.mode == Mode::Suggest {
+                Some(key.clone())
+            } else {
+                self.reader.key(&key.name, soon()).await?
+            };
+            let Some(key) = again else { break };
+            step = self.step(&key, first).await?;
+            found += step.entries.len();
+        }
+        Ok(found)
+    }
+
+    /// Judges a key's versions from the number `first` on, and removes those that are due.
+    async fn step(&self, key: &Key, first: u64) -> Result<Step, Error> {
+        let step = self.judge(key, first).await?;
+        if self.mode != Mode::Delete {
+            return Ok(step);
+        }
+        let trim = (!step.numbers.is_empty())
+            .then(|| Change::Trim { seen: key.versions.revision, numbers: step.numbers.clone() });
+        let removed = async {
+            if let Some(trim) = trim {
+                sometimes!("versions are found to have expired");
+                self.writer.change(&key.name, (None, false), Condition::Always, trim, soon()).await?;
+            }
+            if step.deletes_object {
+                sometimes!("an object is found to have expired");
+                let condition = Condition::IfVersion(key.current.version);
+                self.writer
+                    .delete_kept(&key.name, (None, false), condition, (self.policy.keep, false), soon())
+                    .await?;
+            }
+            Ok(())
+        };
+        match removed.await {
+            Err(Error { code: Code::ConditionFailed(_), .. }) => Ok(Step::default()),
+            removed => removed.map(|()| step),
+        }
+    }
+
+    async fn judge(&self, key: &Key, first: u64) -> Result<Step, Error> {
+        let (text, clock, kept) = (key.name.key.as_str(), self.clock(&key.name), &key.versions.kept);
+        let (mut step, rest) = (Step::default(), kept.without(&kept.below(first)));
+        let mut older: Option<(Entry, u64)> = None;
+        for (at, number) in (0..).zip(rest.iter().chain([key.current.number])) {
+            let newer = rest.len().saturating_sub(at + 1);
+            // Even with the oldest time, no rule takes this version or a newer one.
+            if older.is_none() && self.policy.version_due(text, None, UNIX_MS_MIN, newer).is_none() {
+                break;
+            }
+            let Some(successor) = self.entry(key, number).await? else { continue };
+            let since_unix_ms = successor.object.modified_unix_ms;
+            if let Some((entry, newer)) = older.replace((successor, newer)) {
+                let due = |object, since_unix_ms| self.policy.version_due(text, object, since_unix_ms, newer);
+                if !due(None, since_unix_ms.max(UNIX_MS_MIN)).is_some_and(|due| due.has_come(clock)) {
+                    break;
+                }
+                let is_free = entry.lock().allows_removal(clock.past_unix_ms, false);
+                if let Some(due) =
+                    due(Some(&entry.object), since_unix_ms).filter(|due| is_free && due.has_come(clock))
+                {
+                    step.add(key, &entry, due);
+                }
+                if at >= STEP_VERSIONS.get() as u64 && number != key.current.number {
+                    return Ok(Step { next: Some(number), ..step });
+                }
+            }
+        }
+        let due = match key.current.is_marker() {
+            true => self.policy.marker_due(text, &key.current.object).filter(|_| step.numbers == *kept),
+            false => self.policy.object_due(text, &key.current.object),
+        };
+        due.filter(|due| due.has_come(clock)).into_iter().for_each(|due| step.add(key, &key.current, due));
+        Ok(step)
+    }
+
+    async fn uploads(&self, bucket: &BucketName, scope: &str) -> Result<Vec<Expired>, Error> {
+        let (uploads, mut expired) = (UnfinishedUploads::new(self.writer.clone()), Vec::new());
+        let clock = self.clock(&of_bucket(bucket));
+        let now_unix_ms = self.writer.clock(&of_bucket(bucket)).stamp_unix_ms;
+        for prefix in outermost(
+            self.policy.rules().filter(|rule| rule.uploads_after_ms.is_some()).map(|rule| &*rule.prefix),
+        ) {
+            let request = v1::ListUploadsRequest { bucket: bucket.to_string(), prefix: prefix.to_owned() };
+            let mut due = uploads.list(request, soon()).await?.uploads;
+            due.retain(|upload| {
+                let due = self
+                    .policy
+                    .upload_due(&upload.key, UnfinishedUploads::began_unix_ms(upload, now_unix_ms));
+                let due = due.filter(|due| due.has_come(clock) && upload.key.starts_with(scope));
+                let (key, id, kind) = (upload.key.clone(), upload.id.clone(), "upload".to_owned());
+                expired.extend(due.map(|due| Expired {
+                    key,
+                    kind,
+                    id,
+                    size: upload.bytes,
+                    rule: due.rule.to_owned(),
+                }));
+                due.is_some() && self.mode == Mode::Delete
+            });
+            let uploads = &uploads;
+            let aborts = stream::iter(due).map(|upload| async move { uploads.abort(&upload, soon()).await });
+            aborts.buffer_unordered(KEYS_AT_ONCE).try_collect::<()>().await?;
+        }
+        Ok(expired)
+    }
+
+    async fn entry(&self, key: &Key, number: u64) -> Result<Option<Entry>, Error> {
+        match self.mode {
+            Mode::Suggest => self.reader.local_entry(key, number).await,
+            Mode::DryRun(_) | Mode::Delete => Ok(self
+                .reader
+                .entry(key, number, false, soon())
+                .await?
+                .entry()
+                .map(|entry| Entry { is_current: number == key.current.number, ..entry })),
+        }
+    }
+
+    fn clock(&self, name: &ObjectName) -> Clock {
+        let (clock, ahead_ms) =
+            (self.writer.clock(name), if let Mode::DryRun(ms) = self.mode { ms } else { 0 });
+        Clock { past_unix_ms: clock.past_unix_ms.saturating_add(ahead_ms), ..clock }
+    }
+}
+
+impl Step {
+    fn add(&mut self, key: &Key, entry: &Entry, due: Due<'_>) {
+        let kind = if entry.is_marker() {
+            "marker"
+        } else if entry.is_current {
+            "object"
+        } else {
+            "version"
+        };
+        if kind == "object" {
+            self.deletes_object = true;
+        } else {
+            self.numbers.push(entry.number);
+        }
+        let (key, id, rule) = (key.name.key.to_string(), entry.id().to_string(), due.rule.to_owned());
+        self.entries.push(Expired { key, kind: kind.to_owned(), id, size: entry.object.size, rule });
+    }
+}
+
+/// Without those that lie within another.
+fn outermost<'a>(prefixes: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut prefixes = Vec::from_iter(BTreeSet::from_iter(prefixes));
+    prefixes.dedup_by(|inner, outer| inner.starts_with(*outer));
+    prefixes
+}
+
+fn soon() -> Instant {
+    Instant::now() + DEADLINE_DEFAULT
+}

@@ -1,0 +1,270 @@
+//! Listings of versions and of the trash: a page of keys, and then one read for each noncurrent version.
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::access::Verb;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{ObjectKey, ObjectName};
+use holdfast_core::listing::{Keys, Query};
+use holdfast_core::versions::{Entry, VersionId};
+use holdfast_proto::v1;
+
+use super::reader::{Deleted, Found, Key, Reader};
+use super::{VersionApi, version_info};
+use crate::access::invalid;
+use crate::access::reach::Reach;
+use crate::page_token::{decode_page_token, encode_page_token};
+use crate::request::list_query;
+
+/// Reads in flight for one page.
+const READS: usize = 32;
+
+/// One entry of a listing.
+pub struct ListedVersion {
+    /// Its key.
+    pub key: ObjectKey,
+    /// Its id.
+    pub id: VersionId,
+    /// `None`: its contents were given up with lost nodes.
+    pub entry: Option<Entry>,
+}
+
+/// A page ends after this.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Position {
+    /// A key or a common prefix.
+    pub after: String,
+    /// The key's last version on the page, if it has older ones. A numbered id stands for its number, also that of `null`.
+    pub version: Option<VersionId>,
+}
+
+/// By key, and the newest first.
+#[derive(Default)]
+pub struct VersionPage {
+    /// Versions and markers.
+    pub versions: Vec<ListedVersion>,
+    /// Common prefixes.
+    pub prefixes: Vec<String>,
+    /// `None`: there is no more.
+    pub next: Option<Position>,
+}
+
+/// The versions that a page is to show, before they are read.
+struct Picked {
+    /// With the numbers of each.
+    keys: Vec<(Key, Vec<u64>)>,
+    page: VersionPage,
+    room: usize,
+}
+
+impl VersionApi<'_> {
+    /// One page of the versions under a prefix. With `within`, it starts in the key that `query` starts after.
+    pub async fn list(&self, query: Query, within: Option<VersionId>) -> Result<VersionPage, Error> {
+        self.check_listing(&query).await?;
+        let (reader, deadline, mut picked) =
+            (self.reader()?, self.context.deadline, Picked::new(query.limit()));
+        let resumed = query
+            .after()
+            .filter(|after| after.starts_with(query.prefix()) && query.common_prefix(after).is_none());
+        if let (Some(Ok(name)), Some(_)) =
+            (resumed.map(|key| ObjectName::new(query.bucket().as_str(), key)), within)
+        {
+            picked.add_key(reader.key(&name, deadline).await?, within);
+        }
+        if picked.page.next.is_none() {
+            let (keys, listing) = reader.keys(query.of(Keys::Versioned), deadline).await?;
+            picked.add_page(keys, listing.prefixes, listing.next_after);
+        }
+        self.read(&reader, picked, &Reach::default()).await
+    }
+
+    /// Answers `Versions.List`.
+    pub async fn list_wire(
+        &self,
+        request: v1::ListVersionsRequest,
+    ) -> Result<v1::ListVersionsResponse, Error> {
+        let v1::ListVersionsRequest { bucket, prefix, delimiter, page_token, page_size, key } = request;
+        if !(key.is_empty() || prefix.is_empty() && delimiter.is_empty()) {
+            return Err(invalid("give either a key, or a prefix and a delimiter"));
+        }
+        let scope = format!("{prefix}\n{key}");
+        let query = list_query(&bucket, &prefix, &delimiter, "", page_size)?;
+        let from =
+            (!page_token.is_empty()).then(|| Position::of_token(&bucket, &scope, &delimiter, &page_token));
+        let (after, within) = from.transpose()?.map(|from| (from.after, from.version)).unzip();
+        let page = match (key.is_empty(), after) {
+            (true, Some(after)) => self.list(query.continued(after), within.flatten()).await?,
+            (true, None) => self.list(query, None).await?,
+            (false, _) => {
+                self.list_key(&ObjectName::new(&bucket, &key)?, query.limit(), within.flatten()).await?
+            }
+        };
+        let info = |ListedVersion { key, id, entry }| match entry {
+            Some(entry) => version_info(&self.context.principal, &key, entry),
+            None => {
+                let info = Some(v1::ObjectInfo { key: key.to_string(), ..Default::default() });
+                v1::VersionInfo { info, version_id: id.to_string(), lost: true, ..Default::default() }
+            }
+        };
+        Ok(v1::ListVersionsResponse {
+            versions: page.versions.into_iter().map(info).collect(),
+            prefixes: page.prefixes,
+            next_page_token: page
+                .next
+                .map(|next| next.to_token(&bucket, &scope, &delimiter))
+                .unwrap_or_default(),
+        })
+    }
+
+    /// Answers `Versions.ListTrash`.
+    pub async fn list_trash(&self, request: v1::ListRequest) -> Result<v1::ListTrashResponse, Error> {
+        let v1::ListRequest { bucket, prefix, delimiter, page_token, page_size } = request;
+        let query = list_query(&bucket, &prefix, &delimiter, &page_token, page_size)?;
+        self.check_listing(&query).await?;
+        let (reader, deadline) = (&self.reader()?, self.context.deadline);
+        let settings = self.authorizer.settings_for(&self.context.principal, query.bucket()).await?;
+        let (keys, listing) = reader.keys(query.of(Keys::Deleted), deadline).await?;
+        self.api.admit_batch(self.context, keys.len())?;
+        let policy = &settings.policy(&bucket).undo;
+        let entry = |key: Key| async move {
+            let Deleted { entry, since_unix_ms, newer } = match reader.deleted(&key, deadline).await {
+                Ok(Some(deleted)) => deleted,
+                Err(error) if error.code != Code::Integrity => return Err(error),
+                _ => return Ok(None),
+            };
+            let (due, lock) = (
+                policy.version_due(key.name.key.as_str(), Some(&entry.object), since_unix_ms, newer),
+                entry.lock(),
+            );
+            let due = due.filter(|_| lock.legal_hold != Some(true));
+            Ok(Some(v1::list_trash_response::Entry {
+                deleted_unix_ms: since_unix_ms,
+                expires_unix_ms: due
+                    .map_or(0, |due| due.unix_ms.max(lock.retention.map_or(0, |it| it.until_unix_ms))),
+                version: Some(version_info(&self.context.principal, &key.name.key, entry)),
+            }))
+        };
+        let entries: Vec<_> = stream::iter(keys).map(entry).buffered(READS).try_collect().await?;
+        let next = listing.next_after.map(|after| encode_page_token(&bucket, &prefix, &delimiter, &after));
+        Ok(v1::ListTrashResponse {
+            entries: entries.into_iter().flatten().collect(),
+            prefixes: listing.prefixes,
+            next_page_token: next.unwrap_or_default(),
+            versioning: policy.keep.versioning.state().to_owned(),
+        })
+    }
+
+    async fn list_key(
+        &self,
+        name: &ObjectName,
+        limit: usize,
+        within: Option<VersionId>,
+    ) -> Result<VersionPage, Error> {
+        let (reach, reader, mut picked) =
+            (self.reach(name, Verb::History).await?, self.reader()?, Picked::new(limit));
+        picked.add_key(reader.key(name, self.context.deadline).await?, within);
+        let mut page = self.read(&reader, picked, &reach).await?;
+        // Markers are nobody's. They are shown beside the caller's own versions.
+        if !reach.is_all() && page.versions.iter().all(|it| it.entry.as_ref().is_none_or(Entry::is_marker)) {
+            page.versions.clear();
+        }
+        Ok(page)
+    }
+
+    pub(super) async fn check_listing(&self, query: &Query) -> Result<(), Error> {
+        for verb in [Verb::List, Verb::History] {
+            self.authorizer.check(self.context, query.bucket(), query.prefix(), &[verb]).await?;
+        }
+        Ok(())
+    }
+
+    async fn read(
+        &self,
+        reader: &Reader,
+        Picked { keys, page, .. }: Picked,
+        reach: &Reach,
+    ) -> Result<VersionPage, Error> {
+        let wanted = Vec::from_iter(
+            keys.iter()
+                .enumerate()
+                .flat_map(|(at, (_, numbers))| numbers.iter().map(move |number| (at, *number))),
+        );
+        let copies = wanted.iter().filter(|(at, number)| *number != keys[*at].0.current.number).count();
+        self.api.admit_batch(self.context, copies)?;
+        let keys = &keys;
+        let reads = stream::iter(wanted).map(|(at, number)| async move {
+            let key = &keys[at].0;
+            let entry = match reader.entry(key, number, false, self.context.deadline).await? {
+                Found::Entry(entry) if entry.is_marker() || reach.covers_object(&entry.object) => {
+                    Some(Entry { is_current: number == key.current.number, ..*entry })
+                }
+                Found::Lost => None,
+                Found::Entry(_) | Found::Removed => return Ok::<_, Error>(None),
+            };
+            Ok(Some(ListedVersion { key: key.name.key.clone(), id: key.versions.id_of(number), entry }))
+        });
+        let versions: Vec<_> = reads.buffered(READS).try_collect().await?;
+        Ok(VersionPage { versions: versions.into_iter().flatten().collect(), ..page })
+    }
+}
+
+impl Picked {
+    fn new(room: usize) -> Self {
+        Self { keys: Vec::new(), page: VersionPage::default(), room }
+    }
+
+    /// Takes a key's versions below `within`, as far as there is room.
+    fn add_key(&mut self, key: Option<Key>, within: Option<VersionId>) {
+        let Some(key) = key else { return };
+        let end = match within {
+            Some(VersionId::Numbered { number, .. }) => number,
+            // If it was removed since, nobody knows its place. Repeating versions is better than skipping some.
+            Some(VersionId::Null) => key.versions.null.unwrap_or(u64::MAX),
+            None => u64::MAX,
+        };
+        let left = key.versions.all().below(end);
+        let numbers = Vec::from_iter(left.iter().rev().take(self.room));
+        self.room -= numbers.len();
+        if let Some(&number) = numbers.last().filter(|_| left.len() > numbers.len() as u64) {
+            let version = Some(VersionId::Numbered { epoch: key.versions.epoch.max(1), number });
+            self.page.next = Some(Position { after: key.name.key.to_string(), version });
+        }
+        self.keys.push((key, numbers));
+    }
+
+    fn add_page(&mut self, keys: Vec<Key>, prefixes: Vec<String>, next_after: Option<String>) {
+        let (mut keys, mut prefixes) = (keys.into_iter().peekable(), prefixes.into_iter().peekable());
+        while self.page.next.is_none() {
+            let is_done = keys.peek().is_none() && prefixes.peek().is_none();
+            if is_done || self.room == 0 {
+                let last = self
+                    .keys
+                    .last()
+                    .map(|(key, _)| key.name.key.to_string())
+                    .max(self.page.prefixes.last().cloned());
+                self.page.next =
+                    if is_done { next_after } else { last }.map(|after| Position { after, version: None });
+                return;
+            }
+            match prefixes.next_if(|prefix| keys.peek().is_none_or(|key| **prefix < *key.name.key.as_str())) {
+                Some(prefix) => {
+                    self.page.prefixes.push(prefix);
+                    self.room -= 1;
+                }
+                None => self.add_key(keys.next(), None),
+            }
+        }
+    }
+}
+
+impl Position {
+    pub(super) fn to_token(&self, bucket: &str, scope: &str, delimiter: &str) -> String {
+        let version = self.version.map(|id| id.to_string()).unwrap_or_default();
+        format!("{version}:{}", encode_page_token(bucket, scope, delimiter, &self.after))
+    }
+
+    pub(super) fn of_token(bucket: &str, scope: &str, delimiter: &str, token: &str) -> Result<Self, Error> {
+        let (version, rest) = token.split_once(':').unwrap_or_default();
+        let after = decode_page_token(bucket, scope, delimiter, rest)?;
+        Ok(Self { after, version: (!version.is_empty()).then(|| version.parse()).transpose()? })
+    }
+}
