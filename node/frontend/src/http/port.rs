@@ -20,6 +20,7 @@ use holdfast_proto::v1::objects_server::ObjectsServer;
 use holdfast_proto::v1::shares_server::SharesServer;
 use holdfast_proto::v1::streams_server::StreamsServer;
 use holdfast_proto::v1::usage_server::UsageServer;
+use holdfast_proto::v1::versions_server::VersionsServer;
 use holdfast_proto::v1::watch_server::WatchServer;
 use http::header::{ACCEPT_RANGES, ALLOW, CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderName, ORIGIN};
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
@@ -55,8 +56,8 @@ use crate::image_metrics::ImageCollector;
 use crate::metrics::{MethodMetrics, Metrics};
 use crate::page;
 use crate::service::{
-    AccessService, ClusterService, ObjectsService, SharesService, UsageService, WatchService, context_of,
-    with_chunk_body,
+    AccessService, ClusterService, ObjectsService, SharesService, UsageService, VersionsService,
+    WatchService, context_of, with_chunk_body,
 };
 
 /// Browsers ask again after this time whether they may call (Chromium's own bound).
@@ -142,6 +143,10 @@ impl ClientPort {
                 )
                 .add_service(UsageServer::new(UsageService { api: api.clone(), admin: admin.clone() }))
                 .add_service(SharesServer::new(SharesService(api.clone())))
+                .add_service(
+                    VersionsServer::new(VersionsService { objects: objects.clone(), admin: admin.clone() })
+                        .max_decoding_message_size(MESSAGE_BYTES_MAX),
+                )
                 .prepare(),
             proxies,
             rpcs: Rpc::ALL.map(|(_, name)| metrics.method(name)),
@@ -513,6 +518,18 @@ fn needs<'a>(budgets: &'a Budgets, route: Route, request: &Request<Body>) -> (&'
         Route::Objects(Rpc::Watch) => (&budgets.watches, 0),
         Route::OtherGrpc if request.uri().path().starts_with("/holdfast.v1.Shares/") => {
             (&budgets.reads, LISTING_BYTES)
+        }
+        Route::OtherGrpc
+            if let Some(method) = request.uri().path().strip_prefix("/holdfast.v1.Versions/") =>
+        {
+            (
+                &budgets.reads,
+                if matches!(method, "List" | "ListTrash" | "Rewind" | "Expire") {
+                    LISTING_BYTES
+                } else {
+                    OBJECT_BYTES
+                },
+            )
         }
         Route::Plain if request.method() == Method::GET => {
             let has_key = request.uri().path().splitn(4, '/').nth(3).is_some_and(|key| !key.is_empty());

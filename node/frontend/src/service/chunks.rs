@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status};
 
 use super::chunk_body::ChunkBody;
 use super::objects::{answer, open};
+use super::versions::version_id;
 use super::{AnswerRoom, ObjectsService, to_status};
 
 /// Which upload of an object is meant.
@@ -156,7 +157,8 @@ impl<O: 'static> v1::chunks_server::Chunks for ObjectsService<O> {
         let read = async {
             let name = (&*request.bucket, &*request.key);
             let body = LargeBody::from_wire(name, &request.upload, request.size, &request.hash)?;
-            let chunk = self.api.read_chunk(context, &body, request.index).await?;
+            let id = version_id(&request.version_id)?;
+            let chunk = self.api.read_version_chunk(context, &body, id, request.index).await?;
             let (bytes, body) = (chunk.bytes.len(), ChunkBody::new(chunk.bytes, &room)?);
             self.metrics.count_bytes_out(bytes);
             let proof = chunk.proof.concat().into();

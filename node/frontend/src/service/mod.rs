@@ -15,6 +15,7 @@ mod objects;
 mod shares;
 mod status;
 mod usage;
+mod versions;
 mod watch;
 
 pub use cluster::ClusterService;
@@ -34,4 +35,5 @@ pub(crate) use objects::context_of;
 pub(crate) use shares::SharesService;
 pub(crate) use status::told;
 pub(crate) use usage::UsageService;
+pub(crate) use versions::VersionsService;
 pub(crate) use watch::WatchService;

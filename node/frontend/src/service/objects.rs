@@ -7,6 +7,7 @@ use holdfast_core::byte_range::bytes_wanted;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::term::Version;
+use holdfast_core::versions::VersionId;
 use holdfast_proto::convert::{condition_from_wire, upload_to_wire};
 use holdfast_proto::v1;
 use node_env::Ambient;
@@ -101,13 +102,28 @@ impl<O: 'static> ObjectsService<O> {
         context: &RequestContext,
         room: &AnswerRoom,
     ) -> Result<v1::GetResponse, Error> {
+        self.get_version(request, None, body_bytes_max, context, room).await
+    }
+
+    /// Without `id`: the current object.
+    pub(super) async fn get_version(
+        &self,
+        request: v1::GetRequest,
+        id: Option<VersionId>,
+        body_bytes_max: u64,
+        context: &RequestContext,
+        room: &AnswerRoom,
+    ) -> Result<v1::GetResponse, Error> {
         let name = ObjectName::new(&request.bucket, &request.key)?;
         let range = range_from_wire(request.range)?;
         let if_none_match: Option<Version> = match request.if_none_match.as_str() {
             "" => None,
             version => Some(version.parse()?),
         };
-        let opened = self.api.open(context, name).await?;
+        let opened = match id {
+            None => self.api.open(context, name).await?,
+            Some(id) => Box::pin(self.api.versions(context).open(&name, id)).await?,
+        };
         let (object, info) = (opened.object(), Some(opened.info()?));
         if if_none_match == Some(opened.record().version) {
             return Ok(v1::GetResponse { info, not_modified: true, ..v1::GetResponse::default() });

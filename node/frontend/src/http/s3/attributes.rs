@@ -5,12 +5,14 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use holdfast_core::attribute::Attribute;
 use holdfast_core::record::Object;
-use s3s::dto::{ETag, Timestamp};
+use s3s::dto::{ETag, Timestamp, TimestampFormat};
 
 use super::checksum::{Algorithm, Checksum};
 use crate::http::caching::YEAR_9999_UNIX_MS;
 
 pub(super) type Attributes = BTreeMap<String, String>;
+
+pub(super) const DAY_MS: u64 = 86_400_000;
 
 /// Without quotes.
 pub(super) const ETAG: &str = "s3:etag";
@@ -81,5 +83,17 @@ pub(super) fn parts(object: &Object) -> Option<Vec<(u64, Option<Checksum>)>> {
 
 /// In whole seconds, so that listings, `Last-Modified` and conditions on dates agree.
 pub(super) fn timestamp(unix_ms: u64) -> Timestamp {
-    (UNIX_EPOCH + Duration::from_secs(unix_ms.min(YEAR_9999_UNIX_MS) / 1000)).into()
+    precise_timestamp(unix_ms / 1000 * 1000)
+}
+
+pub(super) fn precise_timestamp(unix_ms: u64) -> Timestamp {
+    (UNIX_EPOCH + Duration::from_millis(unix_ms.min(YEAR_9999_UNIX_MS))).into()
+}
+
+/// 0 for a time before 1970.
+pub(super) fn unix_ms(at: &Timestamp) -> u64 {
+    let mut text = Vec::new();
+    at.format(TimestampFormat::DateTime, &mut text).ok();
+    let time = str::from_utf8(&text).ok().and_then(|text| humantime::parse_rfc3339(text).ok());
+    time.and_then(|time| time.duration_since(UNIX_EPOCH).ok()).map_or(0, |since| since.as_millis() as u64)
 }

@@ -53,7 +53,15 @@ pub(super) async fn create_bucket(call: &Call, input: CreateBucketInput) -> S3Re
             "a region has at most 63 letters, digits, '-' and '.'"
         ));
     }
-    match call.buckets().create(&BucketName::new(&input.bucket).or_s3()?, region).await {
+    let bucket = BucketName::new(&input.bucket).or_s3()?;
+    let created = match input.object_lock_enabled_for_bucket {
+        Some(true) => call.buckets().create_locked(&bucket, region).await,
+        _ => call.buckets().create(&bucket, region).await,
+    };
+    match created {
+        Err(error) if matches!(error.code, Code::ConditionFailed(_)) => {
+            Err(s3_error!(BucketAlreadyOwnedByYou, "{}", error.message))
+        }
         Err(error) if error.code == Code::QuotaExceeded => {
             Err(s3_error!(TooManyBuckets, "{}", error.message))
         }
@@ -90,13 +98,6 @@ pub(super) async fn get_bucket_location(
     Ok(GetBucketLocationOutput { location_constraint: region.map(Into::into) })
 }
 
-pub(super) async fn get_bucket_versioning(
-    call: &Call,
-    input: GetBucketVersioningInput,
-) -> S3Result<GetBucketVersioningOutput> {
-    call.bucket(&input.bucket).await.map(|_| GetBucketVersioningOutput::default())
-}
-
 pub(super) async fn get_bucket_policy(
     call: &Call,
     input: GetBucketPolicyInput,
@@ -111,20 +112,6 @@ pub(super) async fn get_bucket_encryption(
     call.bucket(&input.bucket).await.and(Err(s3_error!(ServerSideEncryptionConfigurationNotFoundError)))
 }
 
-pub(super) async fn get_bucket_lifecycle_configuration(
-    call: &Call,
-    input: GetBucketLifecycleConfigurationInput,
-) -> S3Result<GetBucketLifecycleConfigurationOutput> {
-    call.bucket(&input.bucket).await.and(Err(s3_error!(NoSuchLifecycleConfiguration)))
-}
-
-pub(super) async fn get_object_lock_configuration(
-    call: &Call,
-    input: GetObjectLockConfigurationInput,
-) -> S3Result<GetObjectLockConfigurationOutput> {
-    call.bucket(&input.bucket).await.and(Err(s3_error!(ObjectLockConfigurationNotFoundError)))
-}
-
 pub(super) async fn get_bucket_acl(call: &Call, input: GetBucketAclInput) -> S3Result<GetBucketAclOutput> {
     call.bucket(&input.bucket)
         .await
@@ -132,7 +119,8 @@ pub(super) async fn get_bucket_acl(call: &Call, input: GetBucketAclInput) -> S3R
 }
 
 pub(super) async fn get_object_acl(call: &Call, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
-    call.head(&ObjectName::new(&input.bucket, &input.key).or_s3()?).await?;
+    let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
+    call.head_version(&name, call.version(&name.bucket, input.version_id.as_deref()).await?).await?;
     Ok(GetObjectAclOutput { grants: Some(owner_only()), owner: Some(owner()), ..Default::default() })
 }
 
@@ -172,6 +160,12 @@ pub(super) async fn set_attribute<O: Default>(
 
 pub(super) fn from_xml<T: for<'a> xml::Deserialize<'a>>(text: &str) -> S3Result<T> {
     T::deserialize(&mut xml::Deserializer::new(text.as_bytes())).map_err(|_| s3_error!(MalformedXML))
+}
+
+pub(super) fn to_xml(document: &impl xml::Serialize) -> S3Result<String> {
+    let mut text = Vec::new();
+    document.serialize(&mut xml::Serializer::new(&mut text)).map_err(s3s::S3Error::internal_error)?;
+    Ok(String::from_utf8_lossy(&text).into_owned())
 }
 
 fn owner_only() -> Vec<Grant> {

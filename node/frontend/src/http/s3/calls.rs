@@ -13,7 +13,10 @@ use s3s::{S3, S3Request, S3Response, S3Result, TrailingHeaders, dto, s3_error};
 
 use super::error::OrS3 as _;
 use super::intake::Intake;
-use super::{buckets, complete, copy, cors, delete, get, list, multipart, put, tags};
+use super::{
+    buckets, complete, copy, cors, delete, get, lifecycle, list, list_versions, lock, multipart, put, tags,
+    version,
+};
 use crate::http::read::{LISTING_BYTES, OBJECT_BYTES};
 use crate::metrics::Metrics;
 use crate::service::context_of;
@@ -64,11 +67,8 @@ calls! {
     buckets::delete_bucket(DeleteBucketInput) -> DeleteBucketOutput;
     buckets::head_bucket(HeadBucketInput) -> HeadBucketOutput;
     buckets::get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput;
-    buckets::get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput;
     buckets::get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput;
     buckets::get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput;
-    buckets::get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput;
-    buckets::get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput;
     buckets::get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput;
     buckets::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
     buckets::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
@@ -84,9 +84,18 @@ calls! {
     get::get_object(GetObjectInput) -> GetObjectOutput;
     get::head_object(HeadObjectInput) -> HeadObjectOutput;
     get::get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput;
+    lifecycle::get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput;
+    lifecycle::put_bucket_lifecycle_configuration(PutBucketLifecycleConfigurationInput) -> PutBucketLifecycleConfigurationOutput;
+    lifecycle::delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput;
     list::list_objects(ListObjectsInput) -> ListObjectsOutput;
     list::list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output;
-    list::list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput;
+    list_versions::list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput;
+    lock::get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput;
+    lock::put_object_lock_configuration(PutObjectLockConfigurationInput) -> PutObjectLockConfigurationOutput;
+    lock::get_object_retention(GetObjectRetentionInput) -> GetObjectRetentionOutput;
+    lock::put_object_retention(PutObjectRetentionInput) -> PutObjectRetentionOutput;
+    lock::get_object_legal_hold(GetObjectLegalHoldInput) -> GetObjectLegalHoldOutput;
+    lock::put_object_legal_hold(PutObjectLegalHoldInput) -> PutObjectLegalHoldOutput;
     multipart::create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput;
     multipart::upload_part(UploadPartInput) -> UploadPartOutput;
     multipart::abort_multipart_upload(AbortMultipartUploadInput) -> AbortMultipartUploadOutput;
@@ -100,6 +109,8 @@ calls! {
     tags::get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput;
     tags::put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput;
     tags::delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput;
+    version::get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput;
+    version::put_bucket_versioning(PutBucketVersioningInput) -> PutBucketVersioningOutput;
 }
 
 impl Call {
@@ -194,7 +205,7 @@ impl Call {
     async fn found<T>(&self, name: &ObjectName, result: Result<T, Error>) -> S3Result<T> {
         if result.as_ref().is_err_and(|error| error.code == Code::NotFound) {
             self.check_exists(&name.bucket).await?;
-            return Err(s3_error!(NoSuchKey, "The specified key does not exist."));
+            return Err(Box::pin(self.no_such_key(name)).await);
         }
         result.or_s3()
     }

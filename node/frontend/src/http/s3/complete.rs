@@ -61,7 +61,10 @@ pub(super) async fn complete_multipart_upload(call: &Call, mut input: Input) -> 
     call.intake.begin_slow_work();
     match call.api().multipart().complete(&call.context, &upload, &completion).await {
         Err(error) if error.code == Code::Invalid => Err(s3_error!(InvalidPart, "{}", error.message)),
-        completed => completed.or_absent(NoSuchUpload).map(|()| output(call, input, &completion.attributes)),
+        completed => {
+            let version_id = completed.or_absent(NoSuchUpload)?.map(|id| id.to_string());
+            Ok(Output { version_id, ..output(call, input, &completion.attributes) })
+        }
     }
 }
 

@@ -3,26 +3,30 @@
 use std::ops::Range as Bytes;
 
 use futures_util::StreamExt as _;
+use holdfast_core::attribute::is_attribute;
 use holdfast_core::headers::without_attributes;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Object;
-use node_objects::{Head, Opened};
+use holdfast_core::versions::VersionId;
+use node_objects::{Head, Opened, Operation, object_of};
 use s3s::dto::*;
-use s3s::{S3Result, s3_error};
+use s3s::{S3ErrorCode, S3Result, s3_error};
 
-use super::attributes::{checksum, etag, timestamp};
+use super::attributes::{TAGS, checksum, etag, timestamp};
 use super::calls::Call;
 use super::checksum::{Algorithm, Digests, with_checksum};
 use super::error::OrS3 as _;
+use super::lock::{self, lock_in};
 use super::payload::{Payload, Target};
 use super::put::{self, head_in};
-use super::unsupported::check_version;
 use super::{conditions, multipart, tags};
 
 const SOURCE_CONDITIONS: &str = "x-amz-copy-source-";
 
-pub(super) async fn copy_object(call: &Call, input: CopyObjectInput) -> S3Result<CopyObjectOutput> {
-    let (from, to) = (source_name(&input.copy_source)?, call.writable(&input.bucket, &input.key).await?);
+pub(super) async fn copy_object(call: &mut Call, input: CopyObjectInput) -> S3Result<CopyObjectOutput> {
+    let ((from, id), to) =
+        (source_of(call, &input.copy_source).await?, call.writable(&input.bucket, &input.key).await?);
+    let lock = lock_in!(input)?;
     let replaces_head = replaces(input.metadata_directive.as_ref().map(MetadataDirective::as_str))?;
     let replaces_tags = replaces(input.tagging_directive.as_ref().map(TaggingDirective::as_str))?;
     let algorithm =
@@ -39,28 +43,43 @@ pub(super) async fn copy_object(call: &Call, input: CopyObjectInput) -> S3Result
             &if replaces_tags { tags::of_header(input.tagging.as_deref()) } else { tags::of_object(source) },
         )
     };
-    let object = if from == to && algorithm.is_none() {
+    let keeps_body = from == to && algorithm.is_none() && !lock.is_set();
+    let (object, copy_source_version_id) = if let Some(id) = id.filter(|_| keeps_body) {
+        let mut head = head_from(&call.head_version(&from, Some(id)).await?)?;
+        let with_attributes = |old: Head| {
+            head.headers
+                .extend(old.headers.into_iter().filter(|(name, _)| is_attribute(name) && name != TAGS));
+            head
+        };
+        let condition = conditions::of_write(call, &to).await?;
+        let restored =
+            call.versions().restore(&Operation::new(to.clone()), id, condition, with_attributes).await;
+        (object_of(&restored.or_absent(S3ErrorCode::NoSuchVersion)?).or_s3()?.clone(), Some(id.to_string()))
+    } else if keeps_body {
         if !replaces_head && !replaces_tags && input.storage_class.is_none() {
             return Err(s3_error!(
                 InvalidRequest,
                 "a copy of an object onto itself must change its metadata"
             ));
         }
-        put::edit_head(call, &to, |source| {
+        let edited = put::edit_head(call, &to, |source| {
             check(call, "", source)?;
             head_from(source)
-        })
-        .await?
+        });
+        (edited.await?, None)
     } else {
-        let opened = call.open(&from).await?;
+        let opened = call.open_version(&from, id).await?;
         let source = opened.object();
         let mut digests = Digests::default();
         algorithm
             .or(checksum(&source.headers).map(|sum| sum.algorithm))
             .map_or(Ok(()), |algorithm| digests.require(algorithm))?;
-        put::store(call, to.clone(), head_from(source)?, payload(call, &opened, 0..source.size, digests))
-            .await?
+        let head = lock::locked(call, &to, head_from(source)?, lock).await?;
+        let stored =
+            put::store(call, to.clone(), head, payload(call, &opened, 0..source.size, digests)).await?;
+        (stored, call.id_of(&from.bucket, source).await)
     };
+    call.describe_written(&to, &object).await;
     let result = CopyObjectResult {
         e_tag: Some(etag(&object)),
         last_modified: Some(timestamp(object.modified_unix_ms)),
@@ -68,6 +87,7 @@ pub(super) async fn copy_object(call: &Call, input: CopyObjectInput) -> S3Result
     };
     Ok(CopyObjectOutput {
         copy_object_result: Some(with_checksum!(result, checksum(&object.headers))),
+        copy_source_version_id,
         ..Default::default()
     })
 }
@@ -76,10 +96,11 @@ pub(super) async fn upload_part_copy(
     call: &Call,
     input: UploadPartCopyInput,
 ) -> S3Result<UploadPartCopyOutput> {
-    let (from, number) = (source_name(&input.copy_source)?, multipart::part_number(input.part_number)?);
+    let ((from, id), number) =
+        (source_of(call, &input.copy_source).await?, multipart::part_number(input.part_number)?);
     let (upload, digests) =
         multipart::open(call, [&input.bucket, &input.key, &input.upload_id], Digests::default()).await?;
-    let opened = call.open(&from).await?;
+    let opened = call.open_version(&from, id).await?;
     let source = opened.object();
     check(call, SOURCE_CONDITIONS, source)?;
     let range = match input.copy_source_range.as_deref().map(Range::parse) {
@@ -100,6 +121,7 @@ pub(super) async fn upload_part_copy(
     };
     Ok(UploadPartCopyOutput {
         copy_part_result: Some(with_checksum!(result, checksum(&part.headers))),
+        copy_source_version_id: call.id_of(&from.bucket, source).await,
         ..Default::default()
     })
 }
@@ -110,12 +132,12 @@ fn payload(call: &Call, source: &Opened, range: Bytes<u64>, digests: Digests) ->
     Payload::new(call, source.bytes(range).map(|piece| piece.or_s3()).boxed(), Some(size), digests)
 }
 
-fn source_name(source: &CopySource) -> S3Result<ObjectName> {
+async fn source_of(call: &Call, source: &CopySource) -> S3Result<(ObjectName, Option<VersionId>)> {
     let CopySource::Bucket { bucket, key, version_id } = source else {
         return Err(s3_error!(NotImplemented, "the source must be BUCKET/KEY"));
     };
-    check_version(version_id.as_deref())?;
-    ObjectName::new(bucket, key).or_s3()
+    let name = ObjectName::new(bucket, key).or_s3()?;
+    call.version(&name.bucket, version_id.as_deref()).await.map(|id| (name, id))
 }
 
 fn check(call: &Call, prefix: &str, object: &Object) -> S3Result {

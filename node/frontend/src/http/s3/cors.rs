@@ -6,7 +6,7 @@ use node_objects::RequestContext;
 use s3s::dto::*;
 use s3s::{S3Result, s3_error};
 
-use super::buckets::{attribute, from_xml, set_attribute};
+use super::buckets::{attribute, from_xml, set_attribute, to_xml};
 use super::calls::{Backend, Call};
 use super::error::OrS3 as _;
 use super::text;
@@ -39,10 +39,7 @@ pub(super) async fn put_bucket_cors(call: &Call, input: PutBucketCorsInput) -> S
             METHODS.join(", ")
         ));
     }
-    let mut xml = Vec::new();
-    s3s::xml::Serialize::serialize(&input.cors_configuration, &mut s3s::xml::Serializer::new(&mut xml))
-        .map_err(s3s::S3Error::internal_error)?;
-    set_attribute(call, &input.bucket, ATTRIBUTE, Some(String::from_utf8_lossy(&xml).into_owned())).await
+    set_attribute(call, &input.bucket, ATTRIBUTE, Some(to_xml(&input.cors_configuration)?)).await
 }
 
 pub(super) async fn delete_bucket_cors(

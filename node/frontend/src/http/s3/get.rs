@@ -25,9 +25,11 @@ use crate::http::reply::ascii;
 
 pub(super) async fn get_object(call: &mut Call, input: GetObjectInput) -> S3Result<GetObjectOutput> {
     let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
-    let opened = call.open(&name).await?;
+    let id = call.version(&name.bucket, input.version_id.as_deref()).await?;
+    let opened = call.open_version(&name, id).await?;
     let object = opened.object();
     let range = describe(call, object, input.range, input.part_number)?;
+    call.describe_read(&name, object, id.is_none()).await;
     let charge =
         charge_for(call.api(), &call.context, &call.charge, object, range.end - range.start).await.or_s3()?;
     call.response_extensions.insert(charge);
@@ -44,8 +46,11 @@ pub(super) async fn get_object(call: &mut Call, input: GetObjectInput) -> S3Resu
 }
 
 pub(super) async fn head_object(call: &mut Call, input: HeadObjectInput) -> S3Result<HeadObjectOutput> {
-    let (_, object) = call.head(&ObjectName::new(&input.bucket, &input.key).or_s3()?).await?;
+    let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
+    let id = call.version(&name.bucket, input.version_id.as_deref()).await?;
+    let object = call.head_version(&name, id).await?;
     describe(call, &object, input.range, input.part_number)?;
+    call.describe_read(&name, &object, id.is_none()).await;
     Ok(HeadObjectOutput {
         last_modified: Some(timestamp(object.modified_unix_ms)),
         metadata: Some(object.metadata.into_iter().collect()),
@@ -57,7 +62,9 @@ pub(super) async fn get_object_attributes(
     call: &mut Call,
     input: GetObjectAttributesInput,
 ) -> S3Result<GetObjectAttributesOutput> {
-    let (_, object) = call.head(&ObjectName::new(&input.bucket, &input.key).or_s3()?).await?;
+    let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
+    let object =
+        call.head_version(&name, call.version(&name.bucket, input.version_id.as_deref()).await?).await?;
     call.response_extensions.insert(BareEtag);
     let wants = |name| {
         input
@@ -97,6 +104,7 @@ pub(super) async fn get_object_attributes(
         e_tag: wants("ETag").then(|| etag(&object)),
         last_modified: Some(timestamp(object.modified_unix_ms)),
         object_parts,
+        version_id: call.id_of(&name.bucket, &object).await,
         object_size: wants("ObjectSize").then_some(object.size as i64),
         storage_class: wants("StorageClass").then(|| StorageClass::from_static(StorageClass::STANDARD)),
         ..Default::default()

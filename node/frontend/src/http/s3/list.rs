@@ -1,4 +1,4 @@
-//! ListObjects, ListObjectsV2 and ListObjectVersions.
+//! ListObjects and ListObjectsV2.
 
 use holdfast_core::ids::BucketName;
 use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
@@ -85,46 +85,6 @@ pub(super) async fn list_objects_v2(call: &Call, input: ListObjectsV2Input) -> S
             .map(|after| encode_page_token(&input.bucket, "", "", &after)),
         name: Some(input.bucket),
         contents: Some(page.objects),
-        common_prefixes: Some(page.prefixes),
-        ..Default::default()
-    })
-}
-
-pub(super) async fn list_object_versions(
-    call: &Call,
-    input: ListObjectVersionsInput,
-) -> S3Result<ListObjectVersionsOutput> {
-    let scope = Scope::new(
-        &input.bucket,
-        input.prefix,
-        input.delimiter,
-        input.max_keys,
-        input.encoding_type.as_ref(),
-    )?;
-    let page = scope.page(call, input.key_marker.clone(), true).await?;
-    let version = |Object { e_tag, key, last_modified, owner, size, .. }| ObjectVersion {
-        e_tag,
-        key,
-        last_modified,
-        owner,
-        size,
-        is_latest: Some(true),
-        version_id: Some("null".to_owned()),
-        storage_class: Some(ObjectVersionStorageClass::from_static(ObjectVersionStorageClass::STANDARD)),
-        ..Default::default()
-    };
-    Ok(ListObjectVersionsOutput {
-        name: Some(input.bucket),
-        prefix: Some(scope.encode(&scope.prefix)),
-        delimiter: scope.shown_delimiter(),
-        key_marker: Some(scope.encode(&input.key_marker.unwrap_or_default())),
-        version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
-        max_keys: Some(scope.max as i32),
-        encoding_type: input.encoding_type,
-        is_truncated: Some(page.next_after.is_some()),
-        next_version_id_marker: page.next_after.as_ref().map(|_| "null".to_owned()),
-        next_key_marker: page.next_after.map(|after| scope.encode(&after)),
-        versions: Some(page.objects.into_iter().map(version).collect()),
         common_prefixes: Some(page.prefixes),
         ..Default::default()
     })

@@ -16,13 +16,17 @@ mod form;
 mod get;
 mod intake;
 mod keep_alive;
+mod lifecycle;
 mod list;
+mod list_versions;
+mod lock;
 mod multipart;
 mod payload;
 mod put;
 mod signature;
 mod tags;
 mod unsupported;
+mod version;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
@@ -204,7 +208,7 @@ impl S3Port {
             if signature::REFUSALS.contains(&&*code) {
                 api.log_refusal(&sender, format!("S3: {code}"));
             }
-            get::unquote_etag(response)
+            list_versions::name_markers(get::unquote_etag(response))
         })
     }
 

@@ -14,6 +14,7 @@ use super::calls::Call;
 use super::checksum::{Algorithm, Checksum, Digests, with_checksum};
 use super::error::OrS3 as _;
 use super::list::{Scope, page_size};
+use super::lock::{self, lock_in};
 use super::payload::{Payload, Target};
 use super::put::head_in;
 use super::tags;
@@ -23,7 +24,8 @@ pub(super) async fn create_multipart_upload(
     input: CreateMultipartUploadInput,
 ) -> S3Result<CreateMultipartUploadOutput> {
     let name = call.writable(&input.bucket, &input.key).await?;
-    let mut head = tags::tagged(head_in!(&name, input)?, &tags::of_header(input.tagging.as_deref()))?;
+    let head = tags::tagged(head_in!(&name, input)?, &tags::of_header(input.tagging.as_deref()))?;
+    let mut head = lock::locked(call, &name, head, lock_in!(input)?).await?;
     let algorithm =
         input.checksum_algorithm.as_ref().map(|name| Algorithm::parse(name.as_str())).transpose()?;
     let kind = match (algorithm, input.checksum_type.as_ref().map(ChecksumType::as_str)) {

@@ -14,6 +14,7 @@ use super::attributes::{checksum, etag};
 use super::calls::Call;
 use super::checksum::{Digests, checksum_in, with_checksum};
 use super::error::OrS3 as _;
+use super::lock::{self, lock_in};
 use super::payload::{Payload, Target};
 use super::unsupported::check_option;
 use super::{conditions, tags};
@@ -40,11 +41,13 @@ macro_rules! head_in {
 }
 pub(super) use head_in;
 
-pub(super) async fn put_object(call: &Call, input: PutObjectInput) -> S3Result<PutObjectOutput> {
+pub(super) async fn put_object(call: &mut Call, input: PutObjectInput) -> S3Result<PutObjectOutput> {
     let name = call.writable(&input.bucket, &input.key).await?;
     let head = tags::tagged(head_in!(&name, input)?, &tags::of_header(input.tagging.as_deref()))?;
-    let object =
-        store(call, name, head, Payload::sent(call, input.body, Digests::of_headers(&call.headers)?)).await?;
+    let head = lock::locked(call, &name, head, lock_in!(input)?).await?;
+    let payload = Payload::sent(call, input.body, Digests::of_headers(&call.headers)?);
+    let object = store(call, name.clone(), head, payload).await?;
+    call.describe_written(&name, &object).await;
     let checksum = checksum(&object.headers);
     let output = PutObjectOutput {
         e_tag: Some(etag(&object)),
@@ -81,13 +84,16 @@ pub(super) async fn post_object(call: &mut Call, input: PostObjectInput) -> S3Re
         Some(xml) => super::buckets::from_xml::<Tagging>(xml)?.tag_set,
         None => tags::of_header(input.tagging.as_deref()),
     };
-    let head = tags::tagged(head_in!(&name, input)?, &tags)?;
+    let head =
+        lock::locked(call, &name, tags::tagged(head_in!(&name, input)?, &tags)?, lock_in!(input)?).await?;
     let [if_match, if_none_match] = [&input.if_match, &input.if_none_match]
         .map(|tag| tag.as_ref().map(|tag| tag.as_etag().map_or("*", ETag::value)));
     let condition = conditions::resolve(call, &name, if_match, if_none_match).await?;
     let payload =
         Payload::sent(call, input.body, Digests::new(input.content_md5.as_deref(), checksum_in!(input))?);
-    let etag = etag(&payload.store(call, Target::Object(StreamedPut::new(name, condition, head))).await?);
+    let object = payload.store(call, Target::Object(StreamedPut::new(name.clone(), condition, head))).await?;
+    call.describe_written(&name, &object).await;
+    let etag = etag(&object);
     call.response_headers.extend(etag.to_http_header().map(|value| (http::header::ETAG, value)));
     // s3s omits the quotes in a redirect.
     let etag = if input.success_action_redirect.is_some() {

@@ -103,6 +103,13 @@ pub(super) fn guard(parts: &mut request::Parts, allows_sigv2: bool, now_unix_s: 
         ));
     } else if (v2_url || authorization.is_some()) && !allows_sigv2 {
         return Err(sigv2_refused());
+    } else if (v2_url || authorization.is_some())
+        && ["retention", "legal-hold"].into_iter().any(|name| parameter(name).is_some())
+    {
+        return Err(s3_error!(
+            InvalidRequest,
+            "locks need Signature Version 4: Version 2 does not sign their parameters"
+        ));
     } else if v2_url {
         check_lifetime(
             parameter("Expires")

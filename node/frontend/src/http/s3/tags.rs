@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_core::error::Code;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Object;
-use node_objects::Head;
+use holdfast_core::versions::Edit;
+use node_objects::{Head, Operation};
 use s3s::dto::*;
 use s3s::{S3Result, s3_error};
 
@@ -27,28 +29,50 @@ pub(super) async fn get_object_tagging(
     call: &Call,
     input: GetObjectTaggingInput,
 ) -> S3Result<GetObjectTaggingOutput> {
-    let (_, object) = call.head(&ObjectName::new(&input.bucket, &input.key).or_s3()?).await?;
-    Ok(GetObjectTaggingOutput { tag_set: of_object(&object), version_id: None })
+    let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
+    let object =
+        call.head_version(&name, call.version(&name.bucket, input.version_id.as_deref()).await?).await?;
+    Ok(GetObjectTaggingOutput {
+        tag_set: of_object(&object),
+        version_id: call.id_of(&name.bucket, &object).await,
+    })
 }
 
 pub(super) async fn put_object_tagging(
     call: &Call,
     input: PutObjectTaggingInput,
 ) -> S3Result<PutObjectTaggingOutput> {
-    edit_head(call, &call.writable(&input.bucket, &input.key).await?, |object| {
-        tagged(Head::of(object), &input.tagging.tag_set)
-    })
-    .await?;
-    Ok(PutObjectTaggingOutput::default())
+    let version_id =
+        retag(call, [&input.bucket, &input.key], input.version_id.as_deref(), &input.tagging.tag_set).await?;
+    Ok(PutObjectTaggingOutput { version_id })
 }
 
 pub(super) async fn delete_object_tagging(
     call: &Call,
     input: DeleteObjectTaggingInput,
 ) -> S3Result<DeleteObjectTaggingOutput> {
-    edit_head(call, &call.writable(&input.bucket, &input.key).await?, |object| tagged(Head::of(object), &[]))
-        .await?;
-    Ok(DeleteObjectTaggingOutput::default())
+    let version_id = retag(call, [&input.bucket, &input.key], input.version_id.as_deref(), &[]).await?;
+    Ok(DeleteObjectTaggingOutput { version_id })
+}
+
+/// Answers the version's id. It keeps that and its time, except below feature level 3, where only a put can change tags.
+async fn retag(
+    call: &Call,
+    [bucket, key]: [&str; 2],
+    version: Option<&str>,
+    tags: &[Tag],
+) -> S3Result<Option<String>> {
+    let name = call.writable(bucket, key).await?;
+    let id = call.version(&name.bucket, version).await?;
+    if id.is_none() && !call.versions().is_supported() {
+        return edit_head(call, &name, |object| tagged(Head::of(object), tags)).await.map(|_| None);
+    }
+    let edit = Edit { tags: Some(stored(tags)?.unwrap_or_default()), ..Edit::default() };
+    let edited = call.versions().edit(&Operation::new(name.clone()), id, &edit).await;
+    if edited.as_ref().is_err_and(|error| matches!(error.code, Code::NotFound | Code::Invalid)) {
+        call.head_version(&name, id).await?;
+    }
+    Ok(call.id_of(&name.bucket, &edited.or_s3()?.object).await)
 }
 
 pub(super) async fn get_bucket_tagging(
@@ -88,14 +112,20 @@ pub(super) fn of_header(text: Option<&str>) -> Vec<Tag> {
 
 /// The head with exactly these tags.
 pub(super) fn tagged(mut head: Head, tags: &[Tag]) -> S3Result<Head> {
-    match encode(tags, OBJECT_TAGS_MAX)? {
-        Some(text) if text.len() > OBJECT_TAGS_BYTES_MAX => {
-            return Err(s3_error!(InvalidTag, "an object's tags have at most 4096 bytes together"));
-        }
+    match stored(tags)? {
         Some(text) => head.headers.insert(TAGS.to_owned(), text),
         None => head.headers.remove(TAGS),
     };
     Ok(head)
+}
+
+fn stored(tags: &[Tag]) -> S3Result<Option<String>> {
+    match encode(tags, OBJECT_TAGS_MAX)? {
+        Some(text) if text.len() > OBJECT_TAGS_BYTES_MAX => {
+            Err(s3_error!(InvalidTag, "an object's tags have at most 4096 bytes together"))
+        }
+        text => Ok(text),
+    }
 }
 
 fn encode(tags: &[Tag], max: usize) -> S3Result<Option<String>> {

@@ -7,16 +7,30 @@ use super::parameters;
 use crate::http::framing::has_unknown_coding;
 
 /// Header prefixes, and the features that they ask for.
-const FEATURES: [(&str, &str); 9] = [
+const FEATURES: [(&str, &str); 7] = [
     ("x-amz-server-side-encryption", "server-side encryption"),
     ("x-amz-copy-source-server-side-encryption", "server-side encryption"),
-    ("x-amz-object-lock-", "object lock"),
-    ("x-amz-bucket-object-lock-", "object lock"),
     ("x-amz-website-redirect-location", "website hosting"),
     ("x-amz-write-offset-bytes", "appending"),
     ("x-amz-rename-source", "renaming"),
     ("x-amz-if-match-", "a condition on size or time"),
     ("x-amz-mfa", "MFA delete"),
+];
+/// The calls that can name a version.
+const VERSIONED: [&str; 13] = [
+    "GetObject",
+    "HeadObject",
+    "GetObjectAttributes",
+    "DeleteObject",
+    "GetObjectAcl",
+    "PutObjectAcl",
+    "GetObjectTagging",
+    "PutObjectTagging",
+    "DeleteObjectTagging",
+    "GetObjectRetention",
+    "PutObjectRetention",
+    "GetObjectLegalHold",
+    "PutObjectLegalHold",
 ];
 /// These grant nothing.
 const OWNER_ACLS: [&str; 3] = ["private", "bucket-owner-full-control", "bucket-owner-read"];
@@ -30,7 +44,9 @@ pub(super) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
         matches!(operation, "PutObject" | "CopyObject" | "DeleteObject" | "CreateBucket" | "DeleteBucket");
     for (name, value) in parameters(uri) {
         if name == "versionId" {
-            check_version(Some(&value))?;
+            if !VERSIONED.contains(&operation) && value != "null" {
+                return Err(s3_error!(InvalidArgument, "this request takes no version id"));
+            }
         } else if is_fallback
             && (value.is_empty() && !name.contains('-') || name == "uploadId" || name == "partNumber")
         {
@@ -74,12 +90,4 @@ fn no_acls() -> s3s::S3Error {
         AccessControlListNotSupported,
         "ACLs are not supported: grant access with `holdfast bucket` and `holdfast key`"
     )
-}
-
-/// In an unversioned bucket every object has the version `null`.
-pub(super) fn check_version(version: Option<&str>) -> S3Result {
-    match version {
-        None | Some("null") => Ok(()),
-        Some(_) => Err(s3_error!(InvalidArgument, "invalid version id: versioning is not supported")),
-    }
 }
