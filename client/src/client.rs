@@ -29,7 +29,7 @@ use crate::topology::spawn_refresh;
 use crate::trust::Trust;
 
 /// Largest answer that is read: what one `GetMany` may hold, and its heads.
-const ANSWER_BYTES_MAX: usize = 32 << 20;
+pub(crate) const ANSWER_BYTES_MAX: usize = 32 << 20;
 /// gRPC writes a deadline in eight digits: `Duration::MAX`, for "never", has none. Nodes answer within a minute anyway.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
 
@@ -83,6 +83,8 @@ pub struct Client {
     pub(crate) object_headers: Option<Arc<BTreeMap<String, String>>>,
     /// See [`Self::with_public_url`].
     public_url: Option<Arc<str>>,
+    /// The version that its gets read. Only set within [`Self::get_version`] and [`Self::read_version`].
+    pub(crate) version_id: Option<Arc<str>>,
 }
 
 struct Shared {
@@ -172,7 +174,7 @@ impl Client {
             refresh_timeout_ms,
             start: Instant::now(),
         };
-        Ok(Self { shared: Arc::new(shared), object_headers: None, public_url: None })
+        Ok(Self { shared: Arc::new(shared), object_headers: None, public_url: None, version_id: None })
     }
 
     /// From now on this client and its clones send this access key, JWT or signed URL's token. Call it again before a

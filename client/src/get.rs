@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -12,6 +13,7 @@ use holdfast_core::error::{Code, Error as CoreError};
 use holdfast_core::ids::{NodeId, ObjectName};
 use holdfast_core::term::Version;
 use holdfast_proto::v1;
+use holdfast_proto::v1::versions_client::VersionsClient;
 
 use crate::client::Client;
 use crate::drive::{Attempt, Attempted, Call, drive};
@@ -163,8 +165,11 @@ impl Client {
     ) -> Result<Got, Error> {
         let call = Call { transfer: Transfer::Down(0), ..self.read_call(bucket, key, options.timeout)? };
         options.range.map(ByteRange::checked).transpose()?;
-        let message = to_wire(bucket, key, options);
-        match drive(self, call, move |attempt| send_get(attempt, message.clone())).await.result? {
+        let (message, version_id) = (to_wire(bucket, key, options), self.version_id.clone());
+        match drive(self, call, move |attempt| send_get(attempt, message.clone(), version_id.clone()))
+            .await
+            .result?
+        {
             Got::Whole(object) => options.part_of(object).map(Got::Whole),
             large @ Got::Large(_) => Ok(large),
         }
@@ -200,8 +205,26 @@ pub(crate) fn to_wire(bucket: &str, key: &str, options: &GetOptions) -> v1::GetR
     }
 }
 
-async fn send_get(mut attempt: Attempt, message: v1::GetRequest) -> Attempted<Got> {
-    match attempt.node.objects.get(attempt.request(message)).await {
+async fn send_get(
+    mut attempt: Attempt,
+    message: v1::GetRequest,
+    version_id: Option<Arc<str>>,
+) -> Attempted<Got> {
+    let answer = match version_id {
+        None => attempt.node.objects.get(attempt.request(message)).await,
+        Some(id) => {
+            let v1::GetRequest { bucket, key, range, if_none_match } = message;
+            let request = attempt.request(v1::GetVersionRequest {
+                bucket,
+                key,
+                range,
+                if_none_match,
+                version_id: id.to_string(),
+            });
+            Box::pin(VersionsClient::new(attempt.node.channel).get(request)).await
+        }
+    };
+    match answer {
         Ok(answer) => {
             let answer = answer.into_inner();
             if answer.upload.is_empty() {

@@ -8,7 +8,11 @@ macro_rules! call {
         let send = move |attempt: Attempt| {
             let request = attempt.request(Clone::clone(&message));
             async move {
-                match $service::new(attempt.node.channel).$rpc(request).await {
+                match $service::new(attempt.node.channel)
+                    .max_decoding_message_size($crate::client::ANSWER_BYTES_MAX)
+                    .$rpc(request)
+                    .await
+                {
                     Ok(answer) => {
                         $crate::wire::answered(holdfast_core::client::Answer::Ok, answer.into_inner())
                     }

@@ -188,6 +188,7 @@ impl Client {
         timeout: Timeout,
     ) -> Result<Bytes, Error> {
         let message = v1::ReadChunkRequest {
+            version_id: self.version_id.as_deref().unwrap_or_default().to_owned(),
             bucket: name.bucket.as_str().to_owned(),
             key: name.key.as_str().to_owned(),
             upload: large.upload.clone(),

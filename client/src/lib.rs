@@ -86,6 +86,7 @@ mod update;
 mod urls;
 mod usage;
 mod verb;
+mod versions;
 mod watch;
 mod wire;
 
@@ -109,6 +110,7 @@ pub use holdfast_core::error::{Code, QuotaUse};
 pub use holdfast_core::ids::{NodeId, OpId, UploadId};
 pub use holdfast_core::image::{Fit, ImageFormat, ImageOptions};
 pub use holdfast_core::term::Version;
+pub use holdfast_core::versions::{Retention, RetentionMode};
 pub use large::Reading;
 pub use layout::{LayoutChange, LayoutPlan, NodeShare};
 pub use list::{DetailedPage, Entry, ListOptions, Lister, Page};
@@ -126,5 +128,9 @@ pub use update::MetadataChange;
 pub use urls::{Signer, SignerOptions, UrlOptions};
 pub use usage::{Quota, UnfinishedUpload, UnfinishedUploads, Usage};
 pub use verb::Verb;
+pub use versions::{
+    ExpireOptions, Expired, LockChange, Purge, RewindAction, RewindChange, RewindPage, Rewinder, TrashEntry,
+    VersionInfo, VersionOptions,
+};
 pub use watch::{Change, WatchOptions, Watcher};
 pub use wire::detail as node_error;

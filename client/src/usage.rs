@@ -20,7 +20,11 @@ pub struct Usage {
     pub objects: u64,
     /// The sum of their sizes.
     pub bytes: u64,
-    /// What counts towards a quota: each object as at least 1 KiB, and `upload_bytes`.
+    /// The number of noncurrent versions and delete markers.
+    pub versions: u64,
+    /// The sum of their sizes.
+    pub version_bytes: u64,
+    /// What counts towards a quota: each object and version as at least 1 KiB, and `upload_bytes`.
     pub charged_bytes: u64,
     /// Of unfinished uploads.
     pub upload_bytes: u64,
@@ -83,11 +87,30 @@ impl Client {
     /// The usage of a prefix, with every write that was acknowledged before the call. Needs `list` on the prefix.
     pub async fn usage(&self, bucket: &str, prefix: &str) -> Result<Usage, Error> {
         let request = v1::UsageRequest { bucket: bucket.to_owned(), prefix: prefix.to_owned() };
-        let v1::UsageResponse { objects, bytes, charged_bytes, upload_bytes, quotas, max_size, types } =
-            call!(self, UsageClient, get, request, COUNT_WORK_MS)?;
+        let v1::UsageResponse {
+            objects,
+            bytes,
+            charged_bytes,
+            upload_bytes,
+            quotas,
+            max_size,
+            types,
+            versions,
+            version_bytes,
+        } = call!(self, UsageClient, get, request, COUNT_WORK_MS)?;
         let quotas =
             quotas.into_iter().map(|v1::Quota { prefix, limit, used }| Quota { prefix, limit, used });
-        Ok(Usage { objects, bytes, charged_bytes, upload_bytes, quotas: quotas.collect(), max_size, types })
+        Ok(Usage {
+            objects,
+            bytes,
+            versions,
+            version_bytes,
+            charged_bytes,
+            upload_bytes,
+            quotas: quotas.collect(),
+            max_size,
+            types,
+        })
     }
 
     /// The unfinished uploads of all callers under a prefix. Needs an admin key on a secured cluster.

@@ -53,6 +53,10 @@ impl Du {
                     |key: &str| Some(key[..=prefix.len() + key.get(prefix.len()..)?.find('/')?].to_owned());
                 unlisted.extend(listed.uploads.iter().filter_map(|upload| folder_of(&upload.key)));
             }
+            // It also lacks those whose objects are all in the trash.
+            if total.versions > 0 {
+                unlisted.extend(client.trash_folders(bucket.as_str(), prefix).await.unwrap_or_default());
+            }
             let first = stream::iter(unlisted.clone()).map(Ok);
             let folders =
                 first.chain(folders.try_filter(move |folder| future::ready(!unlisted.contains(folder))));
@@ -60,7 +64,7 @@ impl Du {
                 |folder: String| async move { Ok((client.usage(bucket.as_str(), &folder).await?, folder)) };
             let mut measured = folders.map_ok(measure).try_buffered(FOLDERS_AT_ONCE).boxed();
             while let Some((usage, folder)) = measured.try_next().await? {
-                let rank = |usage: &Usage| Reverse(usage.bytes + usage.upload_bytes);
+                let rank = |usage: &Usage| Reverse(usage.bytes + usage.version_bytes + usage.upload_bytes);
                 let at = largest.partition_point(|(other, _)| rank(other) <= rank(&usage));
                 largest.insert(at, (usage, folder));
                 largest.truncate(self.top);
@@ -86,12 +90,16 @@ impl Du {
         let row = |usage: &Usage, prefix: String| {
             let unfinished = (usage.upload_bytes > 0).then(|| HumanBytes(usage.upload_bytes).to_string());
             let size = HumanBytes(usage.bytes).to_string();
-            json!({ "size": size, "objects": usage.objects, "unfinished": unfinished, "prefix": prefix })
+            let versions = (usage.versions > 0)
+                .then(|| format!("{} in {}", HumanBytes(usage.version_bytes), usage.versions));
+            json!({ "size": size, "objects": usage.objects, "versions": versions, "unfinished": unfinished, "prefix": prefix })
         };
         let mut rows: Vec<_> =
             largest.iter().map(|(usage, folder)| row(usage, format!("{bucket}/{folder}"))).collect();
         rows.push(row(total, format!("{} (total)", self.scope)));
-        print_rows(rows, &["size", "objects", "unfinished", "prefix"], false)?;
+        let mut columns = vec!["size", "objects", "versions", "unfinished", "prefix"];
+        columns.retain(|column| *column != "versions" || total.versions > 0);
+        print_rows(rows, &columns, false)?;
         if folders > largest.len() as u64 {
             print(
                 format!("the {} largest of {folders} folders; --top shows more\n", largest.len()).as_bytes(),
@@ -111,6 +119,8 @@ fn figures(usage: &Usage, prefix: &str) -> Value {
         "prefix": prefix,
         "objects": usage.objects,
         "bytes": usage.bytes,
+        "versions": usage.versions,
+        "version_bytes": usage.version_bytes,
         "charged_bytes": usage.charged_bytes,
         "upload_bytes": usage.upload_bytes,
     })

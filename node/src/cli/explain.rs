@@ -14,7 +14,7 @@ use crate::cli::target::Scope;
 /// `holdfast explain`.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Explain {
-    /// read, list, create, replace or delete
+    /// read, list, create, replace, delete, share, history or purge
     verb: Verb,
     /// The object, or the prefix of a listing
     #[arg(value_name = "BUCKET/KEY")]

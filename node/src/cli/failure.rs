@@ -76,6 +76,21 @@ impl Failure {
         }
     }
 
+    /// About a key's versions, in the node's own words.
+    pub(super) fn of_version(target: &Target, connection: &Connection, error: &Error) -> Self {
+        let failure = Self::of_mutation(target, connection, error);
+        if failure.exit_code == UNKNOWN { failure } else { failure.saying(format!("{target}: {error}")) }
+    }
+
+    pub(super) fn not_found(message: String) -> Self {
+        Self { message, exit_code: NOT_FOUND }
+    }
+
+    /// The same exit code with another message.
+    pub(super) fn saying(self, message: String) -> Self {
+        Self { message, ..self }
+    }
+
     /// The same with more to say.
     pub(super) fn with(self, more: &str) -> Self {
         Self { message: format!("{}\n{more}", self.message), ..self }

@@ -47,6 +47,9 @@ pub struct Get {
     /// Only these bytes: FIRST-LAST, FIRST- or -COUNT (the last ones), as in HTTP
     #[arg(long, value_name = "RANGE", allow_hyphen_values = true)]
     range: Option<Range>,
+    /// An old version, as `versions list` prints it
+    #[arg(long, value_name = "ID", conflicts_with_all = ["recursive", "resume"])]
+    version_id: Option<String>,
     /// Print each object as a line of JSON
     #[arg(long, requires = "recursive")]
     json: bool,
@@ -101,6 +104,10 @@ impl Get {
 
     async fn read(&self, client: &Client, target: &Target, range: Option<Range>) -> Result<Reading, Failure> {
         let options = GetOptions { range, ..GetOptions::default() };
+        if let Some(id) = &self.version_id {
+            let reading = client.read_version(target.bucket(), target.key(), id, options).await;
+            return reading.map_err(|error| Failure::of_version(target, &self.connection, &error));
+        }
         let reading = client.read(target.bucket(), target.key(), options).await;
         reading.map_err(|error| Failure::of(target, &error))
     }

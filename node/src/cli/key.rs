@@ -27,7 +27,7 @@ pub enum KeyCommand {
         /// The only key prefix of a data key
         #[arg(long)]
         prefix: Option<String>,
-        /// What a data key may do: read, list, create, replace, delete, share [default: all but share]
+        /// What a data key may do: read, list, create, replace, delete, share, history, purge [default: the first five]
         #[arg(long, value_delimiter = ',')]
         verbs: Vec<Verb>,
         /// Print the key's id and token as JSON

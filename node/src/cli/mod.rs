@@ -18,6 +18,8 @@ mod bucket;
 mod cluster;
 mod cp;
 mod du;
+mod each_key;
+mod expire;
 mod explain;
 mod failure;
 mod get;
@@ -26,20 +28,24 @@ mod key;
 mod layout;
 mod local_names;
 mod ls;
+mod moment;
 mod outcome;
 mod output;
 mod progress;
 mod put;
 mod restore;
+mod rewind;
 mod rm;
 mod scrub;
 mod share;
 mod sign;
 mod stat;
 mod target;
+mod trash;
 mod unchanged;
 mod update;
 mod upload;
+mod versions;
 mod watch;
 
 pub(crate) use output::quoted;
@@ -113,6 +119,20 @@ pub enum ClientCommand {
     /// Either it took effect, or it is fenced so that it never will.
     #[command(after_help = EXIT_CODES)]
     Outcome(outcome::Settle),
+    /// List, restore, purge and lock a key's versions
+    #[command(subcommand)]
+    Versions(versions::VersionsCommand),
+    /// List, undelete and purge deleted keys
+    #[command(subcommand)]
+    Trash(trash::TrashCommand),
+    /// Put a bucket or prefix back as it was at an earlier time
+    ///
+    /// It only adds versions and delete markers, so another rewind undoes it. Running it again with the same time resumes it.
+    #[command(after_help = EXIT_CODES)]
+    Rewind(rewind::Rewind),
+    /// Show what a bucket's expiry rules would delete, or apply them now
+    #[command(after_help = EXIT_CODES)]
+    Expire(expire::Expire),
     /// Add a generation to a backup folder; or list, verify or prune its generations
     ///
     /// A generation holds the objects and the access settings. Only bodies that the folder lacks are transferred, so
@@ -300,6 +320,10 @@ pub async fn run(command: ClientCommand) -> ExitCode {
         ClientCommand::Explain(explain) => explain.run().await,
         ClientCommand::Sign(sign) => sign.run().await,
         ClientCommand::Share(share) => share.run().await,
+        ClientCommand::Versions(versions) => versions.run().await,
+        ClientCommand::Trash(trash) => trash.run().await,
+        ClientCommand::Rewind(rewind) => rewind.run().await,
+        ClientCommand::Expire(expire) => expire.run().await,
         ClientCommand::Put(put) => put.run().await,
         ClientCommand::Get(get) => get.run().await,
         ClientCommand::Ls(ls) => ls.run().await,
