@@ -50,14 +50,19 @@ pub async fn backup(
     let (meter, bodies) = (Meter::new(observer, None), Bodies::of(folder));
     let fetcher = Fetcher::new(client, folder, &meter);
     for bucket in &buckets {
-        let listed = stream::try_unfold(Listing::begin(client, bucket, prefix)?, async |mut listing| {
+        let listed = stream::try_unfold(Listing::begin(client, bucket, prefix), async |mut listing| {
             Ok::<_, Error>(listing.next_if(|_| true).await?.map(|info| (info, listing)))
         });
-        let fetches = listed.map_ok(|info| {
-            let (version, entry) = (info.version, Entry::new(bucket, info));
+        let fetches = listed.map_ok(|listed| {
+            let (current, is_lost) = (listed.current.then_some(listed.info.version), listed.lost);
+            let entry = Entry::of(bucket, listed);
             match earlier.has_body_of(&entry) && bodies.check_size(&entry).is_ok() {
+                _ if is_lost => Either::Left(ready(Ok(Fetched::Failed(format!(
+                    "{}: it was lost with its nodes",
+                    entry.name()
+                ))))),
                 true => Either::Left(ready(Ok(Fetched::Stored(entry)))),
-                false => Either::Right(Box::pin(fetcher.fetch(entry, version))),
+                false => Either::Right(Box::pin(fetcher.fetch(entry, current))),
             }
         });
         let mut fetches = pin!(fetches.try_buffered(OBJECTS_MAX));

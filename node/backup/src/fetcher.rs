@@ -6,6 +6,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use holdfast::{Client, Code, GetOptions, Range, Reading, Version};
 use tokio::sync::Mutex;
 
@@ -52,20 +53,28 @@ impl<'a> Fetcher<'a> {
         }
     }
 
-    pub(crate) async fn fetch(&self, listed: Entry, version: Version) -> Result<Fetched, Error> {
+    /// `current`: its native version, if it is the key's current one.
+    pub(crate) async fn fetch(&self, listed: Entry, current: Option<Version>) -> Result<Fetched, Error> {
         let _memory = self.window.admit(listed.size).await;
         if self.is_there(&listed).await {
             return Ok(Fetched::Stored(listed));
         }
         for attempt in 0..ATTEMPTS {
-            let stored = match attempt == 0 && is_small(listed.size) {
-                true => self.get_small(&listed, version).await.map(|()| None),
-                false => Box::pin(self.download(&listed)).await.map(Some),
+            let stored = match current {
+                _ if listed.is_marker() => self.store_small(&listed, Bytes::new()).await.map(|()| None),
+                Some(version) if attempt == 0 && is_small(listed.size) => {
+                    self.get_small(&listed, version).await.map(|()| None)
+                }
+                _ => Box::pin(self.download(&listed)).await.map(Some),
             };
             match stored {
                 Ok(current) => return Ok(Fetched::Stored(current.unwrap_or(listed))),
                 Err(Error::Cluster(error)) => match error.code() {
+                    // It may have become an old version.
+                    Code::NotFound if attempt == 0 && listed.version_id.is_some() => {}
                     Code::NotFound => return Ok(Fetched::Deleted),
+                    // A delete marker has taken over the id `null`.
+                    Code::Invalid if listed.version_id.is_some() => return Ok(Fetched::Deleted),
                     Code::ConditionFailed(_) => {}
                     Code::Integrity => return Ok(Fetched::Failed(format!("{}: {error}", listed.name()))),
                     _ => return Err(error.into()),
@@ -86,7 +95,10 @@ impl<'a> Fetcher<'a> {
     /// The client sends many of these in one batch.
     async fn get_small(&self, entry: &Entry, version: Version) -> Result<(), Error> {
         let options = GetOptions { if_version: Some(version), ..GetOptions::default() };
-        let body = self.client.get(&entry.bucket, &entry.key, options).await?.body;
+        self.store_small(entry, self.client.get(&entry.bucket, &entry.key, options).await?.body).await
+    }
+
+    async fn store_small(&self, entry: &Entry, body: Bytes) -> Result<(), Error> {
         self.meter.on_bytes(body.len());
         let number = self.transferred.replace(self.transferred.get() + 1);
         let (bodies, hash, path) =
@@ -94,10 +106,10 @@ impl<'a> Fetcher<'a> {
         blocking(move || fs::write(&path, body).at(&path).and_then(|()| bodies.adopt(&path, &hash))).await
     }
 
-    /// Whatever version the key has now. It continues the partial file of an interrupted run.
+    /// What the key, or its version id, names now. It continues the partial file of an interrupted run.
     async fn download(&self, listed: &Entry) -> Result<Entry, Error> {
-        let whole = self.client.read(&listed.bucket, &listed.key, GetOptions::default()).await?;
-        let entry = Entry::new(&listed.bucket, whole.info.clone());
+        let whole = self.read(listed, GetOptions::default()).await?;
+        let entry = Entry::new(&listed.bucket, whole.info.clone(), listed.version_id.clone());
         let _alone = self.downloading[usize::from(entry.blake3.as_bytes()[0])].lock().await;
         if self.is_there(&entry).await {
             return Ok(entry);
@@ -112,7 +124,7 @@ impl<'a> Fetcher<'a> {
                 if_version: Some(whole.info.version),
                 ..GetOptions::default()
             };
-            self.append(self.client.read(&entry.bucket, &entry.key, rest).await?, &file).await?;
+            self.append(self.read(&entry, rest).await?, &file).await?;
             // A power loss may have left other bytes in it.
             let resumed = path.clone();
             is_complete = blocking(move || hash_of(&resumed, |_| {})).await.at(&path)? == entry.blake3;
@@ -123,6 +135,17 @@ impl<'a> Fetcher<'a> {
         }
         self.transferred.set(self.transferred.get() + 1);
         self.bodies.adopt(&path, &entry.blake3).map(|()| entry)
+    }
+
+    async fn read(
+        &self,
+        Entry { bucket, key, version_id, .. }: &Entry,
+        options: GetOptions,
+    ) -> Result<Reading, holdfast::Error> {
+        match version_id {
+            Some(id) => self.client.read_version(bucket, key, id, options).await,
+            None => self.client.read(bucket, key, options).await,
+        }
     }
 
     async fn append(&self, mut reading: Reading, file: &Arc<File>) -> Result<(), Error> {

@@ -16,6 +16,7 @@ mod progress;
 mod prune;
 mod restore;
 mod scope;
+mod uploader;
 mod verify;
 mod window;
 

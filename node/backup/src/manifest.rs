@@ -1,26 +1,31 @@
-//! `objects.jsonl`: a line of JSON for each object of a generation, sorted by bucket and key.
+//! `objects.jsonl`: a line of JSON for each object, old version and delete marker of a generation, sorted by bucket
+//! and key, and the newest first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 
 use blake3::Hash;
-use holdfast::ObjectInfo;
-use holdfast_core::attribute::take_attributes;
+use holdfast::{ObjectInfo, VersionInfo};
+use holdfast_core::attribute::{Attribute, take_attributes};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::error::{At as _, Error};
 
 /// Several times the largest head, with every byte escaped.
 const LINE_BYTES_MAX: u64 = 1 << 20;
+pub(crate) const NULL: &str = "null";
 
-/// One object. An unknown field would not be restored, so it is refused.
+/// One object or version. An unknown field would not be restored, so it is refused.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Entry {
     pub(crate) bucket: String,
     pub(crate) key: String,
+    /// Left out for a current object with the id `null`, as all are in a bucket without versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) version_id: Option<String>,
     pub(crate) size: u64,
     #[serde(serialize_with = "to_hex", deserialize_with = "from_hex")]
     pub(crate) blake3: Hash,
@@ -35,12 +40,29 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    pub(crate) fn new(bucket: &str, info: ObjectInfo) -> Self {
+    pub(crate) fn of(bucket: &str, version: VersionInfo) -> Self {
+        let is_plain = version.current && !version.delete_marker && version.version_id == NULL;
+        Self::new(bucket, version.info, (!is_plain).then_some(version.version_id))
+    }
+
+    pub(crate) fn new(bucket: &str, info: ObjectInfo, version_id: Option<String>) -> Self {
         let ObjectInfo { key, size, content_type, metadata, mut headers, hash, modified_unix_ms, version: _ } =
             info;
-        let attributes = take_attributes(&mut headers);
+        let mut attributes = take_attributes(&mut headers);
+        Attribute::VERSION_ID.set(&mut attributes, None);
         let (bucket, blake3) = (bucket.to_owned(), hash.into());
-        Self { bucket, key, size, blake3, content_type, modified_unix_ms, metadata, headers, attributes }
+        Self {
+            bucket,
+            key,
+            version_id,
+            size,
+            blake3,
+            content_type,
+            modified_unix_ms,
+            metadata,
+            headers,
+            attributes,
+        }
     }
 
     /// What entries are sorted by.
@@ -49,7 +71,16 @@ impl Entry {
     }
 
     pub(crate) fn name(&self) -> String {
-        format!("{}/{}", self.bucket, self.key)
+        let version = self.version_id.as_ref().map(|id| format!(" (version {id})"));
+        format!("{}/{}{}", self.bucket, self.key, version.unwrap_or_default())
+    }
+
+    pub(crate) fn id(&self) -> &str {
+        self.version_id.as_deref().unwrap_or(NULL)
+    }
+
+    pub(crate) fn is_marker(&self) -> bool {
+        Attribute::MARKER.of(&self.attributes).is_some()
     }
 }
 
@@ -100,20 +131,27 @@ impl Iterator for Entries {
 pub(crate) struct Earlier {
     entries: Option<Entries>,
     next: Option<Entry>,
+    /// The key that was asked for last, and its bodies.
+    seen: Option<(Entry, BTreeSet<[u8; 32]>)>,
 }
 
 impl Earlier {
     pub(crate) fn new(entries: Option<Entries>) -> Self {
-        Self { entries, next: None }
+        Self { entries, ..Self::default() }
     }
 
     /// Whether it has the same body under the same key.
     pub(crate) fn has_body_of(&mut self, entry: &Entry) -> bool {
-        while self.entries.is_some() && self.next.as_ref().is_none_or(|next| next.order() < entry.order()) {
+        self.seen.take_if(|(seen, _)| seen.order() != entry.order());
+        while self.entries.is_some() && self.next.as_ref().is_none_or(|next| next.order() <= entry.order()) {
+            if let Some(same) = self.next.take().filter(|next| next.order() == entry.order()) {
+                let hash = *same.blake3.as_bytes();
+                self.seen.get_or_insert((same, BTreeSet::new())).1.insert(hash);
+            }
             self.next = self.entries.as_mut().and_then(|entries| entries.next()?.ok());
             self.entries.take_if(|_| self.next.is_none());
         }
-        self.next.as_ref().is_some_and(|next| next.order() == entry.order() && next.blake3 == entry.blake3)
+        self.seen.as_ref().is_some_and(|(_, bodies)| bodies.contains(entry.blake3.as_bytes()))
     }
 }
 

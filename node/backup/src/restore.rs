@@ -1,24 +1,22 @@
 //! Puts a generation's objects into a cluster, and then its settings: a bucket's limits may have been tightened since its
 //! objects were written.
 
-use std::pin::{Pin, pin};
-use std::task::{Context, Poll};
+use std::collections::BTreeSet;
+use std::pin::pin;
 
 use futures_util::{TryStreamExt as _, stream};
-use holdfast::{Client, Code, Condition, ImportOptions, ImportedSetting, ObjectInfo, PutOptions, UploadId};
-use holdfast_core::headers::MODIFIED_ATTRIBUTE;
-use tokio::io::{AsyncRead, ReadBuf};
-use tokio::sync::watch;
+use holdfast::{Client, Code, Condition, ImportOptions, ImportedSetting, Version, VersionInfo};
 
 use crate::bodies::Bodies;
-use crate::error::{At as _, Error};
+use crate::error::Error;
 use crate::folder::Folder;
 use crate::generation::Generation;
 use crate::listing::Listing;
-use crate::manifest::Entry;
+use crate::manifest::{Entry, NULL};
 use crate::progress::{Meter, Observer};
 use crate::scope::Scope;
-use crate::window::{OBJECTS_MAX, Window, blocking, is_small};
+use crate::uploader::Uploader;
+use crate::window::{OBJECTS_MAX, Window};
 
 /// What to restore, and how.
 #[derive(Clone, Debug, Default)]
@@ -82,8 +80,8 @@ pub async fn restore(
         ));
     }
     let meter = Meter::new(observer, (*scope == summary.scope).then_some(summary.objects));
-    let restorer =
-        Restorer { client, bodies: Bodies::of(folder), options, meter: &meter, window: Window::new() };
+    let uploader = Uploader { client, bodies: Bodies::of(folder), meter: &meter, window: Window::new() };
+    let restorer = Restorer { client, uploader, options, meter: &meter };
     let mut done = restorer.restore_all(generation, scope).await?;
     if done.restored + done.unchanged + done.newer + done.failed == 0 && !options.scope.as_str().is_empty() {
         return Err(Error::Usage(format!(
@@ -102,10 +100,9 @@ pub async fn restore(
 
 struct Restorer<'a> {
     client: &'a Client,
-    bodies: Bodies,
+    uploader: Uploader<'a>,
     options: &'a RestoreOptions,
     meter: &'a Meter<'a>,
-    window: Window,
 }
 
 impl Restorer<'_> {
@@ -113,20 +110,25 @@ impl Restorer<'_> {
         let is_wanted = |entry: &Result<Entry, Error>| {
             entry.as_ref().ok().is_none_or(|entry| scope.contains(&entry.bucket, &entry.key))
         };
-        let entries = generation.entries()?.filter(is_wanted);
+        let entries = generation.entries()?.filter(is_wanted).peekable();
         let paired = stream::try_unfold((entries, None::<Listing>), async |(mut entries, listing)| {
             let Some(entry) = entries.next().transpose()? else { return Ok(None) };
             let mut listing = match listing.filter(|listing| listing.bucket == entry.bucket) {
                 Some(listing) => listing,
-                None => Listing::begin(self.client, &entry.bucket, scope.parts().1)?,
+                None => Listing::begin(self.client, &entry.bucket, scope.parts().1),
             };
-            let current = listing.seek(&entry.key).await?;
-            Ok::<_, Error>(Some(((entry, current), (entries, Some(listing)))))
+            let (there, mut saved) = (listing.seek(&entry.key).await?, vec![entry]);
+            while let Some(older) =
+                entries.next_if(|next| next.as_ref().is_ok_and(|next| next.order() == saved[0].order()))
+            {
+                saved.push(older?);
+            }
+            Ok::<_, Error>(Some(((saved, there), (entries, Some(listing)))))
         });
-        let outcomes =
-            paired.map_ok(async |(entry, current)| Ok((self.restore_one(&entry, current).await?, entry)));
-        let (mut outcomes, mut done) =
-            (pin!(outcomes.try_buffer_unordered(OBJECTS_MAX)), Restored::default());
+        let keys =
+            paired.map_ok(|(saved, there)| self.restore_key(saved, there)).try_buffer_unordered(OBJECTS_MAX);
+        let outcomes = keys.map_ok(|done| stream::iter(done.into_iter().map(Ok::<_, Error>))).try_flatten();
+        let (mut outcomes, mut done) = (pin!(outcomes), Restored::default());
         let observer = self.meter.observer;
         while let Some((outcome, entry)) = outcomes.try_next().await? {
             match outcome {
@@ -140,7 +142,12 @@ impl Restorer<'_> {
                 Outcome::Unchanged => done.unchanged += 1,
                 Outcome::Newer => {
                     done.newer += 1;
-                    observer.on_warning(&format!("{} is newer in the cluster, and stays", entry.name()));
+                    observer.on_warning(&match entry.version_id {
+                        None => format!("{} is newer in the cluster, and stays", entry.name()),
+                        Some(_) => {
+                            format!("{} is left out: the key has later versions in the cluster", entry.name())
+                        }
+                    });
                 }
                 Outcome::Failed(why) => {
                     done.failed += 1;
@@ -152,108 +159,105 @@ impl Restorer<'_> {
         Ok(done)
     }
 
-    async fn restore_one(&self, entry: &Entry, current: Option<ObjectInfo>) -> Result<Outcome, Error> {
-        let condition = match current.map(|info| (info.version, Entry::new(&entry.bucket, info))) {
-            Some((_, current)) if is_same(&current, entry) => return Ok(Outcome::Unchanged),
+    /// `saved` and `there` are the key's versions in the backup and in the cluster, the newest first. Versions can only be
+    /// added on top. So the history is restored as far as it continues the cluster's, and otherwise only its newest object.
+    async fn restore_key(
+        &self,
+        mut saved: Vec<Entry>,
+        there: Vec<VersionInfo>,
+    ) -> Result<Vec<(Outcome, Entry)>, Error> {
+        let (bucket, has_history) =
+            (saved[0].bucket.clone(), saved.len() > 1 || saved[0].version_id.is_some());
+        let ids: BTreeSet<_> = there.iter().map(|version| version.version_id.clone()).collect();
+        let current =
+            there.into_iter().next().map(|version| (version.info.version, Entry::of(&bucket, version)));
+        let missing = match &current {
+            _ if !has_history => 0,
+            None => saved.len(),
+            Some((_, current)) => saved.iter().position(|entry| is_same_version(current, entry)).unwrap_or(0),
+        };
+        let current = current.filter(|(_, current)| !current.is_marker());
+        let mut condition =
+            current.as_ref().map_or(Condition::IfAbsent, |(version, _)| Condition::IfVersion(*version));
+        let (mut done, mut continues) = (Vec::new(), missing > 0);
+        while let Some(entry) = saved.pop() {
+            let outcome = if continues && saved.len() < missing {
+                let (outcome, version) = self.put(&entry, true, condition).await?;
+                condition = version.map_or(condition, |version| {
+                    if entry.is_marker() { Condition::IfAbsent } else { Condition::IfVersion(version) }
+                });
+                continues = !matches!(outcome, Outcome::Newer);
+                outcome
+            } else {
+                Outcome::Newer
+            };
+            let outcome = match outcome {
+                Outcome::Newer if saved.is_empty() && !entry.is_marker() => {
+                    self.restore_newest(&entry, current.as_ref()).await?
+                }
+                Outcome::Newer if ids.contains(entry.id()) => Outcome::Unchanged,
+                outcome => outcome,
+            };
+            done.push((outcome, entry));
+        }
+        Ok(done)
+    }
+
+    async fn restore_newest(
+        &self,
+        entry: &Entry,
+        current: Option<&(Version, Entry)>,
+    ) -> Result<Outcome, Error> {
+        let condition = match current {
+            Some((_, current)) if is_same(current, entry) => return Ok(Outcome::Unchanged),
             _ if self.options.overwrite => Condition::Always,
             Some((_, current)) if current.modified_unix_ms >= entry.modified_unix_ms => {
                 return Ok(Outcome::Newer);
             }
             // So that a write since the listing stays too.
-            Some((version, _)) => Condition::IfVersion(version),
+            Some((version, _)) => Condition::IfVersion(*version),
             None => Condition::IfAbsent,
         };
-        let stored = match self.bodies.check_size(entry) {
-            Ok(()) if !self.options.dry_run => Box::pin(self.put(entry, condition)).await,
-            checked => checked,
+        Ok(self.put(entry, false, condition).await?.0)
+    }
+
+    /// With the key's new version, if it has written one.
+    async fn put(
+        &self,
+        entry: &Entry,
+        keeps_id: bool,
+        condition: Condition,
+    ) -> Result<(Outcome, Option<Version>), Error> {
+        let stored = match self.uploader.bodies.check_size(entry) {
+            Ok(()) if !self.options.dry_run => {
+                Box::pin(self.uploader.put(entry, keeps_id, condition)).await.map(Some)
+            }
+            checked => checked.map(|()| None),
         };
-        match stored {
-            Ok(()) => Ok(Outcome::Restored),
+        let outcome = match stored {
+            Ok(version) => return Ok((Outcome::Restored, version)),
             Err(Error::Cluster(error)) => match error.code() {
-                Code::ConditionFailed(_) => Ok(Outcome::Newer),
+                Code::ConditionFailed(_) => Outcome::Newer,
                 Code::Invalid | Code::TooLarge(_) | Code::Forbidden | Code::QuotaExceeded => {
-                    Ok(Outcome::Failed(error.to_string()))
+                    Outcome::Failed(error.to_string())
                 }
-                _ => Err(error.into()),
+                _ => return Err(error.into()),
             },
-            Err(error) => Ok(Outcome::Failed(error.to_string())),
-        }
-    }
-
-    async fn put(&self, entry: &Entry, condition: Condition) -> Result<(), Error> {
-        let _memory = self.window.admit(entry.size).await;
-        let modified = (MODIFIED_ATTRIBUTE.to_owned(), entry.modified_unix_ms.to_string());
-        let client = self.client.with_object_headers(
-            entry.headers.clone().into_iter().chain(entry.attributes.clone()).chain([modified]),
-        );
-        let (content_type, metadata) = (entry.content_type.clone(), entry.metadata.clone());
-        let options = PutOptions { content_type, metadata, condition, ..PutOptions::default() };
-        let (bodies, hash) = (self.bodies.clone(), entry.blake3);
-        if is_small(entry.size) {
-            let body = blocking(move || bodies.read(&hash)).await?;
-            client.put(&entry.bucket, &entry.key, body, options).await?;
-            self.meter.on_bytes(entry.size as usize);
-            return Ok(());
-        }
-        // Before the first chunk: the client would store whatever it reads.
-        blocking(move || bodies.check_hash(&hash, |_| {})).await?;
-        // The same in each run, which so continues an interrupted one's upload.
-        let upload_id =
-            Some(UploadId(u128::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash is longer"))));
-        match self.upload(&client, entry, PutOptions { upload_id, ..options.clone() }).await {
-            Err(Error::Cluster(error))
-                if matches!(error.code(), Code::Invalid | Code::ChecksumMismatch | Code::Integrity) =>
-            {
-                self.upload(&client, entry, options).await
-            }
-            uploaded => uploaded,
-        }
-    }
-
-    async fn upload(&self, client: &Client, entry: &Entry, options: PutOptions) -> Result<(), Error> {
-        let path = self.bodies.path(&entry.blake3);
-        let (counted, mut read) = watch::channel(0);
-        let file = Counted { file: tokio::fs::File::open(&path).await.required(&path)?, bytes: counted };
-        let shown = async {
-            let mut before = 0;
-            while read.changed().await.is_ok() {
-                let now = *read.borrow();
-                self.meter.on_bytes(now - std::mem::replace(&mut before, now));
-            }
+            Err(error) => Outcome::Failed(error.to_string()),
         };
-        let (stored, ()) =
-            tokio::join!(client.put_sized(&entry.bucket, &entry.key, file, entry.size, options), shown);
-        if entry.blake3 == stored?.hash {
-            Ok(())
-        } else {
-            Err(Error::damaged(&path, "changed during its upload: restore it again with --overwrite"))
-        }
+        Ok((outcome, None))
     }
+}
+
+/// The id `null` passes from one write to another.
+fn is_same_version(current: &Entry, entry: &Entry) -> bool {
+    current.id() == entry.id()
+        && (entry.id() != NULL
+            || (current.blake3, current.modified_unix_ms) == (entry.blake3, entry.modified_unix_ms))
 }
 
 /// Whether only their times differ.
 fn is_same(current: &Entry, entry: &Entry) -> bool {
     (current.blake3, &current.content_type, &current.metadata, &current.headers, &current.attributes)
         == (entry.blake3, &entry.content_type, &entry.metadata, &entry.headers, &entry.attributes)
-}
-
-/// A file that tells how much was read of it.
-struct Counted {
-    file: tokio::fs::File,
-    bytes: watch::Sender<usize>,
-}
-
-impl AsyncRead for Counted {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<std::io::Result<()>> {
-        let before = buffer.filled().len();
-        let polled = Pin::new(&mut self.file).poll_read(cx, buffer);
-        if buffer.filled().len() > before {
-            self.bytes.send_modify(|bytes| *bytes += buffer.filled().len() - before);
-        }
-        polled
-    }
 }
