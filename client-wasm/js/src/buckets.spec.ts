@@ -27,6 +27,17 @@ test("settings get the node's names, while claims and TOML stay as they are", as
   }
 });
 
+test("expiry rules get the node's names, and a filter that JSON would drop is refused", async (context) => {
+  const bed = await TestBed.start(context, 1);
+  const { buckets } = await bed.warmStore();
+  bed.intercept = () => answer();
+  await buckets.configure("a", { expire: [{ tags: { isDraft: "yes" }, largerThan: 5, versionsAfter: "1d" }] });
+  assert.deepEqual(JSON.parse((await messageOf(bed.requests[0])).text(3)), { expire: [{ tags: { isDraft: "yes" }, larger_than: 5, versions_after: "1d" }] });
+  for (const filter of [{ prefix: undefined }, { tags: { kind: undefined } }, { tags: new Map([["kind", "log"]]) }]) {
+    await assert.rejects(buckets.configure("a", { expire: [{ ...filter, after: "1d" }] } as never), { code: "invalid" });
+  }
+});
+
 test("a node of 0.1 reports no changes, and callers of 0.1 still compile", async (context) => {
   const bed = await TestBed.start(context, 1);
   const { buckets } = await bed.warmStore();
