@@ -1,9 +1,11 @@
 import { Access } from "../generated/holdfast/v1/access_pb.js";
 import { Cluster } from "../generated/holdfast/v1/cluster_pb.js";
 import { Usage } from "../generated/holdfast/v1/usage_pb.js";
+import { Versions } from "../generated/holdfast/v1/versions_pb.js";
 import { bytesOf, hexOf } from "../hex.js";
 import { Connection } from "./connection.js";
 import { AdminError } from "./error.js";
+import { expireRequest } from "./expire.js";
 import { parseMetrics, type Sample } from "./metrics.js";
 import { issuersOf, keysOf, planOf, scrubOf, statusOf, uploadsOf } from "./replies.js";
 import type {
@@ -11,6 +13,8 @@ import type {
   AdminCallOptions,
   AdminOptions,
   CreatedKey,
+  ExpiredEntry,
+  ExpireOptions,
   ExplainRequest,
   Explanation,
   FullStatus,
@@ -116,6 +120,22 @@ export class Admin {
       multipart: Boolean(upload.multipart),
     };
     await this.#connection.call("change", Usage.method.abortUpload, request, options);
+  }
+
+  /** Applies a bucket's expiry rules now, or tells what they would delete. It works only while it is iterated, a page of keys at a time. */
+  expire(bucket: string, options: ExpireOptions): AsyncIterable<ExpiredEntry> {
+    return this.#expired(expireRequest(bucket, options), options);
+  }
+
+  async *#expired(request: ReturnType<typeof expireRequest>, options: AdminCallOptions): AsyncGenerator<ExpiredEntry> {
+    let pageToken = "";
+    do {
+      const page = await this.#connection.call(request.dryRun ? "read" : "change", Versions.method.expire, { ...request, pageToken }, options);
+      for (const { key, kind, id, size, rule } of page.entries) {
+        yield { key, kind: kind as ExpiredEntry["kind"], id, size: Number(size), rule };
+      }
+      pageToken = page.nextPageToken;
+    } while (pageToken !== "");
   }
 
   /** What a change, such as a drain, would move. Changes nothing. */

@@ -1,7 +1,8 @@
 /** Public types of `holdfast/admin`. */
 
-import type { Verb } from "../access-types.js";
+import type { BucketConfig, Verb } from "../access-types.js";
 import type { ClusterStatus, NodeStatus, StoreOptions } from "../types.js";
+import type { Duration } from "../url-types.js";
 
 /** As for a `Store`, except for the timeout. */
 export interface AdminOptions
@@ -206,4 +207,27 @@ export interface ScrubStatus {
     /** Corruptions found since the node started. */
     readonly damageFound: number;
   }[];
+}
+
+export interface ExpireOptions extends AdminCallOptions {
+  /** True only reports what would be deleted. False deletes it. */
+  readonly dryRun: boolean;
+  /** Default: the whole bucket. */
+  readonly prefix?: string;
+  /** Only with `dryRun`: settings to try in place of the bucket's. A string is TOML. */
+  readonly config?: BucketConfig | string;
+  /** Only with `dryRun`: judges as if this much time had passed. */
+  readonly ahead?: Duration;
+}
+
+/** Something that an expiry rule deletes. */
+export interface ExpiredEntry {
+  readonly key: string;
+  /** A current object, a noncurrent version, a delete marker or an unfinished upload. */
+  readonly kind: "object" | "version" | "marker" | "upload";
+  /** Of a version, marker or upload. */
+  readonly id: string;
+  readonly size: number;
+  /** The rule's id. */
+  readonly rule: string;
 }
