@@ -68,6 +68,7 @@ function ownRpc({ name, request, response, streamsRequests }, account) {
 function subjectOf(rpc, { inline, large, scratch, chunks }) {
   if (rpc === "Chunks/Read") return { key: large, ...chunks };
   if (rpc === "Streams/Get") return { key: large };
+  if (rpc.startsWith("Versions/")) return versionSubjectOf(rpc, inline, scratch);
   if (/\/(Get|Head)/.test(rpc)) return { key: inline };
   if (rpc.startsWith("Shares/")) return { key: inline, request_id: randomBytes(16), id: "0".repeat(44) };
   const write = { key: scratch, upload: randomBytes(16) };
@@ -77,6 +78,14 @@ function subjectOf(rpc, { inline, large, scratch, chunks }) {
   if (rpc === "Chunks/Write") return { ...write, body: "x" };
   if (rpc === "Chunks/Complete") return { ...chunks, ...write };
   return write;
+}
+
+/** The bucket has no versioning, so each object is its key's version `null`. */
+function versionSubjectOf(rpc, inline, scratch) {
+  if (rpc === "Versions/Get") return { key: inline, version_id: "null" };
+  if (rpc === "Versions/Undelete") return { key: scratch };
+  if (/Restore|Purge|SetLock/.test(rpc)) return { key: scratch, version_id: "null" };
+  return { dry_run: 1, unix_ms: Date.now() };
 }
 
 /** A UUIDv7 of now. */

@@ -26,7 +26,7 @@ const RULES = `max_size = ${OBJECT_BYTES_MAX}
 
 [[allow]]
 prefix = "users/{sub}/"
-verbs = ["read", "list", "create", "replace", "delete", "share"]
+verbs = ["read", "list", "create", "replace", "delete", "share", "history", "purge"]
 
 [[allow]]
 prefix = "${PUBLIC_FOLDER}"
