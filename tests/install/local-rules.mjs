@@ -123,6 +123,19 @@ export function testLocalRules(project) {
       assert.deepEqual(await after(replace, /removed rule.*Reloaded/s), [403, 404]);
     });
 
+    test("the settings for undo are accepted, and a user undeletes", async () => {
+      const settings = 'trash = "30d"\n[lock]\n[[expire]]\nprefix = "tmp/"\nafter = "7d"\n';
+      project.write("undo.toml", settings + rule("users/{sub}/", ["read", "create", "delete", "history"]));
+      const { endpoint, token } = await start("undo");
+      project.write("undo.mjs", `import { Store } from "holdfast";
+        const store = new Store(${JSON.stringify({ bucket: "demo", endpoints: endpoint, token: await token("alice") })});
+        await store.put("users/alice/a", "back");
+        await store.delete("users/alice/a");
+        await store.trash.undelete("users/alice/a");
+        console.log(await (await store.get("users/alice/a")).text());`);
+      assert.equal(await project.run("node", ["undo.mjs"]), "back\n");
+    });
+
     test("objects, tokens and links survive restarts and a time without rules", async () => {
       const path = "demo/users/alice/kept";
       project.write("switch.toml", OWN_FOLDER);
