@@ -51,3 +51,19 @@ export async function emptyTrash({ store, folder }) {
   assert.equal(await store.trash.purge(`${folder}kept`), 1);
   assert.deepEqual([await contents(store, folder), (await store.usage(folder)).versions], [{ kept: "new" }, 0]);
 }
+
+export async function undeleteWhileEmptying({ store, storeWith, folder }) {
+  const key = `${folder}a`;
+  for (const body of ["old", "new"]) await store.put(key, body);
+  await store.delete(key);
+  let undeleted;
+  const overtaken = storeWith({
+    async fetch(url, init) {
+      if (String(url).endsWith("/Purge")) undeleted ??= store.trash.undelete(key);
+      await undeleted;
+      return fetch(url, init);
+    },
+  });
+  assert.equal(await overtaken.trash.empty(folder), 0);
+  assert.equal((await all(store.versions.list(key))).length, 2);
+}

@@ -7,7 +7,7 @@ import type { EmptyTrashOptions, TrashEntry } from "../version-types.js";
 import type { VersionCall } from "../versions.js";
 import { check, text } from "../words.js";
 import { trashUnder } from "./listings.js";
-import { purgeKey } from "./mutations.js";
+import { purgeDeleted } from "./mutations.js";
 
 /** Small enough for steady progress reports. */
 const PAGE_SIZE = 200;
@@ -21,11 +21,13 @@ export async function emptyTrash(call: VersionCall<EmptyTrashOptions>, prefix: s
   for (let cursor: string | null = ""; cursor !== null;) {
     const limits = renewed(call.limits);
     const page: CursorPage<TrashEntry> = await trashUnder({ ...call, options: { pageSize: PAGE_SIZE }, limits }, prefix, cursor);
-    const results = await Promise.allSettled(page.objects.map(({ key }) => purgeKey({ ...call, limits }, key)));
+    const results = await Promise.allSettled(page.objects.map(({ key }) => purgeDeleted({ ...call, limits }, key)));
     limits.signal?.throwIfAborted();
     purged += results.filter(({ status }) => status === "fulfilled").length;
     onProgress?.({ purged });
-    const errors = results.flatMap((result) => (result.status === "rejected" ? [result.reason as StoreError] : []));
+    // A key that came back since the listing keeps its history.
+    const errors = results.flatMap((result) => (result.status === "rejected" ? [result.reason as StoreError] : []))
+      .filter(({ code }) => code !== "condition-failed");
     // Stopping at a locked key would keep all later keys for as long as its lock lasts.
     forbidden ??= errors.find(({ code }) => code === "forbidden");
     const fatal = errors.find(({ code }) => code === "outcome-unknown") ?? errors.find(({ code }) => code !== "forbidden");

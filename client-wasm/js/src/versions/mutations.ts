@@ -42,6 +42,11 @@ export function purgeKey(call: VersionCall<PurgeOptions>, key: string): Promise<
   return purge(call, key, []);
 }
 
+/** Fails with `condition-failed` if the key has an object. */
+export function purgeDeleted(call: VersionCall<PurgeOptions>, key: string): Promise<number> {
+  return purge(call, key, [], "absent");
+}
+
 export function setLock(call: VersionCall<LockOptions>, key: string): Promise<VersionInfo> {
   const { versionId, retention, legalHold } = call.options;
   check(retention !== undefined || legalHold !== undefined, "setLock needs retention or legalHold");
@@ -58,10 +63,11 @@ export function setLock(call: VersionCall<LockOptions>, key: string): Promise<Ve
   return mutate(call, "SetLock", { key, fields, read: (reply) => versionInfoOf(call.client.handle, reply) });
 }
 
-function purge(call: VersionCall<PurgeOptions>, key: string, fields: readonly Field[]): Promise<number> {
+function purge(call: VersionCall<PurgeOptions>, key: string, fields: readonly Field[], condition = ""): Promise<number> {
   return mutate(call, "Purge", {
     key,
     fields: [...fields, bypassOf(call.options)],
+    condition,
     read: (reply) => new Message(reply).number(1),
     unchanged: (removed) => removed === 0,
   });
