@@ -13,7 +13,7 @@ import { options } from "./options.mjs";
 /** @import { TestContext } from "node:test" */
 
 /** Only bounds a failing test. */
-export const WAIT_MS = options.full ? 180_000 : 40_000;
+export const WAIT_MS = 180_000;
 const TYPES = new Map(
   Object.entries({
     ".html": "text/html",

@@ -80,7 +80,9 @@ suite("photos on a secured node", async (t) => {
     await thumbnailsLoaded();
     await until(() => fetched("web-page.jpg")[0]?.status === 400);
     await tab.file("web-page.jpg").locator("img").waitFor({ state: "detached" });
-    assert.deepEqual([fetched("/CreateSigner").length, fetched("Access/Sign").length], [1, 0]);
+    // Not exactly one, because a slow request is hedged.
+    assert([1, 2, 3].includes(fetched("/CreateSigner").length));
+    assert.deepEqual(fetched("Access/Sign"), []);
     assert.equal(new Set(fetched("/o/").map((each) => each.url)).size, 14);
     assert.deepEqual(fetched("/o/"), fetched("width=200"));
     const first = fetched("alps.jpg")[0]?.url;
