@@ -98,9 +98,11 @@ function VersionRow({ store, version, newest, onChanged, children }: RowProps) {
         {version.current && <Badge tone="good">Current</Badge>}
         {version.deleteMarker && <Badge tone="warn">Delete marker</Badge>}
         {version.lost && <Badge tone="bad">Lost</Badge>}
-        {isReadable(version) && <span className="muted">{formatBytes(version.size)}</span>}
       </div>
-      <small className="mono">{version.versionId}</small>
+      <div className="row">
+        <small className="grow mono">{version.versionId}</small>
+        {isReadable(version) && <small>{formatBytes(version.size)}</small>}
+      </div>
       <LockBadges version={version} />
       <div className="row actions">
         {isReadable(version) && !version.current && (
