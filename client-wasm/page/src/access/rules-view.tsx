@@ -4,7 +4,8 @@ import { useMutation } from "@tanstack/react-query";
 import type { BucketChange, BucketInfo } from "holdfast";
 import { Plus } from "lucide-react";
 import { useState } from "react";
-import { isJson } from "../buckets/settings.js";
+import { isJson, settingsOf } from "../buckets/settings.js";
+import { ExpiryPreview } from "../history/expiry-preview.js";
 import { useSession } from "../session/session.js";
 import { Button } from "../ui/controls.js";
 import { Card } from "../ui/layout.js";
@@ -21,6 +22,8 @@ const TEMPLATES = {
   "Public read": "public_read = true",
   "Bucket quota": 'quota = "100Gi"',
   "Image sizes": 'image_sizes = [200, 400, 800, "1200x630"]',
+  Trash: 'trash = "30d"',
+  Expiry: '[[expire]]\nprefix = "tmp/"\nafter = "7d"',
 };
 
 interface Draft {
@@ -69,6 +72,7 @@ function RuleEditor({ bucket: { name, config } }: { bucket: BucketInfo }) {
     },
     onError: () => queries.invalidateQueries({ queryKey: ["buckets"] }),
   });
+  const settings = settingsOf(text);
   const badge = draft ? <Badge tone="warn">Unsaved changes</Badge> : save.isSuccess && <Badge tone="good">Saved</Badge>;
   return (
     <div className="columns">
@@ -116,6 +120,7 @@ function RuleEditor({ bucket: { name, config } }: { bucket: BucketInfo }) {
         </div>
       </Card>
       <TryRequest bucket={name} config={text} />
+      {(settings?.trash || settings?.expire) && <ExpiryPreview bucket={name} config={text} />}
     </div>
   );
 }
