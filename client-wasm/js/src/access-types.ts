@@ -47,7 +47,7 @@ export interface PrefixUsage {
   readonly chargedBytes: number;
   /** Of unfinished uploads. The parts of S3 multipart uploads count only for the whole bucket. */
   readonly uploadBytes: number;
-  /** Noncurrent versions, including delete markers among them. */
+  /** Noncurrent versions and delete markers. */
   readonly versions: number;
   /** The sum of their sizes. */
   readonly versionBytes: number;

@@ -25,7 +25,7 @@ export async function history({ store, folder }) {
   assert.deepEqual(pages.flatMap(({ objects }) => objects.map((version) => version.key)), [key, key, key, `${key}.bak`]);
   assert.deepEqual(pages.flatMap(({ prefixes }) => prefixes), [`${folder}sub/`]);
   const { objects, versions, versionBytes } = await store.usage(folder);
-  assert.deepEqual({ objects, versions, versionBytes }, { objects: 2, versions: 2, versionBytes: 11 });
+  assert.deepEqual({ objects, versions, versionBytes }, { objects: 2, versions: 3, versionBytes: 11 });
 
   const old = await store.versions.get(key, older.versionId);
   assert.deepEqual([old.info, old.headers.get("cache-control"), await old.text()], [first, "no-cache", "first"]);
