@@ -11,6 +11,8 @@ import { installClients, isolateClients } from "./harness/clients.mjs";
 
 /** Only ends a suite that hangs. */
 const timeout = 600_000;
+/** These mostly wait for changed settings or for expiry, and restart no node. */
+const SIDE_BY_SIDE = ["history-access", "lifecycle", "locks", "versions"];
 
 const all = readdirSync(new URL("suites", import.meta.url)).map((file) => basename(file, ".mjs"));
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { binary: { type: "string" } } });
@@ -32,6 +34,7 @@ test("S3", { concurrency: true }, async (t) => {
   });
   // This suite mostly waits, on clusters of its own.
   const space = selected.includes("space") && run("space");
-  for (const name of selected.filter((name) => name !== "space")) await run(name);
+  await Promise.all(selected.filter((name) => SIDE_BY_SIDE.includes(name)).map(run));
+  for (const name of selected.filter((name) => name !== "space" && !SIDE_BY_SIDE.includes(name))) await run(name);
   await space;
 });

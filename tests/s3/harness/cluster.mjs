@@ -78,6 +78,12 @@ export class Cluster {
     await this.sdk().createBucket({ Bucket });
     return Bucket;
   }
+
+  /** Creates the bucket if needed, and replaces its settings with this TOML. */
+  async setBucket(Bucket, settings) {
+    await this.cli.run("bucket", "set", Bucket, await this.cli.file(settings));
+    return Bucket;
+  }
 }
 
 /** A scope that ends with the test `t`. */

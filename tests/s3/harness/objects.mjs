@@ -13,8 +13,8 @@ export async function answers(request, outcome) {
   return response;
 }
 
-export async function assertBytes(s3, { Bucket, Key }, bytes) {
-  const object = await s3.getObject({ Bucket, Key });
+export async function assertBytes(s3, { Bucket, Key, VersionId }, bytes) {
+  const object = await s3.getObject({ Bucket, Key, VersionId });
   assert.equal(digest("sha256", await object.Body.transformToByteArray()), digest("sha256", bytes), `the bytes of ${Key}`);
   return object;
 }

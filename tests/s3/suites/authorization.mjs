@@ -28,6 +28,8 @@ const READERS = [...WRITERS, "read-only"];
 const IN_BUCKET = [...READERS, "other-prefix"];
 
 const Tagging = { TagSet: [{ Key: "a", Value: "b" }] };
+const Rules = [{ Status: "Enabled", Filter: { Prefix: "tmp/" }, Expiration: { Days: 1 } }];
+const Retention = { Mode: "GOVERNANCE", RetainUntilDate: new Date(Date.now() + 86_400_000) };
 const CopySource = `${Bucket}/ann/source`;
 
 /** The callers who are `allowed`, and the `error` that they get, if any. Rows run in order. */
@@ -73,6 +75,14 @@ const MATRIX = {
   listParts: { allowed: WRITERS, needsUpload: true },
   completeMultipartUpload: { allowed: WRITERS, needsUpload: true },
   abortMultipartUpload: { allowed: WRITERS, needsUpload: true },
+  putBucketLifecycleConfiguration: { allowed: ADMIN, input: { LifecycleConfiguration: { Rules } } },
+  deleteBucketLifecycle: { allowed: ADMIN },
+  putBucketVersioning: { allowed: ADMIN, input: { VersioningConfiguration: { Status: "Enabled" } } },
+  putObjectLockConfiguration: { allowed: ADMIN, input: { ObjectLockConfiguration: { ObjectLockEnabled: "Enabled" } } },
+  putObjectRetention: { allowed: WRITERS, input: { Retention } },
+  getObjectRetention: { allowed: READERS, error: "NoSuchObjectLockConfiguration" },
+  putObjectLegalHold: { allowed: WRITERS, input: { LegalHold: { Status: "ON" } } },
+  getObjectLegalHold: { allowed: READERS, error: "NoSuchObjectLockConfiguration" },
 };
 
 export async function suite(t, cluster) {
@@ -129,7 +139,7 @@ export async function suite(t, cluster) {
   });
 
   await t.test("a bucket's rules and limits apply", async () => {
-    await cluster.cli.run("bucket", "set", Bucket, await cluster.cli.file('public_read = true\nmax_size = "1Ki"'));
+    await cluster.cli.run("bucket", "set", Bucket, await cluster.cli.file('public_read = true\nmax_size = "1Ki"\n[lock]'));
     await answers(send("GET", `${cluster.urls[0]}/${CopySource}`), "200");
     await answers(send("PUT", `${cluster.urls[0]}/${CopySource}`), "403 AccessDenied");
     await answers(send("GET", `${cluster.urls[0]}/${Bucket}`), "403 AccessDenied");

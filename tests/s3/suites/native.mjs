@@ -36,11 +36,13 @@ export async function suite(t, cluster) {
     });
   }
 
-  await t.test("tagging a multipart object keeps its bytes, head and ETag", async () => {
+  await t.test("tagging a multipart object keeps its bytes, head, time and ETag", async () => {
     const [name, parts] = [{ Bucket, Key: "tagged" }, [randomBytes(5 * MIB + 1), randomBytes(9)]];
     const { ETag } = await s3.completeMultipartUpload(await uploadParts(s3, { ...name, ...head }, parts));
     const TagSet = [{ Key: "animal", Value: "cat" }];
+    const { modified } = await store.head(name.Key);
     await s3.putObjectTagging({ ...name, Tagging: { TagSet } });
+    assert.deepEqual((await store.head(name.Key)).modified, modified);
     assert.deepEqual((await s3.getObjectTagging(name)).TagSet, TagSet);
     assert.equal((await assertBytes(s3, name, Buffer.concat(parts))).ETag, ETag);
     await assertNative(name.Key, Buffer.concat(parts));

@@ -7,6 +7,7 @@ import { dirname } from "node:path";
 
 import { read } from "../../docs/markdown.mjs";
 import { MIB } from "../harness/objects.mjs";
+import { putVersion } from "../harness/versions.mjs";
 
 const NAMES = ["a b", "a+b", "100%", "a%2Fb", "q?x=1&y#z", "<'\">", "back\\slash", " edges ", "日本/🐈", "d/e/.../~*"];
 
@@ -49,5 +50,21 @@ export async function suite(t, cluster) {
   await t.test("a name with a control character is synced with the documented encoding", async () => {
     await writeFile(cluster.path("tree/tab\there"), "meow");
     await syncAndCheck(NAMES.length + 2, read("docs/s3.md").match(/--s3-encoding=[\w,]+/)[0]);
+  });
+
+  await t.test("old versions are listed, read as of a time, and cleaned up", async () => {
+    const [s3, Bucket] = [cluster.sdk(1), await cluster.createBucket("rclone-versions")];
+    const path = `holdfast:${Bucket}`;
+    await rclone("backend", "versioning", path, "Enabled");
+    await putVersion(s3, { Bucket, Key: "cat.txt" }, "old");
+    const [{ LastModified }] = (await s3.listObjectVersions({ Bucket })).Versions;
+    await putVersion(s3, { Bucket, Key: "cat.txt" }, "new");
+    const names = async () => (await rclone("lsf", "--s3-versions", path)).stdout.trim().split("\n").sort();
+    const [old, current] = await names();
+    assert.equal(current, "cat.txt");
+    assert.equal((await rclone("cat", "--s3-versions", `${path}/${old}`)).stdout, "old");
+    assert.equal((await rclone("cat", `--s3-version-at=${LastModified.toISOString()}`, path)).stdout, "old");
+    await rclone("backend", "cleanup-hidden", path);
+    assert.deepEqual(await names(), [current]);
   });
 }

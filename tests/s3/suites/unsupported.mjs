@@ -14,25 +14,19 @@ const HEADERS = [
   ["x-amz-storage-class", "GLACIER", "400 InvalidStorageClass"],
   ["x-amz-server-side-encryption", "AES256"],
   ["x-amz-server-side-encryption-customer-algorithm", "AES256"],
-  ["x-amz-object-lock-mode", "COMPLIANCE"],
-  ["x-amz-object-lock-legal-hold", "ON"],
+  // This bucket has no Object Lock.
+  ["x-amz-object-lock-legal-hold", "ON", "400 InvalidRequest"],
+  ["x-amz-object-lock-mode", "COMPLIANCE", "400 InvalidArgument"],
   ["x-amz-website-redirect-location", "/other"],
 ];
 const CALLS = [
   ["putBucketAcl", { ACL: "public-read" }, NO_ACLS],
   ["putObjectAcl", { ACL: "private" }],
-  ["putBucketVersioning", { VersioningConfiguration: { Status: "Enabled" } }],
+  ["putBucketVersioning", { VersioningConfiguration: { Status: "Enabled", MFADelete: "Enabled" } }],
   ["putBucketEncryption", { ServerSideEncryptionConfiguration: { Rules: [{ BucketKeyEnabled: true }] } }],
-  ["putBucketLifecycleConfiguration", { LifecycleConfiguration: { Rules: [{ Status: "Enabled", Expiration: { Days: 1 } }] } }],
   ["putBucketPolicy", { Policy: "{}" }],
-  ["putObjectLockConfiguration", { ObjectLockConfiguration: { ObjectLockEnabled: "Enabled" } }],
-  ["putObjectRetention", { Retention: { Mode: "COMPLIANCE" } }],
-  ["putObjectLegalHold", { LegalHold: { Status: "ON" } }],
-  ["createBucket", { Bucket: "locked", ObjectLockEnabledForBucket: true }],
   ["putObject", { Body: "more", WriteOffsetBytes: 4 }],
   ["renameObject", { RenameSource: "other" }],
-  ["getObject", { VersionId: "1" }, "InvalidArgument"],
-  ["deleteObject", { VersionId: "1" }, "InvalidArgument"],
 ];
 
 export async function suite(t, cluster) {
