@@ -157,6 +157,12 @@ suite("history on a secured node", async (t) => {
     for (const name of ["d", MARKUP]) await tab.field(`site/${name}`).check();
     await tab.click("Purge");
     await tab.confirm("Purge");
+    await tab.click("Purge site/deleted");
+    await store.put("site/deleted", "back");
+    await tab.click("Purge");
+    await tab.sees('"site/deleted" exists again');
+    await tab.confirm("Cancel");
+    await until(async () => (await store.usage("site/deleted")).versionBytes === 2 * "old".length);
     await tab.click("Undelete all");
     await tab.confirm("Undelete all");
     await tab.sees("The trash is empty");

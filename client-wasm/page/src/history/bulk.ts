@@ -3,11 +3,14 @@
 import type { ErrorCode, Store } from "holdfast";
 import { codeOf, messageOf } from "../ui/errors.js";
 import { plural } from "../ui/format.js";
+import { firstItems } from "./first-items.js";
 
 /** HTTP/1.1 has six connections for the whole page. */
 const REQUESTS_MAX = 4;
 /** Any other error would recur for the next key. */
 const REFUSALS: readonly (ErrorCode | undefined)[] = ["forbidden", "not-found", "condition-failed"];
+
+class ExistsAgain extends Error {}
 
 type Keys = Iterable<{ key: string }> | AsyncIterable<{ key: string }>;
 
@@ -22,7 +25,12 @@ export function undeleteKeys(store: Store, keys: Keys, options: Options): Promis
 }
 
 export function purgeKeys(store: Store, keys: Keys, bypassGovernance: boolean, options: Options): Promise<void> {
-  return forEachKey(keys, "purged", options, (key) => store.trash.purge(key, { bypassGovernance }));
+  return forEachKey(keys, "purged", options, async (key) => {
+    // The trash may have been listed long ago, and a file that has come back since keeps its history.
+    const [newest] = (await firstItems(store.versions.list(key, { pageSize: 2 }), 1)).items;
+    if (newest && !newest.deleteMarker) throw new ExistsAgain();
+    await store.trash.purge(key, { bypassGovernance });
+  });
 }
 
 async function forEachKey(keys: Keys, done: string, { signal, onDone }: Options, act: (key: string) => Promise<unknown>) {
@@ -38,8 +46,9 @@ async function forEachKey(keys: Keys, done: string, { signal, onDone }: Options,
         await act(key);
         onDone?.(key);
       } catch (error) {
-        if (!REFUSALS.includes(codeOf(error))) throw error;
-        refusals.push(codeOf(error) === "condition-failed" ? `"${key}" exists again, and stays as it is.` : messageOf(error));
+        const code = error instanceof ExistsAgain ? "condition-failed" : codeOf(error);
+        if (!REFUSALS.includes(code)) throw error;
+        refusals.push(code === "condition-failed" ? `"${key}" exists again, and stays as it is.` : messageOf(error));
       }
     }
   };
