@@ -60,7 +60,7 @@ impl PlannedOp {
 
     /// Whether it begins on time, however long the client's other operations take.
     pub(crate) fn is_of_actors(&self) -> bool {
-        matches!(self.verb, Verb::Watch | Verb::Multipart | Verb::Admin | Verb::User)
+        matches!(self.verb, Verb::Watch | Verb::Multipart | Verb::Admin | Verb::User | Verb::Undo)
     }
 
     /// Whether its body goes in chunks.
@@ -121,6 +121,8 @@ pub enum Verb {
     Admin,
     /// Call as a user, or with an access key.
     User,
+    /// Write, read, restore, lock or purge in a bucket with versions.
+    Undo,
 }
 
 /// On what condition.
@@ -439,7 +441,7 @@ impl Program {
                 let _ = client.raw().usage(BUCKET, random("usage").pick(&["", some_prefix(key)])).await;
                 None
             }
-            Verb::Watch | Verb::Multipart | Verb::Admin | Verb::User => {
+            Verb::Watch | Verb::Multipart | Verb::Admin | Verb::User | Verb::Undo => {
                 self.actors.iter().for_each(|actors| actors.begin(client, op, key, random("actor")));
                 None
             }

@@ -1,4 +1,4 @@
-//! The workloads beside the register's: cold objects, watchers, multipart uploads, administrators and users.
+//! The workloads beside the register's: cold objects, watchers, multipart uploads, administrators, users and versions.
 //!
 //! Their operations are in the plan like any other, but each runs as a task of its own, because it may last for seconds.
 //! They stay out of the history's keys, and each workload has its own oracle.
@@ -8,7 +8,9 @@ mod links;
 mod multipart;
 mod owners;
 mod settings;
+mod undo;
 mod users;
+mod version_model;
 mod watchers;
 
 use std::sync::Arc;
@@ -28,6 +30,7 @@ use crate::workload::{PlannedOp, Verb};
 use crate::world::World;
 use cold::Cold;
 use multipart::Uploads;
+use undo::Undo;
 use users::Users;
 pub(crate) use users::{USER_REQUESTS, on_point};
 use watchers::Watchers;
@@ -42,6 +45,7 @@ pub(crate) struct Actors {
     watchers: Watchers,
     uploads: Option<Uploads>,
     users: Option<Users>,
+    undo: Option<Undo>,
     /// Each task that is to end by itself holds a clone.
     running: Arc<()>,
     violation: Mutex<Option<Failure>>,
@@ -56,6 +60,7 @@ impl Actors {
             watchers: Watchers::default(),
             uploads: has_uploads.then(|| Uploads::new(plan)),
             users: plan.enforced.then(Users::default),
+            undo: Undo::of(plan),
             running: Arc::default(),
             violation: Mutex::default(),
         })
@@ -63,7 +68,7 @@ impl Actors {
 
     /// Before the first fault.
     pub(crate) fn prepare(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
-        if self.cold.is_empty() && self.uploads.is_none() && self.users.is_none() {
+        if self.cold.is_empty() && self.uploads.is_none() && self.users.is_none() && self.undo.is_none() {
             return Ok(());
         }
         let this = self.clone();
@@ -72,6 +77,9 @@ impl Actors {
             this.cold.write(&patient).await?;
             if this.uploads.is_some() {
                 Uploads::prepare(&patient).await?;
+            }
+            if this.undo.is_some() {
+                Undo::prepare(&patient).await?;
             }
             match &this.users {
                 Some(users) => users.prepare(&patient).await,
@@ -94,6 +102,12 @@ impl Actors {
                 }
                 (Verb::Admin, _, Some(users)) => ("settings", users.administer(&client, random).await),
                 (Verb::User, _, Some(users)) => ("access", users.call(&client, random).await),
+                (Verb::Undo, ..) if let Some(undo) = &this.undo => {
+                    match undo.call(&client, op.bytes, random).await {
+                        Ok(()) => return,
+                        Err((oracle, sentence)) => (oracle, Err(sentence)),
+                    }
+                }
                 _ => return,
             };
             if let Err(sentence) = checked {
@@ -126,6 +140,13 @@ impl Actors {
     pub(crate) fn check(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
         let (this, is_sound) = (self.clone(), world.sound_nodes() == world.nodes());
         let nodes = world.nodes();
+        if is_sound && self.undo.is_some() {
+            let this = self.clone();
+            let checked = world.call("c0", async move |client| {
+                this.undo.as_ref().expect("it has one").check(&client.only("n0")).await
+            });
+            checked.map_err(|(oracle, sentence)| Failure::of_oracle(oracle, sentence))?;
+        }
         world.call("c0", async move |client| {
             let (patient, of) =
                 (client.only("n0"), |oracle| move |sentence| Failure::of_oracle(oracle, sentence));

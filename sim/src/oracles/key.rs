@@ -50,8 +50,25 @@ impl Key {
         self.chosen.last().copied().filter(|chosen| Some(*chosen) > self.purged)
     }
 
+    /// A delete marker is none.
     pub(super) fn is_tombstone(&self, ballot: Ballot) -> bool {
-        self.proposals.get(&ballot).is_some_and(|known| known.record.object().is_none())
+        self.proposals
+            .get(&ballot)
+            .is_some_and(|known| known.record.object().is_none() && known.record.versions.is_none())
+    }
+
+    /// Of a ballot that was proposed.
+    pub(super) fn record(&self, ballot: Ballot) -> &Record {
+        &self.proposals[&ballot].record
+    }
+
+    pub(super) fn proposed_since(&self, ballot: Ballot) -> impl Iterator<Item = &Record> {
+        self.proposals.range(ballot..).map(|(_, known)| &known.record)
+    }
+
+    /// Those that are known to be chosen, in their order.
+    pub(super) fn chosen_records(&self) -> impl Iterator<Item = &Record> {
+        self.chosen.iter().map(|ballot| self.record(*ballot))
     }
 
     pub(super) fn on_purged(&mut self, tombstone: Ballot) {
@@ -222,8 +239,7 @@ impl Key {
     pub(super) fn has_in_lineage(&self, version: Version) -> bool {
         self.chosen.iter().rev().any(|ballot| {
             let record = &self.proposals[ballot].record;
-            let wrote =
-                |effect: &Effect| matches!(effect, Effect::Put(v) | Effect::Deleted(v) if *v == version);
+            let wrote = |effect: &Effect| effect.version() == Some(version);
             record.version == version || record.history.entries().iter().any(|(_, effect)| wrote(effect))
         })
     }
@@ -231,7 +247,7 @@ impl Key {
 
 /// The operation, if it changed the key.
 fn effective((op, effect): &(OpId, Effect)) -> Option<OpId> {
-    matches!(effect, Effect::Put(_) | Effect::Deleted(_)).then_some(*op)
+    (*effect != Effect::Fenced).then_some(*op)
 }
 
 fn took_effect(ballot: Ballot, op: OpId) -> Wrong {
@@ -247,7 +263,11 @@ fn check_same(known: &Proposal, ballot: Ballot, record: &Record) -> Result<(), W
         (State::Object(one), State::Object(other)) => same_object(one, other),
         (one, other) => one == other,
     };
-    if of.version == record.version && of.history == record.history && same_state {
+    if of.version == record.version
+        && of.history == record.history
+        && of.versions == record.versions
+        && same_state
+    {
         return Ok(());
     }
     Err(wrong(

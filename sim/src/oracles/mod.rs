@@ -19,6 +19,7 @@
 //! | [`NEVER`] | what a client was told did nothing, and never will, has no effect in what is chosen |
 //! | [`PURGED`] | a tombstone goes only when all voters have it, and nothing from before it comes back |
 //! | [`BYTES`] | every body that is stored or answered has the hash and the size that its head names |
+//! | [`VERSIONS`] | each version that a key keeps has a chosen copy with its hash, tags and lock |
 //!
 //! They know nothing of the product's own rules for majorities, promises and histories: a mistake there is not repeated
 //! here. They keep every proposal of a run, which is right for runs of minutes.
@@ -31,6 +32,7 @@ mod replica;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -74,6 +76,8 @@ pub const LINEAGE: &str = "lineage";
 pub const NEVER: &str = "never";
 /// Bodies have their hashes.
 pub const BYTES: &str = "bytes";
+/// Kept versions have their copies.
+pub const VERSIONS: &str = "versions";
 
 /// Something that must not be, in the words of one who has to find out why.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -381,7 +385,12 @@ impl State {
                 if !by.is_empty() && is_of_term {
                     self.terms.entry(partition).or_default().on_chosen(ballot.term, by)?;
                 }
-                key.on_chosen(ballot, record)
+                key.on_chosen(ballot, record)?;
+                if record.versions.is_some() || name.origin().is_some() {
+                    self.check_versions(name)
+                } else {
+                    Ok(())
+                }
             }
             Fact::Served { name, version, object } => {
                 check_bytes(object)?;

@@ -1,5 +1,5 @@
 //! What a seed draws beyond the register's operations and single faults: small limits, cold keys, moves, restores, released
-//! folders, chains of faults, aimed faults, watchers, multipart uploads and users. Each is drawn by itself, so that all
+//! folders, chains of faults, aimed faults, watchers, multipart uploads, users and versions. Each is drawn by itself, so that all
 //! combinations come up.
 
 use super::{LastAct, Phase, Plan, PlannedFault, TIME_MS};
@@ -19,6 +19,7 @@ pub(super) struct Breadth {
     random: Random,
     has_moves: bool,
     has_uploads: bool,
+    has_versions: bool,
 }
 
 impl Breadth {
@@ -33,6 +34,7 @@ impl Breadth {
         let (has_moves, has_users) = (has("moves", 3), has("users", 3));
         let is_released = !has_moves && has("released", if has_users { 4 } else { 8 });
         let has_uploads = !has_users && has("uploads", 2);
+        let has_versions = !has_users && !is_released && has("versions", 2);
         if is_patient && random.fork("limits").one_in(2) || has_uploads {
             plan.limits =
                 1 + u32::try_from(random.fork("which limits").below(1_000_000)).expect("it is small");
@@ -54,10 +56,14 @@ impl Breadth {
         if has_uploads {
             plan.upload_expiry_ms = random.fork("expiry").pick(&[10_000, 30_000]);
         }
-        if has_users || has_uploads || has_moves || is_released {
+        if has_versions {
+            // Versions must have time to expire.
+            plan.time_ms = plan.time_ms.max(TIME_MS);
+        }
+        if has_users || has_uploads || has_moves || is_released || has_versions {
             plan.without.insert(Phase::LastAct);
         }
-        Self { random, has_moves, has_uploads }
+        Self { random, has_moves, has_uploads, has_versions }
     }
 
     pub(super) fn add_faults(&self, plan: &mut Plan) {
@@ -67,7 +73,7 @@ impl Breadth {
             plan.faults.extend(moves(plan, self.random.fork("moves' faults")));
         }
         let mut random = self.random.fork("restore");
-        if !plan.enforced && random.one_in(if self.has_moves { 2 } else { 16 }) {
+        if !plan.enforced && !self.has_versions && random.one_in(if self.has_moves { 2 } else { 16 }) {
             plan.faults.retain(|planned| !planned.fault.outdates_archives());
             let at_ms = random.below(plan.time_ms / 2);
             let lasts_ms = plan.time_ms / 8 + random.below(plan.time_ms / 3);
@@ -113,17 +119,20 @@ impl Breadth {
             (Verb::Multipart, if self.has_uploads { 2 + random.below(4) } else { 0 }),
             (Verb::Admin, if plan.enforced { 10 + random.below(20) } else { 0 }),
             (Verb::User, if plan.enforced { 60 + random.below(100) } else { 0 }),
+            (Verb::Undo, if self.has_versions { 40 + random.below(80) } else { 0 }),
         ];
         for (verb, count) in counts {
             for _ in 0..count {
                 let bytes = match verb {
                     Verb::Multipart if random.one_in(6) => (1 << 20) + random.index(1 << 20),
                     Verb::Multipart => random.index(20_000),
+                    Verb::Undo if random.one_in(60) => (1 << 20) + random.index(1 << 19),
+                    Verb::Undo => random.pick(&[10, 100, 5_000]),
                     _ => 0,
                 };
                 let (client, key, seed) =
                     (random.index(plan.clients), random.index(plan.keys), Some(random.below(1 << 40)));
-                let at_ms = random.below(if verb == Verb::User || verb == Verb::Admin {
+                let at_ms = random.below(if matches!(verb, Verb::User | Verb::Admin | Verb::Undo) {
                     plan.time_ms
                 } else {
                     plan.time_ms * 2 / 3

@@ -1,0 +1,140 @@
+//! What the callers know of one key's stack of versions, and which listings of it are possible.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use holdfast::VersionInfo;
+
+use super::settings::Span;
+
+/// An oracle's name, and what it has found.
+pub(super) type Wrong = (&'static str, String);
+pub(super) const VERSIONS: &str = "versions";
+pub(super) const RETENTION: &str = "retention";
+
+/// One key. Every put has a body of its own.
+#[derive(Default)]
+pub(super) struct Stack {
+    /// A put's end is `MAX` until it is acknowledged.
+    pub(super) puts: BTreeMap<[u8; 32], Put>,
+    /// By id, except `null`.
+    seen: BTreeMap<String, Seen>,
+    /// When purges began, with the id that each names. `None`: any.
+    purges: Vec<(Duration, Option<String>)>,
+    /// When an acknowledged purge of this id ended.
+    purged: BTreeMap<String, Duration>,
+    /// From when to when a lock protects a version.
+    locks: Vec<(String, Span)>,
+    /// A restore or a rewind may have repeated a body.
+    pub(super) has_repeats: bool,
+}
+
+pub(super) struct Put {
+    pub(super) span: Span,
+    /// It was refused for good.
+    pub(super) is_refused: bool,
+}
+
+struct Seen {
+    /// `None`: a delete marker.
+    hash: Option<[u8; 32]>,
+    at: Duration,
+}
+
+/// What may remove a key's versions besides a purge.
+#[derive(Clone, Copy)]
+pub(super) struct Fate {
+    /// No version expires before this age.
+    pub(super) stays_for: Duration,
+    /// A put may have replaced the null version.
+    pub(super) may_be_null: bool,
+}
+
+impl Stack {
+    pub(super) fn begin_purge(&mut self, id: Option<&str>, now: Duration) {
+        self.purges.push((now, id.map(str::to_owned)));
+    }
+
+    pub(super) fn on_purged(&mut self, id: &str, now: Duration) {
+        self.purged.entry(id.to_owned()).or_insert(now);
+    }
+
+    pub(super) fn on_locked(&mut self, id: &str, span: Span) {
+        self.locks.push((id.to_owned(), span));
+    }
+
+    /// A listing of all its versions, the newest first.
+    pub(super) fn check(&mut self, listed: &[VersionInfo], call: Span, fate: Fate) -> Result<(), Wrong> {
+        let has = |id: &str| listed.iter().any(|version| version.version_id == id);
+        if let Some((id, _)) = self
+            .locks
+            .iter()
+            .find(|(id, lock)| lock.began < call.began && call.ended < lock.ended && !has(id))
+        {
+            return Err((RETENTION, format!("the locked version {id} is gone")));
+        }
+        for (at, version) in listed.iter().enumerate() {
+            self.check_listed(version, call)
+                .map_err(|why| (VERSIONS, format!("version {} {why}", version.version_id)))?;
+            if at > 0 && (version.current || !self.may_precede(version, &listed[at - 1])) {
+                return Err((
+                    VERSIONS,
+                    format!("version {} is listed beneath an older one, or as current", version.version_id),
+                ));
+            }
+        }
+        let may_be_purged = |id: Option<&str>| {
+            self.purges.iter().any(|(at, of)| *at < call.ended && (of.is_none() || of.as_deref() == id))
+        };
+        let oracle = if fate.stays_for == Duration::MAX { VERSIONS } else { RETENTION };
+        for (hash, put) in
+            self.puts.iter().filter(|(_, put)| put.span.ended < call.began && !fate.may_be_null)
+        {
+            let count = listed.iter().filter(|version| version.info.hash == *hash).count();
+            let mut ids = self
+                .seen
+                .iter()
+                .filter(|(_, seen)| seen.hash == Some(*hash))
+                .map(|(id, _)| Some(id.as_str()))
+                .chain([None]);
+            let may_be_gone = ids.any(may_be_purged) || call.ended - put.span.began >= fate.stays_for;
+            if count == 0 && !may_be_gone || count > 1 && !self.has_repeats {
+                return Err((
+                    oracle,
+                    format!("a put that was acknowledged at {:?} is listed {count} times", put.span.ended),
+                ));
+            }
+        }
+        let is_lost = |(id, seen): &(&String, &Seen)| {
+            seen.hash.is_some() && seen.at < call.began && !has(id) && !may_be_purged(Some(id))
+        };
+        match self.seen.iter().find(is_lost).filter(|_| fate.stays_for == Duration::MAX) {
+            Some((id, _)) => Err((VERSIONS, format!("version {id} is gone, and nobody has purged it"))),
+            None => Ok(()),
+        }
+    }
+
+    fn check_listed(&mut self, version: &VersionInfo, call: Span) -> Result<(), &'static str> {
+        let (id, hash) = (&version.version_id, (!version.delete_marker).then_some(version.info.hash));
+        if version.lost {
+            return Err("has no copy");
+        }
+        if hash.is_some_and(|hash| self.puts.get(&hash).is_none_or(|put| put.is_refused)) {
+            return Err("has a body that no put has stored");
+        }
+        if id == "null" {
+            return Ok(());
+        }
+        if self.purged.get(id).is_some_and(|at| *at < call.began) {
+            return Err("is back after its purge");
+        }
+        let seen = self.seen.entry(id.clone()).or_insert(Seen { hash, at: call.ended });
+        if seen.hash == hash { Ok(()) } else { Err("had another body before") }
+    }
+
+    fn may_precede(&self, older: &VersionInfo, newer: &VersionInfo) -> bool {
+        let span = |version: &VersionInfo| Some(self.puts.get(&version.info.hash)?.span);
+        self.has_repeats
+            || span(older).zip(span(newer)).is_none_or(|(older, newer)| older.began <= newer.ended)
+    }
+}
