@@ -84,9 +84,8 @@ impl Counters {
         self.evict();
     }
 
-    /// The object under a key had the size `old`, and has `new` now. `None`: there is no object.
-    pub fn on_change(&mut self, key: &[u8], partition: Partition, old: Option<u64>, new: Option<u64>) {
-        let [old, new] = [old, new].map(|size| size.map(Usage::of_object).unwrap_or_default());
+    /// The record under a key counted as `old`, and counts as `new` now.
+    pub fn on_change(&mut self, key: &[u8], partition: Partition, old: Usage, new: Usage) {
         // Every prefix of the key that is still to be found is also one of `rest`.
         let mut rest = key;
         while let Some((prefix, counter)) =

@@ -32,7 +32,7 @@ pub struct Usage {
     pub padded_bytes: u64,
     /// Of unfinished uploads.
     pub upload_bytes: u64,
-    /// The number of noncurrent versions and markers.
+    /// The number of noncurrent versions, and of delete markers.
     pub versions: u64,
     /// The sum of their sizes.
     pub version_bytes: u64,
@@ -45,6 +45,11 @@ impl Usage {
     /// Of one object.
     pub fn of_object(size: u64) -> Self {
         Self { objects: 1, bytes: size, padded_bytes: size.max(OBJECT_BYTES_MIN), ..Self::default() }
+    }
+
+    /// Of a current delete marker. Unlike a tombstone it stays.
+    pub fn of_marker() -> Self {
+        Self::of_copies(Self::of_object(0))
     }
 
     /// What the usage of a shadow bucket adds to its bucket's.

@@ -42,7 +42,8 @@ proptest! {
                 Some(size) => objects.insert(key.clone(), size),
                 None => objects.remove(&key),
             };
-            counters.on_change(key.as_bytes(), Partition::of_name(key.as_bytes()), old, size);
+            let [old, new] = [old, size].map(|size| size.map(Usage::of_object).unwrap_or_default());
+            counters.on_change(key.as_bytes(), Partition::of_name(key.as_bytes()), old, new);
             match counters.read(prefix.as_bytes()) {
                 Reading::Unknown => {
                     prop_assert!(counters.begin(prefix.as_bytes()));

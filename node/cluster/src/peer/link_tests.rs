@@ -43,8 +43,12 @@ async fn answer(io: BoxIo, node: NodeId, asleep: Arc<AtomicBool>) {
             sleep(Duration::from_millis(1)).await;
         }
         for request in frame.requests {
-            let pong =
-                Reply::Pong(v1::Pong { standing: None, node: node.to_bytes().to_vec().into(), life: LIFE });
+            let pong = Reply::Pong(v1::Pong {
+                standing: None,
+                node: node.to_bytes().to_vec().into(),
+                life: LIFE,
+                unix_ms: 0,
+            });
             outbox.push(PeerReply { id: request.id, body: Some(pong) });
         }
         outbox.send_soon();

@@ -12,6 +12,7 @@ use holdfast_core::register::replica::{self, AcceptRule};
 use holdfast_core::register::{Lost, Purge};
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Term};
+use holdfast_core::usage::Usage;
 
 use super::error::StoreError;
 use super::fact::{self, Placed};
@@ -59,7 +60,7 @@ pub(super) struct Batch<'a> {
     purges: BTreeMap<Partition, Purge>,
     tallies: BTreeMap<Partition, Tally>,
     /// For the usage counters: each key whose object changes its size, with the old and the new one.
-    resized: Vec<(Vec<u8>, Partition, [Option<u64>; 2])>,
+    resized: Vec<(Vec<u8>, Partition, [Usage; 2])>,
     records: BTreeMap<Vec<u8>, Change>,
     outcomes: Vec<Outcome>,
     /// Uploads whose records were replaced.
@@ -371,9 +372,9 @@ impl<'a> Batch<'a> {
         let mut tally = self.tally(partition);
         tally.replace(&self.shared.digest_key, key, before, after);
         self.tallies.insert(partition, tally);
-        let sizes = [before, after].map(|counted| counted?.size);
-        if sizes[0] != sizes[1] {
-            self.resized.push((key.to_vec(), partition, sizes));
+        let usages = [before, after].map(|counted| counted.map(|it| it.usage).unwrap_or_default());
+        if usages[0] != usages[1] {
+            self.resized.push((key.to_vec(), partition, usages));
         }
     }
 

@@ -126,8 +126,8 @@ impl Scan {
         let from = self.next.clone().expect("an ended scan is not read");
         let rows = self.shared.counted(self.base.range(&from, self.end.as_deref(), PAGE_ROWS.get()))?;
         let mut add = |key: &[u8], head: &[u8]| {
-            if let Some(size) = format::says_size(head) {
-                add_to(&mut self.sums, Partition::of_name(key), Usage::of_object(size));
+            if let Some(usage) = Some(format::says_usage(head)).filter(|usage| *usage != Usage::default()) {
+                add_to(&mut self.sums, Partition::of_name(key), usage);
             }
         };
         let frozen = self.frozen.as_ref().map(|frozen| &frozen.records);

@@ -16,6 +16,7 @@ use holdfast_core::ids::{NodeId, OpId, UploadId};
 use holdfast_core::record::{Record, State};
 use holdfast_core::register::Purge;
 use holdfast_core::term::{Ballot, ConfigVersion, Term};
+use holdfast_core::usage::Usage;
 use holdfast_proto::v1;
 use prost::Message as _;
 
@@ -135,11 +136,13 @@ pub(super) fn says_body(value: &[u8], place: Place) -> bool {
     value.get(PLACE_AT) == Some(&(place as u8))
 }
 
-/// Of a record, only the size of its object.
+/// Of a record, only the size of its object, and whether it has versions.
 #[derive(Clone, PartialEq, prost::Message)]
 struct SizeOnly {
     #[prost(message, optional, tag = "2")]
     object: Option<Size>,
+    #[prost(message, optional, tag = "5")]
+    versions: Option<()>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -148,9 +151,13 @@ struct Size {
     size: u64,
 }
 
-/// The size of the object in an unchecked head's value. `None`: it is a tombstone.
-pub(super) fn says_size(value: &[u8]) -> Option<u64> {
-    Some(SizeOnly::decode(value.get(RECORD_AT..)?).ok()?.object?.size)
+/// What an unchecked head's value counts for.
+pub(super) fn says_usage(value: &[u8]) -> Usage {
+    match value.get(RECORD_AT..).and_then(|record| SizeOnly::decode(record).ok()) {
+        Some(SizeOnly { object: Some(object), .. }) => Usage::of_object(object.size),
+        Some(SizeOnly { versions: Some(()), .. }) => Usage::of_marker(),
+        _ => Usage::default(),
+    }
 }
 
 /// The upload that an entry's record names.

@@ -8,6 +8,7 @@ use holdfast_core::ids::Partition;
 use holdfast_core::register::Digest;
 use holdfast_core::register::DigestKey;
 use holdfast_core::term::Ballot;
+use holdfast_core::usage::Usage;
 
 use super::format;
 
@@ -26,17 +27,16 @@ pub(super) struct Tally {
 pub(super) struct Counted {
     ballot: Ballot,
     amount: Amount,
-    /// Of its object.
-    pub(super) size: Option<u64>,
+    pub(super) usage: Usage,
 }
 
 impl Counted {
     /// By a head's value, which is not checked here. `None`: it is too short to be one.
     pub(super) fn of(key: &[u8], head: &[u8]) -> Option<Self> {
-        let size = format::says_size(head);
-        let elsewhere = size.filter(|_| !format::says_body(head, format::Place::Inside));
+        let usage = format::says_usage(head);
+        let elsewhere = Some(usage.bytes).filter(|_| !format::says_body(head, format::Place::Inside));
         let bytes = ((key.len() + head.len()) as u64).saturating_add(elsewhere.unwrap_or(0));
-        Some(Self { ballot: format::says_ballot(head)?, amount: Amount::record(bytes), size })
+        Some(Self { ballot: format::says_ballot(head)?, amount: Amount::record(bytes), usage })
     }
 
     pub(super) fn ballot(self) -> Ballot {
