@@ -153,6 +153,10 @@ fn expiry_mistake(rule: &ExpiryRule, policy: &UndoPolicy) -> Option<String> {
         "it names noncurrent versions, and the bucket keeps none: add `versioning = true`"
     } else if removes_versions.is_some_and(|age_ms| Some(age_ms) < trash_ms(policy)) {
         "it removes versions sooner than `trash` does"
+    } else if removes_versions.zip(trash_ms(policy)).is_some_and(|(age_ms, trash_ms)| age_ms > trash_ms) {
+        "`trash` removes its versions sooner: use `versioning = true` in place of `trash`"
+    } else if rule.prefix.contains(['{', '*']) || rule.prefix.starts_with('/') {
+        "its prefix is taken literally, with its braces, `*` or leading slash"
     } else {
         return None;
     };
@@ -167,7 +171,7 @@ fn describe_expiry(rule: &ExpiryRule) -> String {
         rule.larger_than.map(|bytes| format!("larger than {bytes} bytes")),
         rule.smaller_than.map(|bytes| format!("smaller than {bytes} bytes")),
         rule.after_ms.map(|ms| format!("objects after {}", age(ms))),
-        rule.on_unix_ms.map(|_| "objects from a date on".to_string()),
+        rule.on_unix_ms.map(|ms| format!("objects from Unix time {} on", ms / 1000)),
         rule.versions_after_ms.map(|ms| format!("noncurrent versions after {}", age(ms))),
         rule.keep_versions.map(|count| format!("keeps {count} noncurrent versions")),
         rule.markers.then(|| "lone delete markers".to_string()),

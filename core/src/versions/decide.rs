@@ -64,10 +64,15 @@ impl Decider<'_> {
     }
 
     fn write(&self, old: Option<Versions>, mut object: Object, keep: Keep) -> Result<Next, Verdict> {
-        let current = self.record.and_then(Entry::current);
         let mut versions = old.unwrap_or_else(|| Versions::empty(self.ballot));
-        // A successor's time starts the expiry of what it replaces, so one from a backup must not predate that.
-        if object.modified_unix_ms < current.as_ref().map_or(1, |it| it.object.modified_unix_ms.max(1)) {
+        let id = self.id_for(&versions, &object, keep).ok_or(Refusal::Outdated)?;
+        let dropped = versions.null.filter(|_| id == VersionId::Null);
+        let current = self.record.and_then(Entry::current).filter(|current| dropped != Some(current.number));
+        // A successor's time starts the expiry of what it replaces. So a backup's time counts only where the successor continues
+        // the saved history, which it shows by bringing its id.
+        let has_id = Attribute::VERSION_ID.of(&object.headers).is_some();
+        let is_too_old = |kept: &Entry| !has_id || object.modified_unix_ms < kept.object.modified_unix_ms;
+        if object.modified_unix_ms == 0 || current.as_ref().is_some_and(is_too_old) {
             object.modified_unix_ms = self.clock.stamp_unix_ms;
         }
         let mut lock = Lock::of(&object.headers);
@@ -76,9 +81,7 @@ impl Decider<'_> {
             lock.retention = Some(Retention::new(default.mode, until_unix_ms));
             lock.set(&mut object.headers);
         }
-        let id = self.id_for(&versions, &object, keep).ok_or(Refusal::Outdated)?;
-        let dropped = versions.null.filter(|_| id == VersionId::Null);
-        if let Some(current) = current.filter(|current| dropped != Some(current.number)) {
+        if let Some(current) = current {
             let number = current.number;
             self.need(&versions, Some(Save::Current(Arc::new(current))), None, false)?;
             versions.kept.push(number);
@@ -99,8 +102,9 @@ impl Decider<'_> {
         Ok(self.with_current(versions, object, keeps_marker, changed))
     }
 
-    /// A null version replaces the previous one, so a key with locks gets no second. Settings that are off may be stale, and
-    /// count as suspended. `None`: it brings an id from a backup, and the key has moved past that.
+    /// A null version replaces the previous one, so a key with locks gets no second. Versioning cannot be turned off, so on a key
+    /// that has had a numbered version, settings that say so are stale. `None`: it brings an id from a backup, and the key has
+    /// moved past that.
     fn id_for(&self, versions: &Versions, object: &Object, keep: Keep) -> Option<VersionId> {
         let Versions { epoch, next, null, locked, .. } = *versions;
         Some(match Attribute::VERSION_ID.of(&object.headers).map(|_| VersionId::of(object)) {
@@ -111,7 +115,8 @@ impl Decider<'_> {
                 id
             }
             Some(_) => return None,
-            None if keep.versioning != Versioning::Enabled && !locked => VersionId::Null,
+            None if keep.versioning == Versioning::Suspended && !locked => VersionId::Null,
+            None if keep.versioning == Versioning::Off && epoch == 0 && !locked => VersionId::Null,
             _ if epoch != 0 => VersionId::Numbered { epoch, number: next },
             _ => VersionId::Numbered { epoch: self.new_epoch(), number: next },
         })

@@ -90,6 +90,11 @@ impl Versions {
         (self.id_of(number) == id && (number == self.current || self.kept.contains(number))).then_some(number)
     }
 
+    /// Whether the key's first write is among them. A null version may have replaced earlier ones.
+    pub fn has_first(&self) -> bool {
+        self.all().contains(0) && self.null != Some(0)
+    }
+
     /// The kept numbers and the current one.
     pub fn all(&self) -> Numbers {
         let mut all = self.kept.clone();

@@ -48,6 +48,7 @@ thread_local! {
 
 /// A node has reached a coverage point.
 pub(crate) fn on_point(sentence: &str) {
+    super::undo::on_point(sentence);
     if sentence == REFRESH_FAILED {
         OUTAGES.with_borrow_mut(|times| times.push(hooks::now()));
     }

@@ -4,7 +4,7 @@
 //! step, and both may be leaders: that covers crashes and deposed leaders. After every step, the versions that a reader would find
 //! must equal a plain list to which each change was applied when it was decided.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,7 +13,8 @@ use holdfast_core::condition::Condition;
 use holdfast_core::head::Head;
 use holdfast_core::ids::OpId;
 use holdfast_core::record::{Object, Record};
-use holdfast_core::register::{Answer, Attempt, ChangeRequest, Current, Decision, Request, decide};
+use holdfast_core::register::decide::{Current, Decision, decide};
+use holdfast_core::register::{Answer, Attempt, ChangeRequest, Request};
 use holdfast_core::term::{Ballot, Version};
 use holdfast_core::versions::{
     Change, Clock, Edit, Entry, Keep, Lock, Needs, Prepared, Save, UNIX_MS_MIN, VersionId, Versioning,
@@ -241,7 +242,7 @@ impl World {
                     .retain(|seen| !numbers.contains(number(seen.id)) || has_newer && seen.id == newest);
             }
             Change::Revive { number: revived, .. } => {
-                self.model.retain(|seen| number(seen.id) <= revived || seen.body.is_some())
+                self.model.retain(|seen| number(seen.id) <= revived || seen.body.is_some());
             }
             Change::Edit(id, edit) => {
                 let seen = self.model.iter_mut().find(|seen| seen.id == id).unwrap();
@@ -307,7 +308,7 @@ impl World {
 
     /// The number of states.
     fn explore(self) -> Result<usize, String> {
-        let (mut seen, mut open) = (HashSet::new(), vec![self]);
+        let (mut seen, mut open) = (BTreeSet::new(), vec![self]);
         while let Some(world) = open.pop() {
             if !seen.insert(fingerprint(&world)) {
                 continue;
@@ -373,6 +374,13 @@ fn explore_all(mutant: Mutant) -> Result<usize, String> {
 fn no_interleaving_loses_or_alters_a_version() {
     let states = explore_all(Mutant::None).unwrap();
     assert!(states > 50_000, "only {states} states");
+}
+
+#[test]
+fn writes_with_stale_settings_replace_no_version() {
+    let stale = Wish::Put(Versioning::Off);
+    assert_eq!(World::after(Mutant::None, &[PUT, stale, stale]).model.len(), 3);
+    assert_eq!(World::after(Mutant::None, &[PUT, NULL_PUT, NULL_PUT]).model.len(), 2);
 }
 
 #[test]

@@ -149,6 +149,7 @@ impl SettingsStore {
             None => versions.holds_copies().await,
         };
         let refusal = "the bucket settings cannot be read, and may ask to keep versions: check `holdfast cluster status`";
+        sometimes!(!keeps_versions, "an open node takes a write without knowing the settings");
         if keeps_versions { Err(Error::new(Code::Unavailable, refusal)) } else { Ok(()) }
     }
 

@@ -9,7 +9,7 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::limit::Limit;
 use holdfast_core::listing::Keys;
 use holdfast_core::sometimes;
-use holdfast_core::versions::{Entry, Rewind, Versioning};
+use holdfast_core::versions::{Entry, Rewind};
 use holdfast_proto::v1;
 use holdfast_proto::v1::rewind_response::Change;
 use node_replication::{lost_version, no_such_version};
@@ -38,12 +38,7 @@ impl VersionApi<'_> {
         let query = list_query(&bucket, &prefix, "", &page_token, PAGE_KEYS.get() as u32)?;
         self.check_listing(&query).await?;
         let (reader, began) = (&self.reader()?, Instant::now());
-        let settings = self.authorizer.settings_for_write(self.context, query.bucket()).await?;
-        if settings.policy(&bucket).undo.keep.versioning != Versioning::Enabled {
-            return Err(invalid(format!(
-                "bucket {bucket} keeps no versions: set `trash` or `versioning = true` in its settings"
-            )));
-        }
+        self.check_enabled(query.bucket()).await?;
         let began_unix_ms = self.api.writer.clock(&of_bucket(query.bucket())).stamp_unix_ms;
         if unix_ms > began_unix_ms + AHEAD_MS_MAX || unix_ms == 0 {
             return Err(invalid("the time to go back to is missing, or in the future"));
@@ -96,7 +91,7 @@ impl VersionApi<'_> {
             let (current, then) = (&key.current, version_at(reader, &key, unix_ms, deadline).await?);
             let condition =
                 if current.is_marker() { Condition::IfAbsent } else { Condition::IfVersion(current.version) };
-            let done = match Rewind::of(current, then.as_ref(), key.versions.all().contains(0)) {
+            let done = match Rewind::of(current, then.as_ref(), key.versions.has_first()) {
                 Rewind::Unchanged => return Ok(None),
                 Rewind::Gone => return Ok(change("gone", String::new())),
                 Rewind::Delete if dry_run => return Ok(change("delete", String::new())),
