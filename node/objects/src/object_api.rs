@@ -1,7 +1,8 @@
 //! Every call that a front end can make on objects. Each is authorized here, before the backend sees it.
 
+mod chunks;
+
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 use holdfast_core::access::{Caller, Verb, View};
@@ -9,7 +10,6 @@ use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
 use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::image::ImageOptions;
 use holdfast_core::listing::{Listing, Query};
@@ -17,8 +17,7 @@ use holdfast_core::record::Record;
 use holdfast_core::versions::VersionId;
 use holdfast_proto::v1;
 use node_env::{Ambient, Blocking, trail};
-use node_replication::{Deleted, NewChunk, OutcomeAnswer};
-use node_storage::{LargeBody, Proved};
+use node_replication::{Deleted, OutcomeAnswer};
 
 use crate::access::AccessOptions;
 use crate::access::authorizer::{Authorizer, Intent};
@@ -34,11 +33,11 @@ use crate::multipart::Multipart;
 use crate::opened::Opened;
 use crate::operations::{Backend, Operations};
 use crate::principal::Principal;
-use crate::request::{Put, object_of};
+use crate::request::Put;
 use crate::shares::Shares;
 use crate::shares::store::ShareStore;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
-use crate::usage::quota::{Growth, Step};
+use crate::usage::quota::Step;
 use crate::versions::VersionApi;
 use crate::versions::current_uploads::CurrentUploads;
 use crate::versions::expirer::Expirer;
@@ -293,46 +292,6 @@ impl ObjectApi {
         reach.check(&name, &record).map(|()| record)
     }
 
-    /// One verified chunk of a large object. The replica checks that the upload belongs to the name.
-    pub async fn read_chunk(
-        &self,
-        context: &RequestContext,
-        body: &LargeBody,
-        index: u64,
-    ) -> Result<Proved, Error> {
-        let is_all = self.authorizer.reach(context, &body.name, Verb::Read).await?.is_all();
-        let bucket = &body.name.bucket;
-        let is_guarded = self.authorizer.is_enforced
-            && self
-                .authorizer
-                .settings_for(&context.principal, bucket)
-                .await?
-                .policy(bucket.as_str())
-                .undo
-                .has_versions();
-        if !is_all || is_guarded && !self.current_uploads.is_readable(body) {
-            let record = self.head(context, body.name.clone()).await?;
-            if object_of(&record)?.upload != Some(body.upload) {
-                return Err(Error::new(Code::NotFound, "the object was replaced"));
-            }
-            self.current_uploads.on_current(body);
-        }
-        self.backend.read_chunk(body, index, context.deadline).await
-    }
-
-    /// The same, of the version `id` if there is one.
-    pub async fn read_version_chunk(
-        self: &Arc<Self>,
-        context: &RequestContext,
-        body: &LargeBody,
-        id: Option<VersionId>,
-        index: u64,
-    ) -> Result<Proved, Error> {
-        let Some(id) = id else { return self.read_chunk(context, body, index).await };
-        Box::pin(self.versions(context).check_chunk(body, id)).await?;
-        self.backend.read_chunk(body, index, context.deadline).await
-    }
-
     /// One page of a listing. Its whole prefix must be granted: a filtered page's token would reveal other keys.
     pub async fn list(&self, context: &RequestContext, query: Query) -> Result<Listing, Error> {
         self.authorizer.check(context, query.bucket(), query.prefix(), &[Verb::List]).await?;
@@ -474,15 +433,17 @@ impl ObjectApi {
         self.delete_and(context, name, (op, retry), condition, false).await.map(|(deleted, _)| deleted)
     }
 
-    /// Deletes as S3 does: in a bucket with versions a key without an object gets a marker too. Answers the marker's id.
+    /// Deletes as S3 does: in a bucket with versions a key without an object gets a marker too, if the
+    /// caller may purge. Answers the marker's id.
     pub async fn mark_deleted(
         &self,
         context: &RequestContext,
         name: ObjectName,
         condition: Condition,
     ) -> Result<Option<VersionId>, Error> {
-        // No quota counts a lone marker.
-        let marks_absent = self.authorizer.account(&context.principal).is_none();
+        // No quota is checked for a marker, and a stack of them can push versions out of `keep_versions`.
+        let marks_absent = self.authorizer.account(&context.principal).is_none()
+            && self.authorizer.has(context, &name.bucket, name.key.as_str(), Verb::Purge).await?;
         self.delete_and(context, name, (None, false), condition, marks_absent).await.map(|(_, marker)| marker)
     }
 
@@ -526,54 +487,6 @@ impl ObjectApi {
         self.check(context, &name, &[Verb::Create, Verb::Replace, Verb::Delete]).await?;
         self.check_op_id(context, &name, Some(op)).await?;
         self.backend.outcome(name, op, context.deadline).await
-    }
-
-    /// Adds a chunk to an upload, on a majority but not yet durably. Answers its hash.
-    pub async fn write_chunk(
-        &self,
-        context: &RequestContext,
-        name: ObjectName,
-        upload: UploadId,
-        chunk: NewChunk,
-    ) -> Result<Hash, Error> {
-        let (index, bytes, upload) =
-            (chunk.index, chunk.bytes.len() as u64, context.principal.own_upload(upload));
-        let size = index.saturating_mul(CHUNK_BYTES).saturating_add(bytes);
-        let intent = Intent { name: &name, condition: Condition::Always, size, content_type: None };
-        let growth = Growth { upload: Some(upload), ..Step::Chunk { index, bytes }.into() };
-        let permit = self.authorizer.check_write(context, intent, Some(growth)).await?;
-        if let Some(account) = self.authorizer.account(&context.principal) {
-            self.open_uploads.on_chunk(account, &name, upload, context.deadline).await?;
-        }
-        let (backend, deadline) = (self.backend.clone(), context.deadline);
-        permit.during(async move { backend.write_chunk(name, upload, chunk, deadline).await }).await
-    }
-
-    /// The chunks of an upload that a majority has.
-    pub async fn uploaded(
-        &self,
-        context: &RequestContext,
-        name: ObjectName,
-        upload: UploadId,
-    ) -> Result<Vec<Range<u64>>, Error> {
-        self.check(context, &name, WRITES).await?;
-        self.backend.uploaded(name, context.principal.own_upload(upload), context.deadline).await
-    }
-
-    /// Frees an upload's space, unless it has become an object.
-    pub async fn abort(
-        &self,
-        context: &RequestContext,
-        name: ObjectName,
-        upload: UploadId,
-    ) -> Result<(), Error> {
-        self.check(context, &name, WRITES).await?;
-        let upload = context.principal.own_upload(upload);
-        self.backend.abort(name, upload, context.deadline).await?;
-        if let Some(account) = self.authorizer.account(&context.principal) {
-            self.open_uploads.on_ended(account, upload).await;
-        }
-        Ok(())
     }
 
     /// Makes the token of a signed URL, within the caller's rights.

@@ -61,7 +61,14 @@ impl Writer {
         }
         let Put { name, op, retry, condition, object } = put;
         let changed =
-            Box::pin(self.change(&name, (op, retry), condition, object.to_change(keep), deadline)).await?;
+            Box::pin(self.change(&name, (op, retry), condition, object.to_change(keep), deadline)).await;
+        let changed = changed.map_err(|error| match error.code {
+            Code::DiskFull => Error::new(
+                Code::DiskFull,
+                "the disks are full, and this bucket keeps what it deletes: purge versions, or add space",
+            ),
+            _ => error,
+        })?;
         Ok(object.to_written(&changed, self.clock(&name).stamp_unix_ms))
     }
 

@@ -105,7 +105,7 @@ impl v1::versions_server::Versions for VersionsService {
         let restore = |asked: Asked| async move {
             let id = asked.id.ok_or(Invalid::new("version_id is empty: name the version to restore"))?;
             let versions = self.objects.api.versions(&asked.context);
-            asked.written(&versions.restore(&asked.operation, id, asked.condition, |head| head).await?)
+            asked.written(&versions.restore(&asked.operation, id, asked.condition).await?)
         };
         self.mutate(request, restore, |_| false).await
     }

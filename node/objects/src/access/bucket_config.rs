@@ -33,8 +33,9 @@ pub fn parse_bucket_config(text: &str) -> Result<BucketPolicy, Error> {
     let config: Config = if text.trim_start().starts_with('{') {
         serde_json::from_str(text).map_err(|error| invalid(format!("bucket settings: {error}")))?
     } else {
-        toml::from_str(text)
-            .map_err(|error| invalid(format!("bucket settings, {}", toml_error(text, &error))))?
+        toml::from_str(text).map_err(|error| {
+            invalid(format!("bucket settings, {}{}", toml_error(text, &error), hint(error.message())))
+        })?
     };
     if config.allow.len() > RULES_MAX {
         return Err(invalid(format!("a bucket has at most {RULES_MAX} rules")));
@@ -51,6 +52,17 @@ pub fn parse_bucket_config(text: &str) -> Result<BucketPolicy, Error> {
         undo: undo_policy(config.versioning, config.trash, config.lock, config.expire)?,
         rules: config.allow.into_iter().map(|rule| rule.0).collect(),
     })
+}
+
+/// For the two slips that TOML's tables invite.
+fn hint(error: &str) -> &'static str {
+    if ["trash", "versioning"].iter().any(|name| error.starts_with(&format!("unknown field `{name}`"))) {
+        ". Move it above the first line in square brackets"
+    } else if error.starts_with("invalid type: map, expected a sequence") {
+        ". A rule begins with two brackets, as in [[expire]] or [[allow]]"
+    } else {
+        ""
+    }
 }
 
 fn toml_error(text: &str, error: &toml::de::Error) -> String {

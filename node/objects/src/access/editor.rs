@@ -18,6 +18,7 @@ use crate::access::explain::explain;
 use crate::access::issuer::StoredIssuer;
 use crate::access::settings::{Document, StoredBucket, StoredKey};
 use crate::access::settings_store::{FRESH_FOR, SYSTEM_BUCKET};
+use crate::access::undo_config::dated_rules;
 use crate::access::{Fetch, invalid};
 use crate::context::RequestContext;
 use crate::writer::Writer;
@@ -70,6 +71,7 @@ impl SettingsEditor<'_> {
             bucket.created_unix_ms = created_unix_ms;
             let issuers: Vec<_> = document.issuers.keys().map(String::as_str).collect();
             let mut review = review(&old, &policy, &issuers);
+            review.warnings.extend(dated_rules(&policy.undo, self.writer.ambient.unix_ms()));
             if created.is_none() {
                 review.changes.insert(0, format!("created bucket {name}"));
             }

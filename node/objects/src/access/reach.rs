@@ -85,7 +85,8 @@ impl Reach {
             return Err(VERSION_GONE);
         }
         let Some(own) = self.own.as_ref().filter(|_| !is_covered) else { return Ok(()) };
-        let message = format!("only its owner may {} {name}", own.verb.name());
+        let action = if own.verb == Verb::History { "use the old versions of" } else { own.verb.name() };
+        let message = format!("only its owner may {action} {name}");
         Err(own.authorizer.logged(&own.principal, Error::owned(Code::Forbidden, message)))
     }
 

@@ -107,6 +107,17 @@ pub(super) fn undo_policy(
     })
 }
 
+/// Warns of rules whose date has passed, as with a mistyped year.
+pub(super) fn dated_rules(policy: &UndoPolicy, now_unix_ms: u64) -> impl Iterator<Item = String> {
+    policy.rules().filter_map(move |rule| {
+        let date = date_text(rule.on_unix_ms.filter(|on| *on <= now_unix_ms)?);
+        Some(format!(
+            "expiry rule {:?}: {date} has passed, so it deletes all that it matches, and later uploads too",
+            rule.id
+        ))
+    })
+}
+
 impl Check for LockConfig {
     type Value = Option<DefaultRetention>;
 
@@ -226,12 +237,16 @@ impl UndoEdit {
             Some(Value::Bool(is_on)) => document[name] = toml_edit::value(is_on),
             Some(Value::String(text)) => document[name] = toml_edit::value(text),
             tables => {
-                document.remove(name);
+                // The comment above them may be the file's opening one.
+                let comment = document.remove(name).and_then(|old| {
+                    let first = old.as_array_of_tables().map_or(old.as_table(), |tables| tables.get(0))?;
+                    Some(first.decor().prefix()?.as_str()?.to_owned())
+                });
                 let tables = tables
                     .map(|tables| toml::to_string(&json!({ name: tables })))
                     .transpose()
                     .map_err(not_editable)?;
-                let parts = [document.to_string(), tables.unwrap_or_default()];
+                let parts = [document.to_string(), comment.unwrap_or_default() + &tables.unwrap_or_default()];
                 let parts = parts.iter().map(|part| part.trim()).filter(|part| !part.is_empty());
                 return Ok(Vec::from_iter(parts.map(|part| format!("{part}\n"))).join("\n"));
             }
@@ -241,8 +256,6 @@ impl UndoEdit {
 }
 
 fn rule_value(rule: &ExpiryRule) -> Value {
-    let date =
-        |unix_ms| humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string();
     let mut value = json!({
         "id": Some(&rule.id).filter(|id| !id.is_empty()),
         "enabled": rule.is_disabled.then_some(false),
@@ -251,7 +264,7 @@ fn rule_value(rule: &ExpiryRule) -> Value {
         "larger_than": rule.larger_than,
         "smaller_than": rule.smaller_than,
         "after": rule.after_ms.map(age_text),
-        "on": rule.on_unix_ms.map(date),
+        "on": rule.on_unix_ms.map(date_text),
         "versions_after": rule.versions_after_ms.map(age_text),
         "keep_versions": rule.keep_versions,
         "markers": rule.markers.then_some(true),
@@ -261,8 +274,12 @@ fn rule_value(rule: &ExpiryRule) -> Value {
     value
 }
 
+fn date_text(unix_ms: u64) -> String {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string()
+}
+
 fn age_text(ms: u64) -> String {
-    let units = [(DAY_MS, "d"), (YEAR_MS, "y")];
+    let units = [(DAY_MS, "d"), (YEAR_MS, "y"), (3_600_000, "h"), (60_000, "min"), (1000, "s")];
     let (length, unit) =
         units.into_iter().find(|(length, _)| ms.is_multiple_of(*length)).unwrap_or((1, "ms"));
     format!("{}{unit}", ms / length)

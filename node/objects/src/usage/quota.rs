@@ -301,7 +301,7 @@ fn refusal(usage: Usage, name: &ObjectName, (prefix, limit): (&str, u64)) -> Err
     };
     let kept = match usage.versions {
         0 => String::new(),
-        count => format!(", {} by {count} old versions until they are purged", usage.version_bytes),
+        count => format!(", including {count} old versions and delete markers until they are purged"),
     };
     let message = format!(
         "this write would exceed the quota of {limit} bytes for {}/{prefix}: {used} are used{unfinished}{kept}",

@@ -13,6 +13,7 @@ use node_replication::{locked, no_such_version};
 use super::reader::{Found, Key};
 use super::{VersionApi, object_entry};
 use crate::access::authorizer::Intent;
+use crate::access::invalid;
 use crate::access::reach::Reach;
 use crate::copier::new_object;
 use crate::request::{Head, Put};
@@ -22,6 +23,8 @@ use crate::usage::quota::Step;
 const ATTEMPTS_MAX: u32 = 8;
 /// Locks that a purge reads at a time.
 const READS: usize = 32;
+/// That many reads end well within a call's default deadline.
+const CHECKED_VERSIONS_MAX: u64 = 10_000;
 
 /// One mutation of a key.
 #[derive(Clone, Debug)]
@@ -62,20 +65,33 @@ impl Operation {
 }
 
 impl VersionApi<'_> {
-    /// Writes a version again as the newest one, with its owner. `edit` may give it another head.
+    /// Writes a version again as the newest one, with its owner. Errors unless the bucket keeps what that replaces.
     pub async fn restore(
         &self,
         operation: &Operation,
         id: VersionId,
         condition: Condition,
-        edit: impl FnOnce(Head) -> Head + Send,
     ) -> Result<Record, Error> {
         self.begin(operation, &[Verb::Create, Verb::Replace]).await?;
         let restored = async {
             let entry = object_entry(self.find(&operation.name, Some(id), true).await?)?;
-            self.write_again(operation, &entry, condition, edit(Head::of(&entry.object))).await
+            self.check_enabled(&operation.name.bucket).await?;
+            self.write_again(operation, &entry, condition, Head::of(&entry.object)).await
         };
         self.settle_put(operation, restored.await).await
+    }
+
+    /// The same as S3's copy onto itself: with the head that `edit` gives, and also while versioning is suspended.
+    pub async fn copy_version(
+        &self,
+        name: &ObjectName,
+        id: VersionId,
+        condition: Condition,
+        edit: impl FnOnce(Head) -> Head + Send,
+    ) -> Result<Record, Error> {
+        let entry = object_entry(self.find(name, Some(id), true).await?)?;
+        self.write_again(&Operation::new(name.clone()), &entry, condition, edit(Head::of(&entry.object)))
+            .await
     }
 
     /// Brings a deleted key's newest object back, with its id and time.
@@ -242,7 +258,13 @@ impl VersionApi<'_> {
         bypasses_governance: bool,
     ) -> Result<(), Error> {
         let (reader, past_unix_ms) = (&self.reader()?, self.api.writer.clock(&key.name).past_unix_ms);
-        self.api.admit_batch(self.context, numbers.len().min(u32::MAX.into()) as usize)?;
+        if numbers.len() > CHECKED_VERSIONS_MAX {
+            let hint = "purge them by id, or with an expiry rule";
+            return Err(invalid(format!(
+                "one purge checks the locks and owners of at most {CHECKED_VERSIONS_MAX} versions: {hint}"
+            )));
+        }
+        self.api.admit_batch(self.context, numbers.len() as usize)?;
         let check = |number| async move {
             let Found::Entry(entry) = reader.entry(key, number, false, self.context.deadline).await? else {
                 return Ok(());

@@ -358,6 +358,8 @@ impl Pass<'_> {
                 .entry(key, number, false, soon())
                 .await?
                 .entry()
+                // The id `null` may have passed to a newer version.
+                .filter(|entry| entry.number == number)
                 .map(|entry| Entry { is_current: number == key.current.number, ..entry })),
         }
     }

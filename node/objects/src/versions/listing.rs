@@ -1,5 +1,7 @@
 //! Listings of versions and of the trash: a page of keys, and then one read for each noncurrent version.
 
+use std::time::Duration;
+
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::access::Verb;
 use holdfast_core::error::{Code, Error};
@@ -7,6 +9,7 @@ use holdfast_core::ids::{ObjectKey, ObjectName};
 use holdfast_core::listing::{Keys, Query};
 use holdfast_core::versions::{Entry, VersionId};
 use holdfast_proto::v1;
+use tokio::time::Instant;
 
 use super::reader::{Deleted, Found, Key, Reader};
 use super::{VersionApi, version_info};
@@ -17,6 +20,8 @@ use crate::request::list_query;
 
 /// Reads in flight for one page.
 const READS: usize = 32;
+/// A page of the trash begins no further key after this: each may have many markers to look beneath.
+const PAGE_TIME: Duration = Duration::from_secs(1);
 
 /// One entry of a listing.
 pub struct ListedVersion {
@@ -122,7 +127,8 @@ impl VersionApi<'_> {
         self.check_listing(&query).await?;
         let (reader, deadline) = (&self.reader()?, self.context.deadline);
         let settings = self.authorizer.settings_for(&self.context.principal, query.bucket()).await?;
-        let (keys, listing) = reader.keys(query.of(Keys::Deleted), deadline).await?;
+        let (began, (keys, mut listing)) =
+            (Instant::now(), reader.keys(query.of(Keys::Deleted), deadline).await?);
         self.api.admit_batch(self.context, keys.len())?;
         let policy = &settings.policy(&bucket).undo;
         let entry = |key: Key| async move {
@@ -131,6 +137,7 @@ impl VersionApi<'_> {
                 Err(error) if error.code != Code::Integrity => return Err(error),
                 _ => return Ok(None),
             };
+            self.api.admit_batch(self.context, newer as usize)?;
             let (due, lock) = (
                 policy.version_due(key.name.key.as_str(), Some(&entry.object), since_unix_ms, newer),
                 entry.lock(),
@@ -143,7 +150,16 @@ impl VersionApi<'_> {
                 version: Some(version_info(&self.context.principal, &key.name.key, entry)),
             }))
         };
-        let entries: Vec<_> = stream::iter(keys).map(entry).buffered(READS).try_collect().await?;
+        let names = Vec::from_iter(keys.iter().map(|key| key.name.key.to_string()));
+        let in_time =
+            keys.into_iter().enumerate().take_while(|(at, _)| *at == 0 || began.elapsed() < PAGE_TIME);
+        let entries: Vec<_> =
+            stream::iter(in_time).map(|(_, key)| entry(key)).buffered(READS).boxed().try_collect().await?;
+        if entries.len() < names.len() {
+            let last = &names[entries.len() - 1];
+            listing.prefixes.retain(|prefix| prefix < last);
+            listing.next_after = Some(last.clone());
+        }
         let next = listing.next_after.map(|after| encode_page_token(&bucket, &prefix, &delimiter, &after));
         Ok(v1::ListTrashResponse {
             entries: entries.into_iter().flatten().collect(),

@@ -15,7 +15,7 @@ use holdfast_core::attribute::Attribute;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId};
 use holdfast_core::record::Object;
-use holdfast_core::versions::{Entry, Lock, Retention, UndoPolicy, VersionId};
+use holdfast_core::versions::{Entry, Lock, Retention, UndoPolicy, VersionId, Versioning};
 use holdfast_proto::v1;
 use node_replication::{lost_version, no_such_version};
 use node_storage::LargeBody;
@@ -165,6 +165,17 @@ impl<'a> VersionApi<'a> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Without versioning, a restore would destroy what it replaces.
+    async fn check_enabled(&self, bucket: &BucketName) -> Result<(), Error> {
+        let settings = self.authorizer.settings_for_write(self.context, bucket).await?;
+        let state = match settings.policy(bucket.as_str()).undo.keep.versioning {
+            Versioning::Enabled => return Ok(()),
+            Versioning::Suspended => "keeps no versions while versioning is suspended",
+            Versioning::Off => "keeps no versions",
+        };
+        Err(invalid(format!("bucket {bucket} {state}: set `trash` or `versioning = true` in its settings")))
     }
 
     /// Whether the caller has an admin key, or needs none.

@@ -2,9 +2,11 @@
 
 use holdfast_core::condition::Condition;
 use holdfast_core::error::Code;
+use holdfast_core::ids::ObjectName;
 use holdfast_core::limit::Limit;
 use holdfast_core::term::{Ballot, Version};
-use node_objects::{Completion, MultipartUpload as Upload, Parts};
+use holdfast_core::versions::UndoPolicy;
+use node_objects::{Completion, MultipartUpload as Upload, Parts, numbered_id};
 use s3s::S3ErrorCode::{self, NoSuchUpload};
 use s3s::crypto::{Checksum as _, Md5};
 use s3s::dto::{
@@ -38,7 +40,7 @@ pub(super) async fn complete_multipart_upload(call: &Call, mut input: Input) -> 
     if let Some(result) = upload.result() {
         let is_same = result.get(ETAG) == Some(&etag);
         return if is_same {
-            Ok(output(call, input, result))
+            Ok(Output { version_id: id_if_current(call, &name, &etag).await, ..output(call, input, result) })
         } else {
             Err(s3_error!(NoSuchUpload, "the upload was completed with other parts"))
         };
@@ -66,6 +68,18 @@ pub(super) async fn complete_multipart_upload(call: &Call, mut input: Input) -> 
             Ok(Output { version_id, ..output(call, input, &completion.attributes) })
         }
     }
+}
+
+/// For a repeated completion: the upload's record does not keep the id of its version.
+async fn id_if_current(call: &Call, name: &ObjectName, etag: &str) -> Option<String> {
+    call.policy(&name.bucket, UndoPolicy::has_versions).await.ok()?.then_some(())?;
+    let object = call
+        .head(name)
+        .await
+        .ok()
+        .map(|(_, object)| object)
+        .filter(|object| conditions::matches(etag, object))?;
+    numbered_id(&object).map(|id| id.to_string())
 }
 
 /// The MD5 of the parts' MD5s, and their number.

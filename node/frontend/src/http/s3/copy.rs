@@ -8,7 +8,7 @@ use holdfast_core::headers::without_attributes;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Object;
 use holdfast_core::versions::VersionId;
-use node_objects::{Head, Opened, Operation, object_of};
+use node_objects::{Head, Opened, object_of};
 use s3s::dto::*;
 use s3s::{S3ErrorCode, S3Result, s3_error};
 
@@ -52,8 +52,7 @@ pub(super) async fn copy_object(call: &mut Call, input: CopyObjectInput) -> S3Re
             head
         };
         let condition = conditions::of_write(call, &to).await?;
-        let restored =
-            call.versions().restore(&Operation::new(to.clone()), id, condition, with_attributes).await;
+        let restored = call.versions().copy_version(&to, id, condition, with_attributes).await;
         (object_of(&restored.or_absent(S3ErrorCode::NoSuchVersion)?).or_s3()?.clone(), Some(id.to_string()))
     } else if keeps_body {
         if !replaces_head && !replaces_tags && input.storage_class.is_none() {

@@ -122,10 +122,14 @@ async fn native_page(
             .or_s3();
     }
     let listing = call.api().list(&context, query).await.or_s3()?;
-    let versions = listing.objects.into_iter().map(|(key, version, object)| ListedVersion {
-        key,
-        id: VersionId::of(&object),
-        entry: Some(Entry { number: 0, version, object, is_current: true }),
+    let versions = listing.objects.into_iter().map(|(key, version, mut object)| {
+        // Whole seconds, as in its other listings.
+        object.modified_unix_ms -= object.modified_unix_ms % 1000;
+        ListedVersion {
+            key,
+            id: VersionId::of(&object),
+            entry: Some(Entry { number: 0, version, object, is_current: true }),
+        }
     });
     let next = listing.next_after.map(|after| Position { after, version: None });
     Ok(VersionPage { versions: versions.collect(), prefixes: listing.prefixes, next })
