@@ -120,6 +120,17 @@ impl Client {
         })
     }
 
+    /// Whether the bucket's settings keep what is deleted or replaced now. Needs `list` and `history` on the prefix.
+    pub async fn keeps_versions(&self, bucket: &str, prefix: &str) -> Result<bool, Error> {
+        let request = v1::ListRequest {
+            bucket: bucket.to_owned(),
+            prefix: prefix.to_owned(),
+            page_size: 1,
+            ..Default::default()
+        };
+        Ok(call!(self, VersionsClient, list_trash, request, PAGE_WORK_MS)?.versioning == "enabled")
+    }
+
     /// The folders right below a prefix that hold deleted keys, each with its final slash.
     pub async fn trash_folders(&self, bucket: &str, prefix: &str) -> Result<Vec<String>, Error> {
         let request = v1::ListRequest {

@@ -91,7 +91,7 @@ pub(super) fn print_rows(rows: Vec<Value>, columns: &[&str], as_json: bool) -> R
         return print_json(&rows.into());
     }
     let text = |value: &Value| match value {
-        Value::String(text) => text.escape_debug().to_string(),
+        Value::String(text) => text.escape_debug().to_string().replace("\\'", "'").replace("\\\"", "\""),
         Value::Array(words) => words.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(","),
         Value::Null => "-".to_owned(),
         other => other.to_string(),

@@ -22,6 +22,9 @@ pub struct Rewind {
     /// How long ago, such as 1d, or a time such as 2030-01-31T12:00:00Z
     #[arg(long, value_name = "TIME", value_parser = parse_past)]
     to: SystemTime,
+    /// When the interrupted rewind began, as its command to resume says
+    #[arg(long, value_name = "TIME", value_parser = parse_past)]
+    began: Option<SystemTime>,
     /// Only print what would change
     #[arg(long)]
     dry_run: bool,
@@ -46,14 +49,13 @@ impl Rewind {
         let (Scope { bucket, prefix }, to) = (&self.scope, unix_ms(self.to));
         let mut rewinder =
             self.connection.client()?.rewind(bucket.as_str(), prefix, to, self.dry_run).await?;
-        let began_unix_ms = rewinder.began_unix_ms();
+        let began_unix_ms = self.began.map_or(rewinder.began_unix_ms(), unix_ms);
         // Before any change, so that an interrupted run has told them too.
-        if !self.dry_run {
-            eprintln!(
-                "to resume this rewind: {}\nto undo it: {}",
-                self.command(to),
-                self.command(began_unix_ms)
-            );
+        if self.dry_run {
+            eprintln!("going back to {}", time_text(to));
+        } else {
+            eprintln!("to resume this rewind: {} --began {}", self.command(to), time_text(began_unix_ms));
+            eprintln!("to undo it: {}", self.command(began_unix_ms));
         }
         let counts = self.follow(&mut rewinder).await?;
         let Counts { restored, deleted, unchanged, gone, failed } = counts;
@@ -100,7 +102,7 @@ impl Rewind {
     }
 
     fn command(&self, to_unix_ms: u64) -> String {
-        let to = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(to_unix_ms));
+        let to = time_text(to_unix_ms);
         format!(
             "{} rewind {} {} --to {to}",
             crate::program::name(),
@@ -108,6 +110,10 @@ impl Rewind {
             quoted(&self.scope.to_string())
         )
     }
+}
+
+fn time_text(unix_ms: u64) -> String {
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string()
 }
 
 impl std::fmt::Display for Counts {

@@ -67,7 +67,11 @@ impl TrashCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         match self {
             Self::List(List { scope: Scope { bucket, prefix }, json, connection }) => {
-                let entries = connection.client()?.trash(bucket.as_str(), prefix);
+                let client = connection.client()?;
+                if !client.keeps_versions(bucket.as_str(), prefix).await? {
+                    eprintln!("warning: deletes in bucket {bucket} are final: set `trash` in its settings");
+                }
+                let entries = client.trash(bucket.as_str(), prefix);
                 let rows = entries.map_ok(|entry| row(&entry, *json)).try_collect().await?;
                 print_rows(rows, &["deleted", "expires", "size", "key"], *json)
             }

@@ -73,7 +73,7 @@ pub struct PurgeVersions {
     /// One version or delete marker. If it is current, the next one becomes current
     #[arg(group = "which", conflicts_with = "recursive")]
     version_id: Option<String>,
-    /// All versions but a current object
+    /// All versions but a current object, and so all of a deleted key
     #[arg(long, group = "which")]
     old: bool,
     /// All versions, the current object too
