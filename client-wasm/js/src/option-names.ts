@@ -1,7 +1,7 @@
-/** Warns about options that would be ignored. It does not refuse them: working programs may pass objects with extra fields. */
+/** Warns about options that would be ignored. It refuses only a few, since working programs may pass objects with extra fields. */
 
 import { STORED_HEADERS } from "./stored-headers.js";
-import { wrongType } from "./words.js";
+import { check, wrongType } from "./words.js";
 
 const CALL = ["signal", "timeout"];
 const CONDITION = ["ifMatch", "ifNoneMatch"];
@@ -43,7 +43,7 @@ const KNOWN = {
   "versions.rewind": ["dryRun", "onChange", "onProgress", ...CALL],
   "trash.list": LIST,
   "trash.undelete": CALL,
-  "trash.empty": ["all", "onProgress", ...PURGE],
+  "trash.empty": ["all", "dryRun", "onProgress", ...PURGE],
   purge: PURGE,
   shares: CALL,
   buckets: CALL,
@@ -78,6 +78,8 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   pageSize: ["limit", "maxkeys"],
 };
 
+const DESTRUCTIVE = ["purge", "trash.empty", "versions.rewind"];
+
 const warned = new Set<string>();
 
 /** Warns once per call name and option. Throws if `options` is null or undefined. */
@@ -87,6 +89,9 @@ export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
   }
   const known: readonly string[] = KNOWN[call];
   for (const name of Object.keys(options)) {
+    // Ignoring one of these would destroy something that the caller meant to keep.
+    const isGuard = call === "delete" ? normalised(name) === "versionid" : DESTRUCTIVE.includes(call) && normalised(name) === "dryrun";
+    check(!isGuard || known.includes(name) || !options[name as keyof object], `${call} has no option "${name}". ${advice(name, known)}`);
     if (!known.includes(name) && !warned.has(`${call} ${name}`)) {
       warned.add(`${call} ${name}`);
       console.warn(`holdfast: ${call} ignores the unknown option "${name}". ${advice(name, known)}`);
@@ -108,6 +113,9 @@ export function copied<T>(value: T): T {
 function advice(name: string, known: readonly string[]): string {
   if (normalised(name) === "versionid" && known === GET) {
     return "Use versions.get(key, versionId) to read an old version.";
+  }
+  if (normalised(name) === "versionid" && known === KNOWN.delete) {
+    return "Use versions.purge(key, versionId) to remove one version.";
   }
   const meant = known.find((option) => [option, ...ALIASES[option] ?? []].map(normalised).includes(normalised(name)));
   if (meant === undefined) {

@@ -97,6 +97,8 @@ export interface RewindOptions extends CallOptions {
 export interface EmptyTrashOptions extends PurgeOptions {
   /** Allows the empty prefix, which empties the whole bucket's trash. */
   readonly all?: boolean;
+  /** Only counts the keys, including locked ones. */
+  readonly dryRun?: boolean;
   /** Called after each page of keys, with the count so far. */
   readonly onProgress?: (progress: { readonly purged: number }) => void;
 }

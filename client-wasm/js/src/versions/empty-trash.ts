@@ -14,14 +14,14 @@ const PAGE_SIZE = 200;
 
 /** See `Trash.empty`. */
 export async function emptyTrash(call: VersionCall<EmptyTrashOptions>, prefix: string): Promise<number> {
-  const { all, onProgress } = call.options;
+  const { all, dryRun, onProgress } = call.options;
   check(text(prefix, "the prefix") !== "" || all === true, "an empty prefix purges the whole bucket's trash: pass { all: true } to confirm");
   let purged = 0;
   let forbidden: StoreError | undefined;
   for (let cursor: string | null = ""; cursor !== null;) {
     const limits = renewed(call.limits);
     const page: CursorPage<TrashEntry> = await trashUnder({ ...call, options: { pageSize: PAGE_SIZE }, limits }, prefix, cursor);
-    const results = await Promise.allSettled(page.objects.map(({ key }) => purgeDeleted({ ...call, limits }, key)));
+    const results = await Promise.allSettled(page.objects.map(({ key }) => dryRun ? undefined : purgeDeleted({ ...call, limits }, key)));
     limits.signal?.throwIfAborted();
     purged += results.filter(({ status }) => status === "fulfilled").length;
     onProgress?.({ purged });
