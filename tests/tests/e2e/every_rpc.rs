@@ -58,6 +58,15 @@ const CLIENTS: &[[&str; 4]] = &[
     ["Shares/Create", "create", "share", "share create"],
     ["Shares/List", "list", "shares", "share list"],
     ["Shares/Revoke", "revoke", "revoke_share", "share revoke"],
+    ["Versions/List", "listAll", "versions_under", "versions list"],
+    ["Versions/ListTrash", "list", "trash", "trash list"],
+    ["Versions/Get", "get", "get_version", "get"],
+    ["Versions/Restore", "restore", "restore_version", "versions restore"],
+    ["Versions/Undelete", "undelete", "undelete", "trash undelete"],
+    ["Versions/Purge", "purge", "purge", "versions purge"],
+    ["Versions/SetLock", "setLock", "set_lock", "versions lock"],
+    ["Versions/Rewind", "rewind", "rewind", "rewind"],
+    ["Versions/Expire", "expire", "expire", "expire"],
 ];
 
 fn sources(paths: impl IntoIterator<Item = std::path::PathBuf>) -> String {
@@ -67,10 +76,13 @@ fn sources(paths: impl IntoIterator<Item = std::path::PathBuf>) -> String {
 #[test]
 fn every_rpc_is_in_every_client() {
     let npm = sources(
-        ["store.ts", "access-types.ts", "url-types.ts", "admin/admin.ts"]
+        ["store.ts", "access-types.ts", "url-types.ts", "version-types.ts", "admin/admin.ts"]
             .map(|file| repository().join("client-wasm/js/src").join(file)),
     );
-    let rust = sources(repository().join("client/src").read_dir().unwrap().map(|file| file.unwrap().path()));
+    let files = ["client/src", "client/src/versions"]
+        .into_iter()
+        .flat_map(|folder| repository().join(folder).read_dir().unwrap());
+    let rust = sources(files.map(|file| file.unwrap().path()).filter(|path| path.is_file()));
     let binary = node_binary().unwrap();
     assert_eq!(CLIENTS.len(), RPCS.len(), "CLIENTS needs one row for each RPC");
     for rpc in RPCS {

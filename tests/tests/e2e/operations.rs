@@ -10,7 +10,7 @@ fn backups_restore_everything_and_damage_is_named() {
 }
 
 #[test]
-fn a_hundred_thousand_objects_are_backed_up_under_load_and_restored() {
+fn many_objects_are_backed_up_under_load_and_restored() {
     play("backup-scale");
 }
 
@@ -22,6 +22,11 @@ fn folders_registries_and_settings_that_do_not_belong_together_are_refused() {
 #[test]
 fn a_full_disk_takes_deletes_and_revocations() {
     play("disks");
+}
+
+#[test]
+fn mistakes_are_undone_and_old_data_expires() {
+    play("undo");
 }
 
 #[test]

@@ -29,6 +29,11 @@ fn the_react_hooks_and_uppy_work() {
 }
 
 #[test]
+fn pages_undo_their_mistakes() {
+    script("tests/browser/undo.mjs", "--node");
+}
+
+#[test]
 fn the_console_works() {
     script("client-wasm/page/test/run.mjs", "--node");
 }

@@ -33,6 +33,7 @@ fn an_upload_is_read_only_under_its_own_name() {
                 size: info.size,
                 hash: info.hash.clone(),
                 index: 0,
+                version_id: String::new(),
             };
             bed.rpc(&jwt(user), "Chunks/Read", &[chunk.encode_to_vec()]).err()
         };

@@ -58,6 +58,7 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
         | "Usage/AbortUpload"
         | "Access/ExportSettings"
         | "Access/ImportSettings"
+        | "Versions/Expire"
         | "Access/Explain" => return (ADMINS, vec![Vec::new()]),
         "Streams/Put" => {
             let parts = [Part::Begin(about!(PutRequest)), Part::End(Default::default())];
@@ -113,6 +114,21 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
         "Objects/GetMany" => {
             v1::GetManyRequest { gets: vec![about!(GetRequest)], ..Default::default() }.encode_to_vec()
         }
+        "Versions/List" => about!(ListVersionsRequest).encode_to_vec(),
+        "Versions/ListTrash" => {
+            v1::ListRequest { bucket: "b".into(), prefix: "users/alice/".into(), ..Default::default() }
+                .encode_to_vec()
+        }
+        "Versions/Get" => about!(GetVersionRequest, version_id: "null").encode_to_vec(),
+        "Versions/Restore" | "Versions/Purge" => about!(VersionRequest, version_id: "null").encode_to_vec(),
+        "Versions/Undelete" => about!(VersionRequest).encode_to_vec(),
+        "Versions/SetLock" => {
+            return (ADMINS, vec![about!(VersionRequest, legal_hold: true).encode_to_vec()]);
+        }
+        "Versions/Rewind" => {
+            v1::RewindRequest { bucket: "b".into(), prefix: "users/alice/".into(), ..Default::default() }
+                .encode_to_vec()
+        }
         "Chunks/Begin" => about!(BeginRequest).encode_to_vec(),
         "Chunks/Write" => about!(WriteChunkRequest, upload: id, body: "x").encode_to_vec(),
         "Chunks/List" => about!(ListChunksRequest, upload: id).encode_to_vec(),
@@ -136,7 +152,8 @@ fn refusal(allowed: &[Who], who: Who) -> Option<u16> {
 #[test]
 fn every_rpc_and_route_admits_only_its_callers() {
     play(async {
-        let bed = Bed::start(1, &OWN_FOLDER.replace("'read'", "'read', 'share'"), &[]).await;
+        let bed =
+            Bed::start(1, &OWN_FOLDER.replace("'read'", "'read', 'share', 'history', 'purge'"), &[]).await;
         let (revoked, monitor, admin) = tokio::join!(bed.key("admin"), bed.key("monitor"), bed.key("admin"));
         assert_eq!(bed.ask(&revoked.token, "GET", "/metrics", &[], b"").status, 200);
         bed.admin.revoke_key(&revoked.id).await.unwrap();

@@ -9,6 +9,7 @@ mod rolling;
 mod rules;
 mod tls;
 mod tokens;
+mod versions;
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -192,6 +192,7 @@ fn listing_and_reading_do_not_keep_the_file_of_a_deleted_object() {
             size: MIB as u64,
             hash: hash.into(),
             index: 0,
+            version_id: String::new(),
         };
         assert_eq!(bed.ask(&token, "DELETE", &format!("/o/b/{}", key()), &[], b"").status, 204);
         until("the file is gone", PATIENCE, || async {
