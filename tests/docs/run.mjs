@@ -97,6 +97,19 @@ test("the backup guide restores a prefix, and a cluster from its off-site copy",
   assert.equal(await shell("holdfast get photos/users/bob/name --token-file app.key"), "bob\n");
 });
 
+test("the undo guide brings objects back", async (t) => {
+  const { startNode, shell } = await openProject(t, binary);
+  await startNode();
+  const steps = (heading, ...languages) => snippets("docs/undo.md", heading, languages);
+  const [[trash], [restore], [rewind]] = ["Undo a delete", "Restore an earlier version", "Put a prefix back as it was"].map((heading) => steps(heading, "sh"));
+  assert.match(await shell(trash), /DELETED.*\n.* plans\/2027.txt\ndocs\/plans\/2027.txt\n$/);
+  assert.match(await shell(`${restore}\nholdfast get docs/plans/2027.txt`), /first draft\n.*first draft\n$/s);
+  assert.equal(await shell(rewind), "delete   docs/plans/2027.txt\n".repeat(2));
+  const [rules, apply] = steps("Expiry", "toml", "sh");
+  assert.match(await shell(`echo x | holdfast put docs/exports/a\ncat > draft.toml <<'END'\n${rules}\nEND\n${apply}`), /object +docs\/exports\/a /);
+  assert.match(await shell(steps("Object Lock", "sh")[0]), /current, held, governance until/);
+});
+
 test("relative links and anchors resolve", () => {
   const pages = run("git", "ls-files", "*.md").split("\n").filter((page) => existsSync(resolve(ROOT, page)));
   assert(pages.includes("README.md"));
