@@ -262,9 +262,9 @@ impl<'p> Run<'p> {
         if can_plan { self.succeed_within(Phase::Liveness, SETTLED_WITHIN, &although) } else { Ok(()) }
     }
 
-    /// Where access is enforced, every request also needs the settings, whose partition is a secret.
+    /// Where access is enforced or versions are kept, writes also need the settings, whose partition may be a secret.
     fn voters(&self) -> Option<Vec<Vec<String>>> {
-        match self.plan.enforced {
+        match self.plan.enforced || self.actors.keeps_versions() {
             true => self.world.voters_of(&Vec::from_iter(Partition::all())),
             false => self.world.voters(&keys(self.plan.keys)),
         }

@@ -116,6 +116,10 @@ impl Actors {
         });
     }
 
+    pub(crate) fn keeps_versions(&self) -> bool {
+        self.undo.is_some()
+    }
+
     /// Whether an operation other than a watch is under way.
     pub(crate) fn is_busy(&self) -> bool {
         Arc::strong_count(&self.running) > 1

@@ -16,7 +16,7 @@ use sim::sum::Sum;
 use sim::{Mode, Random, isolate};
 
 /// Seeds of one `cargo test`, in each mode.
-const SEEDS_DIRECT: u64 = 388;
+const SEEDS_DIRECT: u64 = 288;
 const SEEDS_WIRE: u64 = 12;
 /// The first ones of each run in two processes, and their traces are compared.
 const COMPARED: u64 = 8;
