@@ -91,7 +91,7 @@ proptest! {
         let (verbs, rules) = (Verb::ALL[..5].into(), Some(covered.collect()));
         let link = Caller::Link(Link { bucket: "b".into(), key: key.clone(), verbs, view: View::default(), max_size: None, rules });
         let may = |caller, key| decide(&policy, caller, &action(verb, key)).is_ok();
-        prop_assert_eq!(may(&link, &key), !matches!(verb, Verb::List | Verb::Share) && may(&signer, &key));
+        prop_assert_eq!(may(&link, &key), !matches!(verb, Verb::List | Verb::Share | Verb::History | Verb::Purge) && may(&signer, &key));
         prop_assert!(other == key || !may(&link, &other));
         let Caller::Link(link) = link.clone() else { unreachable!() };
         let share = Caller::Link(Link { verbs: vec![Verb::Read, Verb::Share], ..link });
