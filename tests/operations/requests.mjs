@@ -112,6 +112,8 @@ test("a slow or failed request's line says where the time went", async (t) => {
   const slow = await assertLogged(server, idOf(await reading), { message: "slow request", key: "b/k", code: "ok" });
   assert.ok(slow.storage_ms >= 1000 && slow.storage_ms <= slow.total_ms, JSON.stringify(slow));
 
+  // It refreshes the settings, so the next put waits for the key's replicas and not for those.
+  await server.put("b/k", "k");
   signalPeers("SIGSTOP");
   const lost = await server.object("PUT", "b/k", { body: "lost" });
   const { code, message } = JSON.parse(lost.text);
