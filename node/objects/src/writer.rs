@@ -55,10 +55,19 @@ impl Writer {
     }
 
     /// The same in a bucket that may keep what it replaces.
-    pub(crate) async fn put_kept(&self, put: Put, keep: Keep, deadline: Instant) -> Result<Record, Error> {
-        if keep.versioning == Versioning::Off && !is_of_versions(&put.object.headers) {
-            return self.put(put, deadline).await;
+    pub(crate) fn put_kept(
+        &self,
+        put: Put,
+        keep: Keep,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Record, Error>> {
+        match keep.versioning == Versioning::Off && !is_of_versions(&put.object.headers) {
+            true => futures_util::future::Either::Left(self.put(put, deadline)),
+            false => futures_util::future::Either::Right(Box::pin(self.put_version(put, keep, deadline))),
         }
+    }
+
+    async fn put_version(&self, put: Put, keep: Keep, deadline: Instant) -> Result<Record, Error> {
         let Put { name, op, retry, condition, object } = put;
         let changed =
             Box::pin(self.change(&name, (op, retry), condition, object.to_change(keep), deadline)).await;

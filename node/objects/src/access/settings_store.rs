@@ -124,11 +124,14 @@ impl SettingsStore {
     /// Refreshes an open node's cache before a write, which destroys what it replaces unless the settings say otherwise. If
     /// they cannot be read, the write goes on only while they are recent, or no bucket is known to keep versions.
     pub(crate) async fn for_write(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
+        let is_fresh = is_within(self.cached.borrow().read_at, FRESH_FOR);
+        // Boxed, or every write would carry its state.
+        if is_fresh { Ok(()) } else { Box::pin(self.refresh_for_write(deadline)).await }
+    }
+
+    async fn refresh_for_write(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
         let arrived = Instant::now();
         let is_fresh = |cached: &Cached| cached.read_at.is_some_and(|at| at + FRESH_FOR > arrived);
-        if is_fresh(&self.cached.borrow()) {
-            return Ok(());
-        }
         let Some(versions) = self.writer.backend.extensions().versions() else { return Ok(()) };
         let mut cached = self.cached.subscribe();
         let refreshed = async {
