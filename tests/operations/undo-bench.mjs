@@ -13,8 +13,9 @@ import { Scope } from "../browser/harness/scope.mjs";
 import { untilServing } from "../browser/harness/wait.mjs";
 import { BINARY, forEachNumber } from "./site.mjs";
 
-const PAIRS = 11;
-const OPERATIONS = 2000;
+// Many short turns, so that a noisy machine slows both sides alike.
+const PAIRS = 61;
+const OPERATIONS = 320;
 const KEYS = 200;
 const BODY = randomBytes(1024);
 
@@ -42,15 +43,16 @@ async function compare(name, sides, width = 16) {
   const ratios = [];
   for (let pair = 0; pair <= PAIRS; pair++) {
     const costs = [];
-    for (const [node, operation] of sides) {
+    for (const side of pair % 2 ? [0, 1] : [1, 0]) {
+      const [node, operation] = sides[side];
       const before = node.nanoseconds();
       await forEachNumber(width === 1 ? OPERATIONS / 8 : OPERATIONS, (number) => operation(node, number, pair), width);
-      costs.push(node.nanoseconds() - before);
+      costs[side] = node.nanoseconds() - before;
     }
     if (pair > 0) ratios.push(costs[0] / costs[1]);
   }
   ratios.sort((a, b) => a - b);
-  console.log(`${name}: median ${ratios[PAIRS >> 1].toFixed(2)}, from ${ratios[0].toFixed(2)} to ${ratios.at(-1).toFixed(2)}`);
+  console.log(`${name}: median ${ratios[PAIRS >> 1].toFixed(2)}, quartiles ${ratios[PAIRS >> 2].toFixed(2)} and ${ratios[(3 * PAIRS) >> 2].toFixed(2)}`);
 }
 
 const overwrite = (bucket) => (node, number) => node.send("PUT", `${bucket}/${number % KEYS}`);
