@@ -1,4 +1,4 @@
-/** Warns about options that would be ignored. It refuses only a few, since working programs may pass objects with extra fields. */
+/** Warns about options that would be ignored. It refuses only a misplaced dry run, since working programs may pass objects with extra fields. */
 
 import { STORED_HEADERS } from "./stored-headers.js";
 import { check, wrongType } from "./words.js";
@@ -89,8 +89,8 @@ export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
   }
   const known: readonly string[] = KNOWN[call];
   for (const name of Object.keys(options)) {
-    // Ignoring one of these would destroy something that the caller meant to keep.
-    const isGuard = call === "delete" ? normalised(name) === "versionid" : DESTRUCTIVE.includes(call) && normalised(name) === "dryrun";
+    // Ignoring it would destroy something that the caller meant to keep.
+    const isGuard = DESTRUCTIVE.includes(call) && normalised(name) === "dryrun";
     check(!isGuard || known.includes(name) || !options[name as keyof object], `${call} has no option "${name}". ${advice(name, known)}`);
     if (!known.includes(name) && !warned.has(`${call} ${name}`)) {
       warned.add(`${call} ${name}`);

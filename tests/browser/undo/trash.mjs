@@ -46,7 +46,6 @@ export async function emptyTrash({ store, folder }) {
   const reports = [];
   assert.equal(await store.trash.empty(folder, { dryRun: true }), 3);
   await assert.rejects(store.trash.empty(folder, { dry_run: true }), /no option "dry_run"/);
-  await assert.rejects(store.delete(`${folder}kept`, { versionId: "null" }), /versions\.purge/);
   assert.equal(await store.trash.empty(folder, { onProgress: (progress) => reports.push(progress) }), 3);
   assert.deepEqual(reports.at(-1), { purged: 3 });
   assert.deepEqual((await all(store.versions.listAll(folder))).map(({ key }) => key), [`${folder}kept`, `${folder}kept`]);
