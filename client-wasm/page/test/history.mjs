@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
+import { ISSUER, jwt, SECRET } from "./jwt.mjs";
 import { consoleUrl, initSecrets, startNode, until } from "./nodes.mjs";
 import { landscape } from "./pictures.mjs";
 import { suite } from "./suites.mjs";
@@ -220,7 +221,7 @@ suite("history on a secured node", async (t) => {
     await tab.click("Back to files", "link");
     await tab.field("Select plan.txt").click();
     await tab.click("Delete");
-    await tab.sees("You cannot undo this");
+    await tab.sees("does not show whether this bucket has a trash");
     await tab.confirm("Delete");
     assert.equal(await page.getByRole("button", { name: "Undo" }).count(), 0);
     await tab.click("Sign out");
@@ -240,5 +241,25 @@ suite("history on a secured node", async (t) => {
     await onVersion(0, "Purge this version");
     await tab.click("Purge");
     await tab.sees("may not purge");
+    await tab.confirm("Cancel");
+    await tab.click("Sign out");
+  });
+
+  await tab.step("an owner, who may not list the trash, sees a file's history and can undo a delete", async () => {
+    const own = { prefix: "", owner: true, verbs: /** @type {const} */ (["read", "create", "delete", "history"]) };
+    await admin.setIssuer({ url: ISSUER, audience: "app", secret: SECRET });
+    await store.buckets.create("team", { trash: "30d", allow: [{ prefix: "", verbs: ["list"] }, own] });
+    await new Store({ endpoints: node.url, bucket: "team", token: jwt("ann") }).put("mine.txt", "x");
+    await page.goto(`${url}#/files/team`);
+    await tab.signIn(jwt("ann"));
+    await tab.file("mine.txt").click();
+    await tab.click("Delete file");
+    await tab.sees("does not show whether this bucket has a trash");
+    await tab.confirm("Delete");
+    await tab.click("Undo");
+    await tab.sees("Undone: 1 file put back");
+    await tab.file("mine.txt").click();
+    await tab.click("History");
+    await hasVersions(1);
   });
 });

@@ -1,7 +1,7 @@
 import type { Store } from "holdfast";
 import { useRef, useState } from "react";
 import { type Undoable, undoableDelete } from "../history/undo-bar.js";
-import { useVersioning, type Versioning } from "../history/versioning.js";
+import { isInTrash, useVersioning, type Versioning } from "../history/versioning.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { plural } from "../ui/format.js";
 import { type Entry, keyOf } from "./entry.js";
@@ -14,7 +14,7 @@ const CONSEQUENCES: Record<Versioning | "pending" | "error", string> = {
   suspended: "This may be final: versioning is suspended, so only versions written while it was enabled are kept.",
   off: "This cannot be undone.",
   unsupported: "This cannot be undone.",
-  denied: "You cannot undo this. If the bucket keeps old versions, an administrator can.",
+  denied: "Your access does not show whether this bucket has a trash. If it has one, you or an administrator can undo this.",
   pending: "Checking whether this can be undone…",
   error: "This may be final: the check for a trash failed.",
 };
@@ -47,7 +47,10 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onClo
         if (errors.length > 0) throw errors.find(({ code }) => code === "outcome-unknown") ?? errors[0];
       }
     } finally {
-      if (deleted.length > 0) onUndoable(versioning === "enabled" ? undoableDelete(store, deleted) : undefined);
+      if (deleted[0] !== undefined) {
+        const isKept = versioning === "denied" ? await isInTrash(store, deleted[0]) : versioning === "enabled";
+        onUndoable(isKept ? undoableDelete(store, deleted) : undefined);
+      }
     }
     onDone();
   };

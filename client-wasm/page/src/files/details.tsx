@@ -5,8 +5,7 @@ import type { ObjectInfo, Store } from "holdfast";
 import { Download, History, Link, Pencil, Trash2, X } from "lucide-react";
 import { useEffect, useRef, useState } from "react";
 import { saveObject } from "../download/save.js";
-import { VersionList } from "../history/version-list.js";
-import { IfVersioned } from "../history/versioning.js";
+import { FileHistory } from "../history/file-history.js";
 import { Button, IconButton } from "../ui/controls.js";
 import { formatBytes, formatDate, plural } from "../ui/format.js";
 import { Facts } from "../ui/layout.js";
@@ -45,13 +44,7 @@ export function Details(props: Props) {
         </Button>
         <IconButton icon={X} label="Close details" onClick={onClose} />
       </div>
-      {isHistory ? (
-        <IfVersioned store={store} prefix={info.key}>
-          {() => <VersionList store={store} objectKey={info.key} watched={info.version} />}
-        </IfVersioned>
-      ) : (
-        <CurrentVersion {...props} />
-      )}
+      {isHistory ? <FileHistory store={store} info={info} /> : <CurrentVersion {...props} />}
     </section>
   );
 }

@@ -7,13 +7,14 @@ import { type ReactNode, useState } from "react";
 import { saveVersion } from "../download/save.js";
 import { useSession } from "../session/session.js";
 import { Button, IconButton } from "../ui/controls.js";
-import { onConflict } from "../ui/errors.js";
+import { codeOf, onConflict } from "../ui/errors.js";
 import { formatBytes, formatTime } from "../ui/format.js";
 import { Badge, ErrorNotice, Loaded } from "../ui/states.js";
 import { firstItems } from "./first-items.js";
 import { LockBadges, LockDialog, useHasLock } from "./locks.js";
 import { PurgeVersionDialog } from "./purge-dialogs.js";
 import { VersionPreview } from "./version-preview.js";
+import { NoVersions } from "./versioning.js";
 
 const VERSIONS_STEP = 50;
 
@@ -37,11 +38,12 @@ export function VersionList({ store, objectKey: key, watched }: Props) {
   });
   const onChanged = () => queries.invalidateQueries({ queryKey: ["versions", store.bucket] });
   const modal = { store, onChanged, onClose: () => setDialog(undefined) };
+  if (codeOf(query.error) === "forbidden") return <NoVersions bucket={store.bucket} versioning="denied" />;
   return (
     <Loaded query={query}>
       {({ items, hasMore }) => (
         <>
-          {items.length === 0 && <small>No versions are left.</small>}
+          {items.length === 0 && <small>There are no versions that you may see.</small>}
           <ul className="versions" aria-label="Versions">
             {items.map((version) => (
               <VersionRow key={version.versionId} {...{ store, version, onChanged }} newest={items[0] ?? version}>

@@ -8,8 +8,9 @@ import { useSession } from "../session/session.js";
 import { codeOf, messageOf } from "../ui/errors.js";
 import { Empty, Loaded } from "../ui/states.js";
 import { EnableTrash } from "./enable-trash.js";
+import { firstItems } from "./first-items.js";
 
-/** `denied`: the user lacks `history`. `unsupported`: the cluster is older than versions. */
+/** `denied`: the user lacks `history`, or has it only for their own files. `unsupported`: the cluster is older than versions. */
 export type Versioning = "enabled" | "suspended" | "off" | "denied" | "unsupported";
 
 /** Only administrators can read a bucket's settings, so this asks the trash. It is never cached: dialogs make promises by it. */
@@ -29,6 +30,18 @@ export function useVersioning(store: Store, prefix: string) {
     },
     gcTime: 0,
   });
+}
+
+/** For users who may not list the trash. A delete marker has an id only if versioning was enabled, so that the delete kept the file. */
+export async function isInTrash(store: Store, key: string): Promise<boolean> {
+  try {
+    // An owner sees markers only on a page that has one of their versions.
+    const [newest] = (await firstItems(store.versions.list(key, { pageSize: 2 }), 1)).items;
+    return newest?.deleteMarker === true && newest.versionId !== "null";
+  } catch {
+    // The delete has succeeded, and must not be reported as failed.
+    return false;
+  }
 }
 
 interface Props {
@@ -58,7 +71,7 @@ export function NoVersions({ bucket, versioning }: { bucket: string; versioning:
       return (
         <Empty icon={Lock} title="No access to old versions">
           <p>
-            Deleted and replaced files need the permission <code>history</code>.
+            Deleted and replaced files need the permission <code>history</code>. A folder's trash needs it for all owners' files.
           </p>
         </Empty>
       );
