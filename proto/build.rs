@@ -5,9 +5,11 @@ use std::path::PathBuf;
 use prost::Message as _;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files =
-        ["objects", "chunks", "streams", "cluster", "access", "watch", "usage", "shares", "versions", "peer"]
-            .map(|name| format!("proto/holdfast/v1/{name}.proto"));
+    let files = [
+        "objects", "chunks", "streams", "cluster", "access", "watch", "usage", "shares", "versions", "hooks",
+        "peer",
+    ]
+    .map(|name| format!("proto/holdfast/v1/{name}.proto"));
     for file in &files {
         println!("cargo:rerun-if-changed={file}");
     }

@@ -34,6 +34,8 @@ impl Attribute {
         level: FeatureLevel::HEADERS,
         bytes_max: ATTRIBUTES_BYTES_MAX,
     };
+    /// The ETag of an object that S3 wrote, without quotes.
+    pub const ETAG: Self = Self { name: "s3:etag", ..Self::TAGS };
     /// Who put it: `user:ISSUER:SUBJECT`, `key:ID` or `root`. An issuer's name has 63 bytes at most, and a subject 255.
     pub const OWNER: Self =
         Self { name: "hf:owner", public_name: Some("owner"), level: FeatureLevel::USAGE, bytes_max: 324 };

@@ -16,7 +16,8 @@ impl FeatureLevel {
     pub const FIRST: Self = Self(1);
     /// Objects have [stored headers](crate::headers), and requests may use a [body prefix](crate::body_prefix).
     pub const HEADERS: Self = Self(2);
-    /// Replicas keep [usage counters](crate::usage), objects have an owner and [versions](crate::versions), and the settings may have fields that level 2 lacks.
+    /// Replicas keep [usage counters](crate::usage), objects have an owner and [versions](crate::versions), writes have
+    /// [events](crate::events), and the settings may have fields that level 2 lacks.
     pub const USAGE: Self = Self(3);
     /// The highest that this version supports.
     pub const SUPPORTED: Self = Self::USAGE;

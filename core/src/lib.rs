@@ -18,6 +18,7 @@ pub mod client;
 pub mod compaction;
 pub mod condition;
 pub mod error;
+pub mod events;
 pub mod feature_level;
 pub mod hash_tree;
 pub mod head;

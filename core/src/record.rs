@@ -3,11 +3,14 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use crate::attribute::Attribute;
 use crate::error::Invalid;
+use crate::events::Event;
 use crate::head::Head;
 use crate::history::History;
 use crate::ids::UploadId;
@@ -36,6 +39,8 @@ pub struct Record {
     pub history: History,
     /// The key's versions, unless it has only a null one or none. From feature level 3.
     pub versions: Option<Box<Versions>>,
+    /// The events of its writes that may not be queued yet, the oldest first. From feature level 3.
+    pub outbox: Vec<Arc<Event>>,
 }
 
 /// What a key holds.
@@ -91,9 +96,9 @@ impl Object {
 }
 
 impl Record {
-    /// Without old versions.
+    /// Without old versions or events.
     pub fn new(version: Version, state: State, history: History) -> Self {
-        Self { version, state, history, versions: None }
+        Self { version, state, history, versions: None, outbox: Vec::new() }
     }
 
     /// The object's version; `None` for a tombstone. What conditions compare.

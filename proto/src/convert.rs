@@ -138,6 +138,7 @@ impl From<&Record> for v1::Record {
             state: Some(state),
             history: Some((&record.history).into()),
             versions: record.versions.as_deref().map(|versions| Box::new(versions.into())),
+            outbox: record.outbox.iter().map(|event| (&**event).into()).collect(),
         }
     }
 }
@@ -156,7 +157,14 @@ impl TryFrom<v1::Record> for Record {
         let history = record.history.map(History::try_from).transpose()?.unwrap_or_default();
         let versions =
             record.versions.map(|versions| Versions::try_from(*versions).map(Box::new)).transpose()?;
-        Ok(Self { version: Version(version.try_into()?), state, history, versions })
+        let outbox = record.outbox.into_iter().map(|event| event.try_into().map(std::sync::Arc::new));
+        Ok(Self {
+            version: Version(version.try_into()?),
+            state,
+            history,
+            versions,
+            outbox: outbox.collect::<Result<_, _>>()?,
+        })
     }
 }
 

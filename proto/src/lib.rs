@@ -6,6 +6,7 @@ mod client_convert;
 #[cfg(feature = "grpc")]
 pub mod codec;
 pub mod convert;
+mod event_convert;
 mod version_convert;
 
 /// Package `holdfast.v1`.

@@ -2,9 +2,13 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
 
 use crate::condition::Condition;
 use crate::error::Code;
+use crate::events::{Event, Notice, OUTBOX_EVENTS_MAX};
 use crate::history::{Effect as OpEffect, History, Seen};
 use crate::ids::OpId;
 use crate::record::{Object, Record, State};
@@ -54,6 +58,13 @@ pub enum Request {
     Change(Box<ChangeRequest>),
     /// Write a copy (whole) to a side register, unless that has one with the same stamp or a higher one. So it needs no op id.
     Save(Arc<Object>),
+    /// Remove events from the outbox, which are queued now. It changes nothing else, so it needs no op id.
+    Ack {
+        /// The ballot of the last one, as a chosen record had it.
+        through: Ballot,
+        /// The body of this version, which spares the leader fetching it.
+        body: Option<Box<(Version, Bytes)>>,
+    },
     /// Settle what became of an operation; fence it if it has not taken effect.
     Outcome {
         /// The operation that is asked about.
@@ -86,6 +97,8 @@ pub struct ChangeRequest {
     pub clock: Clock,
     /// What was done after an [`Answer::Needs`].
     pub prepared: Option<Prepared>,
+    /// The hooks that want its event.
+    pub notice: Option<Arc<Notice>>,
 }
 
 impl Request {
@@ -94,7 +107,7 @@ impl Request {
         match self {
             Self::Put { op, .. } | Self::Delete { op, .. } | Self::Outcome { op, .. } => Some(*op),
             Self::Change(request) => Some(request.op),
-            Self::Resolve | Self::Renew { .. } | Self::Save(_) => None,
+            Self::Resolve | Self::Renew { .. } | Self::Save(_) | Self::Ack { .. } => None,
         }
     }
 }
@@ -124,6 +137,8 @@ pub enum Answer {
     Needs(Box<Needs>),
     /// Nothing is decided: the key has versions, so ask again with a [`Request::Change`].
     HasVersions,
+    /// Nothing is decided: the key's outbox has no room for the event.
+    OutboxFull,
     /// The side register holds that copy, or a newer one.
     Saved,
     /// The operation committed and wrote this version.
@@ -134,7 +149,7 @@ pub enum Answer {
     Forgotten,
     /// What is chosen now: the ballot and the head (`None`: nothing).
     Chosen(Option<(Ballot, Arc<Record>)>),
-    /// The current record was written again.
+    /// The current record was written again, or has none of the acknowledged events.
     Renewed,
     /// The condition does not hold. This attempt changed nothing; of an [`Attempt::Again`] it also says that no other
     /// attempt did or will.
@@ -184,6 +199,15 @@ impl Current<'_> {
         self.record.map_or_else(|| History::from_parts([], self.forgotten), |record| record.history.clone())
     }
 
+    fn outbox(self) -> Vec<Arc<Event>> {
+        self.record.map(|record| record.outbox.clone()).unwrap_or_default()
+    }
+
+    /// A record that was built from scratch, with the events that the key still owes.
+    fn followed_by(self, record: Record) -> Arc<Record> {
+        Arc::new(Record { outbox: self.outbox(), ..record })
+    }
+
     fn has_versions(self) -> bool {
         self.record.is_some_and(|record| record.versions.is_some())
     }
@@ -219,7 +243,7 @@ pub fn decide(current: Current<'_>, request: &Request, ballot: Ballot) -> Decisi
             let history = remember(current, *op, OpEffect::Put(version));
             let record = Record::new(version, State::Object(Object::clone(object)), history);
             let modified_unix_ms = Some(object.modified_unix_ms);
-            Decision::Apply(Arc::new(record), Answer::Put { version, modified_unix_ms })
+            Decision::Apply(current.followed_by(record), Answer::Put { version, modified_unix_ms })
         }
         Request::Delete { op, attempt, condition, unix_ms } => {
             if let Some(decision) = decided_before(current, *op) {
@@ -235,7 +259,10 @@ pub fn decide(current: Current<'_>, request: &Request, ballot: Ballot) -> Decisi
             }
             let version = Version(ballot);
             let record = nothing(remember(current, *op, OpEffect::Deleted(version)), *unix_ms, ballot);
-            Decision::Apply(Arc::new(record), Answer::Deleted { found: true, version: Some(version) })
+            Decision::Apply(
+                current.followed_by(record),
+                Answer::Deleted { found: true, version: Some(version) },
+            )
         }
         Request::Change(request) => decide_change(current, request, ballot),
         Request::Save(copy) => {
@@ -246,6 +273,7 @@ pub fn decide(current: Current<'_>, request: &Request, ballot: Ballot) -> Decisi
             let record = Record::new(Version(ballot), State::Object(Object::clone(copy)), current.history());
             Decision::Apply(Arc::new(record), Answer::Saved)
         }
+        Request::Ack { through, body } => decide_ack(current, *through, body.as_deref()),
         Request::Outcome { op, unix_ms } => decide_outcome(current, *op, *unix_ms, ballot),
         Request::Resolve => Decision::WhenChosen(Answer::Chosen(None)),
         Request::Renew { unix_ms } => {
@@ -257,7 +285,7 @@ pub fn decide(current: Current<'_>, request: &Request, ballot: Ballot) -> Decisi
 }
 
 fn decide_change(current: Current<'_>, request: &ChangeRequest, ballot: Ballot) -> Decision {
-    let ChangeRequest { op, attempt, condition, ref change, clock, ref prepared } = *request;
+    let ChangeRequest { op, attempt, condition, ref change, clock, ref prepared, ref notice } = *request;
     if let Seen::Known(effect) = current.seen(op)
         && let Some(version) = effect.version()
     {
@@ -297,8 +325,34 @@ fn decide_change(current: Current<'_>, request: &ChangeRequest, ballot: Ballot) 
         }
         _ => OpEffect::Revised(changed.version),
     };
-    let record = Record { version, state, history: remember(current, op, effect), versions };
+    let mut record =
+        Record { version, state, history: remember(current, op, effect), versions, outbox: current.outbox() };
+    // A receiver that tags what it has scanned must not trigger itself.
+    let notice = notice.as_ref().filter(|_| !matches!(change, Change::Edit(..)));
+    if let Some(event) =
+        notice.and_then(|notice| notice.event(current.record, &record, ballot, clock.stamp_unix_ms))
+    {
+        if record.outbox.len() >= OUTBOX_EVENTS_MAX.get() {
+            sometimes!("a write meets a full outbox");
+            return Decision::WhenChosen(Answer::OutboxFull);
+        }
+        record.outbox.push(Arc::new(event));
+    }
     Decision::Apply(Arc::new(record), Answer::Changed(Box::new(changed)))
+}
+
+fn decide_ack(current: Current<'_>, through: Ballot, body: Option<&(Version, Bytes)>) -> Decision {
+    let is_owed = |event: &Arc<Event>| event.ballot > through;
+    let Some(mut record) = current.record.filter(|record| !record.outbox.iter().all(is_owed)).cloned() else {
+        return Decision::WhenChosen(Answer::Renewed);
+    };
+    record.outbox.retain(is_owed);
+    if let (State::Object(object), Some((version, body))) = (&mut record.state, body)
+        && *version == record.version
+    {
+        object.body = Some(body.clone());
+    }
+    Decision::Apply(Arc::new(record), Answer::Renewed)
 }
 
 /// The answer to a mutation that was decided before, or is too old to tell.

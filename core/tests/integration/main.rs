@@ -5,6 +5,7 @@
 mod access;
 mod background;
 mod conditions;
+mod events;
 mod hash_tree;
 mod history;
 mod ids;

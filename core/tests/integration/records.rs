@@ -22,7 +22,13 @@ fn object(body: Option<Bytes>) -> Record {
         upload: None,
         body,
     });
-    Record { version: Version(Ballot::ZERO), state, history: History::default(), versions: None }
+    Record {
+        version: Version(Ballot::ZERO),
+        state,
+        history: History::default(),
+        versions: None,
+        outbox: Vec::new(),
+    }
 }
 
 fn tombstone() -> Record {

@@ -53,7 +53,13 @@ fn object() -> Object {
 
 fn record(seq: u64, live: bool) -> Record {
     let state = if live { State::Object(object()) } else { State::Tombstone { deleted_unix_ms: 0 } };
-    Record { version: Version(ballot(seq)), state, history: History::default(), versions: None }
+    Record {
+        version: Version(ballot(seq)),
+        state,
+        history: History::default(),
+        versions: None,
+        outbox: Vec::new(),
+    }
 }
 
 fn entry(text: &str, seq: u64, live: bool) -> Entry {

@@ -567,6 +567,7 @@ fn kind_of(answer: &Answer) -> &'static str {
         Answer::NotLeader(_) => "not leader",
         Answer::Unavailable => "unavailable",
         Answer::Crowded => "crowded",
+        Answer::OutboxFull => unreachable!("these calls have no webhooks"),
         Answer::OutcomeUnknown => "outcome unknown",
     }
 }

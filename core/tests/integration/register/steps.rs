@@ -44,7 +44,13 @@ fn ballot(round: u64, leader: usize, seq: u64) -> Ballot {
 fn written(op: u128, at: Ballot) -> Arc<Record> {
     let version = Version(at);
     let history = History::from_parts([(OpId(op), OpEffect::Put(version))], OpId(0));
-    Arc::new(Record { version, state: State::Object((*object(op)).clone()), history, versions: None })
+    Arc::new(Record {
+        version,
+        state: State::Object((*object(op)).clone()),
+        history,
+        versions: None,
+        outbox: Vec::new(),
+    })
 }
 
 /// What node 1 left behind: op 7, under the second ballot of its term 1.
@@ -407,7 +413,7 @@ fn a_refused_retry_is_fenced_before_it_is_answered() {
     bench.learned(0, 1, None);
     let history = History::from_parts([(OpId(1), OpEffect::Fenced)], OpId(0));
     let (version, state) = (Version(ballot(2, 0, 2)), State::Tombstone { deleted_unix_ms: 1 });
-    let fence = Arc::new(Record { version, state, history, versions: None });
+    let fence = Arc::new(Record { version, state, history, versions: None, outbox: Vec::new() });
     assert_eq!(bench.learned(1, 1, None), bench.accepts(&[0, 1, 2], 2, &fence));
     bench.accepted(0, 2);
     assert_eq!(bench.accepted(2, 2), answer(1, failed(None)));
