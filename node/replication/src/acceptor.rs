@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::events::Queue;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{ObjectName, OpId, Partition};
 use holdfast_core::record::Record;
@@ -20,6 +21,7 @@ use crate::audit::Audit;
 use crate::blobs::local::LocalBlobs;
 use crate::blobs::sealer::Sealer;
 use crate::changes::hints::Hints;
+use crate::events::backlog::Backlog;
 use crate::pacer::CopyPacer;
 
 pub(crate) type Respond = Box<dyn FnOnce(Reply) + Send>;
@@ -36,6 +38,7 @@ pub struct Acceptor {
     pub(crate) pacer: Arc<CopyPacer>,
     pub(crate) audit: Audit,
     pub(crate) hints: Arc<Hints>,
+    pub(crate) backlog: Arc<Backlog>,
 }
 
 impl Acceptor {
@@ -91,19 +94,26 @@ impl Acceptor {
         if let ReplicaOp::Install { record, .. } = &op {
             self.pacer.count(record.body_len());
         }
-        let (ReplicaOp::Accept { name, record, .. } | ReplicaOp::Install { name, record, .. }) = &op else {
+        let (ReplicaOp::Accept { name, ballot, record, .. }
+        | ReplicaOp::Install { name, ballot, record, .. }) = &op
+        else {
             return self.submit(op, on_done);
         };
         // A replica that is cut off from the registry learns the level this way.
-        if record.versions.is_some() || name.bucket.is_shadow() {
+        if record.versions.is_some() || !record.outbox.is_empty() || name.bucket.is_shadow() {
             self.cluster.peers.identity.gate.raise(FeatureLevel::USAGE);
         } else if record.object().is_some_and(|object| !object.headers.is_empty()) {
             self.cluster.peers.identity.gate.raise(FeatureLevel::HEADERS);
         }
         let hint = (!name.bucket.is_shadow()).then(|| (self.hints.clone(), name.clone()));
+        let (backlog, ballot, wait_ms) =
+            (self.backlog.clone(), *ballot, self.backlog.wait_ms(name, *ballot, record));
         let on_done = move |answer| {
             if let (Ok(ReplicaAnswer::Stored), Some((hints, name))) = (&answer, hint) {
-                hints.on_stored(name);
+                backlog.on_stored(&name, ballot, wait_ms);
+                if Queue::of(&name).is_none() {
+                    hints.on_stored(name);
+                }
             }
             on_done(answer);
         };

@@ -1,5 +1,6 @@
 //! Operations passed on between nodes: to the wire and back.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::error::{Code, Error, Invalid};
@@ -85,7 +86,7 @@ pub(crate) fn request(
             to_life: None,
             attempt: 0,
         }),
-        Operation::Change(Mutation { op, condition, retry }, change) => {
+        Operation::Change(Mutation { op, condition, retry }, change, notice) => {
             let (op_id, condition) = (op.to_bytes().to_vec().into(), condition_to_wire(*condition));
             let request = v1::VersionRequest {
                 bucket,
@@ -95,8 +96,10 @@ pub(crate) fn request(
                 retry: *retry || astray,
                 ..Default::default()
             };
-            Wire::Change(Box::new(v1::VersionChange::new(request, change)))
+            let notice = notice.as_deref().map(Into::into);
+            Wire::Change(Box::new(v1::VersionChange { notice, ..v1::VersionChange::new(request, change) }))
         }
+        Operation::Ack(through) => Wire::Ack(v1::AckEvents { bucket, key, through: Some((*through).into()) }),
         Operation::Inspect => Wire::Inspect(v1::GetRequest { bucket, key, ..v1::GetRequest::default() }),
         Operation::Outcome { op } => {
             Wire::Outcome(v1::OutcomeRequest { bucket, key, op_id: op.to_bytes().to_vec().into() })
@@ -165,11 +168,18 @@ pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
             };
             Ok((name, Arrived::Operation(operation)))
         }
-        Wire::Change(change) => {
+        Wire::Ack(ack) => {
+            let through =
+                ack.through.ok_or(Invalid::new("an acknowledgement without a ballot"))?.try_into()?;
+            Ok((ObjectName::stored(&ack.bucket, &ack.key)?, Arrived::Operation(Operation::Ack(through))))
+        }
+        Wire::Change(mut change) => {
+            let notice = change.notice.take().map(|notice| notice.try_into().map(Arc::new)).transpose()?;
             let (request, change) = change.checked()?;
             let (op, condition) =
                 (OpId::from_slice(&request.op_id)?, condition_from_wire(request.condition.as_ref())?);
-            let operation = Operation::Change(Mutation { op, condition, retry: request.retry }, change);
+            let operation =
+                Operation::Change(Mutation { op, condition, retry: request.retry }, change, notice);
             Ok((ObjectName::stored(&request.bucket, &request.key)?, Arrived::Operation(operation)))
         }
         Wire::Inspect(get) => {
@@ -236,7 +246,7 @@ pub(crate) fn result(
             Ok(Done::Outcome(outcome_from_wire(&outcome)?))
         }
         (Operation::Resolve { .. }, Some(WireResult::Get(get))) => get_result(name, with_body, get),
-        (Operation::Renew, Some(WireResult::Renewed(_))) => Ok(Done::Renewed),
+        (Operation::Renew | Operation::Ack(_), Some(WireResult::Renewed(_))) => Ok(Done::Renewed),
         (Operation::Change(..), Some(WireResult::Changed(changed))) => {
             Ok(Done::Changed(Box::new(changed.try_into()?)))
         }

@@ -8,6 +8,7 @@ mod audit;
 mod blobs;
 mod changes;
 mod copies;
+mod events;
 mod forward;
 mod inventory;
 mod lister;
@@ -49,6 +50,9 @@ pub use blobs::repair::{BlobRepair, Damage};
 pub use blobs::replicator::{BlobReplicator, NewChunk};
 pub use changes::{ChangeFeed, Subscription};
 pub use copies::{Held, copy_of};
+pub use events::EventStore;
+pub use events::backlog::{Backlog, TAKEOVER_MS};
+pub use events::lane::Lane;
 pub use inventory::digest_of;
 pub use lister::Lister;
 pub use mutation::{Deleted, Mutation, NewObject, OutcomeAnswer};
@@ -76,6 +80,7 @@ pub struct Replication {
     pub lister: Arc<Lister>,
     pub usage: Arc<UsageReader>,
     pub versions: Arc<VersionStore>,
+    pub events: Arc<EventStore>,
     pub replicator: Arc<BlobReplicator>,
     pub changes: Arc<ChangeFeed>,
     pub blobs: Arc<LocalBlobs>,
@@ -126,6 +131,7 @@ impl Replication {
         let server = Arc::new(server);
         let replicator = Arc::new(BlobReplicator::new(cluster(), server.clone(), fetcher));
 
+        let backlog = Arc::new(Backlog::new(cluster().me, env.ambient.clone()));
         let acceptor = Arc::new(Acceptor {
             cluster: cluster(),
             store: store(),
@@ -134,6 +140,7 @@ impl Replication {
             pacer: pacer.clone(),
             audit: audit(),
             hints: Arc::default(),
+            backlog: backlog.clone(),
         });
         let changes = Arc::<ChangeFeed>::default();
         let proposer = Arc::new(Proposer::new(cluster(), store(), acceptor.clone(), audit()));
@@ -141,7 +148,7 @@ impl Replication {
         let router = Arc::new(Router {
             cluster: cluster(),
             store: store(),
-            reviser: Reviser::new(replicator.clone()),
+            reviser: Reviser::new(replicator.clone(), backlog.clone()),
             proposer: proposer.clone(),
             copies: copies.clone(),
             audit: audit(),
@@ -172,6 +179,8 @@ impl Replication {
             reader: reader.clone(),
             lister: lister.clone(),
         });
+        let events =
+            Arc::new(EventStore { cluster: cluster(), store: store(), router: router.clone(), backlog });
         let peer_service = Arc::new(PeerService {
             cluster: cluster(),
             store: store(),
@@ -200,6 +209,7 @@ impl Replication {
             lister,
             usage,
             versions,
+            events,
             replicator,
             changes,
             blobs,

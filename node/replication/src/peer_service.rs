@@ -55,6 +55,7 @@ impl PeerService {
                 );
             }
             Ask::PollHints(poll) => reply(Reply::Hints(self.acceptor.hints.answer(&self.cluster, poll))),
+            Ask::ListQueue(asked) => reply(Reply::ListQueue(self.acceptor.backlog.list(&asked))),
             Ask::Read(read) => self.acceptor.on_read(read, reply),
             Ask::Accept(accept) => self.acceptor.on_accept(accept, reply),
             Ask::Install(install) => self.acceptor.on_install(install, reply),

@@ -7,19 +7,21 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::events::{Notice, Queue};
 use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
 use holdfast_core::record::{BODY_BYTES_MAX, Record};
 use holdfast_core::register::{Answer, Attempt, Request};
 use holdfast_core::sometimes;
+use holdfast_core::term::Ballot;
 use holdfast_core::versions::{Change, Changed, Keep};
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView, no_layout};
-use node_storage::store::{Store, StoreError};
+use node_storage::store::{Room, Store, StoreError};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::audit::Audit;
-use crate::copies::CopyReader;
+use crate::copies::{CopyReader, HEDGE_AFTER};
 use crate::forward;
 use crate::mutation::{Deleted, Mutation, NewObject, OutcomeAnswer};
 use crate::proposer::Proposer;
@@ -52,7 +54,9 @@ pub(crate) enum Operation {
         condition: Condition,
         retry: bool,
     },
-    Change(Mutation, Change),
+    Change(Mutation, Change, Option<Arc<Notice>>),
+    /// Remove the events up to this ballot from the outbox.
+    Ack(Ballot),
     Outcome {
         op: OpId,
     },
@@ -70,9 +74,9 @@ impl Operation {
     pub(crate) fn forward_patience(&self) -> Duration {
         let body_bytes = match self {
             Self::Put { object, .. } => object.body.len(),
-            Self::Resolve { head_only: false } | Self::Renew => BODY_BYTES_MAX,
+            Self::Resolve { head_only: false } | Self::Renew | Self::Ack(_) => BODY_BYTES_MAX,
             // The body that it saves or brings back, and its own.
-            Self::Change(_, Change::Write { object, .. }) => {
+            Self::Change(_, Change::Write { object, .. }, _) => {
                 BODY_BYTES_MAX + object.body.as_ref().map_or(0, |body| body.len())
             }
             Self::Change(..) => BODY_BYTES_MAX,
@@ -152,9 +156,10 @@ impl Router {
         name: &ObjectName,
         mutation: Mutation,
         change: Change,
+        notice: Option<Arc<Notice>>,
         deadline: Instant,
     ) -> Result<Changed, Error> {
-        match self.route(name, &Operation::Change(mutation, change), 0, deadline).await? {
+        match self.route(name, &Operation::Change(mutation, change, notice), 0, deadline).await? {
             Done::Changed(changed) => Ok(*changed),
             _ => Err(unexpected()),
         }
@@ -365,6 +370,11 @@ impl Router {
         !quorum.is_majority(|node| with_room.contains(&Some(node)))
     }
 
+    /// Saved versions and queued events may use the first half of the reserve, since deletes need them. The rest is for purges.
+    pub(crate) async fn is_out_of_room(&self, partition: Partition) -> bool {
+        self.store.is_full() && *self.store.room().borrow() == Room::Scarce && self.is_full(partition).await
+    }
+
     /// A plain put or delete comes here if its sender's settings are stale.
     async fn revise_here(
         &self,
@@ -374,7 +384,7 @@ impl Router {
         deadline: Instant,
     ) -> Result<Done, Error> {
         let (mutation, change) = match *operation {
-            Operation::Change(mutation, ref change) => (mutation, change.clone()),
+            Operation::Change(mutation, ref change, _) => (mutation, change.clone()),
             Operation::Put { op, condition, retry, ref object } => {
                 (Mutation { op, condition, retry }, object.to_change(Keep::default()))
             }
@@ -384,7 +394,8 @@ impl Router {
             _ => return Err(unexpected()),
         };
         let mutation = Mutation { retry: mutation.retry || astray, ..mutation };
-        match (operation, self.reviser.carry_out(self, name, (mutation, &change), deadline).await) {
+        let notice = if let Operation::Change(.., notice) = operation { notice.as_ref() } else { None };
+        match (operation, self.reviser.carry_out(self, name, (mutation, &change, notice), deadline).await) {
             (Operation::Put { object, .. }, Ok(changed)) => Ok(Done::Record(
                 object.to_written(&changed, self.cluster.clock(name.partition()).stamp_unix_ms),
             )),
@@ -408,6 +419,7 @@ impl Router {
     ) -> Result<Done, Error> {
         let unix_ms = self.cluster.clock(name.partition()).stamp_unix_ms;
         let is_full = match operation {
+            Operation::Put { .. } if Queue::of(name).is_some() => self.is_out_of_room(name.partition()).await,
             // The bytes of a large one are there already.
             Operation::Put { object, .. } if object.upload.is_none() && !name.is_settings() => {
                 self.is_full(name.partition()).await
@@ -439,6 +451,13 @@ impl Router {
             Operation::Change(..) => return Ok(Done::HasVersions),
             Operation::Resolve { .. } | Operation::Inspect => Request::Resolve,
             Operation::Renew => Request::Renew { unix_ms },
+            Operation::Ack(through) => {
+                let own = Box::pin(timeout(HEDGE_AFTER, self.copies.own_copy(name, true))).await;
+                let own = own.ok().and_then(Result::ok).flatten();
+                let body =
+                    own.and_then(|(_, own)| Some(Box::new((own.version, own.object()?.body.clone()?))));
+                Request::Ack { through: *through, body }
+            }
         };
         match self.proposer.lead(name, request, deadline).await {
             Answer::Put { version, modified_unix_ms } => {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use holdfast_core::error::{Code, Error};
+use holdfast_core::events::Notice;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::{Object, Record, State};
 use holdfast_core::register::{Answer, ChangeRequest, Request};
@@ -13,18 +14,25 @@ use holdfast_core::versions::{
     Change, Changed, Entry, Lock, Needs, Prepared, RANGES_MAX, Refusal, RetentionMode, Save, VersionId,
 };
 use node_storage::LargeBody;
-use node_storage::store::{Room, StoreError};
-use tokio::time::Instant;
+use node_storage::store::StoreError;
+use tokio::time::{Instant, sleep};
 
 use super::turns::Turns;
 use crate::blobs::replicator::BlobReplicator;
+use crate::events::backlog::Backlog;
 use crate::mutation::Mutation;
 use crate::router::{CROWDED, Done, Operation, Router, attempt, refused};
+
+/// A write waits this long for room in the key's outbox, and looks this often. Draining takes three quorum rounds.
+const OUTBOX_WAIT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(10));
+const OUTBOX_FULL: &str =
+    "too many webhook events of this key wait to be queued: retry later, and check `holdfast cluster status`";
 
 /// Carries out changes of the keys that this node leads.
 pub(crate) struct Reviser {
     replicator: Arc<BlobReplicator>,
     turns: Turns,
+    backlog: Arc<Backlog>,
 }
 
 /// One attempt at one change.
@@ -36,8 +44,8 @@ struct Steps<'a> {
 }
 
 impl Reviser {
-    pub(crate) fn new(replicator: Arc<BlobReplicator>) -> Self {
-        Self { replicator, turns: Turns::default() }
+    pub(crate) fn new(replicator: Arc<BlobReplicator>, backlog: Arc<Backlog>) -> Self {
+        Self { replicator, turns: Turns::default(), backlog }
     }
 
     /// A delete of nothing errors with `NotFound`, and an outdated change with `ConditionFailed`.
@@ -45,13 +53,13 @@ impl Reviser {
         &self,
         router: &Router,
         name: &ObjectName,
-        (mutation, change): (Mutation, &Change),
+        (mutation, change, notice): (Mutation, &Change, Option<&Arc<Notice>>),
         deadline: Instant,
     ) -> Result<Changed, Error> {
         let Mutation { op, condition, retry } = mutation;
         let _turn = self.turns.take(name, op, deadline).await.ok_or(Error::new(Code::Timeout, CROWDED))?;
         let steps = Steps { router, replicator: &self.replicator, name, deadline };
-        let mut prepared = None;
+        let (mut prepared, began) = (None, Instant::now());
         let is_new_body =
             matches!(change, Change::Write { object, .. } if object.upload.is_none() && !object.is_marker());
         if is_new_body && router.is_full(name.partition()).await {
@@ -65,17 +73,30 @@ impl Reviser {
                 condition,
                 change: change.clone(),
                 clock,
-                prepared,
+                prepared: prepared.clone(),
+                notice: notice.cloned(),
             };
             prepared = match router.proposer.lead(name, Request::Change(Box::new(request)), deadline).await {
-                Answer::Needs(needs) if needs.save.is_some() && steps.is_out_of_room().await => {
+                Answer::Needs(needs)
+                    if needs.save.is_some() && router.is_out_of_room(name.partition()).await =>
+                {
                     return steps.refuse_for_room(mutation, change).await;
                 }
                 Answer::Needs(needs) => Some(steps.prepare(*needs).await.map_err(not_done)?),
                 Answer::Changed(changed) => {
                     router.audit.tell_acknowledged(name, changed.version);
+                    if notice.is_some() {
+                        // The own disk may be slower than the quorum.
+                        self.backlog.on_stored(name, changed.version.0, Some(0));
+                    }
                     return Ok(*changed);
                 }
+                Answer::OutboxFull if began.elapsed() < OUTBOX_WAIT.0 => {
+                    self.backlog.outboxes.hurry(name);
+                    sleep(OUTBOX_WAIT.1).await;
+                    prepared
+                }
+                Answer::OutboxFull => return Err(Error::new(Code::Overloaded, OUTBOX_FULL)),
                 Answer::Deleted { version, .. } => return Err(Error::not_found(version)),
                 Answer::NotChanged(refusal) => return Err(error_of(refusal)),
                 other => return Err(router.failure(name, other)),
@@ -165,14 +186,6 @@ impl Steps<'_> {
         }
     }
 
-    /// A delete only moves a body, so it may use the first half of the reserve. The rest is for purges.
-    async fn is_out_of_room(&self) -> bool {
-        let store = &self.router.store;
-        store.is_full()
-            && *store.room().borrow() == Room::Scarce
-            && self.router.is_full(self.name.partition()).await
-    }
-
     /// An earlier attempt may have taken effect. If it has not, it never will.
     async fn refuse_for_room(&self, mutation: Mutation, change: &Change) -> Result<Changed, Error> {
         sometimes!("a change of versions is refused for want of room");
@@ -196,6 +209,7 @@ impl Steps<'_> {
             change: change.clone(),
             clock,
             prepared: None,
+            notice: None,
         };
         let answer = match self.router.proposer.lead(self.name, settle, self.deadline).await {
             // The history answers it, with the id that it got.

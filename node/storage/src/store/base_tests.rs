@@ -36,6 +36,7 @@ fn generation_of(keys: impl IntoIterator<Item = Bytes>, seq: u64, size: usize) -
         state: State::Object(object),
         history: History::default(),
         versions: None,
+        outbox: Vec::new(),
     };
     let mut generation = Generation::default();
     for key in keys {

@@ -19,6 +19,7 @@ use super::fact::{self, Placed};
 use super::format::{self, Encoded};
 use super::frame::{self, FRAME_HEADER_BYTES};
 use super::location::{FramePosition, Location};
+use super::memtable::Entry;
 use super::operation::{ReplicaAnswer, Task};
 use super::room::Room;
 use super::shared::{Shared, count};
@@ -389,11 +390,30 @@ impl<'a> Batch<'a> {
     ) {
         let before = accepted.as_ref().and_then(|accepted| accepted.counted);
         self.recount(key, partition, before, Counted::of(key, &value.head));
-        let placed = self.push_record(key, ballot, value);
+        let logged_bytes = accepted.as_ref().map_or(0, |accepted| accepted.logged_bytes);
+        let placed = if logged_bytes > 0
+            && let Some(previous) = self.with_same_body(key, value)
+        {
+            let placed = fact::push_head(&mut self.frame, key, ballot, &value.head, previous);
+            self.records.insert(key.to_vec(), Change::Stored(placed.clone()));
+            placed
+        } else {
+            self.released_bytes += logged_bytes;
+            self.push_record(key, ballot, value)
+        };
         self.tell(|| Judged::Stored { key: key.to_vec(), placed, installed });
-        self.released_bytes += accepted.as_ref().map_or(0, |accepted| accepted.logged_bytes);
         let unnamed = accepted.and_then(|accepted| accepted.upload).filter(|old| Some(*old) != value.upload);
         self.unnamed.extend(unnamed);
+    }
+
+    /// The key's record, if the log need not repeat its body: acknowledging an event would otherwise double a put's writes.
+    /// The event also shows that no older release will read this log.
+    fn with_same_body(&self, key: &[u8], value: &Encoded) -> Option<Entry> {
+        let previous = self.shared.published.read().memtable.active.records.get(key)?.clone()?;
+        (!self.records.contains_key(key)
+            && format::says_events(&previous.head)
+            && previous.body == value.body)
+            .then_some(previous)
     }
 
     fn push_record(&mut self, key: &[u8], ballot: Ballot, value: &Encoded) -> Placed {

@@ -3,6 +3,9 @@
 //! Promise: 1, partition u16, term. Record: 2, key length u16, head length u32, body length u32, key, head, body (where
 //! the head says that one is beside it). Forgotten: 3, key length u16, key. Purge: 4, partition u16, term, operation id
 //! u128, big-endian. Integers little-endian but for that, terms as in stored records.
+//!
+//! Head: 5, then as a record without a body. The key keeps the body of its previous record, which is in the same memtable and
+//! so in every replay of this fact. From feature level 3.
 
 use std::ops::Range;
 
@@ -18,6 +21,7 @@ const PROMISE: u8 = 1;
 const RECORD: u8 = 2;
 const FORGOTTEN: u8 = 3;
 const PURGE: u8 = 4;
+const HEAD: u8 = 5;
 pub(super) const RECORD_FIXED_BYTES: usize = 1 + 2 + 4 + 4;
 
 /// Where a record lies within a frame that is being built.
@@ -29,6 +33,8 @@ pub(super) struct Placed {
     key: Range<usize>,
     head: Range<usize>,
     body: Option<Range<usize>>,
+    /// The record whose body it keeps.
+    previous: Option<Box<Entry>>,
 }
 
 impl Placed {
@@ -45,6 +51,7 @@ impl Placed {
             body: self.body.clone().map(|range| frame.slice(range)),
             location: None,
         };
+        let entry = self.previous.iter().fold(entry, |entry, previous| entry.with_body_of(previous));
         (frame.slice(self.key.clone()), entry)
     }
 }
@@ -76,7 +83,20 @@ pub(super) fn push_record(frame: &mut Vec<u8>, key: &[u8], ballot: Ballot, value
         start..frame.len()
     };
     let (key, head, body) = (append(key), append(&value.head), body.map(append));
-    Placed { ballot, upload: value.upload, key, head, body }
+    Placed { ballot, upload: value.upload, key, head, body, previous: None }
+}
+
+pub(super) fn push_head(
+    frame: &mut Vec<u8>,
+    key: &[u8],
+    ballot: Ballot,
+    head: &[u8],
+    previous: Entry,
+) -> Placed {
+    let start = frame.len();
+    let placed = push_record(frame, key, ballot, &Encoded { head: head.to_vec(), body: None, upload: None });
+    frame[start] = HEAD;
+    Placed { previous: Some(Box::new(previous)), ..placed }
 }
 
 pub(super) fn push_forgotten(frame: &mut Vec<u8>, key: &[u8]) {
@@ -91,6 +111,8 @@ pub(super) fn push_forgotten(frame: &mut Vec<u8>, key: &[u8]) {
 pub(super) enum Fact {
     Promise(Partition, Term),
     Record(Bytes, Entry),
+    /// A record with the body of the key's previous one.
+    Head(Bytes, Entry),
     /// The key holds nothing any more.
     Forgotten(Bytes),
     Purge(Partition, Purge),
@@ -117,7 +139,7 @@ fn read_one(rest: &mut Bytes) -> Option<Fact> {
             let bytes = take(rest, 3 + PURGE_BYTES)?;
             Some(Fact::Purge(partition(&bytes)?, format::read_purge(&bytes[3..])))
         }
-        RECORD => {
+        kind @ (RECORD | HEAD) => {
             let fixed = take(rest, RECORD_FIXED_BYTES)?;
             let key_len = usize::from(u16::from_le_bytes([fixed[1], fixed[2]]));
             let len_at =
@@ -127,7 +149,8 @@ fn read_one(rest: &mut Bytes) -> Option<Fact> {
             let body = take(rest, len_at(7) as usize)?;
             let checked = format::check(&key, &head).ok()?;
             let body = (checked.place == format::Place::Beside).then_some(body);
-            Some(Fact::Record(key, Entry { ballot: checked.ballot, head, body, location: None }))
+            let entry = Entry { ballot: checked.ballot, head, body, location: None };
+            Some(if kind == HEAD { Fact::Head(key, entry) } else { Fact::Record(key, entry) })
         }
         FORGOTTEN => {
             let fixed = take(rest, 3)?;
@@ -171,8 +194,13 @@ mod tests {
     fn segment() -> (Vec<u8>, Vec<u8>) {
         let key = crate::storage_key(&ObjectName::new("bucket", "key").unwrap());
         let state = State::Tombstone { deleted_unix_ms: 5 };
-        let record =
-            Record { version: Version(ballot()), state, history: Default::default(), versions: None };
+        let record = Record {
+            version: Version(ballot()),
+            state,
+            history: Default::default(),
+            versions: None,
+            outbox: Vec::new(),
+        };
         let inside = format::encode(&key, ballot(), &record);
         let mut frame = vec![0; FRAME_HEADER_BYTES];
         push_promise(&mut frame, Partition::new(1023).unwrap(), ballot().term);
@@ -229,6 +257,6 @@ mod tests {
         for cut in (0..=payload.len()).filter(|cut| !whole.contains(cut)) {
             assert!(read_all(&payload.slice(..cut)).is_err(), "cut at {cut}");
         }
-        assert!(read_all(&Bytes::from_static(b"\x05what")).is_err());
+        assert!(read_all(&Bytes::from_static(b"\x06what")).is_err());
     }
 }

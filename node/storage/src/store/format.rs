@@ -160,6 +160,18 @@ pub(super) fn says_usage(value: &[u8]) -> Usage {
     }
 }
 
+/// Of a record, only whether its outbox has an event.
+#[derive(Clone, PartialEq, prost::Message)]
+struct OutboxOnly {
+    #[prost(message, optional, tag = "6")]
+    outbox: Option<()>,
+}
+
+/// Whether an unchecked head's value says that events wait in it.
+pub(super) fn says_events(value: &[u8]) -> bool {
+    value.get(RECORD_AT..).and_then(|record| OutboxOnly::decode(record).ok()?.outbox).is_some()
+}
+
 /// The upload that an entry's record names.
 pub(super) fn upload_of(key: &[u8], entry: &Entry) -> Result<Option<UploadId>, StoreError> {
     if !says_body(&entry.head, Place::Upload) {
@@ -200,7 +212,12 @@ pub(super) fn decode_head(key: &[u8], head: &Bytes) -> Result<(Ballot, Record), 
 
 /// The same without the history.
 pub(super) fn decode_listed(key: &[u8], head: &Bytes) -> Result<(Ballot, Record), StoreError> {
-    let whole = |Listed { version, state, versions }| v1::Record { version, state, history: None, versions };
+    let whole = |Listed { version, state, versions }| v1::Record {
+        version,
+        state,
+        versions,
+        ..v1::Record::default()
+    };
     let (checked, record) = decode(key, head, whole)?;
     Ok((checked.ballot, without_body(record)))
 }

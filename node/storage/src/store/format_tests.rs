@@ -42,6 +42,7 @@ fn golden_record() -> Record {
         }),
         history: History::from_parts(entries, OpId(77)),
         versions: None,
+        outbox: Vec::new(),
     }
 }
 
@@ -122,6 +123,7 @@ fn records() -> impl Strategy<Value = Record> {
         state,
         history,
         versions: None,
+        outbox: Vec::new(),
     })
 }
 

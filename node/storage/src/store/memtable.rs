@@ -38,9 +38,14 @@ impl Entry {
         })
     }
 
-    /// Sets the location of an entry that shares the memory of `frame`.
+    /// Sets the location of an entry that shares the memory of `frame`, unless its body is in an earlier one.
     pub(super) fn located(self, frame: &[u8], position: FramePosition) -> Self {
-        Self { location: self.body.as_ref().map(|body| Location::of(body, frame, position)), ..self }
+        let here = || self.body.as_ref().map(|body| Location::of(body, frame, position));
+        Self { location: self.location.or_else(here), ..self }
+    }
+
+    pub(super) fn with_body_of(self, previous: &Self) -> Self {
+        Self { body: previous.body.clone(), location: previous.location, ..self }
     }
 
     pub(super) fn has_body_beside(&self) -> bool {

@@ -82,7 +82,8 @@ pub use operation::{ReplicaAnswer, ReplicaOp};
 pub use options::{CHECKPOINT_LOG_BYTES, CHECKPOINT_QUIET_S, StoreOptions};
 pub use ranges::RangePage;
 pub use scan::{
-    BallotPage, Checked, KeptPage, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombstone, TombstonePage,
+    BallotPage, Checked, KeptPage, OutboxPage, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombstone,
+    TombstonePage,
 };
 pub use stats::StoreStats;
 
@@ -283,6 +284,12 @@ impl Store {
     ) -> Result<TombstonePage, StoreError> {
         self.shared.check()?;
         scan::tombstones(&self.shared, partitions, after, until)
+    }
+
+    /// The keys with events in their outbox, among up to `limit` keys from `from` on.
+    pub fn outboxes(&self, from: Option<&ObjectName>, limit: usize) -> Result<OutboxPage, StoreError> {
+        self.shared.check()?;
+        scan::outboxes(&self.shared, from, limit)
     }
 
     /// The large bodies in up to `limit` side registers of a key, with numbers below `below`.

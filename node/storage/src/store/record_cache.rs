@@ -105,6 +105,7 @@ mod tests {
             state: State::Object(object),
             history: History::default(),
             versions: None,
+            outbox: Vec::new(),
         }
     }
 

@@ -105,6 +105,17 @@ fn replay_segment(
                     let position = FramePosition { segment: segment.number, offset: at as u64 };
                     facts.store(key, Some(entry.located(&bytes[at..], position)));
                 }
+                Fact::Head(key, entry) => {
+                    let Some(Some(previous)) = facts.records.get(&key) else {
+                        return Err(damaged(
+                            segment.number,
+                            at as u64,
+                            "a head follows no record of its key",
+                        ));
+                    };
+                    sometimes!("a head is replayed that keeps an earlier body");
+                    facts.store(key, Some(entry.with_body_of(previous)));
+                }
                 Fact::Forgotten(key) => facts.store(key, None),
                 Fact::Purge(partition, purge) => facts.purge(partition, purge),
             }

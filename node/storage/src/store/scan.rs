@@ -189,10 +189,37 @@ pub(super) fn tombstones(
         // Damage is for those who want the record.
         let (ballot, record) = format::decode_head(&key, row.head()).ok()?;
         let newest = record.history.newest();
-        (record.object().is_none() && record.versions.is_none() && newest <= until).then_some(())?;
+        (record.object().is_none()
+            && record.versions.is_none()
+            && record.outbox.is_empty()
+            && newest <= until)
+            .then_some(())?;
         Some(Tombstone { name: name_of(&key)?, ballot, newest })
     };
     Ok(TombstonePage { entries: rows.into_iter().filter_map(tombstone).collect(), reached })
+}
+
+/// The keys with events in their outbox, among consecutive ones.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct OutboxPage {
+    /// With their accepted ballots.
+    pub entries: Vec<(ObjectName, Ballot)>,
+    /// Where the next page begins; `None`: there is none.
+    pub next: Option<ObjectName>,
+}
+
+pub(super) fn outboxes(
+    shared: &Shared,
+    from: Option<&ObjectName>,
+    limit: usize,
+) -> Result<OutboxPage, StoreError> {
+    let limit = limit.min(ROWS_MAX.get());
+    let rows = merged(shared, &from.map(storage_key).unwrap_or_default(), None, limit + 1)?;
+    let with_events = rows.iter().take(limit).filter(|(_, row)| format::says_events(row.head()));
+    // A damaged record comes back by repair, which announces it.
+    let entries = with_events
+        .filter_map(|(key, row)| Some((name_of(key)?, format::check(key, row.head()).ok()?.ballot)));
+    Ok(OutboxPage { entries: entries.collect(), next: rows.get(limit).and_then(|(key, _)| name_of(key)) })
 }
 
 /// The large bodies in consecutive side registers of one key.
