@@ -10,7 +10,6 @@ use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
 use holdfast_core::term::Version;
-use holdfast_core::versions::Keep;
 use holdfast_proto::convert::{condition_from_wire, optional_version};
 use holdfast_proto::v1;
 use node_replication::{NewChunk, NewObject};
@@ -102,12 +101,12 @@ impl Copier {
             }
         };
         let copy = CopyObject { from_version: Some(version), ..copy };
-        let keep = self.authorizer.keep(context, &copy.from.bucket).await?;
+        let policy = &self.authorizer.write_policy(context, &copy.from).await?;
         let record = self.copy(&copy, read, Some(delete), context).await?;
         sometimes!("a rename has made its copy");
         // Its condition makes it the same however often it comes, so it needs no op id of the client's.
         let remove = |condition| {
-            self.writer.delete_kept(&copy.from, (None, false), condition, (keep, false), deadline)
+            self.writer.delete_kept(&copy.from, (None, false), condition, (policy, false), deadline)
         };
         match delete.guard(&copy.from, Condition::IfVersion(version), false, deadline, remove).await {
             // Either way the key holds another object now.
@@ -184,11 +183,11 @@ impl Copier {
             condition,
             object: new_object(head, object, upload),
         };
-        let (writer, keep) = (self.writer.clone(), permit.keep);
+        let (writer, policy) = (self.writer.clone(), permit.policy.clone());
         let written = permit
             .put(put, deadline, move |put| {
-                let writer = writer.clone();
-                async move { writer.put_kept(put, keep, deadline).await }
+                let (writer, policy) = (writer.clone(), policy.clone());
+                async move { writer.put_kept(put, policy, deadline).await }
             })
             .await;
         let written = written.map_err(|error| match error.code {
@@ -241,7 +240,7 @@ impl Copier {
             let intent =
                 Intent { name: &name, condition, size: old.size, content_type: Some(&head.content_type) };
             // A version that is kept counts beside the new one.
-            let is_versioned = self.authorizer.keep(context, &name.bucket).await? != Keep::default();
+            let is_versioned = self.authorizer.write_policy(context, &name).await?.has_versions();
             let growth = is_versioned.then(|| Step::Body.into());
             let permit = self.authorizer.check_write(context, intent, growth).await?;
             permit.reach.check(&name, &record)?;
@@ -256,7 +255,7 @@ impl Copier {
             }
             (checked, _) => {
                 let (put, permit) = checked?;
-                self.writer.put_kept(put, permit.keep, deadline).await
+                self.writer.put_kept(put, permit.policy.clone(), deadline).await
             }
         }
     }

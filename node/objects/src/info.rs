@@ -1,6 +1,6 @@
 //! Objects' heads as their callers see them.
 
-use holdfast_core::attribute::public_attributes;
+use holdfast_core::attribute::{Attribute, public_attributes};
 use holdfast_core::error::Error;
 use holdfast_core::headers::without_attributes;
 use holdfast_core::ids::ObjectKey;
@@ -30,6 +30,12 @@ pub fn object_info(key: &ObjectKey, version: Version, object: &Object) -> v1::Ob
 /// The same of a listing's objects.
 pub fn object_infos(objects: Vec<(ObjectKey, Version, Object)>) -> Vec<v1::ObjectInfo> {
     infos_for(&Principal::default(), objects)
+}
+
+/// Without quotes. An object from a native put has no MD5, and the `-1` keeps clients from taking its ETag for one.
+pub fn s3_etag(object: &Object) -> String {
+    let of_hash = || format!("{}-1", &blake3::Hash::from(object.hash).to_hex()[..32]);
+    Attribute::ETAG.of(&object.headers).map_or_else(of_hash, str::to_owned)
 }
 
 fn shown(principal: &Principal, mut info: v1::ObjectInfo) -> v1::ObjectInfo {

@@ -1,6 +1,7 @@
 //! Every call that a front end can make on objects. Each is authorized here, before the backend sees it.
 
 mod chunks;
+mod hooks;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use crate::admission::limiter::{Admission, Limiter};
 use crate::buckets::Buckets;
 use crate::context::RequestContext;
 use crate::copier::{Copier, CopyObject};
+use crate::hooks::Hooks;
 use crate::images::{ImageSettings, ImageStats, Images, Picture};
 use crate::multipart::Multipart;
 use crate::opened::Opened;
@@ -59,6 +61,7 @@ pub struct ObjectApi {
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) images: Images,
     shares: Shares,
+    hooks: Option<Arc<Hooks>>,
     open_uploads: Arc<OpenUploads>,
     current_uploads: CurrentUploads,
 }
@@ -84,6 +87,9 @@ impl ObjectApi {
             streams,
             images: Images::new(ImageSettings::default(), Blocking::Threads),
             shares: Shares::new(ShareStore(writer.clone()), authorizer.clone(), limiter.clone()),
+            hooks: access
+                .and_then(|access| Hooks::new(&writer, authorizer.settings.clone(), access))
+                .map(Arc::new),
             limiter,
             watches: Arc::new(Watches::new(writer.clone(), authorizer.clone(), budgets.watches.clone())),
             budgets,
@@ -458,7 +464,7 @@ impl ObjectApi {
         let reach = self.authorizer.reach(context, &name, Verb::Delete).await?;
         self.check_op_id(context, &name, op).await?;
         trail::note(|notes| notes.deletes += 1);
-        let keep = (self.authorizer.keep(context, &name.bucket).await?, marks_absent);
+        let keep = (&self.authorizer.write_policy(context, &name).await?, marks_absent);
         let delete =
             |condition| self.writer.delete_kept(&name, (op, retry), condition, keep, context.deadline);
         reach.guard(&name, condition, retry, context.deadline, delete).await

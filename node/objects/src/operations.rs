@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, ready};
 use holdfast_core::error::{Code, Error};
+use holdfast_core::events::Notice;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
@@ -18,7 +19,7 @@ use holdfast_core::versions::{Change, Changed};
 use holdfast_proto::v1;
 use node_env::trail::{Stage, timed};
 use node_replication::{
-    ChangeFeed, Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer, UsageReader, VersionStore,
+    ChangeFeed, Deleted, EventStore, Mutation, NewChunk, NewObject, OutcomeAnswer, UsageReader, VersionStore,
 };
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
@@ -40,12 +41,20 @@ pub trait Extensions: Send + Sync {
         None
     }
 
-    /// Changes a key's versions. A delete of nothing errors with `NotFound`, and an outdated change with `ConditionFailed`.
+    /// The events of writes. `None`: there are none.
+    fn events(&self) -> Option<Arc<EventStore>> {
+        None
+    }
+
+    /// Changes a key's versions, and records the event that the notice asks for.
+    ///
+    /// A delete of nothing errors with `NotFound`, and an outdated change with `ConditionFailed`.
     fn change(
         &self,
         _name: ObjectName,
         _mutation: Mutation,
         _change: Change,
+        _notice: Option<Arc<Notice>>,
         _deadline: Instant,
     ) -> BoxFuture<'_, Result<Changed, Error>> {
         Box::pin(ready(Err(Error::new(Code::Invalid, "this backend keeps no versions"))))

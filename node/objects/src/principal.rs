@@ -152,6 +152,11 @@ impl Principal {
         self.identity.as_ref()?.owner.as_deref()
     }
 
+    /// Names it in events.
+    pub(crate) fn actor(&self) -> &str {
+        self.owner().unwrap_or(self.label())
+    }
+
     pub(crate) fn label(&self) -> &str {
         self.identity.as_ref().map_or("anonymous", |identity| &identity.label)
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use holdfast_core::client::OpClock;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::events::Notice;
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
@@ -33,6 +34,24 @@ const USER_OP_ID_AHEAD_MS_MAX: u64 = 49 * 3_600_000;
 /// Beyond that, how far it may be ahead of what its key refuses already.
 const OP_ID_STEP_MS_MAX: u64 = 10_000;
 
+/// What the settings ask of one write.
+#[derive(Clone, Default)]
+pub(crate) struct WritePolicy {
+    pub(crate) keep: Keep,
+    pub(crate) notice: Option<Arc<Notice>>,
+}
+
+impl WritePolicy {
+    pub(crate) fn has_versions(&self) -> bool {
+        self.keep.versioning != Versioning::Off
+    }
+
+    /// Any other write is a [`Change`].
+    fn is_plain(&self) -> bool {
+        !self.has_versions() && self.notice.is_none()
+    }
+}
+
 /// Carries out mutations, with an op id of the node's own where the client sent none.
 #[derive(Clone)]
 pub(crate) struct Writer {
@@ -54,25 +73,32 @@ impl Writer {
         .await
     }
 
-    /// The same in a bucket that may keep what it replaces.
+    /// The same in a bucket that may keep what it replaces, or have hooks.
     pub(crate) fn put_kept(
         &self,
         put: Put,
-        keep: Keep,
+        policy: WritePolicy,
         deadline: Instant,
     ) -> impl Future<Output = Result<Record, Error>> {
-        match keep.versioning == Versioning::Off && !is_of_versions(&put.object.headers) {
+        match policy.is_plain() && !is_of_versions(&put.object.headers) {
             true => futures_util::future::Either::Left(self.put(put, deadline)),
-            false => futures_util::future::Either::Right(Box::pin(self.put_version(put, keep, deadline))),
+            false => futures_util::future::Either::Right(Box::pin(self.put_version(put, policy, deadline))),
         }
     }
 
-    async fn put_version(&self, put: Put, keep: Keep, deadline: Instant) -> Result<Record, Error> {
+    async fn put_version(&self, put: Put, policy: WritePolicy, deadline: Instant) -> Result<Record, Error> {
         let Put { name, op, retry, condition, object } = put;
-        let changed =
-            Box::pin(self.change(&name, (op, retry), condition, object.to_change(keep), deadline)).await;
+        let changed = Box::pin(self.change(
+            &name,
+            (op, retry),
+            condition,
+            object.to_change(policy.keep),
+            &policy,
+            deadline,
+        ))
+        .await;
         let changed = changed.map_err(|error| match error.code {
-            Code::DiskFull => Error::new(
+            Code::DiskFull if policy.has_versions() => Error::new(
                 Code::DiskFull,
                 "the disks are full, and this bucket keeps what it deletes: purge versions, or add space",
             ),
@@ -88,19 +114,23 @@ impl Writer {
         name: &ObjectName,
         (op, retry): (Option<OpId>, bool),
         condition: Condition,
-        (keep, marks_absent): (Keep, bool),
+        (policy, marks_absent): (&WritePolicy, bool),
         deadline: Instant,
     ) -> Result<(Deleted, Option<VersionId>), Error> {
-        if keep.versioning == Versioning::Off {
+        if policy.is_plain() {
             return Ok((self.delete(name.clone(), op, condition, retry, deadline).await?, None));
         }
-        let change = if marks_absent {
+        let keep = policy.keep;
+        let change = if marks_absent && policy.has_versions() {
             Change::Write { object: Arc::new(marker(0)), keep }
         } else {
             Change::Delete(keep)
         };
-        match Box::pin(self.change(name, (op, retry), condition, change, deadline)).await {
-            Ok(changed) => Ok((Deleted { found: true, version: Some(changed.version) }, Some(changed.id))),
+        match Box::pin(self.change(name, (op, retry), condition, change, policy, deadline)).await {
+            Ok(changed) => Ok((
+                Deleted { found: true, version: Some(changed.version) },
+                policy.has_versions().then_some(changed.id),
+            )),
             Err(Error { code: Code::NotFound, tombstone, .. }) => {
                 Ok((Deleted { found: false, version: tombstone.map(|version| *version) }, None))
             }
@@ -115,6 +145,7 @@ impl Writer {
         (op, retry): (Option<OpId>, bool),
         condition: Condition,
         change: Change,
+        policy: &WritePolicy,
         deadline: Instant,
     ) -> Result<Changed, Error> {
         let attempt = |op, retry| {
@@ -122,6 +153,7 @@ impl Writer {
                 name.clone(),
                 Mutation { op, condition, retry },
                 change.clone(),
+                policy.notice.clone(),
                 deadline,
             );
             timed(Stage::Storage, "change", changed)
@@ -282,15 +314,15 @@ impl Writer {
         put: Put,
         deadline: Instant,
     ) -> Result<Record, Error> {
-        let (writer, keep) = (self.clone(), permit.keep);
-        permit.put(put, deadline, move |put| writer.clone().put_uploaded(put, keep, deadline)).await
+        let (writer, policy) = (self.clone(), permit.policy.clone());
+        permit.put(put, deadline, move |put| writer.clone().put_uploaded(put, policy.clone(), deadline)).await
     }
 
     /// Makes an upload an object. An attempt before this one may have done so with an upload of its own: then this one
     /// is given up, and nobody waits for that.
-    async fn put_uploaded(self, put: Put, keep: Keep, deadline: Instant) -> Result<Record, Error> {
+    async fn put_uploaded(self, put: Put, policy: WritePolicy, deadline: Instant) -> Result<Record, Error> {
         let repeated = put.object.upload.filter(|_| put.retry).map(|(upload, _)| (put.name.clone(), upload));
-        let record = self.put_kept(put, keep, deadline).await?;
+        let record = self.put_kept(put, policy, deadline).await?;
         if let Some((name, upload)) = repeated {
             let (writer, version) = (self.clone(), record.version);
             tasks::spawn(async move {

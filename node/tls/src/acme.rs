@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -21,7 +21,7 @@ use rustls::sign::CertifiedKey;
 use tokio::time::sleep;
 
 use crate::client_port::{Certificates, parse_pair, read_pem};
-use crate::outbound::{BoxError, Outbound};
+use crate::outbound::{BoxError, Outbound, pause_until};
 use crate::provider;
 
 /// The pause after a failed order grows fourfold between these. Public CAs allow about five failures an hour.
@@ -203,13 +203,6 @@ async fn refusal(order: &mut Order) -> Option<String> {
         "the CA could not validate the name ({kind}): {}{hint}",
         problem.detail.as_deref().unwrap_or_default()
     ))
-}
-
-/// From a `Retry-After` header: seconds, or a date.
-fn pause_until(retry_after: &str, ambient: &dyn Ambient) -> Option<Duration> {
-    let now = UNIX_EPOCH + Duration::from_millis(ambient.unix_ms());
-    let seconds = retry_after.trim().parse().ok().map(Duration::from_secs);
-    seconds.or_else(|| httpdate::parse_http_date(retry_after).ok()?.duration_since(now).ok())
 }
 
 /// The requests of one attempt.

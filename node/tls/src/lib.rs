@@ -6,6 +6,7 @@ mod client_port;
 mod handshake;
 mod outbound;
 mod peer;
+mod poster;
 
 use std::sync::Arc;
 
@@ -13,8 +14,9 @@ use rustls::crypto::CryptoProvider;
 
 pub use acme::{Acme, AcmeSettings};
 pub use client_port::{CertificateFiles, Certificates};
-pub use outbound::Outbound;
+pub use outbound::{Outbound, pause_until};
 pub use peer::{PeerTls, PeerTlsMode};
+pub use poster::Poster;
 
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())

@@ -14,7 +14,6 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::record::Record;
-use holdfast_core::versions::Keep;
 use node_env::tasks;
 use node_env::trail::{self, Stage, timed};
 use parking_lot::Mutex;
@@ -31,7 +30,7 @@ use crate::principal::Principal;
 use crate::request::Put;
 use crate::shares::store::ShareStore;
 use crate::usage::quota::{Growth, Quotas, Reservation};
-use crate::writer::Writer;
+use crate::writer::{WritePolicy, Writer};
 
 /// Denials that one node logs per second.
 const LOGGED_PER_S: u32 = 50;
@@ -52,16 +51,15 @@ pub(crate) struct WritePermit {
     pub(crate) reach: Reach,
     /// The refusal by a size or type limit that `condition` enforces.
     pub(crate) limit: Option<Box<Error>>,
-    /// What its bucket keeps.
-    pub(crate) keep: Keep,
+    pub(crate) policy: WritePolicy,
     reservations: Vec<Reservation>,
 }
 
 impl WritePermit {
     /// For a write to the reserved bucket, on behalf of a call that was checked.
     pub(crate) fn internal() -> Self {
-        let (reach, keep) = (Reach::default(), Keep::default());
-        Self { condition: Condition::Always, reach, limit: None, keep, reservations: Vec::new() }
+        let (reach, policy) = (Reach::default(), WritePolicy::default());
+        Self { condition: Condition::Always, reach, limit: None, policy, reservations: Vec::new() }
     }
 
     pub(crate) fn has_quota(&self) -> bool {
@@ -132,6 +130,7 @@ impl Authorizer {
             writer.clone(),
             options.and_then(|options| options.data_key.clone()),
             is_enforced,
+            options.is_some_and(|options| !options.hook_hosts.is_empty()),
         ));
         Self {
             is_enforced,
@@ -194,9 +193,16 @@ impl Authorizer {
             .is_ok_and(|permit| !permit.is_own_only))
     }
 
-    /// What a write to the bucket keeps.
-    pub(crate) async fn keep(&self, context: &RequestContext, bucket: &BucketName) -> Result<Keep, Error> {
-        Ok(self.settings_for_write(context, bucket).await?.policy(bucket.as_str()).undo.keep)
+    /// What the caller's change of this key keeps and announces.
+    pub(crate) async fn write_policy(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+    ) -> Result<WritePolicy, Error> {
+        Ok(self
+            .settings_for_write(context, &name.bucket)
+            .await?
+            .write_policy(name, Some(context.principal.actor())))
     }
 
     /// Makes the caller the owner of a new object. A restore brings the owner along.
@@ -284,12 +290,13 @@ impl Authorizer {
             ));
         }
         let reach = Reach::new(second.is_own_only, self, &context.principal, Verb::Replace);
+        let mut written = settings.write_policy(intent.name, Some(context.principal.actor()));
         // A restore brings each version's own retention, or none.
-        let retention = policy.undo.keep.retention.filter(|_| !context.principal.has_attributes);
-        let keep = Keep { retention, ..policy.undo.keep };
-        let mut permit = WritePermit { condition, reach, limit, keep, reservations: Vec::new() };
+        written.keep.retention.take_if(|_| context.principal.has_attributes);
+        let mut permit = WritePermit { condition, reach, limit, policy: written, reservations: Vec::new() };
         let Some(growth) = growth else { return Ok(permit) };
-        let growth = Growth { reach: Some(&permit.reach), versioning: keep.versioning, ..growth };
+        let growth =
+            Growth { reach: Some(&permit.reach), versioning: permit.policy.keep.versioning, ..growth };
         // The longest prefix first, so that no two writes wait for each other; and of each prefix the lowest limit.
         let mut quotas: Vec<_> = [first.quota, second.quota, policy.limits.quota.map(|limit| (limit, 0))]
             .into_iter()

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use holdfast_core::error::Error;
+use holdfast_core::events::HookId;
 use holdfast_core::ids::BucketName;
 use holdfast_proto::v1;
 use holdfast_proto::v1::import_settings_response::Item;
@@ -19,6 +20,7 @@ use crate::access::data_key::DataKey;
 use crate::access::invalid;
 use crate::access::issuer::StoredIssuer;
 use crate::access::settings::{Document, StoredBucket, StoredKey};
+use crate::hooks::hook::{HOOKS_MAX, StoredHook};
 
 /// About 45 kB of the settings' 1 MiB.
 const REMOVED_MAX: usize = 1000;
@@ -36,6 +38,8 @@ pub(crate) struct Export {
     /// Each `secret` is sealed with the data key, in base64.
     issuers: BTreeMap<String, StoredIssuer>,
     removed: BTreeMap<String, u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    hooks: BTreeMap<String, StoredHook>,
 }
 
 /// The cluster that settings are restored into, and how.
@@ -45,6 +49,8 @@ pub(crate) struct Target<'a> {
     pub(crate) overwrites: bool,
     pub(crate) data_key: Option<&'a DataKey>,
     pub(crate) is_enforced: bool,
+    /// Random, for the ids of hooks.
+    pub(crate) salt: u64,
 }
 
 /// Whether an entry was restored, or else was there already; or why it was left out.
@@ -60,9 +66,10 @@ impl Export {
     ) -> Self {
         if !bucket.is_empty() {
             document.buckets.retain(|name, _| name == bucket);
-            document = Document { buckets: document.buckets, ..Document::default() };
+            document.hooks.retain(|_, hook| hook.bucket == bucket);
+            document = Document { buckets: document.buckets, hooks: document.hooks, ..Document::default() };
         }
-        let Document { buckets, keys, mut issuers, removed, requests: _ } = document;
+        let Document { buckets, keys, mut issuers, removed, hooks, requests: _ } = document;
         for StoredIssuer { secret, .. } in issuers.values_mut().filter(|issuer| !issuer.secret.is_empty()) {
             let plain = std::mem::take(secret).into_bytes();
             *secret =
@@ -75,6 +82,7 @@ impl Export {
             keys,
             issuers,
             removed,
+            hooks,
         }
     }
 
@@ -89,6 +97,7 @@ impl Export {
         }
         export.keys.values().try_for_each(|key| key.caller().map(drop))?;
         export.issuers.values().try_for_each(StoredIssuer::check)?;
+        export.hooks.iter().try_for_each(|(name, hook)| hook.check(name))?;
         Ok(export)
     }
 
@@ -122,6 +131,16 @@ impl Export {
                 self.import_key(document, id, key, target.data_key),
             );
         }
+        let mut disabled = Vec::new();
+        for (name, hook) in self.hooks.iter().filter(|(_, hook)| is_whole || hook.bucket == target.bucket) {
+            let outcome = self.import_hook(document, name, hook, target.salt);
+            if outcome == Ok(true) {
+                disabled.push(format!(
+                    "hook {name} is restored disabled: run `holdfast hook enable {name}` afterwards"
+                ));
+            }
+            report(format!("hook {name}"), outcome);
+        }
         let was_secured = !self.data_key_id.is_empty();
         let warning = if was_secured && !target.is_enforced {
             Some(
@@ -140,8 +159,21 @@ impl Export {
         });
         v1::ImportSettingsResponse {
             items,
-            warnings: warning.into_iter().map(str::to_owned).chain(revoked).collect(),
+            warnings: warning.into_iter().map(str::to_owned).chain(revoked).chain(disabled).collect(),
         }
+    }
+
+    /// Disabled, or a trial of the backup would announce every object to the production receiver.
+    fn import_hook(&self, document: &mut Document, name: &str, hook: &StoredHook, salt: u64) -> Outcome {
+        if document.hooks.contains_key(name) {
+            return Ok(false);
+        }
+        if document.hooks.len() >= HOOKS_MAX {
+            return Err("the cluster has 100 hooks");
+        }
+        self.check_not_removed(document, &format!("hook {name}"))?;
+        let hook = StoredHook { id: HookId(hook.id.0 ^ salt), disabled: true, ..hook.clone() };
+        Ok(document.hooks.insert(name.to_owned(), hook).is_none())
     }
 
     fn import_key(

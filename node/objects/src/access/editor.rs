@@ -224,6 +224,7 @@ impl SettingsEditor<'_> {
             overwrites: request.overwrite,
             data_key: self.data_key().ok(),
             is_enforced: self.authorizer.is_enforced,
+            salt: self.writer.fresh_upload_id().0 as u64,
         };
         let imported = export.import(&mut self.document().await?, &target);
         if request.dry_run || !imported.items.iter().any(|item| item.restored) {
@@ -251,7 +252,7 @@ impl SettingsEditor<'_> {
         }
     }
 
-    async fn document(&self) -> Result<Document, Error> {
+    pub(crate) async fn document(&self) -> Result<Document, Error> {
         Ok(self.authorizer.settings.read(self.context.deadline).await?.document.clone())
     }
 

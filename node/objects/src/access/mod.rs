@@ -31,6 +31,7 @@ use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
 use crate::access::data_key::DataKey;
+use crate::hooks::{HookHosts, Post};
 
 /// The log target of admin actions and denials.
 pub(crate) const AUDIT: &str = "node::audit";
@@ -52,6 +53,10 @@ pub struct AccessOptions {
     pub warning: Option<String>,
     /// Reaches issuers.
     pub fetch: Fetch,
+    /// Reaches the receivers of webhooks.
+    pub post: Post,
+    /// Where those may be.
+    pub hook_hosts: HookHosts,
 }
 
 /// What one user, or one anonymous address, may use of one node. Access keys have no limits.

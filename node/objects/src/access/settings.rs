@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use holdfast_core::access::{BucketPolicy, Caller, Verb};
 use holdfast_core::error::{Error, Invalid};
-use holdfast_core::ids::BucketName;
+use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::term::Version;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
@@ -14,7 +14,9 @@ use serde::{Deserialize, Serialize};
 use crate::access::bucket_config::parse_bucket_config;
 use crate::access::invalid;
 use crate::access::issuer::StoredIssuer;
+use crate::hooks::hook::StoredHook;
 use crate::principal::Identity;
+use crate::writer::WritePolicy;
 
 /// The memory for verified tokens, which holds about this many ordinary ones.
 const VERIFIED_BYTES_MAX: usize = 32 << 20;
@@ -29,10 +31,12 @@ pub(crate) struct Document {
     pub(crate) issuers: BTreeMap<String, StoredIssuer>,
     /// The ids of the latest changes, the oldest first.
     pub(crate) requests: VecDeque<String>,
-    /// When the latest keys and issuers were removed, by `key ID` and `issuer NAME`, so that no restore revives them. From
-    /// feature level 3.
+    /// When the latest keys, issuers and hooks were removed, by `key ID`, `issuer NAME` and `hook NAME`, so that no restore
+    /// revives them. From feature level 3.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) removed: BTreeMap<String, u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) hooks: BTreeMap<String, StoredHook>,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -150,6 +154,14 @@ impl Snapshot {
 
     pub(crate) fn policies(&self) -> impl Iterator<Item = (&str, &BucketPolicy)> {
         self.policies.iter().map(|(name, policy)| (name.as_str(), policy))
+    }
+
+    /// Without `actor` an expiry rule writes.
+    pub(crate) fn write_policy(&self, name: &ObjectName, actor: Option<&str>) -> WritePolicy {
+        WritePolicy {
+            keep: self.policy(name.bucket.as_str()).undo.keep,
+            notice: self.document.notice(name, actor),
+        }
     }
 
     pub(crate) fn policy(&self, bucket: &str) -> &BucketPolicy {

@@ -43,6 +43,8 @@ pub(crate) struct SettingsStore {
     writer: Writer,
     data_key: Option<DataKey>,
     is_enforced: bool,
+    /// Whether the node is set up for webhooks.
+    expects_hooks: bool,
     name: ObjectName,
     cached: watch::Sender<Cached>,
     /// Of the cached snapshot.
@@ -65,7 +67,12 @@ fn is_within(at: Option<Instant>, age: Duration) -> bool {
 }
 
 impl SettingsStore {
-    pub(crate) fn new(writer: Writer, data_key: Option<DataKey>, is_enforced: bool) -> Self {
+    pub(crate) fn new(
+        writer: Writer,
+        data_key: Option<DataKey>,
+        is_enforced: bool,
+        expects_hooks: bool,
+    ) -> Self {
         // Anybody could write settings while the cluster was open: a secured one starts with a register of its own.
         let key = data_key.as_ref().map_or(SETTINGS_KEY.to_owned(), |key| {
             format!("{SETTINGS_KEY}-{}", &key.mac("holdfast settings name", b"").to_hex()[..16])
@@ -75,6 +82,7 @@ impl SettingsStore {
             writer,
             data_key,
             is_enforced,
+            expects_hooks,
             name: ObjectName::new(SYSTEM_BUCKET, &key).expect("both are plain"),
             cached: watch::Sender::new(Cached { snapshot, read_at: None, refreshing: None, failed_at: None }),
             version: watch::Sender::default(),
@@ -84,6 +92,11 @@ impl SettingsStore {
     /// The cached settings, however old.
     pub(crate) fn last_known(&self) -> Arc<Snapshot> {
         self.cached.borrow().snapshot.clone()
+    }
+
+    /// Whether they were ever read.
+    pub(crate) fn was_read(&self) -> bool {
+        self.cached.borrow().read_at.is_some()
     }
 
     /// The settings to check a request against. Errors with `Unavailable` if access is enforced and they are too old.
@@ -122,7 +135,7 @@ impl SettingsStore {
     }
 
     /// Refreshes an open node's cache before a write, which destroys what it replaces unless the settings say otherwise. If
-    /// they cannot be read, the write goes on only while they are recent, or no bucket is known to keep versions.
+    /// they cannot be read, the write goes on only while they are recent, or no bucket is known to keep versions or have hooks.
     pub(crate) async fn for_write(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
         let is_fresh = is_within(self.cached.borrow().read_at, FRESH_FOR);
         // Boxed, or every write would carry its state.
@@ -146,14 +159,15 @@ impl SettingsStore {
         let until = arrived + READ_TIMEOUT.min(deadline.saturating_duration_since(arrived) / 4);
         drop(timed(Stage::Auth, "access settings", timeout_at(until, refreshed)).await);
         let Cached { snapshot, read_at, .. } = self.cached.borrow().clone();
-        let keeps_versions = match read_at {
+        let needs_them = match read_at {
             _ if is_within(read_at, STALE_MAX) => return Ok(()),
+            _ if self.expects_hooks || !snapshot.document.hooks.is_empty() => true,
             Some(_) => snapshot.policies().any(|(_, policy)| policy.undo.has_versions()),
             None => versions.holds_copies().await,
         };
-        let refusal = "the bucket settings cannot be read, and may ask to keep versions: check `holdfast cluster status`";
-        sometimes!(!keeps_versions, "an open node takes a write without knowing the settings");
-        if keeps_versions { Err(Error::new(Code::Unavailable, refusal)) } else { Ok(()) }
+        let refusal = "the bucket settings cannot be read, and may ask for versions or webhooks: check `holdfast cluster status`";
+        sometimes!(!needs_them, "an open node takes a write without knowing the settings");
+        if needs_them { Err(Error::new(Code::Unavailable, refusal)) } else { Ok(()) }
     }
 
     /// Tells when this node has read other settings.
@@ -281,7 +295,7 @@ impl SettingsStore {
         if body.len() > BODY_BYTES_MAX {
             return Err(Error::new(
                 Code::TooLarge(BODY_BYTES_MAX as u64),
-                "the settings of all buckets, keys and issuers are limited to 1 MiB in total",
+                "the settings of all buckets, keys, issuers and hooks are limited to 1 MiB in total",
             ));
         }
         let object = new_object(

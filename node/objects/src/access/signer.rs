@@ -95,7 +95,8 @@ pub(crate) async fn delegate<'a>(
     verbs: &[Verb],
 ) -> Result<Option<(LinkToken, &'a DataKey)>, Error> {
     // Its holder can read it, so a link names its signer only where it must.
-    let mut needs_owner = verbs.iter().any(|verb| matches!(verb, Verb::Create | Verb::Replace));
+    let mut needs_owner =
+        verbs.iter().any(|verb| matches!(verb, Verb::Create | Verb::Replace | Verb::Delete));
     for verb in verbs {
         needs_owner |= authorizer.permit(context, bucket, key, &[*verb]).await?.is_own_only;
     }

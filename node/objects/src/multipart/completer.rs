@@ -12,7 +12,7 @@ use holdfast_core::hash_tree::{Hash, HashTree};
 use holdfast_core::ids::{OpId, UploadId};
 use holdfast_core::record::{BODY_BYTES_MAX, Object, Record};
 use holdfast_core::sometimes;
-use holdfast_core::versions::{Keep, VersionId};
+use holdfast_core::versions::VersionId;
 use node_replication::NewObject;
 use node_storage::LargeBody;
 use tokio::time::Instant;
@@ -24,6 +24,7 @@ use crate::access::invalid;
 use crate::request::{Put, new_object, new_upload, object_of};
 use crate::stream_writer::{StreamWriter, seal_timeout};
 use crate::versions::numbered_id;
+use crate::writer::WritePolicy;
 
 /// An attempt is repeated when another call has changed the record, or the copy was bad.
 const ATTEMPTS_MAX: u32 = 5;
@@ -39,7 +40,7 @@ pub(super) struct Completer<'a> {
     pub(super) size: u64,
     /// The caller's condition, as its rights restrict it.
     pub(super) condition: Condition,
-    pub(super) keep: Keep,
+    pub(super) policy: &'a WritePolicy,
 }
 
 impl Completer<'_> {
@@ -90,7 +91,8 @@ impl Completer<'_> {
         };
         sometimes!("a completion has recorded its op id");
         let put = Put { name: name.clone(), op: Some(op), retry: true, condition: self.condition, object };
-        let written = writer.put_kept(put, self.keep, Instant::now() + seal_timeout(self.size)).await;
+        let written =
+            writer.put_kept(put, self.policy.clone(), Instant::now() + seal_timeout(self.size)).await;
         let Err(error) = written else {
             sometimes!("a completion has put its object");
             // If this fails, a retry or the sweeper finds the op id in the key's history.

@@ -180,7 +180,7 @@ impl Multipart {
             completion,
             size,
             condition: permit.condition,
-            keep: permit.keep,
+            policy: &permit.policy,
         };
         let id = completer.run().await.map_err(permit.name_cause())?;
         if permit.has_quota() {

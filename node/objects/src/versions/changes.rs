@@ -304,7 +304,13 @@ impl VersionApi<'_> {
         change: Change,
     ) -> Result<Option<Changed>, Error> {
         let Operation { name, op, retry } = operation;
-        match self.api.writer.change(name, (*op, *retry), condition, change, self.context.deadline).await {
+        let policy = &self.authorizer.write_policy(self.context, name).await?;
+        match self
+            .api
+            .writer
+            .change(name, (*op, *retry), condition, change, policy, self.context.deadline)
+            .await
+        {
             Err(Error { code: Code::ConditionFailed(_), .. }) => Ok(None),
             changed => changed.map(Some),
         }

@@ -24,6 +24,7 @@ use super::{Position, of_bucket};
 use crate::access::authorizer::check_not_reserved;
 use crate::access::bucket_config::parse_bucket_config;
 use crate::access::invalid;
+use crate::access::settings::Snapshot;
 use crate::access::settings_store::SettingsStore;
 use crate::context::DEADLINE_DEFAULT;
 use crate::multipart::UnfinishedUploads;
@@ -54,16 +55,17 @@ struct Pass<'a> {
     writer: &'a Writer,
     reader: &'a Reader,
     policy: &'a UndoPolicy,
-    mode: Mode,
+    mode: Mode<'a>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
+#[derive(Clone, Copy)]
+enum Mode<'a> {
     /// Reads the own replica.
     Suggest,
     /// With the time that is added to the clock.
     DryRun(u64),
-    Delete,
+    /// With the settings that the policy is from.
+    Delete(&'a Snapshot),
 }
 
 /// What one step finds due of a key.
@@ -118,19 +120,20 @@ impl Expirer {
         let v1::ExpireRequest { bucket, prefix, dry_run, config, ahead_ms, page_token } = request;
         let (mut query, began) = (list_query(&bucket, &prefix, "", "", 0)?, Instant::now());
         check_not_reserved(query.bucket())?;
+        let settings = self.settings.read(deadline).await?;
         let policy = &match config {
             _ if !dry_run && (config.is_some() || ahead_ms > 0) => {
                 return Err(invalid("other settings or another time need a dry run"));
             }
             Some(config) => parse_bucket_config(&config)?.undo,
-            None => self.settings.read(deadline).await?.policy(&bucket).undo.clone(),
+            None => settings.policy(&bucket).undo.clone(),
         };
         let (reader, name) = (&Reader::new(&self.writer.backend)?, query.bucket().clone());
         let pass = Pass {
             writer: &self.writer,
             reader,
             policy,
-            mode: if dry_run { Mode::DryRun(ahead_ms) } else { Mode::Delete },
+            mode: if dry_run { Mode::DryRun(ahead_ms) } else { Mode::Delete(&settings) },
         };
         let from = (!page_token.is_empty())
             .then(|| Position::of_token(&bucket, &prefix, "", &page_token))
@@ -187,7 +190,7 @@ impl Expirer {
             && reader.store.tends(of_bucket(bucket).partition())
         {
             let settings = self.settings.read(soon()).await?;
-            expired += Pass { policy: &settings.policy(name).undo, mode: Mode::Delete, ..suggest }
+            expired += Pass { policy: &settings.policy(name).undo, mode: Mode::Delete(&settings), ..suggest }
                 .uploads(bucket, "")
                 .await?
                 .len();
@@ -212,7 +215,7 @@ impl Expirer {
                 writer: &self.writer,
                 reader,
                 policy: &settings.policy(bucket.as_str()).undo,
-                mode: Mode::Delete,
+                mode: Mode::Delete(&settings),
             };
             let expire = |name: ObjectName| async move {
                 let done = async {
@@ -242,8 +245,8 @@ impl Pass<'_> {
     async fn all_steps(&self, key: &Key) -> Result<usize, Error> {
         let mut step = self.step(key, 0).await?;
         let mut found = step.entries.len();
-        while let Some(first) = step.next.filter(|_| self.mode != Mode::Suggest || found == 0) {
-            let again = if self.mode == Mode::Suggest {
+        while let Some(first) = step.next.filter(|_| !matches!(self.mode, Mode::Suggest) || found == 0) {
+            let again = if matches!(self.mode, Mode::Suggest) {
                 Some(key.clone())
             } else {
                 self.reader.key(&key.name, soon()).await?
@@ -258,22 +261,19 @@ impl Pass<'_> {
     /// Judges a key's versions from the number `first` on, and removes those that are due.
     async fn step(&self, key: &Key, first: u64) -> Result<Step, Error> {
         let step = self.judge(key, first).await?;
-        if self.mode != Mode::Delete {
-            return Ok(step);
-        }
+        let Mode::Delete(settings) = self.mode else { return Ok(step) };
+        let policy = &settings.write_policy(&key.name, None);
         let trim = (!step.numbers.is_empty())
             .then(|| Change::Trim { seen: key.versions.revision, numbers: step.numbers.clone() });
         let removed = async {
             if let Some(trim) = trim {
                 sometimes!("versions are found to have expired");
-                self.writer.change(&key.name, (None, false), Condition::Always, trim, soon()).await?;
+                self.writer.change(&key.name, (None, false), Condition::Always, trim, policy, soon()).await?;
             }
             if step.deletes_object {
                 sometimes!("an object is found to have expired");
                 let condition = Condition::IfVersion(key.current.version);
-                self.writer
-                    .delete_kept(&key.name, (None, false), condition, (self.policy.keep, false), soon())
-                    .await?;
+                self.writer.delete_kept(&key.name, (None, false), condition, (policy, false), soon()).await?;
             }
             Ok(())
         };
@@ -341,7 +341,7 @@ impl Pass<'_> {
                     size: upload.bytes,
                     rule: due.rule.to_owned(),
                 }));
-                due.is_some() && self.mode == Mode::Delete
+                due.is_some() && matches!(self.mode, Mode::Delete(_))
             });
             let uploads = &uploads;
             let aborts = stream::iter(due).map(|upload| async move { uploads.abort(&upload, soon()).await });
@@ -353,7 +353,7 @@ impl Pass<'_> {
     async fn entry(&self, key: &Key, number: u64) -> Result<Option<Entry>, Error> {
         match self.mode {
             Mode::Suggest => self.reader.local_entry(key, number).await,
-            Mode::DryRun(_) | Mode::Delete => Ok(self
+            Mode::DryRun(_) | Mode::Delete(_) => Ok(self
                 .reader
                 .entry(key, number, false, soon())
                 .await?

@@ -91,8 +91,13 @@ impl Reader {
                 true => State::Tombstone { deleted_unix_ms: object.modified_unix_ms },
                 false => State::Object(object),
             };
-            let record =
-                Record { version, state, history: History::default(), versions: versions.remove(&key) };
+            let record = Record {
+                version,
+                state,
+                history: History::default(),
+                versions: versions.remove(&key),
+                outbox: Default::default(),
+            };
             Key::of(ObjectName { bucket: bucket.clone(), key }, &record)
         };
         Ok((std::mem::take(&mut listing.objects).into_iter().filter_map(key).collect(), listing))

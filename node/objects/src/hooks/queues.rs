@@ -1,0 +1,167 @@
+//! Reads and changes the entries of the hooks' [queues](Queue).
+
+use std::sync::Arc;
+
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::events::{Event, EventId, HookId, Queue, Wait};
+use holdfast_core::ids::ObjectName;
+use holdfast_core::listing::Query;
+use holdfast_core::term::Version;
+use holdfast_proto::v1;
+use node_replication::EventStore;
+use prost::Message as _;
+use tokio::time::Instant;
+
+use crate::request::{Head, object_of};
+use crate::stream_writer::{StreamedPut, Trailer};
+use crate::writer::Writer;
+
+/// For any caller.
+#[derive(Clone)]
+pub(super) struct Queues {
+    pub(super) writer: Writer,
+    pub(super) events: Arc<EventStore>,
+}
+
+/// An entry as it was read.
+pub(super) struct Entry {
+    pub(super) queue: Queue,
+    pub(super) id: EventId,
+    pub(super) version: Version,
+    pub(super) wait: Wait,
+    pub(super) stored: v1::QueuedEvent,
+}
+
+impl Queues {
+    /// Queues an event for one hook, unless it is there.
+    pub(super) async fn add(
+        &self,
+        hook: HookId,
+        name: &ObjectName,
+        event: &Event,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let stored = v1::QueuedEvent {
+            bucket: name.bucket.to_string(),
+            key: name.key.to_string(),
+            event: Some(v1::Event { hooks: Vec::new(), ..event.into() }),
+            since_unix_ms: event.unix_ms,
+            ..v1::QueuedEvent::default()
+        };
+        self.put(
+            Queue::pending(hook).entry(event.id(name)),
+            Condition::IfAbsent,
+            &stored,
+            Wait::default(),
+            deadline,
+        )
+        .await
+    }
+
+    /// Linearizable.
+    pub(super) async fn read(
+        &self,
+        queue: Queue,
+        id: EventId,
+        deadline: Instant,
+    ) -> Result<Option<Entry>, Error> {
+        let Some(record) = self.events.chosen_entry(&queue.entry(id), deadline).await? else {
+            return Ok(None);
+        };
+        let object = object_of(&record)?;
+        let stored = v1::QueuedEvent::decode(object.body.clone().unwrap_or_default());
+        let stored = stored.map_err(|_| Error::new(Code::Integrity, "a queued event is corrupt"))?;
+        Ok(Some(Entry { queue, id, version: record.version, wait: Wait::of(&object.metadata), stored }))
+    }
+
+    /// Writes a changed entry to a queue of its hook. It enters that before it leaves the other, and leaves only as it was
+    /// read, so that two opposite moves cannot lose it.
+    pub(super) async fn save(&self, entry: &Entry, to: Queue, deadline: Instant) -> Result<(), Error> {
+        let unchanged = Condition::IfVersion(entry.version);
+        let condition = if to == entry.queue { unchanged } else { Condition::Always };
+        self.put(to.entry(entry.id), condition, &entry.stored, entry.wait, deadline).await?;
+        if to == entry.queue {
+            return Ok(());
+        }
+        unless_overtaken(
+            self.writer.delete(entry.queue.entry(entry.id), None, unchanged, false, deadline).await,
+        )
+    }
+
+    /// Whether it was there.
+    pub(super) async fn remove(&self, queue: Queue, id: EventId, deadline: Instant) -> Result<bool, Error> {
+        Ok(self.writer.delete(queue.entry(id), None, Condition::Always, false, deadline).await?.found)
+    }
+
+    /// Up to `limit` ids from `from` on, and where the next page begins. Some may have left the queue.
+    pub(super) async fn page(
+        &self,
+        queue: Queue,
+        from: EventId,
+        limit: usize,
+        deadline: Instant,
+    ) -> Result<(Vec<EventId>, Option<EventId>), Error> {
+        let (mut ids, gap) = self.events.scheduled(queue, from, limit).await?;
+        let Some(gap) = gap.filter(|_| ids.len() < limit) else {
+            let next = ids.get(limit - 1).map(|last| last.next());
+            return Ok((ids, next));
+        };
+        let ObjectName { bucket, key: after } = queue.entry(EventId(gap.0.saturating_sub(1)));
+        let query = Query::new(bucket, &queue.prefix(), None, Some(after.as_str()), limit - ids.len())?;
+        let (listing, id_of) =
+            (self.writer.backend.list(query, deadline).await?, |key: &str| Some(Queue::of_key(key)?.1));
+        ids.extend(listing.objects.iter().filter_map(|(key, ..)| id_of(key.as_str())));
+        Ok((ids, listing.next_after.as_deref().and_then(id_of).map(EventId::next)))
+    }
+
+    /// `None`: it is not known by the deadline.
+    pub(super) async fn count(&self, queue: Queue, deadline: Instant) -> Option<u64> {
+        let (usage, bucket) =
+            (self.writer.backend.extensions().usage()?, queue.entry(EventId::default()).bucket);
+        Some(usage.total(&bucket, &queue.prefix(), deadline).await.ok()?.0.usage.objects)
+    }
+
+    async fn put(
+        &self,
+        name: ObjectName,
+        condition: Condition,
+        stored: &v1::QueuedEvent,
+        wait: Wait,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let put = StreamedPut::new(name, condition, Head { metadata: wait.to_metadata(), ..Head::default() });
+        unless_overtaken(
+            self.writer
+                .put(put.with_body(stored.encode_to_vec().into(), Trailer::default())?, deadline)
+                .await,
+        )
+    }
+}
+
+impl Entry {
+    pub(super) fn into_delivery(self) -> v1::Delivery {
+        let v1::QueuedEvent { bucket, key, event, since_unix_ms, attempts, last_answer } = self.stored;
+        let v1::Event { kind, unix_ms: event_unix_ms, .. } = event.unwrap_or_default();
+        let due_unix_ms = since_unix_ms.max(self.wait.since_unix_ms.saturating_add(self.wait.ms));
+        let next_attempt_unix_ms = if self.queue.is_failed { 0 } else { due_unix_ms };
+        v1::Delivery {
+            id: self.id.to_string(),
+            kind,
+            bucket,
+            key,
+            event_unix_ms,
+            attempts,
+            last_answer,
+            next_attempt_unix_ms,
+        }
+    }
+}
+
+/// A failed condition means that another node, or an operator, has dealt with the entry.
+fn unless_overtaken<T>(written: Result<T, Error>) -> Result<(), Error> {
+    match written {
+        Err(Error { code: Code::ConditionFailed(_), .. }) => Ok(()),
+        written => written.map(drop),
+    }
+}

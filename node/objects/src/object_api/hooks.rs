@@ -1,0 +1,34 @@
+//! The way from a front end to webhooks.
+
+use futures_util::FutureExt as _;
+use futures_util::future::OptionFuture;
+use holdfast_core::error::Error;
+
+use super::ObjectApi;
+use crate::access::editor::SettingsEditor;
+use crate::access::invalid;
+use crate::context::RequestContext;
+use crate::hooks::{HookApi, HookStats, Hooks};
+
+impl ObjectApi {
+    /// The calls on hooks. They need an admin key as soon as the node has secrets.
+    pub fn hooks<'a>(&'a self, context: &'a RequestContext) -> Result<HookApi<'a>, Error> {
+        self.authorizer.check_editor(context)?;
+        let editor =
+            SettingsEditor { context, authorizer: &self.authorizer, writer: &self.writer, fetch: None };
+        Ok(HookApi {
+            hooks: self.hooks.as_ref().ok_or_else(|| invalid("this backend records no events"))?,
+            editor,
+        })
+    }
+
+    /// The worker that queues and delivers events.
+    pub fn hook_worker(&self) -> impl Future<Output = ()> + use<> {
+        OptionFuture::from(self.hooks.clone().map(Hooks::run)).map(drop)
+    }
+
+    /// How that worker does.
+    pub fn hook_stats(&self) -> HookStats {
+        self.hooks.as_deref().map(Hooks::stats).unwrap_or_default()
+    }
+}
