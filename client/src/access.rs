@@ -170,7 +170,7 @@ impl Client {
         Ok(BucketChange { changes, warnings })
     }
 
-    fn deletion(&self, name: &str) -> v1::DeleteByName {
+    pub(crate) fn deletion(&self, name: &str) -> v1::DeleteByName {
         v1::DeleteByName { request_id: self.request_id(), name: name.to_owned() }
     }
 

@@ -2,7 +2,10 @@
 
 /// One RPC of a generated client, retried as a read is: it must be idempotent. `$work_ms`: how long a node may be silent.
 macro_rules! call {
-    ($client:expr, $service:ident, $rpc:ident, $message:expr, $work_ms:expr) => {{
+    ($client:expr, $service:ident, $rpc:ident, $message:expr, $work_ms:expr) => {
+        $crate::keyless::call!($client, $service, $rpc, $message, $work_ms, None)
+    };
+    ($client:expr, $service:ident, $rpc:ident, $message:expr, $work_ms:expr, $timeout:expr) => {{
         use $crate::drive::{Attempt, Call, drive};
         let message = $message;
         let send = move |attempt: Attempt| {
@@ -20,7 +23,7 @@ macro_rules! call {
                 }
             }
         };
-        let call = Call { work_ms: $work_ms, ..Call::read(None, $client.timeout_or(None)) };
+        let call = Call { work_ms: $work_ms, ..Call::read(None, $client.timeout_or($timeout)) };
         drive($client, call, send).await.result
     }};
 }

@@ -63,6 +63,7 @@ mod error;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod get;
+mod hooks;
 mod keyless;
 mod large;
 mod layout;
@@ -111,6 +112,7 @@ pub use holdfast_core::ids::{NodeId, OpId, UploadId};
 pub use holdfast_core::image::{Fit, ImageFormat, ImageOptions};
 pub use holdfast_core::term::Version;
 pub use holdfast_core::versions::{Retention, RetentionMode};
+pub use hooks::{Delivery, DeliveryState, Hook, HookAnswer, HookFilter, HookSet, HookStatus};
 pub use large::Reading;
 pub use layout::{LayoutChange, LayoutPlan, NodeShare};
 pub use list::{DetailedPage, Entry, ListOptions, Lister, Page};

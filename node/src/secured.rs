@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use node_env::{Env, Listener};
+use node_env::{Ambient, Env, Listener};
 use node_frontend::http::ClientPort;
-use node_objects::AccessOptions;
-use node_tls::{Acme, Certificates, Outbound, PeerTls};
+use node_objects::{AccessOptions, Post, Posted};
+use node_tls::{Acme, Certificates, Outbound, PeerTls, Poster, pause_until};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
@@ -57,6 +57,8 @@ impl Secured {
             limits: security.limits,
             warning: access_warning(settings),
             fetch: Arc::new(move |url| Box::pin(issuers.clone().get(url))),
+            post: post(Poster::new(outbound.clone()), env.ambient.clone()),
+            hook_hosts: security.hook_hosts.clone(),
         };
         Ok(Self { peer_env, access, renewal, outbound, certificates })
     }
@@ -79,6 +81,22 @@ impl Secured {
         }
         if security.client_tls.is_some() { self.certificates.clone().secure(listener) } else { listener }
     }
+}
+
+fn post(poster: Poster, ambient: Arc<dyn Ambient>) -> Post {
+    Arc::new(move |request| {
+        let (poster, ambient) = (poster.clone(), ambient.clone());
+        Box::pin(async move {
+            let response = poster.send(request).await.map_err(|error| error.to_string())?;
+            let asked =
+                response.headers().get(http::header::RETRY_AFTER).and_then(|value| value.to_str().ok());
+            Ok(Posted {
+                status: response.status().as_u16(),
+                text: String::from_utf8_lossy(response.body()).into_owned(),
+                retry_after: asked.and_then(|text| pause_until(text, &*ambient)).unwrap_or_default(),
+            })
+        })
+    })
 }
 
 #[derive(Debug)]

@@ -359,6 +359,7 @@ impl Running {
         workers.spawn(api.multipart().sweeper(settings.upload_expiry));
         workers.spawn(api.shares().sweeper());
         workers.spawn(api.expiry_worker());
+        workers.spawn(api.hook_worker());
         let (stopping, watches) = (stop_clients.clone(), api.watches().clone());
         workers.spawn(async move {
             stopping.cancelled().await;

@@ -2,6 +2,7 @@
 //! [`node_objects::ObjectApi`] and [`node_objects::AdminApi`].
 
 pub mod health;
+mod hook_metrics;
 pub mod http;
 mod image_metrics;
 mod limit_metrics;

@@ -23,6 +23,8 @@ mod expire;
 mod explain;
 mod failure;
 mod get;
+mod hook;
+mod hook_deliveries;
 mod issuer;
 mod key;
 mod layout;
@@ -168,6 +170,9 @@ pub enum ClientCommand {
     /// Create, list and revoke links that last until they are revoked
     #[command(subcommand)]
     Share(share::ShareCommand),
+    /// Send a signed request to your app whenever an object changes
+    #[command(subcommand)]
+    Hook(hook::HookCommand),
 }
 
 /// What can be asked of the cluster as a whole.
@@ -316,6 +321,7 @@ pub async fn run(command: ClientCommand) -> ExitCode {
         ClientCommand::Backup(backup) => backup.run().await,
         ClientCommand::Restore(restore) => restore.run().await,
         ClientCommand::Key(key) => key.run().await,
+        ClientCommand::Hook(hook) => hook.run().await,
         ClientCommand::Issuer(issuer) => issuer.run().await,
         ClientCommand::Explain(explain) => explain.run().await,
         ClientCommand::Sign(sign) => sign.run().await,

@@ -256,9 +256,19 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_ACME_CONTACT", value_name = "EMAIL", help_heading = "Security")]
     pub acme_contact: Option<String>,
 
-    /// CAs in PEM to trust for issuers and the ACME directory, beside the system's [default: none]
+    /// CAs in PEM to trust for issuers, webhooks and the ACME directory, beside the system's [default: none]
     #[arg(long, env = "HOLDFAST_OUTBOUND_CA", value_name = "FILE", help_heading = "Security")]
     pub outbound_ca: Option<PathBuf>,
+
+    /// The only hosts that webhooks are sent to, each as HOST or HOST:PORT [default: any where access is enforced, else none]
+    #[arg(
+        long,
+        env = "HOLDFAST_HOOK_HOSTS",
+        value_name = "HOST,…",
+        value_delimiter = ',',
+        help_heading = "Security"
+    )]
+    pub hook_hosts: Option<Vec<String>>,
 
     /// Operations per second of one user or anonymous address on this node [default: 500]
     #[arg(long, env = "HOLDFAST_USER_RATE", value_name = "COUNT", help_heading = "Security")]
@@ -359,6 +369,7 @@ impl SettingsInput {
             acme_directory: self.acme_directory.or(other.acme_directory),
             acme_contact: self.acme_contact.or(other.acme_contact),
             outbound_ca: self.outbound_ca.or(other.outbound_ca),
+            hook_hosts: self.hook_hosts.or(other.hook_hosts),
             user_rate: self.user_rate.or(other.user_rate),
             user_requests: self.user_requests.or(other.user_requests),
             user_uploads: self.user_uploads.or(other.user_uploads),

@@ -12,7 +12,7 @@ mod warnings;
 pub use amount::{ByteCount, Secret};
 pub use check::{ConfigError, EtcdSettings, RegistrySettings, Settings};
 pub use input::{LogFormat, SettingsInput};
-pub use node_objects::ImageSettings;
+pub use node_objects::{HookHosts, ImageSettings};
 pub use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
 pub use security::{ClientTls, Secrets, Security};
 pub(crate) use security::{access_warning, is_dns_name};

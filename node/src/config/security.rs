@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use holdfast_core::register::DigestKey;
 use node_frontend::http::{S3Options, TrustedProxies};
-use node_objects::{DataKey, UserLimits};
+use node_objects::{DataKey, HookHosts, UserLimits};
 use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
 use serde::Deserialize;
 
@@ -34,6 +34,8 @@ pub struct Security {
     pub client_tls: Option<ClientTls>,
     /// Further roots for requests to issuers and the ACME directory.
     pub outbound_ca: Option<PathBuf>,
+    /// Where webhooks may go.
+    pub hook_hosts: HookHosts,
     /// Applied while access is enforced.
     pub limits: UserLimits,
     /// Connections of one address, while access is enforced.
@@ -102,6 +104,7 @@ impl Security {
             client_tls: client_tls(input)?,
             s3: s3_options(input)?,
             outbound_ca: input.outbound_ca.clone(),
+            hook_hosts: HookHosts::parse(input.hook_hosts.as_deref().unwrap_or_default()).map_err(wrong)?,
             limits,
             address_connections: in_range("address-connections", input.address_connections, 256, 1..=8192)?,
             trusted_proxies: TrustedProxies::parse(input.trusted_proxies.as_deref().unwrap_or_default())

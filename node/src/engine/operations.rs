@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use holdfast_core::error::Error;
+use holdfast_core::events::Notice;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
@@ -16,7 +17,7 @@ use holdfast_proto::v1;
 use node_objects::{
     Deleted, Extensions, LargeBody, Mutation, NewChunk, NewObject, Operations, OutcomeAnswer, Proved,
 };
-use node_replication::{ChangeFeed, UsageReader, VersionStore};
+use node_replication::{ChangeFeed, EventStore, UsageReader, VersionStore};
 use tokio::time::Instant;
 
 use crate::engine::Engine;
@@ -76,13 +77,18 @@ impl Extensions for Engine {
         (self.feature_level() >= FeatureLevel::USAGE).then(|| self.replication.versions.clone())
     }
 
+    fn events(&self) -> Option<Arc<EventStore>> {
+        Some(self.replication.events.clone())
+    }
+
     fn change(
         &self,
         name: ObjectName,
         mutation: Mutation,
         change: Change,
+        notice: Option<Arc<Notice>>,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Changed, Error>> {
-        Box::pin(self.change_versions(name, mutation, change, deadline))
+        Box::pin(self.change_versions(name, mutation, change, notice, deadline))
     }
 }

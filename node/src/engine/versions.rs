@@ -1,8 +1,10 @@
 //! Admits changes of versions, and frees what they remove.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::error::{Code, Error};
+use holdfast_core::events::Notice;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::versions::{Change, Changed, VersionId};
 use node_env::tasks;
@@ -20,12 +22,15 @@ impl Engine {
         name: ObjectName,
         mutation: Mutation,
         change: Change,
+        notice: Option<Arc<Notice>>,
         deadline: Instant,
     ) -> Result<Changed, Error> {
         let _admitted = self.admit()?;
         // The level rises at a slightly different time on each node, so another attempt may succeed elsewhere.
-        let refusal =
-            Error::new(Code::Unavailable, "versions need cluster feature level 3: upgrade every node");
+        let refusal = Error::new(
+            Code::Unavailable,
+            "versions and webhooks need cluster feature level 3: upgrade every node",
+        );
         let versions = self.versions().ok_or(refusal)?;
         if let Change::Write { object, .. } = &change {
             self.check_headers(&object.headers)?;
@@ -37,7 +42,7 @@ impl Engine {
         }
         let changed = {
             let _timed = self.timed();
-            self.replication.router.change(&name, mutation, change, deadline).await?
+            self.replication.router.change(&name, mutation, change, notice, deadline).await?
         };
         if !changed.unneeded.is_empty() {
             let numbers = changed.unneeded.clone();

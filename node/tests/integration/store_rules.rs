@@ -99,7 +99,7 @@ async fn operations_of_one_batch_see_each_other() {
 fn deleted(key: &str, ballot: Ballot, op: u128) -> ReplicaOp {
     let history = History::from_parts([(OpId(op), Effect::Deleted(Version(ballot)))], OpId::default());
     let state = State::Tombstone { deleted_unix_ms: 0 };
-    let record = Record { version: Version(ballot), state, history, versions: None };
+    let record = Record { version: Version(ballot), state, history, versions: None, outbox: Vec::new() };
     ReplicaOp::Accept { name: name(key), ballot, record: record.into() }
 }
 
@@ -370,4 +370,41 @@ async fn a_full_page_of_ballots_that_ends_where_it_was_asked_to_is_complete() {
     assert!(theirs.entries == own.entries && theirs.reached.is_none());
     let further = store.ballots(&all, &[], Some(b"bucket\0k4999"), false).unwrap();
     assert_eq!(further.reached, Some(until));
+}
+
+#[tokio::test]
+async fn acknowledging_an_event_logs_no_second_body_and_survives_restarts() {
+    use holdfast_core::events::{Event, EventKind};
+
+    let (disk, options) = (new_disk(1), || StoreOptions { checkpoint_log_bytes: 1 << 20, ..options() });
+    let open = async || Store::open(&env(&disk, 1, Blocking::InPlace), options()).await.unwrap();
+    let (store, plain) = (open().await, object(ballot(1, 1), vec![7; 100_000]));
+    let event = Event {
+        ballot: ballot(1, 1),
+        kind: EventKind::Created,
+        unix_ms: 1,
+        actor: "root".into(),
+        object: plain.head().object().unwrap().clone(),
+        version: plain.version,
+        hooks: Vec::new(),
+    };
+    let accept =
+        |seq, record| ReplicaOp::Accept { name: name("k"), ballot: ballot(1, seq), record: Arc::new(record) };
+    stored(&store, accept(1, Record { outbox: vec![Arc::new(event)], ..plain.clone() })).await;
+    assert_eq!(store.outboxes(None, 10).unwrap().entries, [(name("k"), ballot(1, 1))]);
+    stored(&store, accept(2, plain.clone())).await;
+    assert!(store.stats().log_bytes < 120_000, "{:?}", store.stats());
+
+    let check = |store: &Store| {
+        assert_eq!(store.read(&name("k"), true).unwrap(), Some((ballot(1, 2), plain.clone())));
+        assert_eq!(store.outboxes(None, 10).unwrap().entries, []);
+    };
+    check(&store);
+    disk.power_loss();
+    drop(store);
+    for _replayed_then_checkpointed in 0..2 {
+        let store = open().await;
+        check(&store);
+        store.close().await.unwrap();
+    }
 }

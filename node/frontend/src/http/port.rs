@@ -15,6 +15,7 @@ use holdfast_core::headers::WITH_ATTRIBUTES_HEADER;
 use holdfast_proto::v1::access_server::AccessServer;
 use holdfast_proto::v1::chunks_server::ChunksServer;
 use holdfast_proto::v1::cluster_server::ClusterServer;
+use holdfast_proto::v1::hooks_server::HooksServer;
 use holdfast_proto::v1::metadata_server::MetadataServer;
 use holdfast_proto::v1::objects_server::ObjectsServer;
 use holdfast_proto::v1::shares_server::SharesServer;
@@ -50,14 +51,15 @@ use super::s3::{S3Options, S3Port};
 use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
 use super::view::read_of;
 use super::{error_page, grpc, listing, probes, read, reply, write};
+use crate::hook_metrics::HookCollector;
 use crate::http::caller::{TrustedProxies, token_of};
 use crate::http::framing::discard;
 use crate::image_metrics::ImageCollector;
 use crate::metrics::{MethodMetrics, Metrics};
 use crate::page;
 use crate::service::{
-    AccessService, ClusterService, ObjectsService, SharesService, UsageService, VersionsService,
-    WatchService, context_of, with_chunk_body,
+    AccessService, ClusterService, HooksService, ObjectsService, SharesService, UsageService,
+    VersionsService, WatchService, context_of, with_chunk_body,
 };
 
 /// Browsers ask again after this time whether they may call (Chromium's own bound).
@@ -121,6 +123,8 @@ impl ClientPort {
         metrics.register_budgets(api.budgets().clone());
         metrics
             .register(|registry| registry.register_collector(Box::new(ImageCollector(Arc::downgrade(&api)))));
+        metrics
+            .register(|registry| registry.register_collector(Box::new(HookCollector(Arc::downgrade(&api)))));
         let parts = Parts {
             s3: S3Port::new(api.clone(), ambient.clone(), metrics.clone(), connections.clone(), &s3),
             streams: StreamsServer::new(streams).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX),
@@ -142,6 +146,7 @@ impl ClientPort {
                         .max_decoding_message_size(MESSAGE_BYTES_MAX),
                 )
                 .add_service(UsageServer::new(UsageService { api: api.clone(), admin: admin.clone() }))
+                .add_service(HooksServer::new(HooksService(api.clone())))
                 .add_service(SharesServer::new(SharesService(api.clone())))
                 .add_service(
                     VersionsServer::new(VersionsService { objects: objects.clone(), admin: admin.clone() })

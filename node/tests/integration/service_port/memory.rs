@@ -125,6 +125,7 @@ impl Operations for Memory {
             }),
             history: History::default(),
             versions: None,
+            outbox: Vec::new(),
         };
         let head = record.head();
         objects.insert(name, record);

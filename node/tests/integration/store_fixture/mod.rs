@@ -47,6 +47,7 @@ pub fn tombstone(ballot: Ballot) -> Record {
         state: State::Tombstone { deleted_unix_ms: 4 },
         history,
         versions: None,
+        outbox: Vec::new(),
     }
 }
 
@@ -63,7 +64,13 @@ pub fn object(ballot: Ballot, body: Vec<u8>) -> Record {
         upload: None,
         body: Some(Bytes::from(body)),
     };
-    Record { version: Version(ballot), state: State::Object(object), history, versions: None }
+    Record {
+        version: Version(ballot),
+        state: State::Object(object),
+        history,
+        versions: None,
+        outbox: Vec::new(),
+    }
 }
 
 pub fn accept(key: &str, ballot: Ballot) -> ReplicaOp {

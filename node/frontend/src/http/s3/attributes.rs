@@ -15,7 +15,7 @@ pub(super) type Attributes = BTreeMap<String, String>;
 pub(super) const DAY_MS: u64 = 86_400_000;
 
 /// Without quotes.
-pub(super) const ETAG: &str = "s3:etag";
+pub(super) const ETAG: &str = Attribute::ETAG.name;
 /// `ALGORITHM VALUE`. In an unfinished multipart upload, the checksum type stands in place of the value.
 pub(super) const CHECKSUM: &str = "s3:checksum";
 /// A line `KEY TAB VALUE` for each tag.
@@ -44,11 +44,8 @@ pub(super) fn of_parts(parts: &[(String, u64)]) -> impl Iterator<Item = (String,
     lists.into_iter().filter(|(_, list)| (1..=PART_LIST_BYTES_MAX).contains(&list.trim().len()))
 }
 
-/// An object from a native put has no MD5. The `-1` keeps clients from taking its ETag for one.
 pub(super) fn etag(object: &Object) -> ETag {
-    ETag::Strong(
-        object.headers.get(ETAG).cloned().unwrap_or_else(|| format!("{}-1", hex::encode(&object.hash[..16]))),
-    )
+    ETag::Strong(node_objects::s3_etag(object))
 }
 
 pub(super) fn checksum(attributes: &Attributes) -> Option<Checksum> {

@@ -14,8 +14,8 @@ use s3s::{S3, S3Request, S3Response, S3Result, TrailingHeaders, dto, s3_error};
 use super::error::OrS3 as _;
 use super::intake::Intake;
 use super::{
-    buckets, complete, copy, cors, delete, get, lifecycle, list, list_versions, lock, multipart, put, tags,
-    version,
+    buckets, complete, copy, cors, delete, get, lifecycle, list, list_versions, lock, multipart,
+    notification, put, tags, version,
 };
 use crate::http::read::{LISTING_BYTES, OBJECT_BYTES};
 use crate::metrics::Metrics;
@@ -101,6 +101,8 @@ calls! {
     multipart::abort_multipart_upload(AbortMultipartUploadInput) -> AbortMultipartUploadOutput;
     multipart::list_parts(ListPartsInput) -> ListPartsOutput;
     multipart::list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput;
+    notification::get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput;
+    notification::put_bucket_notification_configuration(PutBucketNotificationConfigurationInput) -> PutBucketNotificationConfigurationOutput;
     put::put_object(PutObjectInput) -> PutObjectOutput;
     put::post_object(PostObjectInput) -> PostObjectOutput;
     tags::get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;

@@ -21,6 +21,7 @@ mod list;
 mod list_versions;
 mod lock;
 mod multipart;
+mod notification;
 mod payload;
 mod put;
 mod signature;
