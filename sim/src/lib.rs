@@ -48,6 +48,7 @@ pub mod plan;
 pub mod played;
 pub mod reach;
 pub mod real_world;
+pub mod receiver;
 pub mod registry;
 pub mod relayout;
 mod released;

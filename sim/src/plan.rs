@@ -106,6 +106,9 @@ pub struct Plan {
     /// Access is enforced, and the clients have the admin key.
     #[serde(default)]
     pub enforced: bool,
+    /// Whether the buckets have webhooks, whose receiver fails and hangs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hooks: bool,
     /// The seed of the product's [limits](holdfast_core::limit); 0: as in production.
     #[serde(default)]
     pub limits: u32,
@@ -444,8 +447,17 @@ impl Plan {
             processes_max: self.processes_max(),
             disk_latency: self.disk_latency,
             copy_rate: None,
-            security: self.security(),
+            security: Security {
+                hook_hosts: if self.has_hooks() { crate::receiver::hosts() } else { Default::default() },
+                ..self.security()
+            },
         }
+    }
+
+    /// A receiver cannot follow a restore back in time, and the oracle must have seen every write.
+    pub(crate) fn has_hooks(&self) -> bool {
+        let is_restored = self.faults.iter().any(|planned| planned.fault == Fault::Restore);
+        self.hooks && self.released.is_none() && !is_restored && !self.has(Phase::LastAct)
     }
 
     fn security(&self) -> Security {

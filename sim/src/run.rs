@@ -181,9 +181,11 @@ impl<'p> Run<'p> {
             self.read_everywhere()?;
             self.is_lawful()?;
         }
+        self.actors.check_events(&mut self.world)?;
         self.at_rest()?;
         self.replicas_are_equal()?;
         self.actors.check(&mut self.world)?;
+        self.actors.check_events(&mut self.world)?;
         self.is_lawful()?;
         self.gives_space_back()?;
         usage::check(&mut self.world, self.plan)?;
@@ -262,9 +264,9 @@ impl<'p> Run<'p> {
         if can_plan { self.succeed_within(Phase::Liveness, SETTLED_WITHIN, &although) } else { Ok(()) }
     }
 
-    /// Where access is enforced or versions are kept, writes also need the settings, whose partition may be a secret.
+    /// Where access is enforced or there are versions or hooks, writes also need the settings, whose partition may be a secret.
     fn voters(&self) -> Option<Vec<Vec<String>>> {
-        match self.plan.enforced || self.actors.keeps_versions() {
+        match self.plan.enforced || self.actors.need_settings() {
             true => self.world.voters_of(&Vec::from_iter(Partition::all())),
             false => self.world.voters(&keys(self.plan.keys)),
         }

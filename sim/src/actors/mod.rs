@@ -1,4 +1,4 @@
-//! The workloads beside the register's: cold objects, watchers, multipart uploads, administrators, users and versions.
+//! The workloads beside the register's: cold objects, watchers, multipart uploads, administrators, users, versions and webhooks.
 //!
 //! Their operations are in the plan like any other, but each runs as a task of its own, because it may last for seconds.
 //! They stay out of the history's keys, and each workload has its own oracle.
@@ -12,6 +12,7 @@ mod undo;
 mod users;
 mod version_model;
 mod watchers;
+mod webhooks;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,6 +35,7 @@ use undo::Undo;
 use users::Users;
 pub(crate) use users::{USER_REQUESTS, on_point};
 use watchers::Watchers;
+use webhooks::Webhooks;
 
 /// A healed cluster answers within this time.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
@@ -46,6 +48,7 @@ pub(crate) struct Actors {
     uploads: Option<Uploads>,
     users: Option<Users>,
     undo: Option<Undo>,
+    webhooks: Option<Webhooks>,
     /// Each task that is to end by itself holds a clone.
     running: Arc<()>,
     violation: Mutex<Option<Failure>>,
@@ -61,6 +64,7 @@ impl Actors {
             uploads: has_uploads.then(|| Uploads::new(plan)),
             users: plan.enforced.then(Users::default),
             undo: Undo::of(plan),
+            webhooks: plan.has_hooks().then(Webhooks::default),
             running: Arc::default(),
             violation: Mutex::default(),
         })
@@ -68,12 +72,15 @@ impl Actors {
 
     /// Before the first fault.
     pub(crate) fn prepare(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
-        if self.cold.is_empty() && self.uploads.is_none() && self.users.is_none() && self.undo.is_none() {
+        if self.cold.is_empty() && self.uploads.is_none() && self.users.is_none() && !self.need_settings() {
             return Ok(());
         }
         let this = self.clone();
         let prepared = world.call("c0", async move |client| {
             let patient = client.only("n0");
+            if this.webhooks.is_some() {
+                Webhooks::prepare(&patient).await?;
+            }
             this.cold.write(&patient).await?;
             if this.uploads.is_some() {
                 Uploads::prepare(&patient).await?;
@@ -116,8 +123,34 @@ impl Actors {
         });
     }
 
-    pub(crate) fn keeps_versions(&self) -> bool {
-        self.undo.is_some()
+    /// Whether writes wait for the settings on an open cluster too.
+    pub(crate) fn need_settings(&self) -> bool {
+        self.undo.is_some() || self.webhooks.is_some()
+    }
+
+    /// Starts the receiver of webhooks, if this new process of a client is to run it.
+    pub(crate) fn on_client_started(self: &Arc<Self>, world: &mut World, client: &str) {
+        if self.webhooks.is_some() && client == crate::receiver::HOST {
+            let this = self.clone();
+            world.spawn(client, async move |client| {
+                this.webhooks.as_ref().expect("it has them").receive(client).await;
+            });
+        }
+    }
+
+    /// Once the cluster is healed: heals the receiver, and waits until it has every event so far.
+    pub(crate) fn check_events(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
+        let Some(webhooks) = &self.webhooks else { return Ok(()) };
+        webhooks.heal();
+        let (this, is_sound) = (self.clone(), world.sound_nodes() == world.nodes());
+        let checked = world.call("c0", async move |client| {
+            this.webhooks
+                .as_ref()
+                .expect("it has them")
+                .check(&client.only("n0"), client.oracles(), is_sound)
+                .await
+        });
+        checked.map_err(|sentence| Failure::of_oracle("events", sentence))
     }
 
     /// Whether an operation other than a watch is under way.

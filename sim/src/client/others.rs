@@ -31,6 +31,10 @@ impl SimClient {
         self.another("streaming", self.endpoints.to_vec(), Arc::new(Streaming(self.net.clone())))
     }
 
+    pub(crate) fn oracles(&self) -> &crate::oracles::Oracles {
+        &self.oracles
+    }
+
     /// Now, but later than every moment of the history so far.
     pub(crate) fn moment(&self) -> Duration {
         self.history.moment()

@@ -59,7 +59,13 @@ pub(super) fn put(version: Ballot, body: &str, history: &[(u128, Effect)]) -> Re
     };
     let history =
         History::from_parts(history.iter().map(|(op, effect)| (OpId(*op), *effect)), OpId::default());
-    Record { version: Version(version), state: RecordState::Object(object), history, versions: None }
+    Record {
+        version: Version(version),
+        state: RecordState::Object(object),
+        history,
+        versions: None,
+        outbox: Vec::new(),
+    }
 }
 
 impl Cluster {

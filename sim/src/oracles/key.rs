@@ -50,11 +50,13 @@ impl Key {
         self.chosen.last().copied().filter(|chosen| Some(*chosen) > self.purged)
     }
 
-    /// A delete marker is none.
+    /// A delete marker is none, nor is a record with events.
     pub(super) fn is_tombstone(&self, ballot: Ballot) -> bool {
-        self.proposals
-            .get(&ballot)
-            .is_some_and(|known| known.record.object().is_none() && known.record.versions.is_none())
+        self.proposals.get(&ballot).is_some_and(|known| {
+            known.record.object().is_none()
+                && known.record.versions.is_none()
+                && known.record.outbox.is_empty()
+        })
     }
 
     /// Of a ballot that was proposed.
@@ -266,6 +268,7 @@ fn check_same(known: &Proposal, ballot: Ballot, record: &Record) -> Result<(), W
     if of.version == record.version
         && of.history == record.history
         && of.versions == record.versions
+        && of.outbox == record.outbox
         && same_state
     {
         return Ok(());

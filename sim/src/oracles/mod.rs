@@ -33,6 +33,7 @@ mod terms;
 #[cfg(test)]
 mod tests;
 mod versions;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::fmt;

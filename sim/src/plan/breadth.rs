@@ -1,5 +1,5 @@
 //! What a seed draws beyond the register's operations and single faults: small limits, cold keys, moves, restores, released
-//! folders, chains of faults, aimed faults, watchers, multipart uploads, users and versions. Each is drawn by itself, so that all
+//! folders, chains of faults, aimed faults, watchers, multipart uploads, users, versions and hooks. Each is drawn by itself, so that all
 //! combinations come up.
 
 use super::{LastAct, Phase, Plan, PlannedFault, TIME_MS};
@@ -62,6 +62,7 @@ impl Breadth {
         }
         if has_users || has_uploads || has_moves || is_released || has_versions {
             plan.without.insert(Phase::LastAct);
+            plan.hooks = !is_released && random.fork("hooks").one_in(3);
         }
         Self { random, has_moves, has_uploads, has_versions }
     }

@@ -39,6 +39,7 @@ impl Plan {
             fsync: true,
             secured: random.fork("secured").one_in(6),
             enforced: false,
+            hooks: false,
             limits: 0,
             cold_keys: 0,
             released: None,

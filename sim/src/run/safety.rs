@@ -63,6 +63,7 @@ impl Run<'_> {
     }
 
     fn spawn_programs(&mut self, client: &str) {
+        self.actors.on_client_started(&mut self.world, client);
         for (_, program) in self.programs.iter().filter(|(name, _)| name == client).cloned() {
             let job = self.world.spawn(client, move |client| program.run(client));
             self.jobs.push((client.to_owned(), job));

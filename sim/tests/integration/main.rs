@@ -16,6 +16,7 @@ mod an_application;
 mod cut_off_nodes_cost_no_operation;
 mod deleted_keys_stay_deleted;
 mod disk_faults;
+mod events_outlast_their_receiver;
 mod every_node_serves_every_key;
 mod explore;
 mod health_is_true;
