@@ -11,7 +11,7 @@ import { Scope } from "../browser/harness/scope.mjs";
 import { bearer } from "../browser/harness/secured-node.mjs";
 import { until, untilServing, within } from "../browser/harness/wait.mjs";
 
-export const BINARY = resolve(parseArgs({ options: { binary: { type: "string" } } }).values.binary ?? "target/debug/node");
+export const BINARY = resolve(parseArgs({ strict: false, options: { binary: { type: "string" } } }).values.binary ?? "target/debug/node");
 export const MIB = 1 << 20;
 export const USER_RULES = `[[allow]]
 prefix = "users/{sub}/"

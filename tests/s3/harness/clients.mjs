@@ -1,18 +1,18 @@
 // Installs the pinned S3 clients, and keeps them away from the developer's own accounts.
 
-import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { devNull } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+
+import { install, installNpmPackages } from "../../browser/harness/packages.mjs";
 
 export const FOLDER = fileURLToPath(new URL("..", import.meta.url));
 export const PYTHON_PACKAGES = join(FOLDER, "../../target/s3-python");
 
 export function installClients() {
-  install("package-lock.json", join(FOLDER, "node_modules"), "npm", ["ci", "--include=dev", "--no-audit", "--no-fund"]);
+  installNpmPackages(FOLDER);
   const pip = ["-m", "pip", "install", "--quiet", "--no-deps", "--requirement=requirements.txt", `--target=${PYTHON_PACKAGES}`];
-  install("requirements.txt", PYTHON_PACKAGES, "python3", pip);
+  install(join(FOLDER, "requirements.txt"), PYTHON_PACKAGES, "python3", pip);
 }
 
 /** Call this before importing scope.mjs, which copies the environment for child processes. */
@@ -27,13 +27,4 @@ export function isolateClients() {
     PYTHONPATH: PYTHON_PACKAGES,
     no_proxy: "127.0.0.1",
   });
-}
-
-function install(pinFile, target, command, args) {
-  const pins = readFileSync(join(FOLDER, pinFile), "utf8");
-  const stamp = join(target, ".installed-pins");
-  if (existsSync(stamp) && readFileSync(stamp, "utf8") === pins) return;
-  rmSync(target, { recursive: true, force: true });
-  execFileSync(command, args, { cwd: FOLDER, stdio: ["ignore", "inherit", "inherit"] });
-  writeFileSync(stamp, pins);
 }
