@@ -9,6 +9,9 @@ tests:
       - { series: 'holdfast_registry_connected', values: '1x90' }
       - { series: 'holdfast_registry_writable', values: '1x90' }
       - { series: 'holdfast_moves_paused', values: '0x90' }
+      - { series: 'holdfast_hook_oldest_event_seconds{hook="files",state="pending"}', values: '2x90' }
+      - { series: 'holdfast_hook_oldest_event_seconds{hook="files",state="failed"}', values: '0x90' }
+      - { series: 'holdfast_hook_oldest_unqueued_event_seconds', values: '1x90' }
       - { series: 'holdfast_store_integrity_errors_total', values: '3x90' }
       - { series: 'holdfast_store_disk_full_total', values: '3x90' }
       - { series: 'holdfast_held_bytes', values: '100x90' }
@@ -125,6 +128,37 @@ tests:
       - expr: count(ALERTS{alertname="HoldfastCompactionPaused", alertstate="firing"})
         eval_time: 41m
         exp_samples: []
+  - name: a receiver is down, its event fails, and is replayed
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_hook_oldest_event_seconds{instance="a",hook="files",state="pending"}', values: '0+60x30 0x30' }
+      - { series: 'holdfast_hook_oldest_event_seconds{instance="b",hook="files",state="pending"}', values: '0+60x30 0x30' }
+      - { series: 'holdfast_hook_oldest_event_seconds{instance="a",hook="files",state="failed"}', values: '0x30 1860+60x10 0x20' }
+      - { series: 'holdfast_hook_oldest_event_seconds{instance="a",hook="other",state="pending"}', values: '0x60' }
+    promql_expr_test:
+      - expr: count by (alertname, hook) (ALERTS{hook!="", alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: count by (alertname, hook) (ALERTS{hook!="", alertstate="firing"})
+        eval_time: 16m
+        exp_samples: [{ labels: '{alertname="HoldfastHookBehind", hook="files"}', value: 1 }]
+      - expr: count by (alertname, hook) (ALERTS{hook!="", alertstate="firing"})
+        eval_time: 35m
+        exp_samples: [{ labels: '{alertname="HoldfastHookFailed", hook="files"}', value: 1 }]
+      - expr: count by (alertname, hook) (ALERTS{hook!="", alertstate="firing"})
+        eval_time: 50m
+        exp_samples: []
+  - name: events stay unqueued, briefly after a restart and then for long
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_hook_oldest_unqueued_event_seconds', values: '3600x2 0+60x20' }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HoldfastEventsNotQueued", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HoldfastEventsNotQueued", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{ labels: '{}', value: 1 }]
   - name: everything else at once
     interval: 1m
     input_series:

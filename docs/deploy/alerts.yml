@@ -98,3 +98,24 @@ groups:
         annotations:
           summary: A node has run for an hour without completing an anti-entropy round
           do: Nothing while `holdfast_copied_bytes_total` rises there, since the node is catching up. Otherwise check its log and its disk.
+      - alert: HoldfastHookBehind
+        # Longer than the longest backoff, which is 12.5 minutes.
+        expr: max by (hook) (holdfast_hook_oldest_event_seconds{state="pending"}) > 900
+        labels: { severity: ticket }
+        annotations:
+          summary: A webhook has an event that its receiver has not accepted for 15 minutes
+          do: Follow "A webhook is behind" in docs/operations.md.
+      - alert: HoldfastHookFailed
+        expr: max by (hook) (holdfast_hook_oldest_event_seconds{state="failed"}) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: A webhook has failed deliveries, which are kept but no longer retried
+          do: Follow "A webhook is behind" in docs/operations.md.
+      - alert: HoldfastEventsNotQueued
+        expr: max(holdfast_hook_oldest_unqueued_event_seconds) > 60
+        # A node that returns holds old events until it has checked them.
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: Webhook events cannot be moved to their queues. A key with 32 of them refuses writes
+          do: Look for unavailable partitions and full disks in `holdfast cluster status`.
