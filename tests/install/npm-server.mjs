@@ -3,12 +3,16 @@
 // usage: node tests/install/npm-server.mjs --binary FILE
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, renameSync } from "node:fs";
+import { createServer } from "node:http";
 import { join, resolve } from "node:path";
+import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
 import { parseArgs } from "node:util";
 
 import { platformPackage } from "../../client-wasm/server/src/binary.mjs";
+import { listen } from "../../client-wasm/server/src/local-store.mjs";
 import { testLocalRules } from "./local-rules.mjs";
 import { assertNotices } from "./notices.mjs";
 import { installTarballs, NPX_SERVER, readBanner } from "./npm-packages.mjs";
@@ -53,6 +57,21 @@ test("subcommands keep their standard streams and exit codes", timed, async () =
   await assertFails(["get", "demo/absent", "--endpoint", endpoint], 3, /error/);
   assert((await project.run(holdfast, ["--version"])).includes(VERSION));
   assert.match(await project.run(holdfast, ["--help"]), /--port.*Commands:/s);
+});
+
+test("hooks reach a development server on loopback", timed, async (t) => {
+  const { endpoint } = await readBanner(startStore("hooks"));
+  const receiver = createServer();
+  t.after(() => receiver.close().closeAllConnections());
+  const port = await listen(receiver, 0, "the receiver's port");
+  for (const host of ["localhost", "127.0.0.1"]) {
+    await project.run(holdfast, ["hook", "set", "dev", "--bucket=demo", `--url=http://${host}:${port}/`, "--endpoint", endpoint]);
+    const arrival = once(receiver, "request");
+    await project.run(holdfast, ["put", `demo/${host}`, "--endpoint", endpoint], { input: "meow" });
+    const [request, response] = await arrival;
+    assert.equal(JSON.parse(await text(request)).data.key, host);
+    response.end();
+  }
 });
 
 test("Ctrl-C and a closed terminal stop the store gracefully", timed, async () => {

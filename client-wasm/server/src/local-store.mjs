@@ -17,6 +17,8 @@ import { wasUsedWithRules } from "./secrets.mjs";
 const READY_POLL_MS = 50;
 /** A start normally takes under a second. Recovery can take any time, so there is a notice and no timeout. */
 const SLOW_START_MS = 10_000;
+/** An open node sends webhooks only to listed hosts. With `--rules`, the admin key may name any host, as in production. */
+const HOOK_HOSTS = "localhost,127.0.0.1,[::1]";
 
 /**
  * Starts a store without authentication, and prints how to use it once it is ready.
@@ -32,7 +34,8 @@ export async function startLocalStore(binary, { port, dataDir, dropsRules }) {
   }
   const freePort = await availablePort(port);
   createDataFolder(dataDir);
-  const { endpoint } = await startNode(binary, freePort, dataDir, isSecured ? ["--accept-secrets-change"] : []);
+  const settings = ["--hook-hosts", HOOK_HOSTS, ...(isSecured ? ["--accept-secrets-change"] : [])];
+  const { endpoint } = await startNode(binary, freePort, dataDir, settings);
   console.log(banner(endpoint, dataDir));
 }
 
