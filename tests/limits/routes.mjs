@@ -14,6 +14,7 @@ import { randomBytes } from "node:crypto";
 import { BUCKET, bearer } from "../browser/harness/secured-node.mjs";
 import { MIB } from "./accounts.mjs";
 import { BODY, END, GRPC_HEADERS, STREAMED_BODY_BYTES } from "./grpc.mjs";
+import { operationId } from "./operation-id.mjs";
 import { encode, frame } from "./protobuf.mjs";
 import { s3Routes } from "./s3-routes.mjs";
 import { carriesBody, encodeRequest, isBatch, RPCS } from "./schema.mjs";
@@ -71,6 +72,7 @@ function subjectOf(rpc, { inline, large, scratch, chunks }) {
   if (rpc.startsWith("Versions/")) return versionSubjectOf(rpc, inline, scratch);
   if (/\/(Get|Head)/.test(rpc)) return { key: inline };
   if (rpc.startsWith("Shares/")) return { key: inline, request_id: randomBytes(16), id: "0".repeat(44) };
+  if (rpc.startsWith("Hooks/")) return { name: "absent", request_id: randomBytes(16) };
   const write = { key: scratch, upload: randomBytes(16) };
   if (rpc === "Objects/Copy") return { ...write, from_key: inline };
   if (rpc === "Objects/Rename") return { key: `${scratch}-renamed`, from_key: scratch };
@@ -86,14 +88,6 @@ function versionSubjectOf(rpc, inline, scratch) {
   if (rpc === "Versions/Undelete") return { key: scratch };
   if (/Restore|Purge|SetLock/.test(rpc)) return { key: scratch, version_id: "null" };
   return { dry_run: 1, unix_ms: Date.now() };
-}
-
-/** A UUIDv7 of now. */
-function operationId() {
-  const id = randomBytes(16);
-  id.writeUIntBE(Date.now(), 0, 6);
-  [id[6], id[8]] = [0x70, 0x80];
-  return id;
 }
 
 function standardRpc(name, message) {

@@ -67,6 +67,14 @@ const CLIENTS: &[[&str; 4]] = &[
     ["Versions/SetLock", "setLock", "set_lock", "versions lock"],
     ["Versions/Rewind", "rewind", "rewind", "rewind"],
     ["Versions/Expire", "expire", "expire", "expire"],
+    ["Hooks/Put", "setHook", "set_hook", "hook set"],
+    ["Hooks/List", "listHooks", "hooks", "hook list"],
+    ["Hooks/Delete", "deleteHook", "delete_hook", "hook delete"],
+    ["Hooks/Secret", "hookSecret", "hook_secret", "hook secret"],
+    ["Hooks/Test", "testHook", "test_hook", "hook test"],
+    ["Hooks/ListDeliveries", "listDeliveries", "deliveries", "hook deliveries"],
+    ["Hooks/Replay", "replayDeliveries", "replay_deliveries", "hook replay"],
+    ["Hooks/Discard", "discardDeliveries", "discard_deliveries", "hook discard"],
 ];
 
 fn sources(paths: impl IntoIterator<Item = std::path::PathBuf>) -> String {

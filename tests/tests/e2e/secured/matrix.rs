@@ -59,6 +59,14 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
         | "Access/ExportSettings"
         | "Access/ImportSettings"
         | "Versions/Expire"
+        | "Hooks/Put"
+        | "Hooks/List"
+        | "Hooks/Delete"
+        | "Hooks/Secret"
+        | "Hooks/Test"
+        | "Hooks/ListDeliveries"
+        | "Hooks/Replay"
+        | "Hooks/Discard"
         | "Access/Explain" => return (ADMINS, vec![Vec::new()]),
         "Streams/Put" => {
             let parts = [Part::Begin(about!(PutRequest)), Part::End(Default::default())];
