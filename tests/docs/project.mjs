@@ -9,7 +9,7 @@ import { Scope } from "../browser/harness/scope.mjs";
 import { untilServing, within } from "../browser/harness/wait.mjs";
 import { ROOT } from "./markdown.mjs";
 
-const DOCUMENTED_PORTS = ["7070", "7071", "7170", "7171", "7270", "7271"];
+const DOCUMENTED_PORTS = ["3000", "7070", "7071", "7170", "7171", "7270", "7271"];
 /** For commands that rely on the default addresses. */
 const PRELUDE = `export PATH="$PWD/bin:$PATH" no_proxy=127.0.0.1 HOLDFAST_ENDPOINT=http://127.0.0.1:7070
   export HOLDFAST_CLIENT_LISTEN=127.0.0.1:7070 HOLDFAST_PEER_LISTEN=127.0.0.1:7071`;

@@ -27,6 +27,7 @@ mod flipped_bits;
 mod footprint;
 mod full_disks;
 mod grow_and_shrink;
+mod hooks;
 mod http_conventions;
 mod kill_and_freeze;
 mod large_by_command_line;
