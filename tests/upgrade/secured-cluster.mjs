@@ -8,6 +8,7 @@ import { Access, PUBLIC_KEY } from "./access.mjs";
 import { checkClients } from "./clients.mjs";
 import { Deployment } from "./deployment.mjs";
 import * as level from "./feature-level.mjs";
+import { Hooks } from "./hooks.mjs";
 import { Undo } from "./undo.mjs";
 import { Usage } from "./usage.mjs";
 
@@ -25,6 +26,7 @@ export async function upgradeSecuredCluster({ scope, step, ...versions }) {
   const access = await step("the released version sets rules, an issuer and keys, and signs URLs", () => Access.create(released, nodes));
   const usage = await step("a user nearly fills a quota, and another leaves an upload unfinished", () => Usage.create(access, first));
   const undo = await step("the released version writes objects for the trash", () => Undo.create(released, nodes));
+  const hooks = await step("the released version writes objects for a hook", () => Hooks.create(scope, released, nodes));
   const apps = [released, current].map((version) => version.signedIn(access.appCredentials));
 
   async function checkEveryNode() {
@@ -48,6 +50,7 @@ export async function upgradeSecuredCluster({ scope, step, ...versions }) {
   await step("upgrade node 2", () => cluster.restart(second, current));
   await step("two new nodes: the same", () => checkMixed([first, second]));
   await step("the trash setting is refused on the mixed cluster", () => undo.checkRefused(current, nodes));
+  await step("hooks are refused on the mixed cluster", () => hooks.checkRefused(current, nodes));
   await step("new clients work on the mixed cluster", () => checkClients(current, nodes));
   await step("upgrade node 3; the same while it is down", () =>
     cluster.restart(third, current, () => checkMixed([first, second], [first, second])),
@@ -57,6 +60,7 @@ export async function upgradeSecuredCluster({ scope, step, ...versions }) {
   await step("every node answers du", () => usage.checkTotals(current, nodes));
   await step("the upload from before the upgrade resumes, and every node lists it", () => usage.checkResumedUploadListed(current, nodes));
   await step("objects from before the upgrade are overwritten, deleted and brought back", () => undo.checkBroughtBack(released, current, nodes));
+  await step("a hook delivers the writes of released clients", () => hooks.checkDelivered(released, current, nodes));
   await step("released clients work on the upgraded cluster", () => checkClients(released, nodes));
   await step("new clients work on the upgraded cluster", () => checkClients(current, nodes));
   for (const node of nodes) {

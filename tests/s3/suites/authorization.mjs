@@ -54,6 +54,8 @@ const MATRIX = {
   putBucketTagging: { allowed: ADMIN, input: { Tagging } },
   getBucketTagging: { allowed: IN_BUCKET },
   deleteBucketTagging: { allowed: ADMIN },
+  putBucketNotificationConfiguration: { allowed: ADMIN, input: { NotificationConfiguration: {} } },
+  getBucketNotificationConfiguration: { allowed: ADMIN },
   putObject: { allowed: WRITERS, input: { Body: "new" } },
   postObject: { allowed: WRITERS },
   copyObject: { allowed: WRITERS, input: { CopySource } },
