@@ -71,7 +71,7 @@ function generateCodecs() {
 /** protobuf-es is bundled, so users have neither its types nor the generated ones. */
 function writeDeclarations() {
   node("node_modules/typescript/bin/tsc", "-p", "tsconfig.types.json");
-  for (const internal of ["codec", "connection", "replies"]) rmSync(here(`dist/admin/${internal}.d.ts`));
+  for (const internal of ["codec", "connection", "delivery-queue", "hook-replies", "replies"]) rmSync(here(`dist/admin/${internal}.d.ts`));
   const leaks = readdirSync(here("dist"), { recursive: true })
     .filter((name) => name.endsWith(".d.ts") && /@bufbuild\/|_pb\.js/.test(readFileSync(here(`dist/${name}`), "utf8")));
   if (leaks.length > 0) throw new Error(`published declarations refer to protobuf-es or its output: ${leaks.join(", ")}`);

@@ -145,6 +145,47 @@ test("a value that does not fit its field is not sent", async () => {
   assert.equal(requests.length, 0);
 });
 
+test("a mistaken filter or selection of deliveries is not sent", async () => {
+  const { admin, requests } = scripted([]);
+  const mistakes: object[] = [
+    { prefixes: ["a/"] },
+    { prefix: null },
+    { prefix: [] },
+    { kinds: [] },
+    { filters: ["a/"] },
+    { filters: [{ kind: "created" }] },
+    { filters: [{ prefix: "a/" }], suffix: ".jpg" },
+    { retryFor: "31d" },
+    { disabled: "false" },
+  ];
+  for (const mistake of mistakes) {
+    await assert.rejects(admin.setHook({ name: "h", bucket: "b", url: A, ...mistake }), { name: "AdminError", code: "invalid" });
+  }
+  for (const selection of ["evt_1", undefined, { failed: true }]) {
+    await assert.rejects(admin.discardDeliveries("h", selection as never), { code: "invalid" });
+  }
+  assert.equal(await admin.discardDeliveries("h", []), 0);
+  assert.equal(requests.length, 0);
+});
+
+test("a hook's test outlasts the receiver's timeout, unless the call has its own", async (t) => {
+  const { mock } = t.mock.method(AbortSignal, "timeout");
+  const { admin } = scripted([reply(), reply()], { timeout: 2_000 });
+  await admin.testHook("h");
+  await admin.testHook("h", { timeout: 3_000 });
+  assert.deepEqual(mock.calls.flatMap((call) => call.arguments), [17_000, 3_000]);
+});
+
+test("a replay goes on past an empty page", async () => {
+  const { admin } = scripted([reply([2, "next"]), reply([1, encode([[1, "evt_1"]])]), reply([1, 1])]);
+  assert.equal(await admin.replayDeliveries("h", "failed"), 1);
+});
+
+test("an uncounted queue differs from an empty one", async () => {
+  const [hook] = await scripted([reply([1, encode([[1, encode([])], [2, 0]])])]).admin.listHooks();
+  assert.deepEqual([hook?.pending, hook?.failed], [0, undefined]);
+});
+
 test("metrics are parsed, and quantiles interpolated", () => {
   assert.deepEqual(parseMetrics('# HELP a b\na{x="\\"} \\n"} 1e3\n'), [
     { name: "a", labels: { x: '"} \n' }, value: 1_000 },

@@ -1,11 +1,26 @@
 import { Access } from "../generated/holdfast/v1/access_pb.js";
 import { Cluster } from "../generated/holdfast/v1/cluster_pb.js";
+import { Hooks } from "../generated/holdfast/v1/hooks_pb.js";
 import { Usage } from "../generated/holdfast/v1/usage_pb.js";
 import { Versions } from "../generated/holdfast/v1/versions_pb.js";
 import { bytesOf, hexOf } from "../hex.js";
+import { list, text, texts, unsigned } from "./arguments.js";
 import { Connection } from "./connection.js";
+import { DeliveryQueue } from "./delivery-queue.js";
 import { AdminError } from "./error.js";
 import { expireRequest } from "./expire.js";
+import { answerOf, hooksOf } from "./hook-replies.js";
+import { hookFields } from "./hook-request.js";
+import type {
+  Delivery,
+  DeliveryChangeOptions,
+  DeliverySelection,
+  DeliveryState,
+  Hook,
+  HookAnswer,
+  HookRequest,
+  SavedHook,
+} from "./hook-types.js";
 import { parseMetrics, type Sample } from "./metrics.js";
 import { issuersOf, keysOf, planOf, scrubOf, statusOf, uploadsOf } from "./replies.js";
 import type {
@@ -29,6 +44,8 @@ import type {
 } from "./types.js";
 
 const ALL_VERBS = ["read", "list", "create", "replace", "delete"];
+/** How long a node waits for a webhook's receiver. */
+const RECEIVER_TIMEOUT_MS = 15_000;
 
 /** Administers a cluster. On a secured one, `status` and `metrics` need a monitor or admin key, the rest an admin key. */
 export class Admin {
@@ -138,6 +155,68 @@ export class Admin {
     } while (pageToken !== "");
   }
 
+  /** The webhooks by name, with the state of their queues and without their secrets. */
+  async listHooks(options?: AdminCallOptions): Promise<Hook[]> {
+    return hooksOf(await this.#connection.call("read", Hooks.method.list, {}, options));
+  }
+
+  /** Adds a webhook, or replaces all settings of the one with this name, which keeps its secret and its queue. */
+  async setHook(hook: HookRequest, options?: AdminCallOptions): Promise<SavedHook> {
+    const request = { requestId: requestId(), hook: hookFields(hook) };
+    const { secret, warnings } = await this.#connection.call("change", Hooks.method.put, request, options);
+    return { secret, warnings };
+  }
+
+  /** Reads the hook's settings and writes them back, so it can overwrite a concurrent change. Writes record no events for a disabled hook. */
+  async setHookEnabled(name: string, enabled: boolean, options?: AdminCallOptions): Promise<void> {
+    text(name, "the hook's name");
+    if (typeof enabled !== "boolean") throw new AdminError("invalid", "enabled must be true or false");
+    const { hooks } = await this.#connection.call("read", Hooks.method.list, {}, options);
+    const hook = hooks.find((each) => each.hook?.name === name)?.hook;
+    if (hook === undefined) throw new AdminError("not-found", `there is no hook "${name}"`);
+    await this.#connection.call("change", Hooks.method.put, { requestId: requestId(), hook: { ...hook, disabled: !enabled } }, options);
+  }
+
+  /** Also discards its pending and failed deliveries. */
+  async deleteHook(name: string, options?: AdminCallOptions): Promise<void> {
+    const request = { requestId: requestId(), name: text(name, "the hook's name") };
+    await this.#connection.call("change", Hooks.method.delete, request, options);
+  }
+
+  /** Sends a test event, and resolves also if the receiver fails: check `ok`. The default timeout grows by the receiver's 15 s. */
+  async testHook(name: string, options?: AdminCallOptions): Promise<HookAnswer> {
+    const timeout = options?.timeout ?? this.#connection.timeoutMs + RECEIVER_TIMEOUT_MS;
+    const request = { name: text(name, "the hook's name") };
+    return answerOf(await this.#connection.call("read", Hooks.method.test, request, { ...options, timeout }));
+  }
+
+  /** The secret that signs the hook's requests. */
+  async hookSecret(name: string, options?: AdminCallOptions): Promise<string> {
+    const request = { requestId: requestId(), name: text(name, "the hook's name") };
+    return (await this.#connection.call("read", Hooks.method.secret, request, options)).secret;
+  }
+
+  /** Returns a new secret. Requests are signed with the previous one too, for a day. */
+  async rotateHookSecret(name: string, options?: AdminCallOptions): Promise<string> {
+    const request = { requestId: requestId(), name: text(name, "the hook's name"), rotate: true };
+    return (await this.#connection.call("change", Hooks.method.secret, request, options)).secret;
+  }
+
+  /** The events that a hook has not delivered, the oldest first. Pages are read as it is iterated. */
+  listDeliveries(name: string, state: DeliveryState = "pending", options?: AdminCallOptions): AsyncIterable<Delivery> {
+    return new DeliveryQueue(this.#connection, name, options).list(state);
+  }
+
+  /** Makes deliveries pending and due now, and counts those that were queued. Not atomic: after an error, call it again. */
+  async replayDeliveries(name: string, selection: DeliverySelection, options?: DeliveryChangeOptions): Promise<number> {
+    return new DeliveryQueue(this.#connection, name, options).change("replay", selection);
+  }
+
+  /** Removes deliveries without sending them, and counts those that were queued. Not atomic: after an error, call it again. */
+  async discardDeliveries(name: string, selection: DeliverySelection, options?: DeliveryChangeOptions): Promise<number> {
+    return new DeliveryQueue(this.#connection, name, options).change("discard", selection);
+  }
+
   /** What a change, such as a drain, would move. Changes nothing. */
   async planLayout(change: LayoutChange, options?: AdminCallOptions): Promise<LayoutPlan> {
     const request = { ...layoutFields(change), dryRun: true };
@@ -174,26 +253,4 @@ function layoutFields({ drain = [], undrain = [], replication = 0, shareZones }:
 
 function requestId(): Uint8Array {
   return crypto.getRandomValues(new Uint8Array(16));
-}
-
-function texts<Fields extends Record<string, string>>(fields: Fields): Fields {
-  for (const [name, value] of Object.entries(fields)) text(value, name);
-  return fields;
-}
-
-function list(values: readonly string[], name: string): string[] {
-  if (!Array.isArray(values)) throw new AdminError("invalid", `${name} must be an array`);
-  return values.map((value) => text(value, `each of ${name}`));
-}
-
-/** protobuf-es would send null as an empty string, which as a key's bucket or prefix means all. */
-function text(value: unknown, name: string): string {
-  if (typeof value !== "string") throw new AdminError("invalid", `${name} must be a string`);
-  return value;
-}
-
-function unsigned(value: number, name: string): number {
-  if (!Number.isSafeInteger(value) || value < 0)
-    throw new AdminError("invalid", `${name} must be a non-negative integer`);
-  return value;
 }

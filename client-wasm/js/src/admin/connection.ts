@@ -50,6 +50,11 @@ export class Connection {
     this.#transport = new FetchTransport((url, { credentials, redirect, ...init } = {}) => this.#fetch(url, init));
   }
 
+  /** For calls without a timeout of their own. */
+  get timeoutMs(): number {
+    return this.#options.timeout ?? TIMEOUT_MS;
+  }
+
   /** Replaces the addresses to fail over to. */
   onAdvertised(urls: readonly string[]): void {
     if (!this.#options.endpointsOnly)
@@ -138,7 +143,7 @@ export class Connection {
     const change = changeOfUser(options.user, user);
     if (change !== undefined) throw new AdminError(change.code, change.message);
     options.user = user;
-    const timeout = AbortSignal.timeout(options.timeout ?? this.#options.timeout ?? TIMEOUT_MS);
+    const timeout = AbortSignal.timeout(options.timeout ?? this.timeoutMs);
     try {
       return await send({ headers, signal: options.signal ? AbortSignal.any([options.signal, timeout]) : timeout });
     } catch (error) {

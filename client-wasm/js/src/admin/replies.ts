@@ -96,7 +96,7 @@ export function uploadsOf({ uploads, truncated }: ListUploadsResponse): api.Uplo
 type Narrowed<Value> = Value extends bigint ? number : Value;
 
 /** Copies fields, with 64-bit integers as numbers. They are named so that a new wire field does not become public. */
-function pick<Source, Name extends keyof Source & string>(message: Source, ...names: Name[]) {
+export function pick<Source, Name extends keyof Source & string>(message: Source, ...names: Name[]) {
   const entries = names.map((name) => [name, typeof message[name] === "bigint" ? Number(message[name]) : message[name]]);
   return Object.fromEntries(entries) as { [Each in Name & string]: Narrowed<Source[Each]> };
 }
