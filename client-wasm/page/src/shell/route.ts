@@ -2,21 +2,26 @@
 
 import { useSyncExternalStore } from "react";
 
-export type View = "files" | "trash" | "links" | "keys" | "issuers" | "rules" | "quotas" | "uploads" | "cluster";
+export type View = "files" | "trash" | "links" | "keys" | "issuers" | "rules" | "quotas" | "uploads" | "webhooks" | "cluster";
 
 export function hrefOf(view: View, bucket = "", prefix = ""): string {
   const query = prefix && `?prefix=${encodeURIComponent(prefix).replaceAll("%2F", "/")}`;
   return `#/${view}${bucket && `/${encodeURIComponent(bucket)}`}${query}`;
 }
 
+export function hookHref(name: string): string {
+  return `${hrefOf("webhooks")}?hook=${encodeURIComponent(name)}`;
+}
+
 export function navigate(view: View, bucket = "", prefix = ""): void {
   location.hash = hrefOf(view, bucket, prefix);
 }
 
-export function useRoute(): { view: string; bucket: string; prefix: string } {
+export function useRoute(): { view: string; bucket: string; prefix: string; hook: string } {
   const hash = useSyncExternalStore(subscribe, () => location.hash);
   const [, view = "", bucket = "", query] = /^#\/([^/?]*)\/?([^/?]*)\/?(\?.*)?/.exec(hash) ?? [];
-  return { view, bucket, prefix: new URLSearchParams(query).get("prefix") ?? "" };
+  const params = new URLSearchParams(query);
+  return { view, bucket, prefix: params.get("prefix") ?? "", hook: params.get("hook") ?? "" };
 }
 
 function subscribe(listener: () => void): () => void {

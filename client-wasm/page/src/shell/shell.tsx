@@ -12,6 +12,7 @@ import {
   ShieldCheck,
   SunMoon,
   Users,
+  Webhook,
 } from "lucide-react";
 import { useEffect, useRef } from "react";
 import { KeysView } from "../access/keys-view.js";
@@ -30,6 +31,7 @@ import { sentence } from "../ui/format.js";
 import { Notice } from "../ui/states.js";
 import { UnfinishedView } from "../uploads/unfinished-view.js";
 import { UploadPanel } from "../uploads/upload-panel.js";
+import { WebhooksView } from "../webhooks/webhooks-view.js";
 import { hrefOf, useRoute } from "./route.js";
 import { toggleTheme } from "./theme.js";
 
@@ -41,10 +43,11 @@ const ICONS = {
   rules: ShieldCheck,
   quotas: Gauge,
   uploads: CloudUpload,
+  webhooks: Webhook,
   cluster: Server,
 };
 const VIEWS = {
-  admin: ["files", "links", "keys", "issuers", "rules", "quotas", "uploads", "cluster"],
+  admin: ["files", "links", "keys", "issuers", "rules", "quotas", "uploads", "webhooks", "cluster"],
   monitor: ["cluster"],
   data: ["files", "links"],
 } as const;
@@ -52,16 +55,16 @@ const ROLES = { admin: "Administrator", monitor: "Monitor", data: "Data access" 
 
 export function Shell() {
   const { role, hasToken, accessWarning, signOut } = useSession();
-  const { view: wanted, bucket, prefix } = useRoute();
+  const { view: wanted, bucket, prefix, hook } = useRoute();
   const view = VIEWS[role].find((each) => each === wanted) ?? VIEWS[role][0];
   // The trash belongs to Files, and has no entry in the navigation.
   const shown = wanted === "trash" && view === "files" && bucket !== "" ? "trash" : view;
   const main = useRef<HTMLElement>(null);
   useEffect(() => {
-    document.title = [prefix, bucket, sentence(shown), "Holdfast"].filter(Boolean).join(" · ");
+    document.title = [hook, prefix, bucket, sentence(shown), "Holdfast"].filter(Boolean).join(" · ");
     // Navigating may have removed the focused element.
     if (document.activeElement === document.body) main.current?.focus();
-  }, [shown, bucket, prefix]);
+  }, [shown, bucket, prefix, hook]);
 
   return (
     <div className="shell">
@@ -100,6 +103,7 @@ export function Shell() {
         {view === "rules" && <RulesView />}
         {view === "quotas" && <QuotasView />}
         {view === "uploads" && <UnfinishedView />}
+        {view === "webhooks" && <WebhooksView />}
         {view === "cluster" && <ClusterView />}
       </main>
       <UploadPanel />
