@@ -39,6 +39,9 @@ impl Attribute {
     /// Who put it: `user:ISSUER:SUBJECT`, `key:ID` or `root`. An issuer's name has 63 bytes at most, and a subject 255.
     pub const OWNER: Self =
         Self { name: "hf:owner", public_name: Some("owner"), level: FeatureLevel::USAGE, bytes_max: 324 };
+    /// `public-read`. It counts only while the bucket has `object_acls`.
+    pub const ACL: Self =
+        Self { name: "hf:acl", public_name: Some("acl"), level: FeatureLevel::USAGE, bytes_max: 11 };
     /// Its [id](crate::versions::VersionId), unless that is `null`.
     pub const VERSION_ID: Self = Self::of_version("hf:version-id", 40);
     /// `MODE UNIX_MS`: see [`Lock`](crate::versions::Lock).
@@ -50,10 +53,17 @@ impl Attribute {
     /// Only in a side register: see [`Entry`](crate::versions::Entry). It is not among [`Self::ALL`], so no put can bring it.
     pub const COPY: Self = Self::of_version("hf:copy", 0);
     /// Those that the layers beneath the front ends know. S3 has more, under [`ATTRIBUTE_PREFIX`].
-    pub const ALL: &[Self] =
-        &[Self::TAGS, Self::OWNER, Self::VERSION_ID, Self::RETENTION, Self::LEGAL_HOLD, Self::MARKER];
+    pub const ALL: &[Self] = &[
+        Self::TAGS,
+        Self::OWNER,
+        Self::VERSION_ID,
+        Self::RETENTION,
+        Self::LEGAL_HOLD,
+        Self::MARKER,
+        Self::ACL,
+    ];
     /// Those that change without a new version.
-    pub const EDITABLE: &[Self] = &[Self::TAGS, Self::RETENTION, Self::LEGAL_HOLD];
+    pub const EDITABLE: &[Self] = &[Self::TAGS, Self::RETENTION, Self::LEGAL_HOLD, Self::ACL];
 
     const fn of_version(name: &'static str, bytes_max: usize) -> Self {
         Self { name, public_name: None, level: FeatureLevel::USAGE, bytes_max }

@@ -11,14 +11,16 @@ use crate::feature_level::FeatureLevel;
 pub const STORED_HEADERS: [&str; 5] =
     ["cache-control", "content-disposition", "content-encoding", "content-language", "expires"];
 /// The limit for the names and values of one object together.
-pub const HEADERS_BYTES_MAX: usize = 1024;
+pub const HEADERS_BYTES_MAX: usize = 3072;
+/// Below feature level 3.
+const OLD_BYTES_MAX: usize = 1024;
 
 /// Checks an object's headers, and that a cluster at `level` would keep them.
 pub fn check_headers<'a>(
     headers: impl IntoIterator<Item = (&'a String, &'a String)>,
     level: FeatureLevel,
 ) -> Result<(), Invalid> {
-    let mut bytes = 0;
+    let (mut bytes, is_old) = (0, level < FeatureLevel::USAGE);
     for (name, value) in headers {
         if !STORED_HEADERS.contains(&name.as_str()) {
             return Err(Invalid::new(
@@ -26,14 +28,20 @@ pub fn check_headers<'a>(
                  headers: use metadata for other names",
             ));
         }
-        if value.is_empty() || !value.bytes().all(|byte| (0x20..0x7f).contains(&byte)) {
+        let may_be_text = name == "content-disposition" && !is_old;
+        if value.is_empty() || value.contains(char::is_control) || !value.is_ascii() && !may_be_text {
             let rule = " must be visible ASCII and not empty: percent-encode other text, as in filename*=UTF-8''%C3%A4";
             return Err(Invalid::owned([name, rule].concat()));
         }
         bytes += name.len() + value.len();
     }
     if bytes > HEADERS_BYTES_MAX {
-        return Err(Invalid::new("the stored headers are over 1024 bytes: names and values together"));
+        return Err(Invalid::new("the stored headers are over 3072 bytes: names and values together"));
+    }
+    if bytes > OLD_BYTES_MAX && is_old {
+        return Err(Invalid::new(
+            "stored headers of over 1024 bytes need cluster feature level 3: upgrade every node",
+        ));
     }
     if bytes > 0 && level < FeatureLevel::HEADERS {
         return Err(Invalid::new(

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::access::Acl;
 use crate::attribute::Attribute;
 use crate::error::Invalid;
 use crate::events::Event;
@@ -87,6 +88,11 @@ impl Object {
         modified_unix_ms: u64,
     ) -> Self {
         Self { size, content_type, metadata, headers, hash, modified_unix_ms, upload: None, body: None }
+    }
+
+    /// Whether it has a public ACL.
+    pub fn is_public(&self) -> bool {
+        Attribute::ACL.of(&self.headers) == Some(Acl::PublicRead.name())
     }
 
     /// Whether it stands for a [delete marker](crate::versions::marker).

@@ -61,6 +61,7 @@ impl v1::VersionRequest {
         let retention = self.retention.as_ref().map(v1::Retention::checked).transpose()?;
         Ok(Edit {
             tags: None,
+            is_public: None,
             retention,
             legal_hold: self.legal_hold,
             bypasses_governance: self.bypass_governance,
@@ -95,11 +96,11 @@ impl v1::VersionChange {
             }
             Change::Trim { seen, numbers } => numbered(Kind::Trim, seen, numbers),
             Change::Revive { seen, number } => numbered(Kind::Revive, seen, &[*number].into_iter().collect()),
-            Change::Edit(id, Edit { tags, retention, legal_hold, bypasses_governance }) => {
+            Change::Edit(id, Edit { tags, is_public, retention, legal_hold, bypasses_governance }) => {
                 (request.version_id, request.bypass_governance) = (id.to_string(), *bypasses_governance);
                 request.retention = retention.map(|retention| retention.map(Into::into).unwrap_or_default());
                 request.legal_hold = *legal_hold;
-                Self { kind: Kind::Edit.into(), tags: tags.clone(), ..Self::default() }
+                Self { kind: Kind::Edit.into(), tags: tags.clone(), is_public: *is_public, ..Self::default() }
             }
         };
         Self { request: Some(request), ..wire }
@@ -132,9 +133,10 @@ impl v1::VersionChange {
             Kind::Revive => {
                 Change::Revive { seen: ballot(self.seen)?, number: numbers.nth(0).ok_or(MALFORMED)? }
             }
-            Kind::Edit => {
-                Change::Edit(request.version_id.parse()?, Edit { tags: self.tags, ..request.edit()? })
-            }
+            Kind::Edit => Change::Edit(
+                request.version_id.parse()?,
+                Edit { tags: self.tags, is_public: self.is_public, ..request.edit()? },
+            ),
         };
         Ok((request, change))
     }

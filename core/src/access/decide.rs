@@ -8,7 +8,7 @@ use crate::term::{Ballot, Version};
 /// Why an action is allowed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Permit {
-    /// The index of the rule. `None`: the caller's own scope, or public read.
+    /// The index of the rule. `None`: the caller's own scope, public read, or the bucket's ACL.
     pub rule: Option<usize>,
     /// The rule's quota in bytes, and the length of the key's prefix that it applies to.
     pub quota: Option<(u64, usize)>,
@@ -78,7 +78,8 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
         }
         Caller::Anonymous | Caller::User { .. } | Caller::Monitor => false,
     };
-    let is_public = policy.public_read && action.verb == Verb::Read;
+    let is_public =
+        policy.public_read && action.verb == Verb::Read || policy.acl.verbs().contains(&action.verb);
     let permit = if is_in_scope || is_public { Permit::default() } else { by_rules(policy, caller, action)? };
     if matches!(caller, Caller::Link(link) if action.verb == Verb::Read && link.verbs.contains(&Verb::Share))
     {

@@ -4,6 +4,7 @@
 mod allowance;
 mod decide;
 mod pattern;
+mod public;
 mod rate;
 mod review;
 mod signer;
@@ -16,6 +17,7 @@ use alloc::vec::Vec;
 pub use allowance::{Allowance, allowance};
 pub use decide::{Denial, ImageDenial, Miss, Permit, decide, decide_image, pin, restrict, restricting_limit};
 pub use pattern::Pattern;
+pub use public::{Acl, PublicGrants, depends_on_acl};
 pub use rate::TokenBucket;
 pub use review::{Review, review};
 pub use signer::{SignerTerm, View};
@@ -35,6 +37,10 @@ pub type Claims = BTreeMap<String, Vec<String>>;
 pub struct BucketPolicy {
     /// Anybody may read, but not list, its objects.
     pub public_read: bool,
+    /// Its own canned ACL.
+    pub acl: Acl,
+    /// Anybody may read those of its objects that have a public ACL.
+    pub object_acls: bool,
     /// The origins of the pages that may use it. Empty: any.
     pub cors_origins: Vec<String>,
     /// The variants of its pictures that callers without an identity get.

@@ -34,6 +34,11 @@ pub fn review(old: &BucketPolicy, new: &BucketPolicy, issuers: &[&str]) -> Revie
     if new.rules.is_empty() && !old.rules.is_empty() {
         warnings.push("all rules were removed: users have lost their access to this bucket".to_string());
     }
+    if new.acl != old.acl && new.acl.verbs().contains(&Verb::List) && !new.public_read {
+        warnings.push(
+            "acl lets anybody list the keys, but not read the objects: public_read does that".to_string(),
+        );
+    }
     for (number, rule) in (1..).zip(&new.rules) {
         warnings.extend(mistakes(rule, issuers).map(|mistake| format!("rule {number}: {mistake}")));
         for (wider_number, wider) in (1..).zip(&new.rules).filter(|(_, wider)| includes(wider, rule)) {
@@ -102,6 +107,8 @@ fn bypass(rule: &Rule, wider: &Rule) -> Option<String> {
 fn settings(policy: &BucketPolicy) -> Vec<(&'static str, String)> {
     let own = [
         ("public_read", policy.public_read.to_string()),
+        ("acl", policy.acl.name().to_string()),
+        ("object_acls", policy.object_acls.to_string()),
         ("cors_origins", list(&policy.cors_origins)),
         ("image_sizes", policy.image_sizes.to_string()),
         ("versioning", policy.undo.keep.versioning.name().to_string()),

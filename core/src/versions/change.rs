@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use super::{DefaultRetention, Entry, Lock, Numbers, PendingEdit, Retention, VersionId, Versioning};
+use crate::access::Acl;
 use crate::attribute::Attribute;
 use crate::record::Object;
 use crate::term::{Ballot, Version};
@@ -64,6 +65,8 @@ pub struct Edit {
     pub retention: Option<Option<Retention>>,
     /// Whether it is held.
     pub legal_hold: Option<bool>,
+    /// Whether it has a public ACL.
+    pub is_public: Option<bool>,
     /// Governance retention may be shortened.
     pub bypasses_governance: bool,
 }
@@ -140,6 +143,9 @@ impl Edit {
             legal_hold: self.legal_hold.or(old.legal_hold),
         }
         .set(headers);
+        if let Some(is_public) = self.is_public {
+            Attribute::ACL.set(headers, is_public.then_some(Acl::PublicRead.name()));
+        }
         if let Some(tags) = &self.tags {
             Attribute::TAGS.set(headers, Some(tags.as_str()).filter(|tags| !tags.is_empty()));
         }

@@ -2,7 +2,7 @@
 
 use holdfast_core::access::{
     Action, BucketPolicy, Caller, Claims, Denial, Limits, Link, Permit, Rule, TokenBucket, Verb, View,
-    decide, pin, restrict,
+    decide, depends_on_acl, pin, restrict,
 };
 use holdfast_core::condition::Condition;
 use holdfast_core::term::{Ballot, Version};
@@ -198,4 +198,28 @@ fn an_allowance_has_the_widest_limits_of_the_rules_within_those_of_the_bucket() 
     assert_eq!(of(&ann, "ann/2026/"), (vec![(200, 4), (900, 0)], Some(40), "image/png video/mp4".into()));
     assert_eq!(of(&ann, "bob/"), (vec![], None, String::new()));
     assert_eq!(of(&Caller::Admin, "ann/"), (vec![(900, 0)], Some(40), "image/png video/*".into()));
+}
+
+#[test]
+fn a_buckets_acl_means_what_it_does_on_aws() {
+    for (acl, allowed) in
+        [("private", ""), ("public-read", "list"), ("public-read-write", "list create replace delete")]
+    {
+        let policy = BucketPolicy { acl: acl.parse().unwrap(), ..BucketPolicy::default() };
+        let verbs = Verb::ALL
+            .into_iter()
+            .filter(|verb| decide(&policy, &Caller::Anonymous, &action(*verb, "k")).is_ok());
+        assert_eq!(Vec::from_iter(verbs.map(Verb::name)).join(" "), allowed);
+    }
+}
+
+#[test]
+fn an_objects_acl_counts_only_for_reads_where_the_bucket_allows_them() {
+    let policy =
+        BucketPolicy { object_acls: true, cors_origins: vec!["https://a".into()], ..BucketPolicy::default() };
+    let read = action(Verb::Read, "k");
+    assert!(depends_on_acl(&policy, &Caller::Anonymous, &read));
+    assert!(!depends_on_acl(&BucketPolicy::default(), &Caller::Anonymous, &read));
+    assert!(!depends_on_acl(&policy, &Caller::Anonymous, &action(Verb::History, "k")));
+    assert!(!depends_on_acl(&policy, &Caller::Anonymous, &Action { origin: Some("https://b"), ..read }));
 }

@@ -1,0 +1,111 @@
+//! What a bucket allows everybody, in the two forms that S3 has for it: canned ACLs and policies.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::{String, ToString as _};
+use core::str::FromStr;
+
+use super::{Action, BucketPolicy, Caller, Denial, Limits, Rule, Verb, decide};
+use crate::error::Invalid;
+
+/// A canned ACL.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Acl {
+    /// Grants nothing.
+    #[default]
+    Private,
+    /// Anybody may list the bucket, or read the object.
+    PublicRead,
+    /// Anybody may also write and delete in the bucket.
+    PublicReadWrite,
+}
+
+/// The verbs that a policy allows everybody, by prefix.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct PublicGrants(BTreeMap<String, BTreeSet<Verb>>);
+
+/// Whether the object's own ACL could allow a read that the rules may not.
+pub fn depends_on_acl(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> bool {
+    policy.object_acls
+        && action.verb == Verb::Read
+        && !matches!(caller, Caller::Link(_))
+        && decide(policy, caller, action)
+            .map_or_else(|denial| denial == Denial::NoGrant, |permit| permit.is_own_only)
+}
+
+impl Acl {
+    /// Its name in S3 and in settings.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Private => "private",
+            Self::PublicRead => "public-read",
+            Self::PublicReadWrite => "public-read-write",
+        }
+    }
+
+    /// What it allows on a bucket. As on AWS, that is never to read objects.
+    pub fn verbs(self) -> &'static [Verb] {
+        match self {
+            Self::Private => &[],
+            Self::PublicRead => &[Verb::List],
+            Self::PublicReadWrite => &[Verb::List, Verb::Create, Verb::Replace, Verb::Delete],
+        }
+    }
+}
+
+impl FromStr for Acl {
+    type Err = Invalid;
+
+    fn from_str(text: &str) -> Result<Self, Invalid> {
+        let found = [Self::Private, Self::PublicRead, Self::PublicReadWrite]
+            .into_iter()
+            .find(|acl| acl.name() == text);
+        found.ok_or(Invalid::new("an ACL is private, public-read or public-read-write"))
+    }
+}
+
+impl PublicGrants {
+    /// Whether nothing is allowed.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Each prefix has at least one verb.
+    pub fn by_prefix(&self) -> impl Iterator<Item = (&String, &BTreeSet<Verb>)> {
+        self.0.iter()
+    }
+}
+
+impl FromIterator<(String, Verb)> for PublicGrants {
+    fn from_iter<I: IntoIterator<Item = (String, Verb)>>(grants: I) -> Self {
+        let mut all = Self::default();
+        for (prefix, verb) in grants {
+            all.0.entry(prefix).or_default().insert(verb);
+        }
+        all
+    }
+}
+
+impl Rule {
+    /// Whether a policy can say exactly the same. Such rules are the bucket's policy, whoever wrote them.
+    pub fn is_of_policy(&self) -> bool {
+        self.issuer.is_none()
+            && self.limits == Limits::default()
+            && self.verbs.iter().all(|verb| *verb <= Verb::Delete)
+            && self.verbs.contains(&Verb::Create) == self.verbs.contains(&Verb::Replace)
+            && !self.prefix.to_string().contains('?')
+    }
+}
+
+impl BucketPolicy {
+    /// What S3 shows as its policy.
+    pub fn public_grants(&self) -> PublicGrants {
+        let rules = self.rules.iter().filter(|rule| rule.is_of_policy());
+        let grants = rules.flat_map(|rule| rule.verbs.iter().map(|verb| (rule.prefix.to_string(), *verb)));
+        grants.chain(self.public_read.then(|| (String::new(), Verb::Read))).collect()
+    }
+
+    /// Whether it allows anonymous callers anything, apart from the ACLs of objects.
+    pub fn is_public(&self) -> bool {
+        self.public_read || self.acl != Acl::Private || self.rules.iter().any(|rule| rule.issuer.is_none())
+    }
+}
