@@ -1,16 +1,17 @@
 //! Every call that a front end can make on the cluster and its settings.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use holdfast_core::access::Caller;
-use holdfast_core::error::Error;
+use holdfast_core::error::{Code, Error};
 use holdfast_proto::v1;
 
 use crate::access::authorizer::Authorizer;
 use crate::access::editor::SettingsEditor;
 use crate::access::{AccessOptions, Fetch};
 use crate::context::RequestContext;
+use crate::initial_buckets::{self, InitialBucket};
 use crate::multipart::UnfinishedUploads;
 use crate::object_api::ObjectApi;
 use crate::usage::bucket_totals::{BucketTotals, BucketUsage};
@@ -28,6 +29,7 @@ pub struct AdminApi {
     expirer: Expirer,
     /// A scrub is polled under one id, and logged once.
     last_scrub: AtomicU64,
+    is_creating_buckets: AtomicBool,
 }
 
 impl AdminApi {
@@ -45,6 +47,7 @@ impl AdminApi {
             uploads: UnfinishedUploads::new(objects.writer.clone()),
             expirer: objects.expirer(),
             last_scrub: AtomicU64::new(0),
+            is_creating_buckets: AtomicBool::new(false),
         }
     }
 
@@ -55,7 +58,25 @@ impl AdminApi {
 
     /// Errors unless this node can serve.
     pub fn ready(&self) -> Result<(), Error> {
-        self.writer.backend.ready()
+        self.writer.backend.ready()?;
+        match self.is_creating_buckets.load(Ordering::Relaxed) {
+            true => Err(Error::new(Code::Unavailable, "this node is creating the buckets of its settings")),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether every partition has a quorum, not counting this node if it `is_leaving`.
+    pub fn has_quorums(&self, is_leaving: bool) -> bool {
+        self.writer.backend.extensions().has_quorums(is_leaving)
+    }
+
+    /// The worker that creates these buckets unless they exist. The node is not ready until it ends.
+    pub fn bucket_creator(self: Arc<Self>, buckets: Vec<InitialBucket>) -> impl Future<Output = ()> {
+        self.is_creating_buckets.store(true, Ordering::Relaxed);
+        async move {
+            initial_buckets::create(&buckets, &self.authorizer.settings, &self.writer).await;
+            self.is_creating_buckets.store(false, Ordering::Relaxed);
+        }
     }
 
     /// The cluster's health, as this node sees it.

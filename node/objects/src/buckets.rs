@@ -2,9 +2,12 @@
 //!
 //! A bucket exists if it has a record in the settings, or an object: native puts need no record.
 
-use holdfast_core::access::{Caller, Verb};
+use std::collections::BTreeMap;
+
+use holdfast_core::access::{Acl, Action, BucketPolicy, Caller, Verb, decide};
 use holdfast_core::error::{Code, Error};
-use holdfast_core::ids::BucketName;
+use holdfast_core::events::Filter;
+use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::versions::{UndoPolicy, Versioning};
 use holdfast_proto::v1;
 
@@ -12,6 +15,7 @@ use crate::access::authorizer::{Authorizer, check_not_reserved};
 use crate::access::bucket_config::parse_bucket_config;
 use crate::access::editor::SettingsEditor;
 use crate::access::invalid;
+use crate::access::public_config::PublicEdit;
 use crate::access::settings::{Document, StoredBucket};
 use crate::access::settings_store::FRESH_FOR;
 use crate::access::undo_config::UndoEdit;
@@ -27,6 +31,15 @@ pub struct Buckets<'a> {
     context: &'a RequestContext,
     authorizer: &'a Authorizer,
     editor: SettingsEditor<'a>,
+}
+
+/// What an ACL would mean for an object.
+#[derive(Clone, Copy, Debug)]
+pub struct Exposure {
+    /// Its bucket has `object_acls`.
+    pub has_acls: bool,
+    /// Anybody can read it without one.
+    pub is_public: bool,
 }
 
 impl<'a> Buckets<'a> {
@@ -141,6 +154,40 @@ impl<'a> Buckets<'a> {
         self.editor.change("configure bucket", bucket.as_str(), &self.request_id(), &set).await.map(drop)
     }
 
+    /// The filters of a bucket's enabled hooks, by their names. Each has at least one.
+    pub async fn hook_filters(&self, bucket: &BucketName) -> Result<BTreeMap<String, Vec<Filter>>, Error> {
+        let hooks = self.editor.document().await?.hooks.into_iter();
+        let enabled = hooks.filter(|(_, hook)| hook.bucket == bucket.as_str() && !hook.disabled);
+        Ok(enabled
+            .map(|(name, hook)| {
+                (name, if hook.filters.is_empty() { vec![Filter::default()] } else { hook.filters })
+            })
+            .collect())
+    }
+
+    /// Its settings, linearizable. They are for keys only: a policy names prefixes that may be hard to guess.
+    pub async fn settings(&self, bucket: &BucketName) -> Result<BucketPolicy, Error> {
+        let is_its_key = matches!(self.authorizer.caller(self.context), Caller::Key { bucket: own, .. } if own.as_ref().is_none_or(|own| own == bucket.as_str()));
+        if self.authorizer.is_enforced && !is_its_key {
+            self.authorizer.check_role(self.context, &Caller::Admin)?;
+        }
+        Ok(self.authorizer.settings.read(self.context.deadline).await?.policy(bucket.as_str()).clone())
+    }
+
+    /// From the cached settings. Tell only a caller who has passed another check on the key.
+    pub async fn exposure(&self, name: &ObjectName) -> Result<Exposure, Error> {
+        let settings = self.authorizer.settings_for(&self.context.principal, &name.bucket).await?;
+        let (bucket, key) = (name.bucket.as_str(), name.key.as_str());
+        let (policy, read) = (
+            settings.policy(bucket),
+            Action { bucket, key, verb: Verb::Read, size: 0, content_type: None, origin: None },
+        );
+        Ok(Exposure {
+            has_acls: policy.object_acls,
+            is_public: !self.authorizer.is_enforced || decide(policy, &Caller::Anonymous, &read).is_ok(),
+        })
+    }
+
     /// Its settings for versions, locks and expiry, linearizable. Tell only those whom [`Self::exists`] may be told.
     pub async fn undo_policy(&self, bucket: &BucketName) -> Result<UndoPolicy, Error> {
         Ok(self.authorizer.settings.read(self.context.deadline).await?.policy(bucket.as_str()).undo.clone())
@@ -154,12 +201,33 @@ impl<'a> Buckets<'a> {
         edit: &UndoEdit,
         source: Option<(&str, Option<&str>)>,
     ) -> Result<(), Error> {
+        let rewrite = |config: &str| {
+            check_state(&parse_bucket_config(config)?.undo, edit).and_then(|()| edit.applied_to(config))
+        };
+        self.edit(bucket, &rewrite, source).await
+    }
+
+    /// The same for what everybody may do.
+    pub async fn edit_public(
+        &self,
+        bucket: &BucketName,
+        edit: &PublicEdit,
+        source: Option<(&str, Option<&str>)>,
+    ) -> Result<(), Error> {
+        self.edit(bucket, &|config| edit.applied_to(config), source).await
+    }
+
+    async fn edit(
+        &self,
+        bucket: &BucketName,
+        rewrite: &(dyn Fn(&str) -> Result<String, Error> + Sync),
+        source: Option<(&str, Option<&str>)>,
+    ) -> Result<(), Error> {
         self.authorizer.check_editor(self.context)?;
         check_not_reserved(bucket)?;
         let set = |document: &mut Document| {
             let stored = document.buckets.entry(bucket.to_string()).or_default();
-            check_state(&parse_bucket_config(&stored.config)?.undo, edit)?;
-            stored.configure(edit.applied_to(&stored.config)?)?;
+            stored.configure(rewrite(&stored.config)?)?;
             if let Some((name, text)) = source {
                 stored.attributes.remove(name);
                 let text = text.filter(|text| text.len() <= ATTRIBUTE_BYTES_MAX);
@@ -170,16 +238,28 @@ impl<'a> Buckets<'a> {
         self.editor.change("configure bucket", bucket.as_str(), &self.request_id(), &set).await.map(drop)
     }
 
-    /// Creates a bucket with Object Lock. Needs an administrator. Errors with `ConditionFailed` if it exists without.
-    pub async fn create_locked(&self, bucket: &BucketName, region: &str) -> Result<(), Error> {
+    /// Creates a bucket with Object Lock or a public ACL. Needs an administrator. Errors with
+    /// `ConditionFailed` if it exists without.
+    pub async fn create_with(
+        &self,
+        bucket: &BucketName,
+        region: &str,
+        has_lock: bool,
+        acl: Acl,
+    ) -> Result<(), Error> {
         self.authorizer.check_editor(self.context)?;
         check_not_reserved(bucket)?;
         if !self.exists(bucket).await? {
-            self.add_record(bucket, region, &UndoEdit::Lock(None).applied_to("")?).await?;
+            let config = if has_lock { UndoEdit::Lock(None).applied_to("")? } else { String::new() };
+            self.add_record(bucket, region, &PublicEdit::Acl(acl).applied_to(&config)?).await?;
             tokio::time::sleep(FRESH_FOR).await;
         }
-        let exists = Error::new(Code::ConditionFailed(None), "the bucket exists without Object Lock");
-        if self.undo_policy(bucket).await?.has_lock { Ok(()) } else { Err(exists) }
+        let conflict = match self.settings(bucket).await? {
+            found if has_lock && !found.undo.has_lock => "the bucket exists without Object Lock",
+            found if found.acl != acl => "the bucket exists with another ACL",
+            _ => return Ok(()),
+        };
+        Err(Error::new(Code::ConditionFailed(None), conflict))
     }
 
     /// Reads through the cache on a miss, so a new bucket is usable at once on every node.

@@ -173,6 +173,10 @@ impl Copier {
             }
         };
         let mut head = Head::of(object);
+        // As in S3, a copy is private.
+        if delete.is_none() || copy.from.bucket != copy.to.bucket {
+            Attribute::ACL.set(&mut head.headers, None);
+        }
         if delete.is_none() {
             self.authorizer.record_owner(&context.principal, &mut head.headers);
         }

@@ -2,6 +2,7 @@
 
 mod chunks;
 mod hooks;
+mod reads;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,6 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
-use holdfast_core::image::ImageOptions;
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_core::versions::VersionId;
@@ -22,6 +22,7 @@ use node_replication::{Deleted, OutcomeAnswer};
 
 use crate::access::AccessOptions;
 use crate::access::authorizer::{Authorizer, Intent};
+use crate::access::credentials::S3Key;
 use crate::access::open_uploads::OpenUploads;
 use crate::access::reach::Reach;
 use crate::admission::Budgets;
@@ -30,9 +31,8 @@ use crate::buckets::Buckets;
 use crate::context::RequestContext;
 use crate::copier::{Copier, CopyObject};
 use crate::hooks::Hooks;
-use crate::images::{ImageSettings, ImageStats, Images, Picture};
+use crate::images::{ImageSettings, Images};
 use crate::multipart::Multipart;
-use crate::opened::Opened;
 use crate::operations::{Backend, Operations};
 use crate::principal::Principal;
 use crate::request::Put;
@@ -191,14 +191,25 @@ impl ObjectApi {
         crate::usage::usage(&self.authorizer, context, request).await
     }
 
-    /// The secret that S3 requests with this access key id are signed with: the key's token. Where access is not enforced,
-    /// any other id is its own secret.
-    pub async fn secret_of(&self, id: &str) -> Result<Option<String>, Error> {
-        let token = match &self.authorizer.authenticator {
-            Some(authenticator) => authenticator.token_of_key(id).await?,
+    /// The key with this S3 access key id. Where access is not enforced, any other id is its own secret.
+    pub async fn s3_key(&self, id: &str) -> Result<Option<S3Key>, Error> {
+        let key = match &self.authorizer.authenticator {
+            Some(authenticator) => authenticator.s3_key(id).await?,
             None => None,
         };
-        Ok(token.or_else(|| (!self.authorizer.is_enforced).then(|| id.to_owned())))
+        Ok(key.or_else(|| {
+            (!self.authorizer.is_enforced).then(|| S3Key { secret: id.to_owned(), token: id.to_owned() })
+        }))
+    }
+
+    /// The secret of [`Self::s3_key`].
+    pub async fn secret_of(&self, id: &str) -> Result<Option<String>, Error> {
+        Ok(self.s3_key(id).await?.map(|key| key.secret))
+    }
+
+    /// Whether every member declares an encrypted volume.
+    pub fn is_encrypted(&self) -> bool {
+        self.backend.extensions().is_encrypted()
     }
 
     /// Logs a request whose signature the front end has refused.
@@ -245,57 +256,6 @@ impl ObjectApi {
         let Some(account) = self.authorizer.account(&context.principal) else { return Ok(()) };
         let charged = self.limiter.charge(&context.principal, account, items as u32);
         charged.map_err(|error| self.authorizer.logged(&context.principal, error))
-    }
-
-    /// The whole object, linearizable. Errors with `NotFound` when there is none.
-    pub async fn get(&self, context: &RequestContext, name: ObjectName) -> Result<Record, Error> {
-        let reach = self.authorizer.reach(context, &name, Verb::Read).await?;
-        let record = self.backend.get(name.clone(), context.deadline).await?;
-        reach.check(&name, &record).map(|()| record)
-    }
-
-    /// As [`Self::get`], with a reader of its body.
-    pub async fn open(self: &Arc<Self>, context: &RequestContext, name: ObjectName) -> Result<Opened, Error> {
-        let record = self.get(context, name.clone()).await?;
-        Opened::new(self.clone(), context.clone(), name, record)
-    }
-
-    /// As [`Self::open`], for an answer without a body. A small one cannot be read from it.
-    pub async fn open_head(
-        self: &Arc<Self>,
-        context: &RequestContext,
-        name: ObjectName,
-    ) -> Result<Opened, Error> {
-        let record = self.head(context, name.clone()).await?;
-        Opened::new(self.clone(), context.clone(), name, record)
-    }
-
-    /// As [`Self::open_head`], for a resized picture.
-    pub async fn open_picture(
-        self: &Arc<Self>,
-        context: &RequestContext,
-        name: ObjectName,
-        options: ImageOptions,
-        accepts_webp: bool,
-    ) -> Result<Picture, Error> {
-        Picture::open(self, context, name, options, accepts_webp).await
-    }
-
-    /// How the cache of resized pictures does.
-    pub fn image_stats(&self) -> ImageStats {
-        self.images.stats()
-    }
-
-    /// The seconds for which a browser may reuse a response to a signed URL or a share link. `None`: it is neither.
-    pub fn cacheable_s(&self, principal: &Principal) -> Option<u64> {
-        principal.cacheable_s(self.writer.ambient.unix_ms())
-    }
-
-    /// As [`Self::get`], without the body.
-    pub async fn head(&self, context: &RequestContext, name: ObjectName) -> Result<Record, Error> {
-        let reach = self.authorizer.reach(context, &name, Verb::Read).await?;
-        let record = self.backend.head(name.clone(), context.deadline).await?;
-        reach.check(&name, &record).map(|()| record)
     }
 
     /// One page of a listing. Its whole prefix must be granted: a filtered page's token would reveal other keys.
@@ -369,9 +329,9 @@ impl ObjectApi {
         self.replace_head_and(context, put, &[]).await
     }
 
-    /// As [`Self::edit_head`], but the tags are those of the new head.
+    /// As [`Self::edit_head`], but the tags and the ACL are those of the new head.
     pub async fn replace_head(&self, context: &RequestContext, put: StreamedPut) -> Result<Record, Error> {
-        self.replace_head_and(context, put, &[Attribute::TAGS]).await
+        self.replace_head_and(context, put, &[Attribute::TAGS, Attribute::ACL]).await
     }
 
     async fn replace_head_and(

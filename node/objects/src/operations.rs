@@ -31,6 +31,16 @@ pub trait Extensions: Send + Sync {
         FeatureLevel::SUPPORTED
     }
 
+    /// Whether every member declares an encrypted volume.
+    fn is_encrypted(&self) -> bool {
+        false
+    }
+
+    /// Whether every partition has a majority of registered nodes, not counting this one if it `is_leaving`.
+    fn has_quorums(&self, _is_leaving: bool) -> bool {
+        true
+    }
+
     /// The usage counters. `None`: there are none, and prefixes are counted by listing them.
     fn usage(&self) -> Option<Arc<UsageReader>> {
         None

@@ -9,13 +9,14 @@ use jsonwebtoken::dangerous::insecure_decode;
 use node_env::Ambient;
 use node_env::trail::{Stage, timed};
 
+use crate::access::credentials::{Credentials, S3Key};
 use crate::access::data_key::DataKey;
 use crate::access::issuer::{KeyCache, StoredIssuer};
 use crate::access::jwt::{Verified, claims_bytes, verify_jwt};
 use crate::access::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken};
 use crate::access::settings::Snapshot;
 use crate::access::settings_store::SettingsStore;
-use crate::access::{AccessOptions, unauthenticated};
+use crate::access::{AccessOptions, invalid, unauthenticated};
 use crate::admission::limiter::Admission;
 use crate::principal::Identity;
 use crate::shares::store::{SHARE_PREFIX, ShareStore, verified_id};
@@ -59,6 +60,8 @@ pub(crate) struct Authenticator {
     pub(crate) shares: ShareStore,
     /// By their tokens' hashes.
     roots: Vec<(blake3::Hash, Arc<Identity>)>,
+    root: Option<Credentials>,
+    is_exposed: bool,
 }
 
 impl Authenticator {
@@ -82,9 +85,23 @@ impl Authenticator {
                 )),
             )
         };
-        let roots = options.admin_keys.iter().map(root).collect();
+        let roots = options
+            .admin_keys
+            .iter()
+            .chain(options.root.as_ref().map(|root| &root.secret))
+            .map(root)
+            .collect();
         let (ambient, issuer_keys) = (shares.0.ambient.clone(), KeyCache::new(options.fetch.clone()));
-        Some(Self { data_key, settings, ambient, issuer_keys, shares, roots })
+        Some(Self {
+            data_key,
+            settings,
+            ambient,
+            issuer_keys,
+            shares,
+            roots,
+            root: options.root.clone(),
+            is_exposed: options.is_exposed,
+        })
     }
 
     /// Errors with `Unauthenticated` and the cause, or with `Unavailable` if the settings or the issuer are.
@@ -154,15 +171,30 @@ impl Authenticator {
     }
 
     /// `None`: there is no access key with this id.
-    pub(crate) async fn token_of_key(&self, id: &str) -> Result<Option<String>, Error> {
-        Ok(self
-            .settings
-            .current()
-            .await?
-            .document
-            .keys
-            .contains_key(id)
-            .then(|| key_token(&self.data_key, id)))
+    pub(crate) async fn s3_key(&self, id: &str) -> Result<Option<S3Key>, Error> {
+        if let Some(Credentials { secret, .. }) = self.root.as_ref().filter(|root| root.id == id) {
+            return Ok(Some(S3Key { secret: secret.clone(), token: secret.clone() }));
+        }
+        let settings = self.settings.current().await?;
+        let Some((own_id, imported)) = settings.document.key_named(id) else { return Ok(None) };
+        // It may have been imported while the node was on loopback.
+        if let Some(Err(weak)) = imported.map(|imported| imported.check_strength(self.is_exposed)) {
+            return Err(unauthenticated(weak.to_string()));
+        }
+        let token = key_token(&self.data_key, own_id);
+        Ok(Some(S3Key { secret: imported.map_or(&token, |imported| &imported.secret).clone(), token }))
+    }
+
+    /// Errors if this node would not accept them for an access key.
+    pub(crate) fn check_import(&self, credentials: &Credentials) -> Result<(), Error> {
+        if self
+            .root
+            .as_ref()
+            .is_some_and(|root| root.id == credentials.id || root.secret == credentials.secret)
+        {
+            return Err(invalid("an access key cannot have the root user's name or password"));
+        }
+        Ok(credentials.check_strength(self.is_exposed)?)
     }
 
     /// Errors if the key or issuer that vouches for `identity` is gone.

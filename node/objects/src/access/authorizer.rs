@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use holdfast_core::access::{
-    Action, Caller, Denial, ImageDenial, Permit, TokenBucket, Verb, decide, decide_image, restrict,
-    restricting_limit,
+    Action, Caller, Denial, ImageDenial, Permit, TokenBucket, Verb, decide, decide_image, depends_on_acl,
+    restrict, restricting_limit,
 };
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
@@ -191,6 +191,32 @@ impl Authorizer {
         let action = Action { bucket: bucket.as_str(), key, verb, size: 0, content_type: None, origin };
         Ok(decide(settings.policy(action.bucket), self.caller(context), &action)
             .is_ok_and(|permit| !permit.is_own_only))
+    }
+
+    /// Whether a public ACL on the object would let the caller read it, and the rules may not.
+    pub(crate) async fn depends_on_acl(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+    ) -> Result<bool, Error> {
+        let (caller, principal) = (self.caller(context), &context.principal);
+        if matches!(caller, Caller::Admin | Caller::Link(_)) {
+            return Ok(false);
+        }
+        let (bucket, key) = (name.bucket.as_str(), name.key.as_str());
+        note_key(&name.bucket, key);
+        let settings = self.settings_for(principal, &name.bucket).await?;
+        let action = Action {
+            bucket,
+            key,
+            verb: Verb::Read,
+            size: 0,
+            content_type: None,
+            origin: principal.origin.as_deref(),
+        };
+        let policy = settings.policy(bucket);
+        Ok(depends_on_acl(policy, caller, &action)
+            && decide_image(policy, &Caller::Anonymous, &principal.image).is_ok())
     }
 
     /// What the caller's change of this key keeps and announces.

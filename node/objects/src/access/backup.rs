@@ -35,7 +35,7 @@ pub(crate) struct Export {
     data_key_id: String,
     buckets: BTreeMap<String, StoredBucket>,
     keys: BTreeMap<String, StoredKey>,
-    /// Each `secret` is sealed with the data key, in base64.
+    /// Each `secret`, here and of an imported key, is sealed with the data key, in base64.
     issuers: BTreeMap<String, StoredIssuer>,
     removed: BTreeMap<String, u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -69,8 +69,14 @@ impl Export {
             document.hooks.retain(|_, hook| hook.bucket == bucket);
             document = Document { buckets: document.buckets, hooks: document.hooks, ..Document::default() };
         }
-        let Document { buckets, keys, mut issuers, removed, hooks, requests: _ } = document;
-        for StoredIssuer { secret, .. } in issuers.values_mut().filter(|issuer| !issuer.secret.is_empty()) {
+        let Document { buckets, mut keys, mut issuers, removed, hooks, requests: _ } = document;
+        let imported = keys.values_mut().filter_map(|key| Some(&mut key.s3.as_mut()?.secret));
+        for secret in issuers
+            .values_mut()
+            .map(|issuer| &mut issuer.secret)
+            .chain(imported)
+            .filter(|secret| !secret.is_empty())
+        {
             let plain = std::mem::take(secret).into_bytes();
             *secret =
                 BASE64_STANDARD.encode(data_key.map(|key| key.seal(plain, ambient)).unwrap_or_default());
@@ -183,14 +189,22 @@ impl Export {
         key: &StoredKey,
         data_key: Option<&DataKey>,
     ) -> Outcome {
-        if self.data_key_id != id_of(Some(data_key.ok_or(OPEN)?)) {
+        let (data_key, mut key) = (data_key.ok_or(OPEN)?, key.clone());
+        if self.data_key_id != id_of(Some(data_key)) {
             return Err("its token needs the backup's data key: create a new key");
         }
         if document.keys.contains_key(id) {
             return Ok(false);
         }
         self.check_not_removed(document, &format!("key {id}"))?;
-        Ok(document.keys.insert(id.to_owned(), key.clone()).is_none())
+        if let Some(s3) = &mut key.s3 {
+            if document.key_named(&s3.id).is_some() {
+                return Err("another key of the cluster has its access key id");
+            }
+            s3.secret =
+                unsealed(&s3.secret, data_key).ok_or("its secret is corrupt: import the key again")?;
+        }
+        Ok(document.keys.insert(id.to_owned(), key).is_none())
     }
 
     fn import_issuer(
@@ -202,10 +216,7 @@ impl Export {
     ) -> Outcome {
         let (data_key, mut issuer) = (data_key.ok_or(OPEN)?, issuer.clone());
         if !issuer.secret.is_empty() {
-            let plain =
-                BASE64_STANDARD.decode(&issuer.secret).ok().and_then(|sealed| data_key.unseal(&sealed));
-            issuer.secret = plain
-                .and_then(|plain| String::from_utf8(plain).ok())
+            issuer.secret = unsealed(&issuer.secret, data_key)
                 .ok_or("its shared secret needs the backup's data key: run `holdfast issuer set`")?;
         }
         match document.issuers.get(name) {
@@ -257,6 +268,10 @@ pub(crate) fn remember_removal(Document { removed, .. }: &mut Document, name: St
     {
         removed.remove(&oldest.clone());
     }
+}
+
+fn unsealed(secret: &str, data_key: &DataKey) -> Option<String> {
+    String::from_utf8(data_key.unseal(&BASE64_STANDARD.decode(secret).ok()?)?).ok()
 }
 
 fn id_of(data_key: Option<&DataKey>) -> String {

@@ -6,7 +6,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::str::FromStr;
 
-use holdfast_core::access::{BucketPolicy, Claims, DEFAULT_ISSUER, Limits, Pattern, Rule, Verb};
+use holdfast_core::access::{Acl, BucketPolicy, Claims, DEFAULT_ISSUER, Limits, Pattern, Rule, Verb};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::image::{ImageSize, ImageSizes};
 use serde::Deserialize;
@@ -46,6 +46,8 @@ pub fn parse_bucket_config(text: &str) -> Result<BucketPolicy, Error> {
     }
     Ok(BucketPolicy {
         public_read: config.public_read,
+        acl: config.acl.map(|acl| acl.0).unwrap_or_default(),
+        object_acls: config.object_acls,
         cors_origins,
         image_sizes: config.image_sizes,
         limits: limits(config.max_size, config.types, config.quota),
@@ -56,7 +58,10 @@ pub fn parse_bucket_config(text: &str) -> Result<BucketPolicy, Error> {
 
 /// For the two slips that TOML's tables invite.
 fn hint(error: &str) -> &'static str {
-    if ["trash", "versioning"].iter().any(|name| error.starts_with(&format!("unknown field `{name}`"))) {
+    if ["trash", "versioning", "public_read", "acl", "object_acls"]
+        .iter()
+        .any(|name| error.starts_with(&format!("unknown field `{name}`")))
+    {
         ". Move it above the first line in square brackets"
     } else if error.starts_with("invalid type: map, expected a sequence") {
         ". A rule begins with two brackets, as in [[expire]] or [[allow]]"
@@ -75,6 +80,9 @@ fn toml_error(text: &str, error: &toml::de::Error) -> String {
 struct Config {
     #[serde(alias = "public-read")]
     public_read: bool,
+    acl: Option<Parsed<Acl>>,
+    #[serde(alias = "object-acls")]
+    object_acls: bool,
     #[serde(alias = "cors-origins")]
     cors_origins: Vec<Parsed<Origin>>,
     #[serde(alias = "image-sizes", deserialize_with = "image_sizes")]

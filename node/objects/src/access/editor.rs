@@ -13,6 +13,7 @@ use crate::access::authenticator::key_token;
 use crate::access::authorizer::{Authorizer, check_not_reserved};
 use crate::access::backup::{Export, Target, remember_removal};
 use crate::access::bucket_config::parse_bucket_config;
+use crate::access::credentials::Credentials;
 use crate::access::data_key::DataKey;
 use crate::access::explain::explain;
 use crate::access::issuer::StoredIssuer;
@@ -101,6 +102,22 @@ impl SettingsEditor<'_> {
 
     /// Creates an access key.
     pub async fn create_key(&self, request: v1::CreateKeyRequest) -> Result<v1::CreateKeyResponse, Error> {
+        self.add_key(request, None).await
+    }
+
+    /// The same, with given S3 credentials. Importing the same key again changes nothing.
+    pub async fn import_key(&self, request: v1::ImportKeyRequest) -> Result<v1::CreateKeyResponse, Error> {
+        let v1::ImportKeyRequest { request_id, key, access_key_id, secret_access_key } = request;
+        let credentials = Credentials::new(&access_key_id, &secret_access_key)?;
+        self.authorizer.authenticator.iter().try_for_each(|it| it.check_import(&credentials))?;
+        self.add_key(v1::CreateKeyRequest { request_id, key }, Some(credentials)).await
+    }
+
+    async fn add_key(
+        &self,
+        request: v1::CreateKeyRequest,
+        s3: Option<Credentials>,
+    ) -> Result<v1::CreateKeyResponse, Error> {
         let data_key = self.data_key()?;
         let v1::AccessKey { name, role, bucket, prefix, verbs, .. } = request.key.unwrap_or_default();
         if !(1..=KEY_NAME_BYTES_MAX).contains(&name.len())
@@ -112,12 +129,30 @@ impl SettingsEditor<'_> {
                  characters",
             ));
         }
-        let key =
-            StoredKey { name, role, bucket, prefix, verbs, created_unix_ms: self.writer.ambient.unix_ms() };
+        let key = StoredKey {
+            name,
+            role,
+            bucket,
+            prefix,
+            verbs,
+            s3,
+            created_unix_ms: self.writer.ambient.unix_ms(),
+        };
         key.caller()?;
         // From the request, so that a retry gives the same key.
         let id = data_key.mac("holdfast access key id", &request.request_id).to_hex()[..20].to_owned();
+        let namesake = |document: &Document| Some(document.key_named(&key.s3.as_ref()?.id)?.0.clone());
+        let id = if key.s3.is_some() { namesake(&self.document().await?).unwrap_or(id) } else { id };
         self.change("create key", &id, &request.request_id, &|document| {
+            let is_same = |known: &StoredKey| {
+                key == StoredKey { created_unix_ms: key.created_unix_ms, ..known.clone() }
+            };
+            if namesake(document).is_some_and(|other| other != id || !is_same(&document.keys[&other])) {
+                return Err(invalid("another key has this access key id: revoke that first"));
+            }
+            if document.removed.contains_key(&format!("key {id}")) {
+                return Err(invalid("this key was revoked meanwhile"));
+            }
             document.keys.entry(id.clone()).or_insert_with(|| key.clone());
             Ok(())
         })
@@ -127,11 +162,14 @@ impl SettingsEditor<'_> {
 
     /// The access keys, without their tokens.
     pub async fn list_keys(&self) -> Result<v1::ListKeysResponse, Error> {
-        let keys = self.document().await?.keys.into_iter().map(|(id, key)| {
-            let StoredKey { name, role, bucket, prefix, verbs, created_unix_ms } = key;
+        let stored = self.document().await?.keys;
+        let imported_ids =
+            stored.iter().filter_map(|(id, key)| Some((id.clone(), key.s3.as_ref()?.id.clone()))).collect();
+        let keys = stored.into_iter().map(|(id, key)| {
+            let StoredKey { name, role, bucket, prefix, verbs, created_unix_ms, .. } = key;
             v1::AccessKey { id, name, role, bucket, prefix, verbs, created_unix_ms }
         });
-        Ok(v1::ListKeysResponse { keys: keys.collect() })
+        Ok(v1::ListKeysResponse { keys: keys.collect(), imported_ids })
     }
 
     /// Revokes an access key.

@@ -2,9 +2,11 @@
 
 use std::future::ready;
 
-use holdfast_core::access::{Action, Caller, Claims, DEFAULT_ISSUER, Miss, Permit, Rule, Verb, decide};
+use holdfast_core::access::{
+    Action, Caller, Claims, DEFAULT_ISSUER, Miss, Permit, Rule, Verb, decide, depends_on_acl,
+};
 use holdfast_core::error::{Code, Error};
-use holdfast_core::ids::BucketName;
+use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_proto::v1;
 use tokio::time::Instant;
 
@@ -43,12 +45,22 @@ pub(crate) async fn explain(
         origin: None,
     };
     let decision = decide(&policy, &caller, &action);
+    let has_acl = match ObjectName::new(&request.bucket, &request.key) {
+        Ok(name) if depends_on_acl(&policy, &caller, &action) => {
+            Some(is_public(authorizer, name, deadline).await?)
+        }
+        _ => None,
+    };
     let mut lines = vec![match decision {
+        _ if has_acl == Some(true) => "allowed by the object's ACL public-read".to_owned(),
         Ok(Permit { rule: Some(at), is_own_only: true, .. }) => {
             format!("allowed by rule {}, if the caller owns the object", at + 1)
         }
         Ok(Permit { rule: Some(at), .. }) => format!("allowed by rule {}", at + 1),
         Ok(_) if policy.public_read && verb == Verb::Read => "allowed by public_read".to_owned(),
+        Ok(_) if policy.acl.verbs().contains(&verb) => {
+            format!("allowed by the bucket's ACL {}", policy.acl.name())
+        }
         Ok(_) => "allowed by the token's own scope".to_owned(),
         Err(denial) => format!("denied: {}", refusal(&caller, &action, denial).message),
     }];
@@ -60,8 +72,18 @@ pub(crate) async fn explain(
             .map(|(rule, number)| format!("rule {number}: {}", verdict(rule, &caller, &action))),
     );
     lines.extend(policy.rules.is_empty().then(|| format!("bucket {bucket} has no rules")));
+    lines.extend(
+        (has_acl == Some(false)).then(|| "object_acls: this key has no object with a public ACL".to_owned()),
+    );
     lines.extend((!authorizer.is_enforced).then(|| "note: this node does not enforce rules".to_owned()));
-    Ok(v1::ExplainResponse { allowed: decision.is_ok(), lines })
+    Ok(v1::ExplainResponse { allowed: decision.is_ok() || has_acl == Some(true), lines })
+}
+
+async fn is_public(authorizer: &Authorizer, name: ObjectName, deadline: Instant) -> Result<bool, Error> {
+    match authorizer.backend.head(name, deadline).await {
+        Err(error) if error.code == Code::NotFound => Ok(false),
+        head => Ok(head?.object().is_some_and(|object| object.is_public())),
+    }
 }
 
 async fn caller_of(authorizer: &Authorizer, request: &v1::ExplainRequest) -> Result<Caller, Error> {

@@ -5,6 +5,7 @@ pub(crate) mod authenticator;
 pub(crate) mod authorizer;
 pub(crate) mod backup;
 pub(crate) mod bucket_config;
+pub(crate) mod credentials;
 pub(crate) mod data_key;
 pub(crate) mod editor;
 pub(crate) mod explain;
@@ -14,6 +15,7 @@ pub(crate) mod issuer;
 pub(crate) mod jwt;
 pub(crate) mod link;
 pub(crate) mod open_uploads;
+pub(crate) mod public_config;
 pub(crate) mod reach;
 pub(crate) mod settings;
 pub(crate) mod settings_level;
@@ -30,6 +32,7 @@ use holdfast_core::error::{Code, Error};
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
+use crate::access::credentials::Credentials;
 use crate::access::data_key::DataKey;
 use crate::hooks::{HookHosts, Post};
 
@@ -45,6 +48,10 @@ pub struct AccessOptions {
     pub data_key: Option<DataKey>,
     /// The tokens of the root administrator.
     pub admin_keys: Vec<String>,
+    /// The root administrator's for S3. The secret is one more of its tokens.
+    pub root: Option<Credentials>,
+    /// Whether clients can reach the node beyond loopback.
+    pub is_exposed: bool,
     /// Whether objects and the cluster's state are protected. The settings are whenever there is a data key.
     pub is_enforced: bool,
     /// Applied while access is enforced.

@@ -12,6 +12,7 @@ use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
 
 use crate::access::bucket_config::parse_bucket_config;
+use crate::access::credentials::Credentials;
 use crate::access::invalid;
 use crate::access::issuer::StoredIssuer;
 use crate::hooks::hook::StoredHook;
@@ -52,8 +53,8 @@ pub(crate) struct StoredBucket {
     pub(crate) created_unix_ms: u64,
 }
 
-/// Without its secret, which is derived from its id and the data key.
-#[derive(Clone, Serialize, Deserialize)]
+/// Without its token, which is derived from its id and the data key.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StoredKey {
     pub(crate) name: String,
@@ -62,6 +63,20 @@ pub(crate) struct StoredKey {
     pub(crate) prefix: String,
     pub(crate) verbs: Vec<String>,
     pub(crate) created_unix_ms: u64,
+    /// Imported ones. Its own id stays random, so that importing an id again revives no token, URL or ownership.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) s3: Option<Credentials>,
+}
+
+impl Document {
+    /// The own id of the key with this S3 access key id, and the imported credentials if it is theirs.
+    pub(crate) fn key_named(&self, s3_id: &str) -> Option<(&String, Option<&Credentials>)> {
+        let mut all = self.keys.iter().map(|(id, key)| (id, key.s3.as_ref()));
+        self.keys
+            .get_key_value(s3_id)
+            .map(|(id, _)| (id, None))
+            .or_else(|| all.find(|(_, s3)| s3.is_some_and(|s3| s3.id == s3_id)))
+    }
 }
 
 impl StoredBucket {

@@ -285,7 +285,7 @@ fn age_text(ms: u64) -> String {
     format!("{}{unit}", ms / length)
 }
 
-fn not_editable(error: impl fmt::Display) -> Error {
+pub(super) fn not_editable(error: impl fmt::Display) -> Error {
     invalid(format!("the bucket's settings cannot be rewritten: {error}"))
 }
 

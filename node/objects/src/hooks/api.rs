@@ -144,17 +144,6 @@ impl HookApi<'_> {
         self.for_each("discard deliveries", request, discard).await
     }
 
-    /// The filters of a bucket's enabled hooks, by their names. Each has at least one.
-    pub async fn filters(&self, bucket: &BucketName) -> Result<BTreeMap<String, Vec<Filter>>, Error> {
-        let hooks = self.editor.document().await?.hooks.into_iter();
-        let enabled = hooks.filter(|(_, hook)| hook.bucket == bucket.as_str() && !hook.disabled);
-        Ok(enabled
-            .map(|(name, hook)| {
-                (name, if hook.filters.is_empty() { vec![Filter::default()] } else { hook.filters })
-            })
-            .collect())
-    }
-
     /// Enables these hooks of a bucket with these filters, and disables its others.
     pub async fn set_filters(
         &self,

@@ -26,7 +26,8 @@ impl ObjectApi {
         body: &LargeBody,
         index: u64,
     ) -> Result<Proved, Error> {
-        let is_all = self.authorizer.reach(context, &body.name, Verb::Read).await?.is_all();
+        let is_all = !self.authorizer.depends_on_acl(context, &body.name).await?
+            && self.authorizer.reach(context, &body.name, Verb::Read).await?.is_all();
         let bucket = &body.name.bucket;
         let is_guarded = self.authorizer.is_enforced
             && self

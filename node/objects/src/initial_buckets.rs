@@ -1,0 +1,90 @@
+//! The buckets that a node creates when it starts.
+
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::BucketName;
+use tokio::time::{Instant, sleep};
+
+use crate::access::authorizer::check_not_reserved;
+use crate::access::settings::{Document, StoredBucket};
+use crate::access::settings_store::{FRESH_FOR, SettingsStore};
+use crate::access::{AUDIT, invalid};
+use crate::context::DEADLINE_DEFAULT;
+use crate::writer::Writer;
+
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+/// `NAME`, or `NAME:download` for `public_read`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct InitialBucket {
+    name: BucketName,
+    config: &'static str,
+}
+
+impl FromStr for InitialBucket {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        let (name, access) = text.split_once(':').unwrap_or((text, "private"));
+        let config = match access.trim() {
+            "private" | "none" => "",
+            "download" => "public_read = true\n",
+            _ => {
+                return Err(invalid(
+                    "write NAME or NAME:download, and grant any other access with `holdfast bucket set`",
+                ));
+            }
+        };
+        let name = BucketName::new(name.trim())?;
+        check_not_reserved(&name).map(|()| Self { name, config })
+    }
+}
+
+/// Creates those that have no settings, as soon as the cluster serves. Nothing that an administrator has set is undone.
+pub(crate) async fn create(buckets: &[InitialBucket], settings: &Arc<SettingsStore>, writer: &Writer) {
+    while let Err(error) = attempt(buckets, settings, writer).await {
+        if !error.code.is_transient() && error.code != Code::OutcomeUnknown {
+            return tracing::error!(%error, "the setting buckets cannot be applied");
+        }
+        sleep(RETRY_AFTER).await;
+    }
+}
+
+async fn attempt(
+    buckets: &[InitialBucket],
+    settings: &Arc<SettingsStore>,
+    writer: &Writer,
+) -> Result<(), Error> {
+    let deadline = Instant::now() + DEADLINE_DEFAULT;
+    let known = settings.read(deadline).await?;
+    let (existing, missing): (Vec<_>, Vec<_>) =
+        buckets.iter().partition(|it| known.document.buckets.contains_key(it.name.as_str()));
+    for it in
+        existing.iter().filter(|it| !it.config.is_empty() && !known.policy(it.name.as_str()).public_read)
+    {
+        tracing::warn!(bucket = %it.name, "the bucket exists, so :download is ignored: set public_read in its settings");
+    }
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let add = |document: &mut Document| {
+        for InitialBucket { name, config } in &missing {
+            let created = StoredBucket {
+                config: (*config).to_owned(),
+                created_unix_ms: writer.ambient.unix_ms(),
+                ..StoredBucket::default()
+            };
+            document.buckets.entry(name.to_string()).or_insert(created);
+        }
+        Ok(())
+    };
+    let names = Vec::from_iter(missing.iter().map(|it| it.name.as_str())).join(",");
+    let log =
+        move || tracing::info!(target: AUDIT, buckets = names, "created the buckets of the node's settings");
+    settings.update(&writer.fresh_upload_id().to_bytes(), deadline, &add, log).await?;
+    sleep(FRESH_FOR).await;
+    Ok(())
+}
