@@ -418,7 +418,9 @@ impl Parts {
         let budgets = self.api.budgets();
         let read = if route == Route::Plain { read_of(request) } else { Ok(None) };
         let slots = match route {
-            Route::Health | Route::Ready => return (budgets.requests.charge(&principal), Ok(None)),
+            Route::Health | Route::Ready | Route::MinioAdmin => {
+                return (budgets.requests.charge(&principal), Ok(None));
+            }
             Route::Objects(rpc) if rpc.is_many() => BATCH_SLOTS,
             // A resize may wait long for its turn, and the account's other requests must not wait behind it.
             _ if matches!(&read, Ok(Some((_, view))) if !view.image.is_empty()) => 0,
@@ -488,6 +490,9 @@ impl Parts {
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
             let (parts, body) = request.into_parts();
             discard(&parts, body, charge).await;
+            if route == Route::MinioAdmin {
+                return probes::no_minio_admin();
+            }
             let error = Error::new(Code::Invalid, "this path is read-only: objects are at /o/{bucket}/{key}");
             let mut response = reply::error(&error);
             *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
@@ -496,7 +501,8 @@ impl Parts {
         }
         match route {
             Route::Health => probes::probe((self.store_check)()),
-            Route::Ready => probes::probe(self.admin.ready()),
+            Route::Ready => probes::ready(&self.admin, request.uri()),
+            Route::MinioAdmin => probes::no_minio_admin(),
             Route::Metrics => {
                 let context = context_of(request.extensions());
                 match try_join(self.admin.status(&context, false), self.admin.bucket_usage(&context)).await {

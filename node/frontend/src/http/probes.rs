@@ -1,9 +1,10 @@
-//! `/healthz`, `/readyz` and `/metrics`.
+//! `/healthz`, `/readyz` and `/metrics`, and MinIO's paths for the same.
 
 use bytes::Bytes;
 use holdfast_core::error::Error;
 use holdfast_proto::v1;
-use http::{Response, StatusCode};
+use http::{Response, StatusCode, Uri};
+use node_objects::AdminApi;
 use tonic::body::Body;
 
 use super::reply;
@@ -19,6 +20,27 @@ pub(super) fn probe(result: Result<(), Error>) -> Response<Body> {
             response
         }
     }
+}
+
+/// MinIO's `cluster` probes also ask for quorums, and with `maintenance=true` whether they would outlast this node.
+pub(super) fn ready(admin: &AdminApi, uri: &Uri) -> Response<Body> {
+    let is_leaving = uri.query().is_some_and(|query| query.contains("maintenance=true"));
+    match admin.ready() {
+        Ok(()) if uri.path().contains("/cluster") && !admin.has_quorums(is_leaving) => match is_leaving {
+            true => reply::text(
+                StatusCode::PRECONDITION_FAILED,
+                "some partitions would have no quorum without this node\n",
+            ),
+            false => reply::text(StatusCode::SERVICE_UNAVAILABLE, "some partitions have no quorum\n"),
+        },
+        ready => probe(ready),
+    }
+}
+
+pub(super) fn no_minio_admin() -> Response<Body> {
+    let message = "This is Holdfast, where MinIO's admin API is not supported: use `holdfast key`, `holdfast hook` and `holdfast cluster`";
+    let error = serde_json::json!({ "Code": "NotImplemented", "Message": message });
+    reply::with_body(StatusCode::NOT_IMPLEMENTED, "application/json", error.to_string().into())
 }
 
 /// What Prometheus reads.

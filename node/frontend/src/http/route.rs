@@ -15,6 +15,8 @@ pub(super) enum Route {
     Ready,
     /// `/metrics`.
     Metrics,
+    /// MinIO's admin API, which is refused in its own format.
+    MinioAdmin,
     /// Anything else: the page.
     Page,
 }
@@ -90,8 +92,13 @@ pub(super) fn route(path: &str) -> Route {
         return Route::Objects(known.map_or(Rpc::Unknown, |(rpc, _)| *rpc));
     }
     match path {
-        "/healthz" => Route::Health,
-        "/readyz" => Route::Ready,
+        "/healthz" | "/minio/health/live" => Route::Health,
+        "/readyz" | "/minio/health/ready" | "/minio/health/cluster" | "/minio/health/cluster/read" => {
+            Route::Ready
+        }
+        _ if path.starts_with("/minio/admin/v3/") || path.starts_with("/minio/admin/v4/") => {
+            Route::MinioAdmin
+        }
         "/metrics" => Route::Metrics,
         "/o" => Route::Plain,
         _ if path.starts_with("/o/") => Route::Plain,

@@ -45,6 +45,7 @@ serve! {
     put_bucket(message): v1::PutBucketRequest => v1::Changed;
     delete_bucket(message): v1::DeleteByName => v1::Changed;
     create_key(message): v1::CreateKeyRequest => v1::CreateKeyResponse;
+    import_key(message): v1::ImportKeyRequest => v1::CreateKeyResponse;
     list_keys(): v1::ListKeysRequest => v1::ListKeysResponse;
     revoke_key(message): v1::DeleteByName => v1::Changed;
     put_issuer(message): v1::PutIssuerRequest => v1::Changed;

@@ -35,6 +35,9 @@ impl Addressing {
         {
             return false;
         }
+        if route == Route::MinioAdmin && self.bucket_in(host_of(uri, headers)).is_none() {
+            return false;
+        }
         if is_signed(uri, headers)
             || !self.domains.is_empty() && self.bucket_in(host_of(uri, headers)).is_some()
         {
@@ -49,6 +52,12 @@ impl Addressing {
         self.bucket(&parts.uri, &parts.headers)
     }
 
+    /// The same, if the request names no key.
+    pub(super) fn bucket_alone(&self, parts: &request::Parts) -> Option<BucketName> {
+        let in_host = self.bucket_in(host_of(&parts.uri, &parts.headers)).unwrap_or_default();
+        BucketName::new((in_host + parts.uri.path()).trim_matches('/')).ok()
+    }
+
     fn bucket(&self, uri: &Uri, headers: &HeaderMap) -> Option<BucketName> {
         let in_path =
             || Some(percent_decode_str(uri.path()).decode_utf8_lossy().split('/').nth(1)?.to_owned());
@@ -56,7 +65,7 @@ impl Addressing {
     }
 
     /// Without configured domains `localhost` is one, because SDKs put the bucket in front of it by default.
-    fn bucket_in(&self, host: &str) -> Option<String> {
+    pub(super) fn bucket_in(&self, host: &str) -> Option<String> {
         let host = host.split(':').next()?.to_ascii_lowercase();
         if self.domains.contains(&host) {
             return None;

@@ -1,7 +1,8 @@
-//! Calls on buckets, and the true answers to questions about features that no bucket has.
+//! Calls on buckets.
 
+use holdfast_core::access::{Acl, BucketPolicy};
 use holdfast_core::error::Code;
-use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::ids::BucketName;
 use s3s::dto::*;
 use s3s::{S3ErrorCode, S3Result, s3_error, xml};
 
@@ -47,16 +48,19 @@ pub(super) async fn create_bucket(call: &Call, input: CreateBucketInput) -> S3Re
     let region =
         input.create_bucket_configuration.and_then(|configuration| configuration.location_constraint);
     let region = region.as_ref().map_or("", BucketLocationConstraint::as_str);
-    if !region.is_empty() && BucketName::new(&region.to_ascii_lowercase()).is_err() {
+    if !region.is_empty() && BucketName::new(&region.to_ascii_lowercase().replace('_', "-")).is_err() {
         return Err(s3_error!(
             InvalidLocationConstraint,
-            "a region has at most 63 letters, digits, '-' and '.'"
+            "a region has at most 63 letters, digits, '-', '_' and '.'"
         ));
     }
     let bucket = BucketName::new(&input.bucket).or_s3()?;
-    let created = match input.object_lock_enabled_for_bucket {
-        Some(true) => call.buckets().create_locked(&bucket, region).await,
-        _ => call.buckets().create(&bucket, region).await,
+    let created = match (
+        input.object_lock_enabled_for_bucket == Some(true),
+        super::acl::canned(call)?.unwrap_or_default(),
+    ) {
+        (false, Acl::Private) => call.buckets().create(&bucket, region).await,
+        (has_lock, acl) => call.buckets().create_with(&bucket, region, has_lock, acl).await,
     };
     match created {
         Err(error) if matches!(error.code, Code::ConditionFailed(_)) => {
@@ -98,39 +102,9 @@ pub(super) async fn get_bucket_location(
     Ok(GetBucketLocationOutput { location_constraint: region.map(Into::into) })
 }
 
-pub(super) async fn get_bucket_policy(
-    call: &Call,
-    input: GetBucketPolicyInput,
-) -> S3Result<GetBucketPolicyOutput> {
-    call.bucket(&input.bucket).await.and(Err(s3_error!(NoSuchBucketPolicy)))
-}
-
-pub(super) async fn get_bucket_encryption(
-    call: &Call,
-    input: GetBucketEncryptionInput,
-) -> S3Result<GetBucketEncryptionOutput> {
-    call.bucket(&input.bucket).await.and(Err(s3_error!(ServerSideEncryptionConfigurationNotFoundError)))
-}
-
-pub(super) async fn get_bucket_acl(call: &Call, input: GetBucketAclInput) -> S3Result<GetBucketAclOutput> {
-    call.bucket(&input.bucket)
-        .await
-        .map(|_| GetBucketAclOutput { grants: Some(owner_only()), owner: Some(owner()) })
-}
-
-pub(super) async fn get_object_acl(call: &Call, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
-    let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
-    call.head_version(&name, call.version(&name.bucket, input.version_id.as_deref()).await?).await?;
-    Ok(GetObjectAclOutput { grants: Some(owner_only()), owner: Some(owner()), ..Default::default() })
-}
-
-/// Even `private` is refused: it could not take back what the bucket's rules grant.
-pub(super) async fn put_bucket_acl(call: &Call, input: PutBucketAclInput) -> S3Result<PutBucketAclOutput> {
-    call.bucket(&input.bucket).await.and(Err(s3_error!(NotImplemented, "ACLs are not supported")))
-}
-
-pub(super) async fn put_object_acl(call: &Call, input: PutObjectAclInput) -> S3Result<PutObjectAclOutput> {
-    call.bucket(&input.bucket).await.and(Err(s3_error!(NotImplemented, "ACLs are not supported")))
+/// A bucket's settings, for a caller with some right to it.
+pub(super) async fn settings(call: &Call, bucket: &str) -> S3Result<BucketPolicy> {
+    call.buckets().settings(&call.bucket(bucket).await?).await.or_s3()
 }
 
 pub(super) fn owner() -> Owner {
@@ -166,19 +140,4 @@ pub(super) fn to_xml(document: &impl xml::Serialize) -> S3Result<String> {
     let mut text = Vec::new();
     document.serialize(&mut xml::Serializer::new(&mut text)).map_err(s3s::S3Error::internal_error)?;
     Ok(String::from_utf8_lossy(&text).into_owned())
-}
-
-fn owner_only() -> Vec<Grant> {
-    let Owner { display_name, id } = owner();
-    let grantee = Grantee {
-        display_name,
-        id,
-        email_address: None,
-        uri: None,
-        type_: Type::from_static(Type::CANONICAL_USER),
-    };
-    vec![Grant {
-        grantee: Some(grantee),
-        permission: Some(Permission::from_static(Permission::FULL_CONTROL)),
-    }]
 }

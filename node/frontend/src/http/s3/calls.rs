@@ -9,13 +9,15 @@ use holdfast_core::record::Object;
 use holdfast_core::term::Version;
 use http::HeaderMap;
 use node_objects::{Buckets, Charge, ObjectApi, Opened, RequestContext, object_of};
-use s3s::{S3, S3Request, S3Response, S3Result, TrailingHeaders, dto, s3_error};
+use s3s::{S3, S3Request, S3Response, S3Result, dto, s3_error};
 
 use super::error::OrS3 as _;
+use super::gate::Passed;
 use super::intake::Intake;
+use super::normalize::Aside;
 use super::{
-    buckets, complete, copy, cors, delete, get, lifecycle, list, list_versions, lock, multipart,
-    notification, put, tags, version,
+    absent, acl, buckets, complete, copy, cors, delete, encryption, get, lifecycle, list, list_versions,
+    lock, multipart, notification, policy, put, tags, version,
 };
 use crate::http::read::{LISTING_BYTES, OBJECT_BYTES};
 use crate::metrics::Metrics;
@@ -26,7 +28,6 @@ use crate::service::context_of;
 pub(super) struct Backend {
     pub(super) api: Arc<ObjectApi>,
     pub(super) metrics: Metrics,
-    pub(super) allows_sigv2: bool,
     pub(super) is_https: bool,
 }
 
@@ -36,9 +37,11 @@ pub(super) struct Call {
     pub(super) context: RequestContext,
     pub(super) uri: http::Uri,
     pub(super) headers: HeaderMap,
-    pub(super) trailers: Option<TrailingHeaders>,
+    pub(super) aside: Aside,
     pub(super) intake: Intake,
     pub(super) is_signed: bool,
+    /// Its signature is in an `Authorization` header.
+    pub(super) has_authorization: bool,
     /// For what it reads.
     pub(super) charge: Arc<Charge>,
     /// Added to a successful response.
@@ -51,9 +54,10 @@ macro_rules! calls {
         #[async_trait::async_trait]
         impl S3 for Backend {
             $(async fn $call(&self, request: S3Request<dto::$input>) -> S3Result<S3Response<dto::$output>> {
-                let (mut call, input) = Call::new(self, request)?;
+                let (mut call, input) = Call::new(self, request);
                 call.reserve(stringify!($call)).await?;
                 let output = $module::$call(&mut call, input).await?;
+                encryption::describe(&mut call, stringify!($module));
                 call.settle();
                 Ok(S3Response { output, status: None, headers: call.response_headers, extensions: call.response_extensions })
             })*
@@ -62,17 +66,26 @@ macro_rules! calls {
 }
 
 calls! {
+    absent::get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput;
+    absent::delete_bucket_website(DeleteBucketWebsiteInput) -> DeleteBucketWebsiteOutput;
+    absent::get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput;
+    absent::delete_bucket_replication(DeleteBucketReplicationInput) -> DeleteBucketReplicationOutput;
+    absent::get_public_access_block(GetPublicAccessBlockInput) -> GetPublicAccessBlockOutput;
+    absent::delete_public_access_block(DeletePublicAccessBlockInput) -> DeletePublicAccessBlockOutput;
+    absent::get_bucket_ownership_controls(GetBucketOwnershipControlsInput) -> GetBucketOwnershipControlsOutput;
+    absent::delete_bucket_ownership_controls(DeleteBucketOwnershipControlsInput) -> DeleteBucketOwnershipControlsOutput;
+    absent::get_bucket_logging(GetBucketLoggingInput) -> GetBucketLoggingOutput;
+    absent::get_bucket_accelerate_configuration(GetBucketAccelerateConfigurationInput) -> GetBucketAccelerateConfigurationOutput;
+    absent::get_bucket_request_payment(GetBucketRequestPaymentInput) -> GetBucketRequestPaymentOutput;
+    acl::get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput;
+    acl::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
+    acl::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
+    acl::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
     buckets::list_buckets(ListBucketsInput) -> ListBucketsOutput;
     buckets::create_bucket(CreateBucketInput) -> CreateBucketOutput;
     buckets::delete_bucket(DeleteBucketInput) -> DeleteBucketOutput;
     buckets::head_bucket(HeadBucketInput) -> HeadBucketOutput;
     buckets::get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput;
-    buckets::get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput;
-    buckets::get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput;
-    buckets::get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput;
-    buckets::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
-    buckets::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
-    buckets::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
     complete::complete_multipart_upload(CompleteMultipartUploadInput) -> CompleteMultipartUploadOutput;
     copy::copy_object(CopyObjectInput) -> CopyObjectOutput;
     copy::upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput;
@@ -81,6 +94,9 @@ calls! {
     cors::delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput;
     delete::delete_object(DeleteObjectInput) -> DeleteObjectOutput;
     delete::delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput;
+    encryption::get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput;
+    encryption::put_bucket_encryption(PutBucketEncryptionInput) -> PutBucketEncryptionOutput;
+    encryption::delete_bucket_encryption(DeleteBucketEncryptionInput) -> DeleteBucketEncryptionOutput;
     get::get_object(GetObjectInput) -> GetObjectOutput;
     get::head_object(HeadObjectInput) -> HeadObjectOutput;
     get::get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput;
@@ -103,8 +119,11 @@ calls! {
     multipart::list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput;
     notification::get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput;
     notification::put_bucket_notification_configuration(PutBucketNotificationConfigurationInput) -> PutBucketNotificationConfigurationOutput;
+    policy::get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput;
+    policy::put_bucket_policy(PutBucketPolicyInput) -> PutBucketPolicyOutput;
+    policy::delete_bucket_policy(DeleteBucketPolicyInput) -> DeleteBucketPolicyOutput;
+    policy::get_bucket_policy_status(GetBucketPolicyStatusInput) -> GetBucketPolicyStatusOutput;
     put::put_object(PutObjectInput) -> PutObjectOutput;
-    put::post_object(PostObjectInput) -> PostObjectOutput;
     tags::get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;
     tags::put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput;
     tags::delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput;
@@ -116,16 +135,9 @@ calls! {
 }
 
 impl Call {
-    fn new<I>(backend: &Backend, request: S3Request<I>) -> S3Result<(Self, I)> {
-        let is_signed = request.credentials.is_some();
-        // A form's signature version shows only now, in that SigV2 names no region.
-        if is_signed
-            && request.region.is_none()
-            && super::is_form(&request.method, &request.headers)
-            && !backend.allows_sigv2
-        {
-            return Err(super::signature::sigv2_refused());
-        }
+    fn new<I>(backend: &Backend, mut request: S3Request<I>) -> (Self, I) {
+        let Passed { is_signed, has_authorization, aside, .. } =
+            request.extensions.remove().unwrap_or_default();
         let context = context_of(&request.extensions);
         let call = Self {
             backend: backend.clone(),
@@ -134,12 +146,13 @@ impl Call {
             intake: Intake::of(&request.extensions),
             uri: request.uri,
             headers: request.headers,
-            trailers: request.trailing_headers,
+            aside,
+            has_authorization,
             is_signed,
             response_headers: HeaderMap::new(),
             response_extensions: http::Extensions::new(),
         };
-        Ok((call, request.input))
+        (call, request.input)
     }
 
     /// Waits for the memory that this call's response may take.

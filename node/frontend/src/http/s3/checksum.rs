@@ -5,7 +5,7 @@ use base64::prelude::BASE64_STANDARD;
 use crc_fast::CrcAlgorithm;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use s3s::checksum::ChecksumHasher;
-use s3s::crypto::{Checksum as _, Md5, Sha256};
+use s3s::crypto::{Checksum as _, Md5};
 use s3s::dto::ChecksumType;
 use s3s::{S3Result, s3_error};
 
@@ -70,8 +70,6 @@ pub(super) struct Digests {
     algorithm: Option<Algorithm>,
     expected: Option<String>,
     expects_trailer: bool,
-    /// `x-amz-content-sha256` of a document, whose mismatch s3s would report as an internal error.
-    payload: Option<(Sha256, String)>,
 }
 
 impl Algorithm {
@@ -155,7 +153,7 @@ impl Checksum {
 }
 
 impl Digests {
-    /// For the body of an object or a part.
+    /// For any body but that of a Complete, whose checksum headers describe the object.
     pub(super) fn of_headers(headers: &HeaderMap) -> S3Result<Self> {
         let mut digests = Self::new(text(headers, "content-md5"), None)?;
         for header in headers.keys().map(HeaderName::as_str) {
@@ -173,17 +171,6 @@ impl Digests {
             digests.expects_trailer = true;
         }
         Ok(digests)
-    }
-
-    /// For an XML body. Unless `has_checksum`, the checksum headers describe something else.
-    pub(super) fn of_document(headers: &HeaderMap, has_checksum: bool) -> S3Result<Self> {
-        let digests = if has_checksum {
-            Self::of_headers(headers)?
-        } else {
-            Self::new(text(headers, "content-md5"), None)?
-        };
-        let payload = text(headers, "x-amz-content-sha256").filter(|value| value.len() == 64);
-        Ok(Self { payload: payload.map(|hex| (Sha256::new(), hex.to_ascii_lowercase())), ..digests })
     }
 
     pub(super) fn new(md5: Option<&str>, checksum: Option<Checksum>) -> S3Result<Self> {
@@ -219,14 +206,10 @@ impl Digests {
     pub(super) fn update(&mut self, data: &[u8]) {
         self.md5.update(data);
         self.hasher.update(data);
-        self.payload.iter_mut().for_each(|(hasher, _)| hasher.update(data));
     }
 
     /// The ETag and the checksum, if the body is as announced.
     pub(super) fn finish(self, trailers: Option<&HeaderMap>) -> S3Result<(String, Option<Checksum>)> {
-        if self.payload.is_some_and(|(hasher, expected)| hex::encode(hasher.finalize()) != expected) {
-            return Err(payload_mismatch());
-        }
         let (md5, sums) = (self.md5.finalize(), self.hasher.finalize());
         if self.expected_md5.is_some_and(|expected| expected != md5) {
             return Err(s3_error!(BadDigest, "the body does not match its Content-MD5"));

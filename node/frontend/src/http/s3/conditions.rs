@@ -27,22 +27,6 @@ pub(super) fn is_modified(headers: &HeaderMap, prefix: &str, object: &Object) ->
     conditional::is_modified(is_expected, is_known, is_newer).ok_or_else(failed)
 }
 
-/// HTTP ignores such dates and ranges, and s3s refuses them. Those that are `signed` have to stay.
-pub(super) fn drop_unparsable(headers: &mut HeaderMap, signed: &str) {
-    for name in ["range", "if-modified-since", "if-unmodified-since"] {
-        let is_bad = |value| {
-            if name == "range" {
-                s3s::dto::Range::parse(value).is_err()
-            } else {
-                Timestamp::parse(TimestampFormat::HttpDate, value).is_err()
-            }
-        };
-        if text(headers, name).is_some_and(is_bad) && !signed.contains(name) {
-            headers.remove(name);
-        }
-    }
-}
-
 /// The condition of a write, from its headers.
 pub(super) async fn of_write(call: &Call, name: &ObjectName) -> S3Result<Condition> {
     resolve(call, name, text(&call.headers, "if-match"), text(&call.headers, "if-none-match")).await

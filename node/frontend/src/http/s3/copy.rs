@@ -3,7 +3,7 @@
 use std::ops::Range as Bytes;
 
 use futures_util::StreamExt as _;
-use holdfast_core::attribute::is_attribute;
+use holdfast_core::attribute::{Attribute, is_attribute};
 use holdfast_core::headers::without_attributes;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Object;
@@ -18,15 +18,14 @@ use super::checksum::{Algorithm, Digests, with_checksum};
 use super::error::OrS3 as _;
 use super::lock::{self, lock_in};
 use super::payload::{Payload, Target};
-use super::put::{self, head_in};
-use super::{conditions, multipart, tags};
+use super::{acl, conditions, multipart, put, tags};
 
 const SOURCE_CONDITIONS: &str = "x-amz-copy-source-";
 
 pub(super) async fn copy_object(call: &mut Call, input: CopyObjectInput) -> S3Result<CopyObjectOutput> {
     let ((from, id), to) =
         (source_of(call, &input.copy_source).await?, call.writable(&input.bucket, &input.key).await?);
-    let lock = lock_in!(input)?;
+    let (lock, is_public) = (lock_in!(input)?, acl::of_new(call, &to).await?);
     let replaces_head = replaces(input.metadata_directive.as_ref().map(MetadataDirective::as_str))?;
     let replaces_tags = replaces(input.tagging_directive.as_ref().map(TaggingDirective::as_str))?;
     let algorithm =
@@ -34,12 +33,12 @@ pub(super) async fn copy_object(call: &mut Call, input: CopyObjectInput) -> S3Re
     let head_from = |source: &Object| {
         check(call, SOURCE_CONDITIONS, source)?;
         let head = if replaces_head {
-            head_in!(&to, input)?
+            put::head(call, &to, input.content_type.clone(), input.metadata.clone())?
         } else {
             Head { headers: without_attributes(source.headers.clone()), ..Head::of(source) }
         };
         tags::tagged(
-            head,
+            acl::with_acl(head, is_public),
             &if replaces_tags { tags::of_header(input.tagging.as_deref()) } else { tags::of_object(source) },
         )
     };
@@ -47,8 +46,11 @@ pub(super) async fn copy_object(call: &mut Call, input: CopyObjectInput) -> S3Re
     let (object, copy_source_version_id) = if let Some(id) = id.filter(|_| keeps_body) {
         let mut head = head_from(&call.head_version(&from, Some(id)).await?)?;
         let with_attributes = |old: Head| {
-            head.headers
-                .extend(old.headers.into_iter().filter(|(name, _)| is_attribute(name) && name != TAGS));
+            head.headers.extend(
+                old.headers
+                    .into_iter()
+                    .filter(|(name, _)| is_attribute(name) && name != TAGS && name != Attribute::ACL.name),
+            );
             head
         };
         let condition = conditions::of_write(call, &to).await?;

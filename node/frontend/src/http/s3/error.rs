@@ -69,21 +69,11 @@ pub(super) fn finish(
         }
     }
     .into_parts();
-    let mut xml = String::from_utf8_lossy(&body.bytes().unwrap_or_default()).replace(char::is_control, " ");
-    if xml.contains("InvalidPolicyDocument</Code><Message>Policy condition")
-        || xml.contains("InvalidPolicyDocument</Code><Message>Bucket in form")
-    {
-        // The policy is valid, and the form breaks it.
-        (parts.status, xml) =
-            (StatusCode::FORBIDDEN, xml.replacen("InvalidPolicyDocument", "AccessDenied", 1));
-    }
+    let xml = String::from_utf8_lossy(&body.bytes().unwrap_or_default()).replace(char::is_control, " ");
     let code =
         xml.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next()).unwrap_or_default().to_owned();
-    let message = match &*code {
-        _ if xml.contains("<Message>") => String::new(),
-        "SignatureDoesNotMatch" => "<Message>Check the secret key: it is the key's token, or on an open cluster the access key id itself. A proxy must not change the Host header or the path.</Message>".to_owned(),
-        code => format!("<Message>{code}</Message>"),
-    };
+    let message =
+        if xml.contains("<Message>") { String::new() } else { format!("<Message>{code}</Message>") };
     trail::note_failure(parts.status.as_u16(), || {
         (code.clone().into(), cause_of(&[&*xml, &message].concat()).into())
     });

@@ -17,7 +17,7 @@ use super::calls::Call;
 use super::checksum::with_checksum;
 use super::error::OrS3 as _;
 use super::list::page_size;
-use super::{conditions, parameters, tags, text};
+use super::{conditions, tags, text};
 use crate::http::caching::make_private;
 use crate::http::range::content_range;
 use crate::http::read::{HASH, charge_for, hex};
@@ -200,13 +200,16 @@ fn representation(call: &Call, object: &Object) -> S3Result<HeaderMap> {
         .into_iter()
         .chain([("content-type", Some(&object.content_type))])
     {
-        let asked = parameters(&call.uri)
+        let asked = call
+            .aside
+            .parameters
+            .iter()
             .find(|(parameter, _)| parameter.strip_prefix("response-") == Some(name))
             .map(|(_, value)| value);
         if asked.is_some() && !call.is_signed {
             return Err(s3_error!(InvalidRequest, "response-{name} needs a signed request"));
         }
-        if let Some(value) = asked.as_deref().or(stored.map(String::as_str)) {
+        if let Some(value) = asked.or(stored.map(String::as_str)) {
             headers.insert(
                 name,
                 value
@@ -217,7 +220,7 @@ fn representation(call: &Call, object: &Object) -> S3Result<HeaderMap> {
     }
     // Tools copy Cache-Control, so it stays as stored where an Authorization header keeps shared caches out. A cache would
     // serve a presigned URL beyond its expiry and its key's revocation.
-    if call.is_signed && !call.headers.contains_key(http::header::AUTHORIZATION) {
+    if call.is_signed && !call.has_authorization {
         make_private(&mut headers);
     } else if call.is_signed {
         headers.insert(http::header::VARY, HeaderValue::from_static("authorization"));

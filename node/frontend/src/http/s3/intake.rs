@@ -1,23 +1,26 @@
-//! A request's body on its way into s3s, which buffers documents, forms and each aws-chunk. This bounds and counts that.
+//! A request's body on its way into s3s: decoded, verified against its signature, bounded and counted.
 
-use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use holdfast_core::error::{Code, Error};
-use http::{Extensions, request};
+use http::{Extensions, HeaderMap};
 use http_body::{Frame, SizeHint};
 use node_objects::Charge;
 use parking_lot::Mutex;
+use ring::digest;
 use s3s::{S3Error, S3Result, s3_error};
 use tonic::body::Body;
 
-use super::checksum::Digests;
+use super::checksum::{Digests, payload_mismatch};
+use super::chunked::Chunked;
 use super::error::OrS3 as _;
-use super::form::Form;
-use super::is_form;
+use super::form::FileReader;
+use super::signature::Chain;
+use super::text;
 use crate::http::body::{Guarded, PIECE_BYTES, broken};
 use crate::http::framing::expects_continue;
 
@@ -25,7 +28,7 @@ use crate::http::framing::expects_continue;
 pub(super) const DOCUMENT_BYTES_MAX: usize = 4 << 20;
 /// Its tags. Parsed, an empty element takes twenty times its bytes.
 const DOCUMENT_TAGS_MAX: usize = 150_000;
-/// What s3s may hold of one body: an aws-chunk of 64 MiB, in many pieces.
+/// What s3s may hold of a document that arrives in tiny pieces.
 const HELD_BYTES_MAX: usize = 68 << 20;
 
 /// What the handlers of a request share with its body.
@@ -37,10 +40,7 @@ struct State {
     awaits_continue: bool,
     is_slow: bool,
     document: Option<Document>,
-    form: Option<Form>,
-    form_charge: Option<Arc<Charge>>,
-    /// Takes the place of the body's own, once the caller is known.
-    caller_charge: Option<Arc<Charge>>,
+    trailers: HeaderMap,
     failure: Option<S3Error>,
 }
 
@@ -51,32 +51,96 @@ struct Document {
     last_two: [u8; 2],
 }
 
-struct Incoming {
+/// The body. It ends without an error only if it is as it was signed.
+pub(super) struct Incoming {
     body: Guarded<Body>,
-    charge: Arc<Charge>,
+    /// `None` after the end.
+    decoder: Option<Decoder>,
+    undecoded: Bytes,
+    /// For what is buffered of it.
+    pub(super) charge: Arc<Charge>,
     intake: Intake,
 }
 
+/// How the payload is found in a body.
+pub(super) enum Decoder {
+    Plain,
+    /// With the SHA-256 that it must have.
+    Hashed(Box<digest::Context>, [u8; 32]),
+    Chunked(Box<Chunked>),
+    File(FileReader),
+}
+
+impl Decoder {
+    /// By `x-amz-content-sha256`. Makes `Content-Length` that of the payload.
+    pub(super) fn of(headers: &mut HeaderMap, chain: Option<Box<Chain>>) -> S3Result<Self> {
+        let mut hash = [0; 32];
+        let chain = match text(headers, "x-amz-content-sha256") {
+            None | Some("UNSIGNED-PAYLOAD") => return Ok(Self::Plain),
+            Some("STREAMING-UNSIGNED-PAYLOAD-TRAILER") => None,
+            Some("STREAMING-AWS4-HMAC-SHA256-PAYLOAD" | "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER") => {
+                Some(chain.ok_or_else(|| {
+                    s3_error!(NotImplemented, "signed chunks need a SigV4 Authorization header")
+                })?)
+            }
+            Some(digits) if hex::decode_to_slice(digits, &mut hash).is_ok() => {
+                return Ok(Self::Hashed(Box::new(digest::Context::new(&digest::SHA256)), hash));
+            }
+            Some(_) => {
+                return Err(s3_error!(
+                    InvalidArgument,
+                    "x-amz-content-sha256 is not a SHA-256 in hex, nor a known keyword"
+                ));
+            }
+        };
+        let length =
+            text(headers, "x-amz-decoded-content-length").and_then(|length| length.parse::<u64>().ok());
+        let length = length.ok_or_else(|| {
+            s3_error!(MissingContentLength, "an aws-chunked body needs x-amz-decoded-content-length")
+        })?;
+        headers.insert(http::header::CONTENT_LENGTH, length.into());
+        Ok(Self::Chunked(Box::new(Chunked::new(chain, length))))
+    }
+
+    /// Takes some of `input`, and answers the payload in that.
+    fn decode(&mut self, input: &mut Bytes) -> S3Result<Bytes> {
+        match self {
+            Self::Plain => {}
+            Self::Hashed(hash, _) => hash.update(input),
+            Self::Chunked(chunked) => return chunked.decode(input),
+            Self::File(file) => return file.decode(&std::mem::take(input)),
+        }
+        Ok(std::mem::take(input))
+    }
+
+    /// Answers the trailers.
+    fn finish(self) -> S3Result<HeaderMap> {
+        match self {
+            Self::Plain => {}
+            Self::Hashed(hash, expected) => {
+                (hash.finish().as_ref() == expected).then_some(()).ok_or_else(payload_mismatch)?;
+            }
+            Self::Chunked(chunked) => return chunked.finish(),
+            Self::File(file) => file.finish()?,
+        }
+        Ok(HeaderMap::new())
+    }
+}
+
 impl Intake {
-    /// What the parser buffers of `body` counts towards `charge`.
-    pub(super) fn new(parts: &request::Parts, body: Guarded<Body>, charge: Arc<Charge>) -> (Self, s3s::Body) {
-        let form = is_form(&parts.method, &parts.headers).then(Form::default);
+    pub(super) fn new(headers: &HeaderMap, body: Guarded<Body>, charge: Arc<Charge>) -> (Self, Incoming) {
         let intake = Self(Arc::new(Mutex::new(State {
-            awaits_continue: expects_continue(&parts.headers),
-            form,
+            awaits_continue: expects_continue(headers),
             ..State::default()
         })));
-        let body = Incoming { body, charge, intake: intake.clone() };
-        (intake, s3s::Body::http_body_unsync(body))
+        (
+            intake.clone(),
+            Incoming { body, decoder: Some(Decoder::Plain), undecoded: Bytes::new(), charge, intake },
+        )
     }
 
     pub(super) fn of(extensions: &Extensions) -> Self {
         extensions.get().cloned().expect("the port adds it to every request")
-    }
-
-    /// What is read of the body from now on counts towards `charge`.
-    pub(super) fn charge_to(&self, charge: Arc<Charge>) {
-        self.0.lock().caller_charge = Some(charge);
     }
 
     /// The body is XML, and must have these digests.
@@ -84,9 +148,9 @@ impl Intake {
         self.0.lock().document = Some(Document { digests, bytes: 0, tags: 0, last_two: [0; 2] });
     }
 
-    /// See [`Form::fields`].
-    pub(super) fn form_fields(&self) -> BTreeMap<String, String> {
-        self.0.lock().form.as_ref().map(Form::fields).unwrap_or_default()
+    /// After the body has ended.
+    pub(super) fn take_trailers(&self) -> HeaderMap {
+        std::mem::take(&mut self.0.lock().trailers)
     }
 
     /// From here on the response may begin before the result is known. See [`super::keep_alive`].
@@ -134,49 +198,60 @@ impl Document {
 }
 
 impl Incoming {
+    /// From now on. `unread` was taken from it already, and comes first.
+    pub(super) fn decode(&mut self, decoder: Decoder, unread: Bytes) {
+        (self.decoder, self.undecoded) = (Some(decoder), unread);
+    }
+
+    /// Counts memory of its reader, until the charge is replaced or the body dropped.
+    pub(super) fn hold(&self, bytes: usize) -> S3Result {
+        self.charge.add(bytes).or_s3()
+    }
+
+    /// `None`: it has ended.
+    pub(super) async fn next(&mut self) -> S3Result<Option<Bytes>> {
+        poll_fn(|cx| self.poll_data(cx)).await
+    }
+
     fn poll_data(&mut self, cx: &mut Context<'_>) -> Poll<S3Result<Option<Bytes>>> {
-        let of_form = |intake: &Intake, has_ended| intake.0.lock().form.as_mut()?.pop(has_ended);
-        loop {
-            if let Some(data) = of_form(&self.intake, false) {
-                return Poll::Ready(Ok(Some(data)));
+        while let Some(decoder) = &mut self.decoder {
+            if matches!(decoder, Decoder::File(file) if file.has_ended) {
+                break;
+            }
+            if !self.undecoded.is_empty() {
+                match decoder.decode(&mut self.undecoded)? {
+                    data if data.is_empty() => continue,
+                    data => return Poll::Ready(self.on_data(data).map(Some)),
+                }
             }
             let Some(frame) = ready!(http_body::Body::poll_frame(Pin::new(&mut self.body), cx)) else {
-                return Poll::Ready(Ok(of_form(&self.intake, true)));
+                break;
             };
             let frame = frame.map_err(|error| match broken(&error) {
                 Error { code: Code::Timeout, message, .. } => s3_error!(RequestTimeout, "{message}"),
                 Error { message, .. } => s3_error!(IncompleteBody, "{message}"),
             })?;
-            if let Ok(data) = frame.into_data()
-                && let Some(data) = self.on_data(data)?
-            {
-                return Poll::Ready(Ok(Some(data)));
-            }
+            self.intake.0.lock().awaits_continue = false;
+            self.undecoded = frame.into_data().unwrap_or_default();
         }
+        Poll::Ready(self.on_end().map(|()| None))
     }
 
-    /// `None`: a form has taken it.
-    fn on_data(&mut self, data: Bytes) -> S3Result<Option<Bytes>> {
-        let state = &mut *self.intake.0.lock();
-        state.awaits_continue = false;
-        state.document.as_mut().map_or(Ok(()), |document| document.update(&data))?;
-        // s3s refuses a document without a length, and does not wait for the end of one that has it.
-        if let Some(document) =
-            state.document.take_if(|_| http_body::Body::size_hint(&self.body).exact() == Some(0))
-        {
-            document.digests.finish(None)?;
+    fn on_data(&self, data: Bytes) -> S3Result<Bytes> {
+        self.intake.0.lock().document.as_mut().map_or(Ok(()), |document| document.update(&data))?;
+        if self.charge.used_bytes() > HELD_BYTES_MAX {
+            return Err(s3_error!(MaxMessageLengthExceeded, "the XML body arrives in too many pieces"));
         }
-        if let Some(form) = &mut state.form {
-            // Until the request ends: s3s copies some frames.
-            state.form_charge.get_or_insert_with(|| self.charge.clone()).add(data.len()).or_s3()?;
-            return form.push(&data).map(|()| None);
-        }
-        let charge = state.caller_charge.as_ref().unwrap_or(&self.charge);
-        let data = charge.take_in(data, PIECE_BYTES).or_s3()?;
-        if charge.used_bytes() > HELD_BYTES_MAX {
-            return Err(s3_error!(EntityTooLarge, "one chunk of an aws-chunked body has at most 64 MiB"));
-        }
-        Ok(Some(data))
+        self.charge.take_in(data, PIECE_BYTES).or_s3()
+    }
+
+    fn on_end(&mut self) -> S3Result {
+        let (Some(decoder), state) = (self.decoder.take(), &mut *self.intake.0.lock()) else { return Ok(()) };
+        state.trailers = decoder.finish()?;
+        state
+            .document
+            .take()
+            .map_or(Ok(()), |document| document.digests.finish(Some(&state.trailers)).map(drop))
     }
 }
 
@@ -193,7 +268,11 @@ impl http_body::Body for Incoming {
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        match &self.decoder {
+            Some(Decoder::Chunked(chunked)) => SizeHint::with_exact(chunked.remaining),
+            Some(Decoder::File(_)) => SizeHint::default(),
+            _ => self.body.size_hint(),
+        }
     }
 }
 

@@ -16,15 +16,18 @@ use super::error::OrS3 as _;
 use super::list::{Scope, page_size};
 use super::lock::{self, lock_in};
 use super::payload::{Payload, Target};
-use super::put::head_in;
-use super::tags;
+use super::{acl, put, tags};
 
 pub(super) async fn create_multipart_upload(
     call: &Call,
     input: CreateMultipartUploadInput,
 ) -> S3Result<CreateMultipartUploadOutput> {
     let name = call.writable(&input.bucket, &input.key).await?;
-    let head = tags::tagged(head_in!(&name, input)?, &tags::of_header(input.tagging.as_deref()))?;
+    let head = tags::tagged(
+        put::head(call, &name, input.content_type.clone(), input.metadata.clone())?,
+        &tags::of_header(input.tagging.as_deref()),
+    )?;
+    let head = acl::with_acl(head, acl::of_new(call, &name).await?);
     let mut head = lock::locked(call, &name, head, lock_in!(input)?).await?;
     let algorithm =
         input.checksum_algorithm.as_ref().map(|name| Algorithm::parse(name.as_str())).transpose()?;

@@ -25,7 +25,10 @@ pub(super) async fn get_bucket_notification_configuration(
     input: GetBucketNotificationConfigurationInput,
 ) -> S3Result<GetBucketNotificationConfigurationOutput> {
     let bucket = call.bucket(&input.bucket).await?;
-    let hooks = call.api().hooks(&call.context).or_s3()?.filters(&bucket).await.or_s3()?;
+    if !call.is_signed {
+        return Err(s3_error!(AccessDenied, "reading a bucket's configuration needs a signed request"));
+    }
+    let hooks = call.buckets().hook_filters(&bucket).await.or_s3()?;
     let all = hooks.iter().flat_map(|(name, filters)| filters.iter().map(|filter| shown(name, filter)));
     Ok(GetBucketNotificationConfigurationOutput {
         queue_configurations: Some(all.collect()),
@@ -56,7 +59,7 @@ pub(super) async fn put_bucket_notification_configuration(
     let all = Vec::from_iter(
         queues.chain(topics).chain(functions.map(|it| (it.lambda_function_arn, it.id, it.events, it.filter))),
     );
-    let (old, mut new) = (hooks.filters(&bucket).await.or_s3()?, BTreeMap::<_, Vec<_>>::new());
+    let (old, mut new) = (call.buckets().hook_filters(&bucket).await.or_s3()?, BTreeMap::<_, Vec<_>>::new());
     for (arn, id, events, rules) in all {
         let (name, filter) = (
             hook_in(&arn)?,

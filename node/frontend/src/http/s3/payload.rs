@@ -14,11 +14,11 @@ use http_body::{Frame, SizeHint};
 use node_objects::{MultipartUpload, StreamedPut, Trailer, object_of, object_too_large};
 use s3s::dto::StreamingBlob;
 use s3s::stream::ByteStream as _;
-use s3s::{S3Error, S3ErrorCode, S3Result, StdError, TrailingHeaders, s3_error};
+use s3s::{S3ErrorCode, S3Result, s3_error};
 
 use super::attributes::{self, Attributes};
 use super::calls::Call;
-use super::checksum::{Digests, payload_mismatch};
+use super::checksum::Digests;
 use super::error::OrS3 as _;
 use super::intake::Intake;
 use crate::http::body::Guarded;
@@ -38,7 +38,6 @@ pub(super) struct Payload {
     remaining: Option<u64>,
     /// `None` after the end.
     digests: Option<Digests>,
-    trailers: Option<TrailingHeaders>,
     intake: Intake,
     verified: Arc<OnceLock<Attributes>>,
 }
@@ -54,7 +53,6 @@ impl Payload {
             source,
             remaining: size,
             digests: Some(digests),
-            trailers: call.trailers.clone(),
             intake: call.intake.clone(),
             verified: Arc::default(),
         }
@@ -66,7 +64,8 @@ impl Payload {
         let metrics = call.backend.metrics.clone();
         let source = stream::iter(body)
             .flatten()
-            .map_err(|error| decoding_failure(&error))
+            // The intake has the cause.
+            .map_err(|_| s3_error!(IncompleteBody))
             .inspect_ok(move |data| metrics.count_bytes_in(data.len()));
         Self::new(call, source.boxed(), size.map(|size| size as u64), digests)
     }
@@ -84,7 +83,7 @@ impl Payload {
                 api.check_condition(&call.context, &put.name, put.condition).await.or_s3()?;
             }
         }
-        // The intake times the client. Here nothing arrives until a whole aws-chunk has.
+        // The intake times the client.
         let mut pieces =
             pieces_of(Guarded::untimed(self), BODY_BYTES_MAX, &Room::of(api, &call.context.principal))
                 .boxed();
@@ -115,13 +114,11 @@ impl Payload {
             digests.update(&data);
             return Ok(Some(Frame::data(data)));
         }
-        // To s3s, a body that ends between two aws-chunks looks complete.
         if self.remaining.is_some_and(|bytes| bytes > 0) {
             return Err(wrong_length());
         }
         if let Some(digests) = self.digests.take() {
-            let (etag, checksum) =
-                digests.finish(self.trailers.as_ref().and_then(TrailingHeaders::take).as_ref())?;
+            let (etag, checksum) = digests.finish(Some(&self.intake.take_trailers()))?;
             self.verified.get_or_init(|| attributes::of_digests(etag, checksum));
         }
         Ok(None)
@@ -142,16 +139,5 @@ impl http_body::Body for Payload {
 
     fn size_hint(&self) -> SizeHint {
         self.remaining.map(SizeHint::with_exact).unwrap_or_default()
-    }
-}
-
-/// s3s does not export these error types.
-fn decoding_failure(error: &StdError) -> S3Error {
-    match error.to_string() {
-        text if text.ends_with("SignatureMismatch") => {
-            s3_error!(SignatureDoesNotMatch, "the signature of a chunk or trailer is wrong")
-        }
-        text if text.ends_with("Sha256Mismatch") => payload_mismatch(),
-        text => s3_error!(IncompleteBody, "the body is truncated or malformed ({text})"),
     }
 }
