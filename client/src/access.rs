@@ -82,6 +82,32 @@ impl Client {
         changed(call!(self, AccessClient, create_key, request, CHANGE_WORK_MS))
     }
 
+    /// Creates an access key with S3 credentials that an app already has. Importing the same key again changes nothing.
+    pub async fn import_key(
+        &self,
+        key: AccessKey,
+        access_key_id: &str,
+        secret_access_key: &str,
+    ) -> Result<NewKey, Error> {
+        let request = v1::ImportKeyRequest {
+            request_id: self.request_id(),
+            key: Some(key),
+            access_key_id: access_key_id.to_owned(),
+            secret_access_key: secret_access_key.to_owned(),
+        };
+        changed(call!(self, AccessClient, import_key, request, CHANGE_WORK_MS))
+    }
+
+    /// The access keys, each with its access key id for S3: the imported one, or else its own.
+    pub async fn keys_with_s3_ids(&self) -> Result<Vec<(AccessKey, String)>, Error> {
+        let v1::ListKeysResponse { keys, imported_ids } =
+            call!(self, AccessClient, list_keys, v1::ListKeysRequest {}, 0)?;
+        Ok(keys
+            .iter()
+            .map(|key| (key.clone(), imported_ids.get(&key.id).unwrap_or(&key.id).clone()))
+            .collect())
+    }
+
     /// The access keys.
     pub async fn keys(&self) -> Result<Vec<AccessKey>, Error> {
         Ok(call!(self, AccessClient, list_keys, v1::ListKeysRequest {}, 0)?.keys)

@@ -215,7 +215,7 @@ impl Client {
     }
 
     /// A clone whose puts store these HTTP headers with their objects: `cache-control`, `content-disposition`,
-    /// `content-encoding`, `content-language` or `expires`, in visible ASCII and 1024 bytes together.
+    /// `content-encoding`, `content-language` or `expires`, 3072 bytes together. Only `content-disposition` may go beyond ASCII.
     ///
     /// ```no_run
     /// # async fn example(client: holdfast::Client) -> Result<(), holdfast::Error> {

@@ -98,7 +98,7 @@ impl Init {
     }
 }
 
-fn random_secret() -> String {
+pub(crate) fn random_secret() -> String {
     let mut bytes = [0; 32];
     RealAmbient.random(&mut bytes);
     blake3::Hash::from_bytes(bytes).to_string()

@@ -53,6 +53,8 @@ impl Secured {
         let access = AccessOptions {
             data_key: secrets.map(|secrets| secrets.data_key()),
             admin_keys: secrets.map(|secrets| secrets.admin_keys()).unwrap_or_default(),
+            root: security.root.clone(),
+            is_exposed: security.is_exposed,
             is_enforced: security.is_enforced,
             limits: security.limits,
             warning: access_warning(settings),

@@ -207,6 +207,7 @@ async fn serve_once(
         started_unix_ms,
         full: store.is_full(),
         features: FeatureLevel::SUPPORTED,
+        is_encrypted: settings.security.is_volume_encrypted,
     };
     let running = Running::start(env, clients, peers, &engine, &store, settings, secured);
     exporter.iter().for_each(|exporter| exporter.register(&running.metrics));
@@ -360,6 +361,9 @@ impl Running {
         workers.spawn(api.shares().sweeper());
         workers.spawn(api.expiry_worker());
         workers.spawn(api.hook_worker());
+        if !settings.security.buckets.is_empty() {
+            workers.spawn(admin.clone().bucket_creator(settings.security.buckets.clone()));
+        }
         let (stopping, watches) = (stop_clients.clone(), api.watches().clone());
         workers.spawn(async move {
             stopping.cancelled().await;

@@ -203,6 +203,7 @@ mod tests {
     fn a_node_whose_folder_was_emptied_is_there_once() {
         let entry = |peer: &str, started_unix_ms| NodeEntry {
             full: false,
+            is_encrypted: false,
             features: holdfast_core::feature_level::FeatureLevel::SUPPORTED,
             client_url: format!("http://{peer}"),
             peer_address: peer.to_owned(),

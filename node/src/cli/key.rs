@@ -1,5 +1,7 @@
 //! `node key`.
 
+use std::path::PathBuf;
+
 use clap::Subcommand;
 use holdfast::AccessKey;
 use holdfast_core::access::Verb;
@@ -7,6 +9,7 @@ use holdfast_core::ids::BucketName;
 use serde_json::json;
 
 use super::bucket::Listed;
+use super::read_text;
 use crate::cli::bucket::Named;
 use crate::cli::failure::Failure;
 use crate::cli::output::{print, print_json, print_rows, time_text};
@@ -30,6 +33,12 @@ pub enum KeyCommand {
         /// What a data key may do: read, list, create, replace, delete, share, history, purge [default: the first five]
         #[arg(long, value_delimiter = ',')]
         verbs: Vec<Verb>,
+        /// Import S3 credentials that an app already has: their access key id
+        #[arg(long, value_name = "ID", requires = "secret_file")]
+        access_key_id: Option<String>,
+        /// The file with their secret access key, which may be /dev/stdin
+        #[arg(long, value_name = "FILE", requires = "access_key_id")]
+        secret_file: Option<PathBuf>,
         /// Print the key's id and token as JSON
         #[arg(long)]
         json: bool,
@@ -44,7 +53,16 @@ pub enum KeyCommand {
 impl KeyCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         match self {
-            Self::Create { key: Named { name, connection }, role, bucket, prefix, verbs, json } => {
+            Self::Create {
+                key: Named { name, connection },
+                role,
+                bucket,
+                prefix,
+                verbs,
+                access_key_id,
+                secret_file,
+                json,
+            } => {
                 let verbs = match verbs.is_empty() && role == "data" {
                     true => holdfast::Verb::ALL.map(|verb| verb.name().to_owned()).into(),
                     false => verbs.iter().map(|verb| verb.name().to_owned()).collect(),
@@ -57,22 +75,32 @@ impl KeyCommand {
                     verbs,
                     ..AccessKey::default()
                 };
-                let created = connection.client()?.create_key(key).await?;
+                let created = match access_key_id.as_ref().zip(secret_file.as_ref()) {
+                    Some((id, file)) => {
+                        connection.client()?.import_key(key, id, read_text(file)?.trim()).await?
+                    }
+                    None => connection.client()?.create_key(key).await?,
+                };
                 if *json {
                     return print_json(&json!({ "id": created.id, "token": created.token }));
                 }
                 eprintln!("created key {}; its token is not shown again", created.id);
-                eprintln!("for S3, that id is the access key id and the token is the secret access key");
+                match access_key_id {
+                    Some(id) => eprintln!("for S3, keep using {id} and its secret"),
+                    None => eprintln!(
+                        "for S3, that id is the access key id and the token is the secret access key"
+                    ),
+                }
                 print(format!("{}\n", created.token).as_bytes())
             }
             Self::List(Listed { json, connection }) => print_rows(
-                connection.client()?.keys().await?.iter().map(row).collect(),
-                &["id", "name", "role", "bucket", "prefix", "verbs", "created"],
+                connection.client()?.keys_with_s3_ids().await?.iter().map(row).collect(),
+                &["id", "name", "role", "bucket", "prefix", "verbs", "created", "access_key_id"],
                 *json,
             ),
             Self::Revoke(Named { name, connection }) => {
                 let client = connection.client()?;
-                let keys = client.keys().await?;
+                let keys = client.keys_with_s3_ids().await?;
                 client.revoke_key(id_of(name, &keys)?).await.map_err(Failure::of_settings)
             }
         }
@@ -80,10 +108,14 @@ impl KeyCommand {
 }
 
 /// Names need not be unique, as during a rotation.
-fn id_of<'a>(name_or_id: &'a str, keys: &'a [AccessKey]) -> Result<&'a str, Failure> {
-    let named: Vec<_> = keys.iter().filter(|key| key.name == name_or_id).map(|key| &*key.id).collect();
+fn id_of<'a>(name_or_id: &'a str, keys: &'a [(AccessKey, String)]) -> Result<&'a str, Failure> {
+    let named: Vec<_> = keys
+        .iter()
+        .filter(|(key, s3_id)| key.name == name_or_id || s3_id == name_or_id)
+        .map(|(key, _)| &*key.id)
+        .collect();
     match named[..] {
-        _ if keys.iter().any(|key| key.id == name_or_id) => Ok(name_or_id),
+        _ if keys.iter().any(|(key, _)| key.id == name_or_id) => Ok(name_or_id),
         [] => Ok(name_or_id),
         [id] => Ok(id),
         _ => Err(Failure::usage(format!(
@@ -93,9 +125,10 @@ fn id_of<'a>(name_or_id: &'a str, keys: &'a [AccessKey]) -> Result<&'a str, Fail
     }
 }
 
-fn row(key: &AccessKey) -> serde_json::Value {
+fn row((key, s3_id): &(AccessKey, String)) -> serde_json::Value {
     json!({
         "id": key.id,
+        "access_key_id": s3_id,
         "name": key.name,
         "role": key.role,
         "bucket": key.bucket,

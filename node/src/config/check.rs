@@ -128,7 +128,15 @@ impl Settings {
             Some(path) => read_file(path)?,
             None => SettingsInput::default(),
         };
-        Self::check(given.or(file))
+        let mut input = given.or(file);
+        if super::root::needs_own_secret(&input) {
+            let Ok(fresh) = crate::init::random_secret().parse::<Secret>();
+            // Wrong settings leave no file behind.
+            let checked =
+                Self::check(SettingsInput { cluster_secret: Some(fresh.clone()), ..input.clone() })?;
+            input.cluster_secret = Some(super::root::own_secret(&checked.data_dir, &fresh)?);
+        }
+        Self::check(input)
     }
 
     /// Applies defaults and checks.
@@ -253,7 +261,10 @@ fn read_file(path: &Path) -> Result<SettingsInput, ConfigError> {
         // The error quotes its line.
         let told = error.to_string();
         let is_secret = |line: &&str| {
-            ["etcd-password", "otlp-headers"].iter().any(|name| line.contains(&format!("| {name}")))
+            line.contains("| ")
+                && ["password", "headers", "-secret ", "-secret=", "_secret"]
+                    .iter()
+                    .any(|part| line.contains(part))
         };
         let lines: Vec<_> = told.lines().filter(|line| !is_secret(line)).collect();
         wrong(format!("in the settings file {shown}: {}", lines.join("\n")))

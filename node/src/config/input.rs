@@ -219,9 +219,38 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_IMAGE_WORKERS", value_name = "THREADS")]
     pub image_workers: Option<u32>,
 
-    /// The cluster's secrets, from `holdfast init`. Without it there is no authentication [default: none]
+    /// The cluster's secrets, from `holdfast init`. Without it or --root-user there is no authentication [default: none]
     #[arg(long, env = "HOLDFAST_SECRETS_FILE", value_name = "FILE", help_heading = "Security")]
     pub secrets_file: Option<PathBuf>,
+
+    /// The S3 access key id of the root administrator. It turns authentication on [default: none]
+    #[arg(long, env = "HOLDFAST_ROOT_USER", value_name = "ID", help_heading = "Security")]
+    pub root_user: Option<String>,
+
+    /// Its secret access key, which is also an admin token; give it by environment or file [default: none]
+    #[arg(
+        long,
+        env = "HOLDFAST_ROOT_PASSWORD",
+        value_name = "SECRET",
+        hide_env_values = true,
+        help_heading = "Security"
+    )]
+    pub root_password: Option<Secret>,
+
+    /// With --root-user, in place of a secrets file: 32 or more random characters, the same on all nodes and never changed
+    /// [default: a standalone node keeps one in its data folder]
+    #[arg(
+        long,
+        env = "HOLDFAST_CLUSTER_SECRET",
+        value_name = "SECRET",
+        hide_env_values = true,
+        help_heading = "Security"
+    )]
+    pub cluster_secret: Option<Secret>,
+
+    /// Declare that the data folder is on an encrypted volume. If all nodes do, S3 reports AES256 [default: false]
+    #[arg(long, env = "HOLDFAST_ENCRYPTED_VOLUME", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Security")]
+    pub encrypted_volume: Option<bool>,
 
     /// For one start: serve a secured data folder without its secrets, or with another data key. Its rules, issuers and
     /// access keys no longer apply [default: false]
@@ -307,9 +336,17 @@ pub struct SettingsInput {
     )]
     pub s3_domains: Option<Vec<String>>,
 
-    /// Accept the obsolete Signature Version 2 [default: false]
+    /// Accept the obsolete Signature Version 2 in every request [default: false]
     #[arg(long, env = "HOLDFAST_S3_SIGV2", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "S3")]
     pub s3_sigv2: Option<bool>,
+
+    /// Accept Signature Version 2 in presigned URLs and forms, as boto3 makes them [default: true]
+    #[arg(long, env = "HOLDFAST_S3_PRESIGNED_V2", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "S3")]
+    pub s3_presigned_v2: Option<bool>,
+
+    /// Buckets to create unless they exist. NAME:download lets anybody read its objects [default: none]
+    #[arg(long, env = "HOLDFAST_BUCKETS", value_name = "NAME,…", value_delimiter = ',', help_heading = "S3")]
+    pub buckets: Option<Vec<String>>,
 }
 
 impl SettingsInput {
@@ -377,6 +414,12 @@ impl SettingsInput {
             trusted_proxies: self.trusted_proxies.or(other.trusted_proxies),
             s3_domains: self.s3_domains.or(other.s3_domains),
             s3_sigv2: self.s3_sigv2.or(other.s3_sigv2),
+            s3_presigned_v2: self.s3_presigned_v2.or(other.s3_presigned_v2),
+            buckets: self.buckets.or(other.buckets),
+            root_user: self.root_user.or(other.root_user),
+            root_password: self.root_password.or(other.root_password),
+            cluster_secret: self.cluster_secret.or(other.cluster_secret),
+            encrypted_volume: self.encrypted_volume.or(other.encrypted_volume),
         }
     }
 }

@@ -4,6 +4,7 @@ mod amount;
 mod check;
 mod images;
 mod input;
+mod root;
 mod seconds;
 mod security;
 mod telemetry;

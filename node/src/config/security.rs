@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use holdfast_core::register::DigestKey;
 use node_frontend::http::{S3Options, TrustedProxies};
-use node_objects::{DataKey, HookHosts, UserLimits};
+use node_objects::{Credentials, DataKey, HookHosts, InitialBucket, UserLimits};
 use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
 use serde::Deserialize;
 
@@ -44,6 +44,14 @@ pub struct Security {
     pub trusted_proxies: TrustedProxies,
     /// How S3 requests are addressed and signed.
     pub s3: S3Options,
+    /// The root administrator's S3 credentials.
+    pub root: Option<Credentials>,
+    /// Whether clients can reach it beyond loopback, directly or through a proxy.
+    pub is_exposed: bool,
+    /// What the operator declares of the data folder.
+    pub is_volume_encrypted: bool,
+    /// Created at the start, each private or public.
+    pub buckets: Vec<InitialBucket>,
 }
 
 /// Where the client port's certificate comes from.
@@ -72,7 +80,24 @@ impl Default for Security {
 
 impl Security {
     pub(super) fn check(input: &SettingsInput) -> Result<Self, ConfigError> {
-        let secrets = input.secrets_file.as_deref().map(Secrets::read).transpose()?;
+        let is_exposed =
+            input.client_listen.iter().chain(&input.client_advertise).any(|address| is_remote(address))
+                || input.trusted_proxies.iter().flatten().any(|proxy| !proxy.trim().is_empty());
+        let root = super::root::credentials(input, is_exposed)?;
+        let secrets = match (&input.secrets_file, &input.cluster_secret, &root) {
+            (None, None, None) => None,
+            (Some(file), None, _) => Some(Secrets::read(file)?),
+            (None, Some(secret), Some(_)) => Some(Secrets::of_cluster_secret(secret)?),
+            (Some(_), Some(_), _) => {
+                return Err(wrong("give either secrets-file or cluster-secret, not both"));
+            }
+            (None, Some(_), None) => return Err(wrong("cluster-secret needs root-user and root-password")),
+            (None, None, Some(_)) => {
+                return Err(wrong(
+                    "in a cluster, root-user needs the same cluster-secret or secrets-file on every node: try `openssl rand -hex 32`",
+                ));
+            }
+        };
         let is_enforced = match input.access.as_deref() {
             None => secrets.is_some(),
             Some("enforced") => true,
@@ -103,6 +128,10 @@ impl Security {
             peer_tls,
             client_tls: client_tls(input)?,
             s3: s3_options(input)?,
+            root,
+            is_exposed,
+            is_volume_encrypted: input.encrypted_volume.unwrap_or(false),
+            buckets: super::root::buckets(input)?,
             outbound_ca: input.outbound_ca.clone(),
             hook_hosts: HookHosts::parse(input.hook_hosts.as_deref().unwrap_or_default()).map_err(wrong)?,
             limits,
@@ -124,6 +153,7 @@ fn s3_options(input: &SettingsInput) -> Result<S3Options, ConfigError> {
     Ok(S3Options {
         domains,
         allows_sigv2: input.s3_sigv2.unwrap_or(false),
+        refuses_presigned_v2: input.s3_presigned_v2 == Some(false),
         is_https: client_tls(input)?.is_some(),
     })
 }
@@ -166,6 +196,20 @@ impl Secrets {
                 "line {line}: expected only data-key = \"…\", peer-secrets = [\"…\"] and admin-keys = [\"…\"]"
             )
         })?;
+        Self::checked(secrets)
+    }
+
+    /// As a file with this data key and peer secret, which can therefore take its place.
+    fn of_cluster_secret(secret: &Secret) -> Result<Self, ConfigError> {
+        Self::checked(Self {
+            data_key: secret.clone(),
+            peer_secrets: vec![secret.clone()],
+            admin_keys: Vec::new(),
+        })
+        .map_err(|why| wrong(format!("cluster-secret: {why}")))
+    }
+
+    fn checked(secrets: Self) -> Result<Self, String> {
         if !(1..=2).contains(&secrets.peer_secrets.len()) {
             return Err("peer-secrets must have one secret, or two during a rotation".to_owned());
         }
@@ -212,14 +256,9 @@ impl Secrets {
 
 /// Says so if a port that lacks authentication can be reached beyond loopback.
 pub(crate) fn access_warning(settings: &Settings) -> Option<String> {
-    let is_loopback = |host: &str| {
-        host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-    };
-    let is_remote =
-        |address: &String| !address.parse().is_ok_and(|uri: http::Uri| uri.host().is_some_and(is_loopback));
     let security = &settings.security;
     let warning = if !security.is_enforced
-        && settings.client_advertise.iter().chain([&settings.client_listen]).any(is_remote)
+        && settings.client_advertise.iter().chain([&settings.client_listen]).any(|address| is_remote(address))
     {
         "NO AUTHENTICATION: anybody who can reach this node can read and delete every object"
     } else if (security.secrets.is_none() || security.peer_tls != PeerTlsMode::Require)
@@ -230,4 +269,11 @@ pub(crate) fn access_warning(settings: &Settings) -> Option<String> {
         return None;
     };
     Some(format!("{warning}. See docs/security.md"))
+}
+
+fn is_remote(address: &str) -> bool {
+    let is_loopback = |host: &str| {
+        host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    };
+    !address.parse().is_ok_and(|uri: http::Uri| uri.host().is_some_and(is_loopback))
 }

@@ -20,7 +20,13 @@ const TYPO_DISTANCE_MAX: usize = 3;
 
 /// One sentence for each. `variables`: the names in the environment.
 pub(crate) fn warnings(settings: &Settings, variables: impl Iterator<Item = String>) -> Vec<String> {
-    let mut warnings = unknown_variables(variables, false);
+    let variables = Vec::from_iter(variables);
+    let mut warnings = unknown_variables(variables.iter().cloned(), false);
+    if settings.security.secrets.is_none()
+        && variables.iter().any(|name| name == "MINIO_ROOT_USER" || name == "MINIO_ACCESS_KEY")
+    {
+        warnings.push("MinIO's variables are ignored, so there is no authentication: set HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD".to_owned());
+    }
     warnings.extend(super::access_warning(settings));
     if settings.security.accept_secrets_change {
         warnings.push(

@@ -9,7 +9,7 @@ use holdfast_core::error::Error;
 use holdfast_core::events::Notice;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
-use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
+use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, Partition, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_core::versions::{Change, Changed};
@@ -67,6 +67,24 @@ impl Engine {
 impl Extensions for Engine {
     fn feature_level(&self) -> FeatureLevel {
         self.cluster.peers.identity.gate.level()
+    }
+
+    fn is_encrypted(&self) -> bool {
+        self.cluster.view().is_some_and(|view| {
+            view.layout.nodes.keys().all(|node| view.nodes.get(node).is_some_and(|it| it.is_encrypted))
+        })
+    }
+
+    fn has_quorums(&self, is_leaving: bool) -> bool {
+        let (Some(view), peers) = (self.cluster.view(), &self.cluster.peers) else { return false };
+        let is_up = |node| {
+            if node == peers.identity.node {
+                !is_leaving
+            } else {
+                view.registered.contains(&node) || peers.is_reachable(node)
+            }
+        };
+        Partition::all().all(|partition| view.quorum(partition).is_majority(is_up))
     }
 
     fn usage(&self) -> Option<Arc<UsageReader>> {

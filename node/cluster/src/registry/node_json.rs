@@ -32,6 +32,8 @@ pub struct NodeEntry {
     pub full: bool,
     /// The highest feature level that its software supports.
     pub features: FeatureLevel,
+    /// Its operator declares that its data folder is on an encrypted volume.
+    pub is_encrypted: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -49,6 +51,8 @@ struct NodeJson {
     /// Left out by the first release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     features: Option<u32>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    encrypted: bool,
 }
 
 impl NodeEntry {
@@ -64,6 +68,7 @@ impl NodeEntry {
             software: self.software_version.clone(),
             started_unix_ms: self.started_unix_ms,
             full: self.full,
+            encrypted: self.is_encrypted,
             features: (self.features > FeatureLevel::FIRST).then_some(self.features.number()),
         };
         Ok(serde_json::to_string(&json).expect("strings and numbers always encode"))
@@ -85,6 +90,7 @@ impl NodeEntry {
             software_version: json.software,
             started_unix_ms: json.started_unix_ms,
             full: json.full,
+            is_encrypted: json.encrypted,
             features: FeatureLevel::new(json.features.unwrap_or(0)),
         };
         entry.check()?;
@@ -143,6 +149,7 @@ mod tests {
             software_version: "0.1.0".into(),
             started_unix_ms: 1_700_000_000_000,
             full: false,
+            is_encrypted: false,
             features: FeatureLevel::FIRST,
         }
     }

@@ -237,6 +237,7 @@ mod tests {
     fn node(id: NodeId, revision: u64) -> Entry {
         let entry = NodeEntry {
             full: false,
+            is_encrypted: false,
             features: holdfast_core::feature_level::FeatureLevel::SUPPORTED,
             client_url: "http://a:1".into(),
             peer_address: "a:2".into(),

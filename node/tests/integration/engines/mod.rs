@@ -91,6 +91,7 @@ async fn start(
     let listener = env.net.listen("127.0.0.1:0".to_owned()).await.unwrap();
     let entry = NodeEntry {
         full: false,
+        is_encrypted: false,
         features: holdfast_core::feature_level::FeatureLevel::SUPPORTED,
         client_url: "http://127.0.0.1:1".to_owned(),
         peer_address: listener.local_address().unwrap(),

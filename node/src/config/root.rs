@@ -1,0 +1,74 @@
+//! A secured node from settings alone, without the files of `holdfast init`.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use node_env::real::create_dir_durably;
+use node_objects::{Credentials, InitialBucket};
+
+use super::check::{ConfigError, wrong};
+use super::{Secret, SettingsInput};
+
+/// In a standalone node's data folder. The data key cannot follow from the root password, which must be able to change.
+const SECRET_FILE: &str = "cluster-secret";
+const BUCKETS_MAX: usize = 1000;
+
+pub(super) fn credentials(
+    input: &SettingsInput,
+    is_exposed: bool,
+) -> Result<Option<Credentials>, ConfigError> {
+    let (user, password) = match (&input.root_user, &input.root_password) {
+        (None, None) => return Ok(None),
+        (Some(user), Some(password)) => (user, password),
+        _ => return Err(wrong("root-user and root-password go together: give both")),
+    };
+    let checked = Credentials::new(user, password.reveal())
+        .and_then(|root| root.check_strength(is_exposed).map(|()| root));
+    checked.map(Some).map_err(|why| wrong(format!("root-user and root-password: {why}")))
+}
+
+pub(super) fn buckets(input: &SettingsInput) -> Result<Vec<InitialBucket>, ConfigError> {
+    let given = input.buckets.iter().flatten().filter(|text| !text.trim().is_empty());
+    if given.clone().count() > BUCKETS_MAX {
+        return Err(wrong(format!("buckets has more than {BUCKETS_MAX} names")));
+    }
+    given
+        .map(|text| {
+            text.parse::<InitialBucket>()
+                .map_err(|why| wrong(format!("buckets has {text:?}: {}", why.message)))
+        })
+        .collect()
+}
+
+pub(super) fn needs_own_secret(input: &SettingsInput) -> bool {
+    let is_standalone = input.etcd.is_none() && input.registry_dir.is_none();
+    is_standalone
+        && input.root_user.is_some()
+        && input.secrets_file.is_none()
+        && input.cluster_secret.is_none()
+}
+
+/// The folder's cluster secret, which becomes `fresh` if it has none.
+pub(super) fn own_secret(folder: &Path, fresh: &Secret) -> Result<Secret, ConfigError> {
+    let path = folder.join(SECRET_FILE);
+    let read_or_create = || {
+        create_dir_durably(folder)?;
+        let mut file = fs::File::options().read(true).append(true).create(true).mode(0o600).open(&path)?;
+        // The store locks the folder only later.
+        file.lock()?;
+        let mut text = io::read_to_string(&file)?;
+        if text.is_empty() {
+            text = format!("{}\n", fresh.reveal());
+            file.write_all(text.as_bytes())?;
+        }
+        file.sync_all()?;
+        fs::File::open(folder)?.sync_all().map(|()| text)
+    };
+    let Ok(secret) = read_or_create()
+        .map_err(|error| wrong(format!("{} cannot be used: {error}", path.display())))?
+        .trim()
+        .parse();
+    Ok(secret)
+}
