@@ -3,6 +3,7 @@
 //! Their operations are in the plan like any other, but each runs as a task of its own, because it may last for seconds.
 //! They stay out of the history's keys, and each workload has its own oracle.
 
+mod acls;
 mod cold;
 mod links;
 mod multipart;

@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 use super::links::{self, Links, Session};
 use super::owners::{self, Owners};
 use super::settings::{Setting, Span};
-use super::{list, patiently};
+use super::{acls, list, patiently};
 use crate::client::SimClient;
 use crate::fired::fire;
 use crate::hooks;
@@ -226,6 +226,12 @@ impl Users {
                 .await
                 .unwrap_or(Ok(()));
         }
+        if let (Caller::Key(at), true) = (caller, choice > 1 && of_links.one_in(4)) {
+            let key = self.0.lock().keys[at].0.clone();
+            return timeout(hangs_up_after, acls::call(client, BUCKET, &key, &mut of_links))
+                .await
+                .unwrap_or(Ok(()));
+        }
         let calling = async {
             match choice {
                 0 => watch(client, &user, folder, &note).await,
@@ -414,7 +420,8 @@ fn rules(index: usize, allowed: [bool; 2]) -> String {
             "[[allow]]\nprefix = 'users/{{sub}}/'\nclaims = {{ sub = '{user}' }}\nverbs = {VERBS:?}\nquota = {quota}\n"
         )
     };
-    format!("#{index}#\n{}{}", owners::RULES, links::RULES) + &users.map(rule).collect::<String>()
+    format!("#{index}#\n{}{}{}", acls::SETTINGS, owners::RULES, links::RULES)
+        + &users.map(rule).collect::<String>()
 }
 
 fn issuer(index: usize) -> Issuer {

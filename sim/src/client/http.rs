@@ -76,8 +76,19 @@ impl SimClient {
         random: &mut Random,
         limit: std::time::Duration,
     ) -> Option<Response<Bytes>> {
+        self.request_any(Request::get(&url[url.find("/o/")?..]), random, limit).await
+    }
+
+    /// Sends a request without a body or token to some node. `None`: no answer in time.
+    pub async fn request_any(
+        &self,
+        head: request::Builder,
+        random: &mut Random,
+        limit: std::time::Duration,
+    ) -> Option<Response<Bytes>> {
         let node = &self.endpoints[random.index(self.endpoints.len())];
-        let request = Request::get(format!("{node}{}", &url[url.find("/o/")?..])).body(Bytes::new());
+        let url = format!("{node}{}", head.uri_ref()?);
+        let request = head.uri(url).body(Bytes::new());
         timeout(limit, self.web.exchange(node, request.expect("a request of plain parts")))
             .await
             .ok()
