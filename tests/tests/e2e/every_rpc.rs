@@ -45,6 +45,7 @@ const CLIENTS: &[[&str; 4]] = &[
     ["Access/PutBucket", "configure", "put_bucket", "bucket set"],
     ["Access/DeleteBucket", "delete", "delete_bucket", "bucket delete"],
     ["Access/CreateKey", "createKey", "create_key", "key create"],
+    ["Access/ImportKey", "importKey", "import_key", "key create"],
     ["Access/ListKeys", "listKeys", "keys", "key list"],
     ["Access/RevokeKey", "revokeKey", "revoke_key", "key revoke"],
     ["Access/PutIssuer", "setIssuer", "set_issuer", "issuer set"],

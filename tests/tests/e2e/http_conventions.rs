@@ -53,7 +53,7 @@ fn headers_are_part_of_the_object_from_every_client() {
         assert_eq!(HEADERS.map(|(name, _)| (name, got.header(name).unwrap_or("none"))), HEADERS, "{line}");
     }
     play(async {
-        for bad in [("set-cookie", "a=b"), ("expires", "0\r\nx: y"), ("expires", &"0".repeat(1024))] {
+        for bad in [("set-cookie", "a=b"), ("expires", "0\r\nx: y"), ("expires", &"0".repeat(3072))] {
             let refused =
                 client_of(&cluster).with_object_headers([bad]).put("b", "k", "", PutOptions::default()).await;
             assert_eq!(*refused.unwrap_err().code(), Code::Invalid, "{bad:?}");

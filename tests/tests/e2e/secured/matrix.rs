@@ -49,6 +49,7 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
         | "Access/PutBucket"
         | "Access/DeleteBucket"
         | "Access/CreateKey"
+        | "Access/ImportKey"
         | "Access/ListKeys"
         | "Access/RevokeKey"
         | "Access/PutIssuer"
@@ -228,6 +229,8 @@ fn every_rpc_and_route_admits_only_its_callers() {
                 ("GET", "/metrics", OPERATORS),
                 ("GET", "/healthz", EVERYBODY),
                 ("GET", "/readyz", EVERYBODY),
+                ("GET", "/minio/health/live", EVERYBODY),
+                ("GET", "/minio/health/ready", EVERYBODY),
                 ("GET", "/", EVERYBODY),
             ];
             for (method, path, allowed) in routes {
