@@ -56,6 +56,14 @@ export const conventions = {
     same(await store.put(key("bad"), "", { cacheControl: "a\nb" }).catch(({ code }) => code), "invalid", "a line break");
   },
 
+  "stored headers take a UTF-8 file name, and 3,072 bytes": async ({ endpoints, run }) => {
+    const store = new holdfast.Store({ bucket: "e2e", endpoints });
+    const [key, named] = [`${run}/long-name`, (length) => `attachment; filename="${"报".repeat(length)}"`];
+    await store.put(key, "x", { contentDisposition: named(1_010) });
+    same((await store.get(key)).info.contentDisposition, named(1_010), "at the limit");
+    same(await store.put(key, "x", { contentDisposition: named(1_011) }).catch(({ code }) => code), "invalid", "over the limit");
+  },
+
   "guessed content types": async ({ endpoints, run }) => {
     const store = new holdfast.Store({ bucket: "e2e", endpoints });
     const large = "x".repeat((1 << 20) + 1);

@@ -123,6 +123,10 @@ export interface LockConfig {
 export interface BucketConfig extends WriteLimits {
   /** Objects can be read without a token. */
   readonly publicRead?: boolean;
+  /** As on AWS: `public-read` lets anyone list, and `public-read-write` also write and delete. Neither allows reading objects. */
+  readonly acl?: "private" | "public-read" | "public-read-write";
+  /** Objects with the S3 ACL `public-read` can be read without a token. */
+  readonly objectAcls?: boolean;
   /** Origins of the pages that may use the bucket. Default: any. */
   readonly corsOrigins?: readonly string[];
   /** The sizes that anonymous callers and share links may ask for: `400` allows that width, height or square, `"400x300"` that box. */

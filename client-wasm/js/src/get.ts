@@ -19,6 +19,7 @@ import { throughOutage } from "./patience.js";
 import { PIECE_BYTES } from "./pieces.js";
 import { monotonic } from "./progress.js";
 import { run } from "./run.js";
+import { asByteStrings } from "./stored-headers.js";
 import type { ByteRange, GetOptions, ObjectResponse } from "./types.js";
 import { text } from "./words.js";
 
@@ -159,7 +160,7 @@ export class Reader {
   ): ObjectResponse {
     const [client, bucket, info] = [this.#client, this.#bucket, infoOf(got.info)];
     const headers = new Headers({
-      ...got.info.headers,
+      ...asByteStrings(got.info.headers),
       "content-type": info.contentType,
       etag: `"${info.version}"`,
       "last-modified": info.modified.toUTCString(),

@@ -59,9 +59,10 @@ export interface ConditionOptions {
   readonly ifNoneMatch?: "*";
 }
 
-/** HTTP headers that are stored with an object and served with it: visible ASCII, at most 1,024 bytes together. */
+/** HTTP headers that are stored with an object and served with it: at most 3,072 bytes together, or 1,024 below feature level 3. */
 export interface StoredHeaders {
   readonly cacheControl?: string;
+  /** The only one that may go beyond visible ASCII, from feature level 3. */
   readonly contentDisposition?: string;
   /** How the stored bytes are encoded. The package neither encodes nor decodes them. */
   readonly contentEncoding?: string;
@@ -79,6 +80,8 @@ export interface StoredHeaderOptions extends Omit<StoredHeaders, "expires"> {
 export interface RecordedAttributes {
   /** Who put it: `user:ISSUER:SUBJECT`, `key:ID` or `root`. Absent if it was put without a token. */
   readonly owner?: string;
+  /** Set through S3. Anyone may read the object while its bucket has `objectAcls`. */
+  readonly acl?: "public-read";
 }
 
 /** An object, without its bytes. */
