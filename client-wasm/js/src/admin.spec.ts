@@ -42,6 +42,18 @@ test("a change fails over with the same request id", async () => {
   assert.deepEqual(await requests[0]?.arrayBuffer(), await requests[1]?.arrayBuffer());
 });
 
+test("a key's S3 id is the imported one, or else its own", async () => {
+  const { admin } = scripted([reply([1, encode([[1, "a"]])], [1, encode([[1, "b"]])], [2, encode([[1, "b"], [2, "shop"]])])]);
+  assert.deepEqual((await admin.listKeys()).map(({ accessKeyId }) => accessKeyId), ["a", "shop"]);
+});
+
+test("an import with a misspelt scope or without a secret is refused", async () => {
+  const key = { name: "shop", accessKeyId: "shop", secretAccessKey: "kept-from-minio" };
+  for (const mistake of [{ buckets: "media" }, { secretAccessKey: undefined as never }]) {
+    await assert.rejects(scripted([reply()]).admin.importKey({ ...key, ...mistake }), { code: "invalid" });
+  }
+});
+
 test("a refusal is final, but leaves a change with a lost answer in doubt", async () => {
   await assert.rejects(scripted([refusal("forbidden"), reply()]).admin.revokeKey("id"), { code: "forbidden" });
   await assert.rejects(scripted([undefined, refusal("forbidden")]).admin.revokeKey("id"), { code: "outcome-unknown" });

@@ -35,6 +35,7 @@ import type {
   FullStatus,
   Issuer,
   IssuerRequest,
+  KeyImport,
   KeyRequest,
   LayoutChange,
   LayoutPlan,
@@ -73,12 +74,15 @@ export class Admin {
   }
 
   async createKey(key: KeyRequest, options?: AdminCallOptions): Promise<CreatedKey> {
-    const { name, role = "data", bucket = "", prefix = "", verbs = role === "data" ? ALL_VERBS : [], ...rest } = key;
-    // Ignoring a misspelt scope would widen access.
-    const [unknown] = Object.keys(rest);
-    if (unknown !== undefined) throw new AdminError("invalid", `a key has no field "${unknown}"`);
-    const request = { requestId: requestId(), key: { ...texts({ name, role, bucket, prefix }), verbs: list(verbs, "verbs") } };
+    const request = keyRequest(key);
     const reply = await this.#connection.call("change", Access.method.createKey, request, options);
+    return { id: reply.id, token: reply.token };
+  }
+
+  /** Keeps an app's S3 credentials. Importing the same key again changes nothing. Needs feature level 3. */
+  async importKey({ accessKeyId, secretAccessKey, ...key }: KeyImport, options?: AdminCallOptions): Promise<CreatedKey> {
+    const request = { ...keyRequest(key), ...texts({ accessKeyId, secretAccessKey }) };
+    const reply = await this.#connection.call("change", Access.method.importKey, request, options);
     return { id: reply.id, token: reply.token };
   }
 
@@ -240,6 +244,14 @@ export class Admin {
     const request = { id: new DataView(bytesOf(id).buffer).getBigUint64(0, true) };
     return scrubOf(id, await this.#connection.call("read", Cluster.method.scrub, request, options));
   }
+}
+
+function keyRequest(key: KeyRequest) {
+  const { name, role = "data", bucket = "", prefix = "", verbs = role === "data" ? ALL_VERBS : [], ...rest } = key;
+  // Ignoring a misspelt scope would widen access.
+  const [unknown] = Object.keys(rest);
+  if (unknown !== undefined) throw new AdminError("invalid", `a key has no field "${unknown}"`);
+  return { requestId: requestId(), key: { ...texts({ name, role, bucket, prefix }), verbs: list(verbs, "verbs") } };
 }
 
 function layoutFields({ drain = [], undrain = [], replication = 0, shareZones }: LayoutChange) {

@@ -72,9 +72,10 @@ export function scrubOf(id: string, scrub: wire.ScrubResponse): api.ScrubStatus 
   return { id, sound: scrub.sound, unhealthyPartitions: scrub.notWhole, nodes };
 }
 
-export function keysOf({ keys }: ListKeysResponse): api.AccessKey[] {
+export function keysOf({ keys, importedIds }: ListKeysResponse): api.AccessKey[] {
   return keys.map((key) => ({
     ...pick(key, "id", "name"),
+    accessKeyId: importedIds[key.id] ?? key.id,
     role: key.role as api.Role,
     ...pick(key, "bucket", "prefix"),
     verbs: key.verbs as Verb[],

@@ -30,6 +30,13 @@ export interface KeyRequest {
   readonly verbs?: readonly Verb[];
 }
 
+/** A key with S3 credentials that an app already has. */
+export interface KeyImport extends KeyRequest {
+  readonly accessKeyId: string;
+  /** A node that is reachable beyond loopback refuses a weak one. */
+  readonly secretAccessKey: string;
+}
+
 /** A source of users' JWTs. Without `jwksUrl`, `publicKey` and `secret`, its keys are found by OIDC discovery. */
 export interface IssuerRequest {
   /** What rules call it. Default: `default`, which rules without an issuer mean. */
@@ -55,6 +62,8 @@ export interface Issuer extends Required<Omit<IssuerRequest, "secret">> {
 
 export interface AccessKey extends Required<KeyRequest> {
   readonly id: string;
+  /** For S3: the imported ID, or else `id`. */
+  readonly accessKeyId: string;
   readonly created: Date;
 }
 
