@@ -22,7 +22,7 @@ export function KeysView() {
   };
   const empty = hasToken ? (
     <Empty icon={KeyRound} title="No access keys yet">
-      Root admin keys from the secrets file are not listed here.
+      The root user and the admin keys of the secrets file are not listed here.
     </Empty>
   ) : (
     <Empty icon={KeyRound} title="This cluster has no authentication">
@@ -48,10 +48,11 @@ export function KeysView() {
               rows={[...keys].sort((a, b) => a.name.localeCompare(b.name))}
               keyOf={({ id }) => id}
               columns={{
-                name: ({ name, id }) => (
+                name: ({ name, id, accessKeyId }) => (
                   <>
                     <strong>{name}</strong>
                     <small className="mono">{id}</small>
+                    {accessKeyId !== id && <small>S3 access key ID: {accessKeyId}</small>}
                   </>
                 ),
                 role: ({ role }) => <Badge tone={role === "admin" ? "warn" : "neutral"}>{sentence(role)}</Badge>,

@@ -20,6 +20,7 @@ const TEMPLATES = {
   "Team folders": '[[allow]]\nprefix = "teams/{teams}/"\nverbs = ["read", "list"]',
   "Share links": '[[allow]]\nprefix = "users/{sub}/"\nverbs = ["read", "share"]',
   "Public read": "public_read = true",
+  "Object ACLs": "object_acls = true",
   "Bucket quota": 'quota = "100Gi"',
   "Image sizes": 'image_sizes = [200, 400, 800, "1200x630"]',
   Trash: 'trash = "30d"',

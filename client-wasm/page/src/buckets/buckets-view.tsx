@@ -7,7 +7,8 @@ import { ActionDialog } from "../ui/dialog.js";
 import { onConflict } from "../ui/errors.js";
 import { formatDate, plural } from "../ui/format.js";
 import { PageHeader, Table } from "../ui/layout.js";
-import { Badge, Empty, Loaded } from "../ui/states.js";
+import { Empty, Loaded } from "../ui/states.js";
+import { AccessSummary } from "./public-access.js";
 import { settingsOf } from "./settings.js";
 import { useBuckets } from "./use-buckets.js";
 
@@ -41,7 +42,7 @@ export function BucketsView() {
                     {name}
                   </a>
                 ),
-                access: ({ config }) => <AccessBadge config={config} />,
+                access: ({ config }) => <AccessSummary config={config} />,
                 rules: ({ name, config }) => (
                   <a href={hrefOf("rules", name)}>{plural(settingsOf(config)?.allow?.length ?? 0, "rule")}</a>
                 ),
@@ -69,18 +70,6 @@ export function BucketsView() {
         </ActionDialog>
       )}
     </>
-  );
-}
-
-function AccessBadge({ config }: { config: string }) {
-  const { hasToken } = useSession();
-  const settings = settingsOf(config);
-  if (!hasToken) return <Badge tone="warn">Open to anyone</Badge>;
-  if (settings?.allow?.some((rule) => rule.anonymous)) return <Badge tone="warn">Anonymous access</Badge>;
-  return settings?.public_read ? (
-    <Badge tone="warn">Public read</Badge>
-  ) : (
-    <Badge>{settings ? "Private" : "Unknown"}</Badge>
   );
 }
 

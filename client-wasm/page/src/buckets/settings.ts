@@ -4,6 +4,8 @@ import { parse } from "smol-toml";
 
 export interface Settings {
   readonly public_read?: boolean;
+  readonly acl?: "private" | "public-read" | "public-read-write" | null;
+  readonly object_acls?: boolean;
   readonly image_sizes?: readonly (number | string)[] | null;
   readonly quota?: number | string | null;
   readonly versioning?: boolean | "suspended" | null;
@@ -12,6 +14,7 @@ export interface Settings {
   readonly expire?: readonly object[] | null;
   readonly allow?: readonly {
     readonly prefix: string;
+    readonly verbs: readonly string[];
     readonly anonymous?: boolean;
     readonly quota?: number | string | null;
   }[];
@@ -24,7 +27,9 @@ export function isJson(config: string): boolean {
 /** Undefined if this parser refuses what the node's accepted. */
 export function settingsOf(config: string): Settings | undefined {
   try {
-    return (isJson(config) ? JSON.parse(config) : parse(config)) as Settings;
+    const entries = Object.entries(isJson(config) ? JSON.parse(config) : parse(config));
+    // Nodes also accept names with hyphens, such as `public-read`.
+    return Object.fromEntries(entries.map(([name, value]) => [name.replaceAll("-", "_"), value])) as Settings;
   } catch {
     return undefined;
   }

@@ -4,6 +4,7 @@ import { useMutation } from "@tanstack/react-query";
 import type { ObjectInfo, Store } from "holdfast";
 import { Download, History, Link, Pencil, Trash2, X } from "lucide-react";
 import { useEffect, useRef, useState } from "react";
+import { useAclText } from "../buckets/public-access.js";
 import { saveObject } from "../download/save.js";
 import { FileHistory } from "../history/file-history.js";
 import { Button, IconButton } from "../ui/controls.js";
@@ -50,6 +51,7 @@ export function Details(props: Props) {
 }
 
 function CurrentVersion({ store, info, onShare, onEdit, onRename, onDelete }: Props) {
+  const acl = useAclText(store.bucket, info);
   const download = useMutation({ mutationFn: () => saveObject(store, info.key) });
   return (
     <>
@@ -76,6 +78,7 @@ function CurrentVersion({ store, info, onShare, onEdit, onRename, onDelete }: Pr
           Type: info.contentType,
           Modified: formatDate(info.modified),
           Owner: info.owner,
+          ACL: acl,
           Version: info.version,
           BLAKE3: info.hash,
           Caching: info.cacheControl,
