@@ -2,7 +2,8 @@
 #
 #   docker build -f docs/deploy/Dockerfile -t holdfast .
 #
-# Mount the files of `holdfast init` and set HOLDFAST_SECRETS_FILE, as compose.yml does. Without it there is no authentication.
+# Mount the files of `holdfast init` and set HOLDFAST_SECRETS_FILE, as compose.yml does, or set HOLDFAST_ROOT_USER and
+# HOLDFAST_ROOT_PASSWORD, as docs/minio.md does. Without either there is no authentication.
 
 FROM docker.io/library/node:22-bookworm-slim AS nodejs
 
@@ -22,8 +23,8 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
 
 FROM docker.io/library/debian:bookworm-slim
 
-# Root certificates, for requests to token issuers and the ACME directory.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
+# Root certificates, for requests to token issuers and the ACME directory, and curl for health checks.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl && rm -rf /var/lib/apt/lists/*
 
 RUN useradd --system --uid 7070 --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast \
     && install -d -m 0700 -o holdfast -g holdfast /var/lib/holdfast
