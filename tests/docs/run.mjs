@@ -1,4 +1,4 @@
-// Runs the manual's snippets against real nodes, and checks its links and its coverage of --help. Needs curl, rclone,
+// Runs the manual's snippets against real nodes, and checks its links and its coverage of --help. Needs curl, openssl, rclone,
 // Chromium and the built npm package. tests/install covers the installation commands.
 
 import assert from "node:assert/strict";
@@ -8,7 +8,7 @@ import { dirname, resolve } from "node:path";
 import { test } from "node:test";
 import { parseArgs } from "node:util";
 
-import { until } from "../browser/harness/wait.mjs";
+import { until, untilServing } from "../browser/harness/wait.mjs";
 import { testBrowserGuide } from "./browser-app.mjs";
 import { anchors, ROOT, read, relativeLinks, snippets } from "./markdown.mjs";
 import { openProject } from "./project.mjs";
@@ -108,6 +108,18 @@ test("the undo guide brings objects back", async (t) => {
   const [rules, apply] = steps("Expiry", "toml", "sh");
   assert.match(await shell(`echo x | holdfast put docs/exports/a\ncat > draft.toml <<'END'\n${rules}\nEND\n${apply}`), /object +docs\/exports\/a /);
   assert.match(await shell(steps("Object Lock", "sh")[0]), /current, held, governance until/);
+});
+
+test("the MinIO guide starts a secured node with buckets, and imports a key", async (t) => {
+  const { background, localize, shell } = await openProject(t, binary);
+  const [[start], [keep]] = ["Start a node", "Keep your access keys"].map((heading) => snippets("docs/minio.md", heading, ["sh"]));
+  const lines = start.trim().split("\n");
+  await shell(`${lines.slice(0, -1).join("\n")}\nexport -p | grep HOLDFAST_ > variables`);
+  const node = background(`bash -c '. ./variables; exec ${lines.at(-1).replace("&", "")}'`);
+  await untilServing(node, localize("http://127.0.0.1:7070/minio/health/ready"));
+  const status = async (bucket) => (await fetch(localize(`http://127.0.0.1:7070/${bucket}/absent`))).status;
+  assert.deepEqual([await status("media"), await status("uploads")], [404, 403]);
+  assert.match(await shell(`. ./variables; SHOP_SECRET=kept-from-minio\n${keep}`), / shop .* shop-uploader/);
 });
 
 test("relative links and anchors resolve", () => {
