@@ -408,3 +408,26 @@ async fn acknowledging_an_event_logs_no_second_body_and_survives_restarts() {
         store.close().await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn acknowledging_an_event_brings_no_body_to_a_full_replica() {
+    let disk = new_disk(1);
+    disk.set_capacity(Some(1 << 30));
+    let options = StoreOptions { reserve_bytes: 1 << 40, ..options() };
+    let store = Store::open(&env(&disk, 1, Blocking::InPlace), options).await.unwrap();
+    let mut record = object(ballot(1, 1), vec![7; 1000]);
+    let added = Effect::Added {
+        version: record.version,
+        id: holdfast_core::versions::VersionId::Null,
+        is_marker: false,
+    };
+    record.history = History::from_parts([(OpId(1), added)], OpId::default());
+    let accept = |ballot| ReplicaOp::Accept { name: name("k"), ballot, record: Arc::new(record.clone()) };
+    for put_then_acknowledgement in [1, 2] {
+        assert!(matches!(
+            store.apply(accept(ballot(1, put_then_acknowledgement))).await,
+            Err(StoreError::DiskFull)
+        ));
+    }
+    stored(&store, accept(ballot(2, 1))).await;
+}

@@ -56,6 +56,8 @@ struct Accepted {
 /// Operations on their way into one frame.
 pub(super) struct Batch<'a> {
     shared: &'a Shared,
+    /// The segment that the frame goes to.
+    segment: u64,
     frame: Vec<u8>,
     promises: BTreeMap<Partition, Term>,
     purges: BTreeMap<Partition, Purge>,
@@ -75,11 +77,12 @@ pub(super) struct Batch<'a> {
 
 impl<'a> Batch<'a> {
     /// `log_bytes`: the most that its operations can take.
-    pub(super) fn new(shared: &'a Shared, log_bytes: usize) -> Self {
+    pub(super) fn new(shared: &'a Shared, segment: u64, log_bytes: usize) -> Self {
         let mut frame = Vec::with_capacity(frame::frame_bytes(log_bytes));
         frame.resize(FRAME_HEADER_BYTES, 0);
         Self {
             shared,
+            segment,
             frame,
             promises: BTreeMap::new(),
             purges: BTreeMap::new(),
@@ -122,8 +125,8 @@ impl<'a> Batch<'a> {
             Task::Learn { key, partition, term, with_body } => {
                 self.on_learn(key, *partition, *term, *with_body)
             }
-            Task::Accept { key, partition, ballot, value, grows } => {
-                self.on_accept(key, *partition, *ballot, value, *grows)
+            Task::Accept { key, partition, ballot, value, grows_at } => {
+                self.on_accept(key, *partition, *ballot, value, *grows_at)
             }
             Task::Install { key, partition, ballot, value, grows, known } => {
                 self.on_install(key, *partition, *ballot, value, *grows, *known)
@@ -186,7 +189,7 @@ impl<'a> Batch<'a> {
         partition: Partition,
         ballot: Ballot,
         value: &Encoded,
-        grows: bool,
+        grows_at: Option<Ballot>,
     ) -> Result<Outcome, StoreError> {
         let accepted = match self.accepted(key) {
             // Its term is above all that can have been accepted here.
@@ -202,7 +205,7 @@ impl<'a> Batch<'a> {
             AcceptRule::Superseded(held) => ReplicaAnswer::Superseded(held),
             AcceptRule::Held => ReplicaAnswer::Stored,
             AcceptRule::Store => {
-                self.check_room(grows)?;
+                self.check_room(held < grows_at)?;
                 self.promise(partition, ballot.term);
                 self.store(key, partition, accepted, ballot, value, false);
                 ReplicaAnswer::Stored
@@ -411,6 +414,7 @@ impl<'a> Batch<'a> {
     fn with_same_body(&self, key: &[u8], value: &Encoded) -> Option<Entry> {
         let previous = self.shared.published.read().memtable.active.records.get(key)?.clone()?;
         (!self.records.contains_key(key)
+            && previous.location.is_some_and(|at| at.frame.segment == self.segment)
             && format::says_events(&previous.head)
             && previous.body == value.body)
             .then_some(previous)

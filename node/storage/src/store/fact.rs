@@ -4,7 +4,7 @@
 //! the head says that one is beside it). Forgotten: 3, key length u16, key. Purge: 4, partition u16, term, operation id
 //! u128, big-endian. Integers little-endian but for that, terms as in stored records.
 //!
-//! Head: 5, then as a record without a body. The key keeps the body of its previous record, which is in the same memtable and
+//! Head: 5, then as a record without a body. The key keeps the body of its previous record, which is in the same segment and
 //! so in every replay of this fact. From feature level 3.
 
 use std::ops::Range;

@@ -187,8 +187,8 @@ pub(super) enum Task {
         partition: Partition,
         ballot: Ballot,
         value: Encoded,
-        /// It needs room that the key did not take before.
-        grows: bool,
+        /// It needs room that the key did not take before, unless the replica holds this ballot or a later one.
+        grows_at: Option<Ballot>,
     },
     Install {
         key: Vec<u8>,
@@ -241,8 +241,16 @@ impl Task {
                     let value = format::encode(&key, ballot, &record);
                     // What is completed, or written again with another history, is there already.
                     let is_new = record.version.0 == ballot && !is_revised_at(&record, ballot);
-                    let grows = has_body(&record) && is_new && !name.is_settings();
-                    Self::Accept { key, partition: name.partition(), ballot, value, grows }
+                    let grows = has_body(&record)
+                        && (is_new || is_acknowledgement(&record, ballot))
+                        && !name.is_settings();
+                    Self::Accept {
+                        key,
+                        partition: name.partition(),
+                        ballot,
+                        value,
+                        grows_at: grows.then_some(record.version.0),
+                    }
                 }
             },
             ReplicaOp::Install { name, ballot, record, known } => match check_whole(&record) {
@@ -297,6 +305,24 @@ fn has_body(record: &Record) -> bool {
 /// Removing the current version brings another one's body back. That must work on a full disk, or it could not be emptied.
 fn is_revised_at(record: &Record, ballot: Ballot) -> bool {
     record.history.entries().iter().any(|(_, effect)| *effect == Effect::Revised(Version(ballot)))
+}
+
+/// Whether it repeats a put only to empty its outbox. Each put with a webhook is, so this must not bring a full replica the bodies
+/// that it has refused. Fences, edits and the repairs of a later leader still may.
+fn is_acknowledgement(record: &Record, ballot: Ballot) -> bool {
+    let is_its_put = |(_, effect): &(_, Effect)| {
+        matches!(effect, Effect::Added { .. }) && effect.version() == Some(record.version)
+    };
+    record.outbox.is_empty()
+        && record.version.0.term == ballot.term
+        && !is_revised_at(record, ballot)
+        && record
+            .history
+            .entries()
+            .iter()
+            .rev()
+            .take_while(|(_, effect)| *effect != Effect::Fenced)
+            .any(is_its_put)
 }
 
 /// A replica acknowledges a record only if it holds every byte that the record names.

@@ -163,7 +163,12 @@ impl Writer {
             return batch.into_iter().for_each(|submission| submission.done.refuse(&error));
         }
         let shared = Arc::clone(&self.shared);
-        let judged = judge(&shared, batch.iter().flat_map(|submission| &submission.tasks), log_bytes);
+        let judged = judge(
+            &shared,
+            self.wal.segment(),
+            batch.iter().flat_map(|submission| &submission.tasks),
+            log_bytes,
+        );
         match self.commit(judged, room).await {
             Ok(answers) => {
                 let mut answers = answers.into_iter();
@@ -178,7 +183,7 @@ impl Writer {
                 for Submission { tasks, done, .. } in batch {
                     let mut each = Vec::with_capacity(tasks.len());
                     for task in &tasks {
-                        let judged = judge(&shared, [task], task.log_bytes());
+                        let judged = judge(&shared, self.wal.segment(), [task], task.log_bytes());
                         let answers = self.commit(judged, room).await;
                         each.push(answers.and_then(|answers| {
                             answers.into_iter().next().expect("one task has one answer")
@@ -339,10 +344,11 @@ impl Writer {
 /// Judges operations in their order.
 fn judge<'s, 't>(
     shared: &'s Shared,
+    segment: u64,
     tasks: impl IntoIterator<Item = &'t Task>,
     log_bytes: usize,
 ) -> Batch<'s> {
-    let mut batch = Batch::new(shared, log_bytes);
+    let mut batch = Batch::new(shared, segment, log_bytes);
     for task in tasks {
         batch.on_task(task);
     }
