@@ -38,6 +38,8 @@ pub struct Buckets<'a> {
 pub struct Exposure {
     /// Its bucket has `object_acls`.
     pub has_acls: bool,
+    /// Its bucket's own ACL.
+    pub of_bucket: Acl,
     /// Anybody can read it without one.
     pub is_public: bool,
 }
@@ -184,6 +186,7 @@ impl<'a> Buckets<'a> {
         );
         Ok(Exposure {
             has_acls: policy.object_acls,
+            of_bucket: policy.acl,
             is_public: !self.authorizer.is_enforced || decide(policy, &Caller::Anonymous, &read).is_ok(),
         })
     }

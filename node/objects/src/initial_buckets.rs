@@ -9,6 +9,7 @@ use holdfast_core::ids::BucketName;
 use tokio::time::{Instant, sleep};
 
 use crate::access::authorizer::check_not_reserved;
+use crate::access::editor::has_objects;
 use crate::access::settings::{Document, StoredBucket};
 use crate::access::settings_store::{FRESH_FOR, SettingsStore};
 use crate::access::{AUDIT, invalid};
@@ -43,7 +44,7 @@ impl FromStr for InitialBucket {
     }
 }
 
-/// Creates those that have no settings, as soon as the cluster serves. Nothing that an administrator has set is undone.
+/// Creates those that do not exist, as soon as the cluster serves. Nothing that an administrator has set is undone.
 pub(crate) async fn create(buckets: &[InitialBucket], settings: &Arc<SettingsStore>, writer: &Writer) {
     while let Err(error) = attempt(buckets, settings, writer).await {
         if !error.code.is_transient() && error.code != Code::OutcomeUnknown {
@@ -58,14 +59,19 @@ async fn attempt(
     settings: &Arc<SettingsStore>,
     writer: &Writer,
 ) -> Result<(), Error> {
-    let deadline = Instant::now() + DEADLINE_DEFAULT;
-    let known = settings.read(deadline).await?;
-    let (existing, missing): (Vec<_>, Vec<_>) =
-        buckets.iter().partition(|it| known.document.buckets.contains_key(it.name.as_str()));
-    for it in
-        existing.iter().filter(|it| !it.config.is_empty() && !known.policy(it.name.as_str()).public_read)
-    {
-        tracing::warn!(bucket = %it.name, "the bucket exists, so :download is ignored: set public_read in its settings");
+    let deadline = || Instant::now() + DEADLINE_DEFAULT;
+    let known = settings.read(deadline()).await?;
+    let mut missing = Vec::new();
+    for it in buckets {
+        let (name, is_public) = (it.name.as_str(), !it.config.is_empty());
+        // A native put makes a bucket without settings, and its objects must stay private.
+        let exists = known.document.buckets.contains_key(name)
+            || is_public && has_objects(writer, &it.name, deadline()).await?;
+        if !exists {
+            missing.push(it);
+        } else if is_public && !known.policy(name).public_read {
+            tracing::warn!(bucket = %it.name, "the bucket exists, so :download is ignored: set public_read in its settings");
+        }
     }
     if missing.is_empty() {
         return Ok(());
@@ -84,7 +90,7 @@ async fn attempt(
     let names = Vec::from_iter(missing.iter().map(|it| it.name.as_str())).join(",");
     let log =
         move || tracing::info!(target: AUDIT, buckets = names, "created the buckets of the node's settings");
-    settings.update(&writer.fresh_upload_id().to_bytes(), deadline, &add, log).await?;
+    settings.update(&writer.fresh_upload_id().to_bytes(), deadline(), &add, log).await?;
     sleep(FRESH_FOR).await;
     Ok(())
 }

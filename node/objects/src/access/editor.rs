@@ -8,6 +8,7 @@ use holdfast_core::ids::{BucketName, KEY_BYTES_MAX};
 use holdfast_core::listing::{Keys, Query};
 use holdfast_proto::v1;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::access::authenticator::key_token;
 use crate::access::authorizer::{Authorizer, check_not_reserved};
@@ -321,20 +322,8 @@ impl SettingsEditor<'_> {
             .await
     }
 
-    /// Old versions and delete markers count.
     pub(crate) async fn has_objects(&self, bucket: &BucketName) -> Result<bool, Error> {
-        let mut after = None;
-        loop {
-            let query = Query::new(bucket.clone(), "", None, after.as_deref(), 1)?;
-            let page = match self.writer.backend.extensions().versions() {
-                Some(versions) => versions.list(query.of(Keys::Versioned), self.context.deadline).await?.0,
-                None => self.writer.backend.list(query, self.context.deadline).await?,
-            };
-            after = page.next_after;
-            if !page.objects.is_empty() || after.is_none() {
-                return Ok(!page.objects.is_empty());
-            }
-        }
+        has_objects(self.writer, bucket, self.context.deadline).await
     }
 
     fn data_key(&self) -> Result<&DataKey, Error> {
@@ -342,6 +331,26 @@ impl SettingsEditor<'_> {
         authenticator
             .map(|authenticator| &authenticator.data_key)
             .ok_or_else(|| invalid("keys and issuers need a secured cluster: see `holdfast init`"))
+    }
+}
+
+/// Old versions and delete markers count.
+pub(crate) async fn has_objects(
+    writer: &Writer,
+    bucket: &BucketName,
+    deadline: Instant,
+) -> Result<bool, Error> {
+    let mut after = None;
+    loop {
+        let query = Query::new(bucket.clone(), "", None, after.as_deref(), 1)?;
+        let page = match writer.backend.extensions().versions() {
+            Some(versions) => versions.list(query.of(Keys::Versioned), deadline).await?.0,
+            None => writer.backend.list(query, deadline).await?,
+        };
+        after = page.next_after;
+        if !page.objects.is_empty() || after.is_none() {
+            return Ok(!page.objects.is_empty());
+        }
     }
 }
 

@@ -34,9 +34,7 @@ pub(super) async fn put_bucket_acl(call: &Call, input: PutBucketAclInput) -> S3R
 pub(super) async fn get_object_acl(call: &Call, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
     let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
     let id = call.version(&name.bucket, input.version_id.as_deref()).await?;
-    // Nobody reads a version by its ACL and its id.
     let is_public = call.head_version(&name, id).await?.is_public()
-        && id.is_none()
         && call.buckets().exposure(&name).await.or_s3()?.has_acls;
     let acl = if is_public { Acl::PublicRead } else { Acl::Private };
     Ok(GetObjectAclOutput { grants: Some(grants(acl)), owner: Some(owner()), ..Default::default() })
@@ -105,6 +103,13 @@ async fn is_stored(call: &Call, name: &ObjectName, acl: Acl) -> S3Result<bool> {
             AccessControlListNotSupported,
             "this key is private, and its bucket ignores ACLs: {remedy}"
         ));
+    }
+    // A rule for an anonymous inbox must not let anybody publish files.
+    if !call.is_signed && exposure.of_bucket != Acl::PublicReadWrite {
+        return exposure
+            .is_public
+            .then_some(false)
+            .ok_or_else(|| s3_error!(AccessDenied, "a public ACL needs a signed request"));
     }
     Ok(exposure.has_acls)
 }

@@ -86,7 +86,9 @@ pub(super) fn head(
     let values = [cache, disposition, encoding.trim(), language, expires];
     let headers = STORED_HEADERS.into_iter().zip(values).filter(|(_, value)| !value.is_empty());
     let headers = headers.map(|(name, value)| match name {
-        "content-disposition" => (name.to_owned(), value.replace('\t', " ")),
+        "content-disposition" if call.versions().is_supported() => {
+            (name.to_owned(), value.replace('\t', " "))
+        }
         _ => (name.to_owned(), utf8_percent_encode(value, CONTROLS).to_string()),
     });
     check_head(name, content_type.unwrap_or_default(), metadata.into_iter().collect(), headers.collect())
