@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use holdfast_core::error::Error;
+use holdfast_core::error::{Code, Error};
 use holdfast_core::events::{Attempted, Event, EventId, Queue, Task, Verdict, Wait, backoff_ms};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::sometimes;
 use holdfast_proto::v1;
 use node_replication::Lane;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::hook::StoredHook;
 use super::queues::{Entry, Queues};
@@ -25,8 +25,10 @@ const FAILURE_TIME_MIN: Duration = Duration::from_secs(1);
 /// After a failure of the cluster, not of the receiver.
 const RETRY_MS: (u64, u64) = (250, 10_000);
 const LOG_EVERY: Duration = Duration::from_secs(60);
-/// A queue of failed events looks at least this often whether its hook is gone.
-const DELETION_POLL: Duration = Duration::from_secs(60);
+/// How often a failed entry is checked: its hook may be gone, or its partition.
+const FAILED_POLL_MS: u64 = 60_000;
+/// Between the attempts of an event that full disks keep from the failed ones.
+const UNMOVED_WAIT_MS: u64 = 600_000;
 
 pub(super) struct Courier {
     queue: Queue,
@@ -59,13 +61,7 @@ impl Courier {
     }
 
     pub(super) async fn run(self, lane: Arc<Lane<EventId>>) {
-        let deliver = async {
-            let mut changes = self.settings.changes();
-            while self.queue.is_failed && !matches!(self.hook().await, Ok(None)) {
-                drop(timeout(DELETION_POLL, changes.changed()).await);
-            }
-            lane.run(REQUESTS_AT_ONCE, |task| self.turn(task)).await;
-        };
+        let deliver = lane.run(REQUESTS_AT_ONCE, |task| self.turn(task));
         tokio::join!(deliver, self.queues.events.scan_queue(self.queue, &lane));
     }
 
@@ -89,6 +85,9 @@ impl Courier {
             sometimes!("an event of a deleted hook is discarded");
             return self.queues.remove(self.queue, id, soon()).await.map(|_| Some(0));
         };
+        if self.queue.is_failed {
+            return Ok(Some(FAILED_POLL_MS));
+        }
         // The own copy said that it is due. If that is outdated, repair brings the one that counts.
         match self.queues.read(self.queue, id, soon()).await?.filter(|entry| entry.version == own) {
             Some(entry) => self.attempt(&name, &hook, entry).await.map(Some),
@@ -118,7 +117,7 @@ impl Courier {
         self.queues.writer.ambient.random(&mut random);
         let verdict = attempted.verdict(1000 * hook.retry_for_s, random[0]);
         self.sender.count(hook.id, verdict != Verdict::Delivered);
-        let (to, wait_ms) = match verdict {
+        let (to, mut wait_ms) = match verdict {
             Verdict::Delivered => {
                 sometimes!("an event is delivered, and still queued");
                 return self.queues.remove(self.queue, entry.id, soon()).await.map(|_| 0);
@@ -131,6 +130,9 @@ impl Courier {
         (stored.attempts, stored.last_answer) = (stored.attempts.saturating_add(1), Some(answer));
         if let Err(error) = self.queues.save(&entry, to, soon()).await {
             tracing::debug!(id = %entry.id, %error, "a failed delivery cannot be recorded");
+            if to.is_failed && error.code == Code::DiskFull {
+                wait_ms = UNMOVED_WAIT_MS;
+            }
         }
         sleep(FAILURE_TIME_MIN.saturating_sub(began.elapsed())).await;
         Ok(wait_ms)

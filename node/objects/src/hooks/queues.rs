@@ -42,6 +42,8 @@ impl Queues {
         event: &Event,
         deadline: Instant,
     ) -> Result<(), Error> {
+        let entry = Queue::pending(hook).entry(event.id(name));
+        self.events.check_quorum(&entry)?;
         let stored = v1::QueuedEvent {
             bucket: name.bucket.to_string(),
             key: name.key.to_string(),
@@ -49,14 +51,7 @@ impl Queues {
             since_unix_ms: event.unix_ms,
             ..v1::QueuedEvent::default()
         };
-        self.put(
-            Queue::pending(hook).entry(event.id(name)),
-            Condition::IfAbsent,
-            &stored,
-            Wait::default(),
-            deadline,
-        )
-        .await
+        self.put(entry, Condition::IfAbsent, &stored, Wait::default(), deadline).await
     }
 
     /// Linearizable.

@@ -29,10 +29,17 @@ pub struct Backlog {
     /// The keys with events in their outbox.
     pub outboxes: Lane<ObjectName>,
     queues: Mutex<BTreeMap<Queue, Arc<Lane<EventId>>>>,
-    /// The partitions whose entries this node delivers. `None`: it has not looked for queues yet.
-    tended: Mutex<Option<PartitionSet>>,
+    tended: Mutex<Tended>,
     /// Notified for each new queue.
     pub has_queue: Notify,
+}
+
+#[derive(Default)]
+struct Tended {
+    /// Those whose entries this node delivers.
+    partitions: PartitionSet,
+    /// It has looked for queues since it last gained one.
+    is_searched: bool,
 }
 
 impl Backlog {
@@ -55,7 +62,7 @@ impl Backlog {
 
     /// Whether this node delivers the entries in a partition.
     pub fn tends(&self, partition: Partition) -> bool {
-        self.tended.lock().as_ref().is_some_and(|tended| tended.contains(partition))
+        self.tended.lock().partitions.contains(partition)
     }
 
     /// In how many milliseconds a record needs work. `None`: never.
@@ -79,22 +86,26 @@ impl Backlog {
         self.with_queue(queue, |lane| lane.on_stored(&id, ballot, wait_ms));
     }
 
-    /// Whether any of these partitions is not tended yet.
-    pub(super) fn would_gain(&self, partitions: &PartitionSet) -> bool {
-        self.tended.lock().as_ref().is_none_or(|tended| partitions.iter().any(|it| !tended.contains(it)))
+    /// Answers whether the disk must be searched for queues. New entries are scheduled even if that fails.
+    pub(super) fn tend(&self, partitions: PartitionSet) -> bool {
+        let mut tended = self.tended.lock();
+        tended.is_searched &= partitions.iter().all(|it| tended.partitions.contains(it));
+        tended.partitions = partitions;
+        !tended.is_searched
     }
 
-    /// `found`: the queues on the disk, if it gains partitions.
-    pub(super) fn tend(&self, partitions: PartitionSet, found: Option<Vec<Queue>>) {
-        *self.tended.lock() = Some(partitions);
-        for queue in found.into_iter().flat_map(|found| found.into_iter().chain(self.queues().into_keys())) {
+    /// These are the queues on the disk.
+    pub(super) fn on_found(&self, found: Vec<Queue>) {
+        for queue in found.into_iter().chain(self.queues().into_keys()) {
             self.with_queue(queue, Lane::rescan);
         }
+        self.tended.lock().is_searched = true;
     }
 
     /// Answers a peer.
     pub(crate) fn list(&self, asked: &v1::ListQueue) -> v1::ListQueueReply {
-        let Some((queue, from)) = Queue::of_key(&asked.from).filter(|_| self.tended.lock().is_some()) else {
+        let Some((queue, from)) = Queue::of_key(&asked.from).filter(|_| self.tended.lock().is_searched)
+        else {
             return v1::ListQueueReply { ids: Vec::new(), unknown_from: EventId::default().to_string() };
         };
         let Some(lane) = self.queues.lock().get(&queue).cloned() else {

@@ -57,6 +57,17 @@ impl EventStore {
         self.router.route(name, &Operation::Ack(through), 0, deadline).await.map(drop)
     }
 
+    /// Errors at once where a call would only wait for its deadline, and keep the events of healthy partitions waiting.
+    pub fn check_quorum(&self, name: &ObjectName) -> Result<(), Error> {
+        let is_up = self
+            .cluster
+            .view()
+            .ok_or_else(no_layout)?
+            .quorum(name.partition())
+            .is_majority(|node| self.is_reachable(node));
+        is_up.then_some(()).ok_or(Error::new(Code::Unavailable, "a partition with events has no quorum"))
+    }
+
     /// Whether this node leads a partition.
     pub fn leads(&self, partition: Partition) -> bool {
         self.router.proposer.leadership(partition).active
@@ -68,7 +79,7 @@ impl EventStore {
     }
 
     /// Takes on the partitions of which this node is the first reachable replica. One with a full disk may lack entries, so it
-    /// comes last. Two nodes that both think so only send duplicates.
+    /// is passed over, and if all are full each sends what it has. Two nodes that tend a partition only send duplicates.
     pub async fn follow_cluster(&self) -> Result<(), Error> {
         let view = self.cluster.view().ok_or_else(no_layout)?;
         let reachable =
@@ -76,15 +87,15 @@ impl EventStore {
         let tends = |partition: &Partition| {
             let replicas =
                 view.layout.partition(*partition).replicas.iter().filter(|node| reachable.contains(node));
-            replicas.min_by_key(|node| view.nodes.get(node).is_some_and(|entry| entry.full))
-                == Some(&self.cluster.me)
+            let first = replicas.clone().find(|node| view.nodes.get(node).is_none_or(|entry| !entry.full));
+            replicas
+                .into_iter()
+                .any(|node| *node == self.cluster.me && first.is_none_or(|first| first == node))
         };
         let tended = Partition::all().filter(tends).collect();
-        let found = match self.backlog.would_gain(&tended) {
-            true => Some(self.store.ask_aside(stored_queues).await??),
-            false => None,
-        };
-        self.backlog.tend(tended, found);
+        if self.backlog.tend(tended) {
+            self.backlog.on_found(self.store.ask_aside(stored_queues).await??);
+        }
         Ok(())
     }
 
@@ -175,6 +186,7 @@ impl EventStore {
         read: Operation,
         deadline: Instant,
     ) -> Result<Option<Record>, Error> {
+        self.check_quorum(name)?;
         match self.router.route(name, &read, 0, deadline).await {
             Ok(Done::Inspected(record)) => Ok(record),
             Ok(Done::Record(record)) => Ok(Some(record)),
