@@ -55,14 +55,16 @@ pub(super) async fn create_bucket(call: &Call, input: CreateBucketInput) -> S3Re
         ));
     }
     let bucket = BucketName::new(&input.bucket).or_s3()?;
-    let created = match (
-        input.object_lock_enabled_for_bucket == Some(true),
-        super::acl::canned(call)?.unwrap_or_default(),
-    ) {
+    let acl = super::acl::canned(call)?.unwrap_or_default();
+    let created = match (input.object_lock_enabled_for_bucket == Some(true), acl) {
         (false, Acl::Private) => call.buckets().create(&bucket, region).await,
         (has_lock, acl) => call.buckets().create_with(&bucket, region, has_lock, acl).await,
     };
     match created {
+        // Clients take the other code for success.
+        Err(error) if matches!(error.code, Code::ConditionFailed(_)) && acl != Acl::Private => {
+            Err(s3_error!(BucketAlreadyExists, "{}", error.message))
+        }
         Err(error) if matches!(error.code, Code::ConditionFailed(_)) => {
             Err(s3_error!(BucketAlreadyOwnedByYou, "{}", error.message))
         }

@@ -111,6 +111,8 @@ fn headers_of(fields: &Fields) -> S3Result<HeaderMap> {
     for (field, value) in &fields.0 {
         let (name, value) = match &**field {
             "acl" => ("x-amz-acl", value.clone()),
+            // Pages with a released npm package read what forms upload, and fail on a header beyond Latin-1.
+            "content-disposition" => (&**field, utf8_percent_encode(value, CONTROLS).to_string()),
             "tagging" => {
                 let tags = from_xml::<Tagging>(value)?
                     .tag_set

@@ -73,6 +73,14 @@ pub(super) fn parse(text: &str, bucket: &str) -> Result<PublicGrants, String> {
             _ => return Err(named("the only supported Effect is Allow".to_owned())),
         }
     }
+    // `mc` adds its statements to those that it has read.
+    let asks_for_more =
+        |(prefix, verb): &(String, Verb)| *verb == if prefix.is_empty() { Verb::Create } else { Verb::List };
+    if !lists && grants.iter().any(asks_for_more) {
+        return Err(format!(
+            "the statement {UNLISTED:?} would deny the listing: remove it, or run `mc anonymous set none` first"
+        ));
+    }
     Ok(grants.into_iter().filter(|(_, verb)| lists || *verb != Verb::List).collect())
 }
 
