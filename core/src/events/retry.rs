@@ -44,6 +44,16 @@ impl Attempted {
         Verdict::Retry((backoff + backoff * u64::from(random) / 1024).max(self.asked_ms.min(ASKED_MS_MAX)))
     }
 
+    /// How long a failure holds its slot at least. That bounds what a dead receiver costs, however long its queue is. One that only
+    /// rejects some events must not get the others late.
+    pub fn slot_ms(self) -> u64 {
+        match (self.status, self.earlier) {
+            (0 | 429 | 502..=504, _) => 1000,
+            (_, 0) => 0,
+            _ => 50,
+        }
+    }
+
     /// How long the hook's other events wait: these two statuses speak of the receiver, not of the event.
     pub fn pause_ms(self) -> u64 {
         if matches!(self.status, 429 | 503) { self.asked_ms.min(PAUSE_MS_MAX) } else { 0 }
@@ -68,6 +78,13 @@ mod tests {
         assert_eq!(FAILURE.verdict(10, 255), Verdict::Retry(1249));
         let late = [0, 204, 301].map(|status| Attempted { status, age_ms: 10, ..FAILURE }.verdict(10, 0));
         assert_eq!(late, [Verdict::Failed, Verdict::Delivered, Verdict::Failed]);
+    }
+
+    #[test]
+    fn only_a_receiver_that_is_down_slows_its_queue() {
+        let slots = [(0, 0), (503, 0), (400, 0), (500, 1)]
+            .map(|(status, earlier)| Attempted { status, earlier, ..FAILURE }.slot_ms());
+        assert_eq!(slots, [1000, 1000, 0, 50]);
     }
 
     #[test]

@@ -96,7 +96,13 @@ impl HookCommand {
                 *json,
             ),
             Self::Delete(Named { name, connection }) => {
-                connection.client()?.delete_hook(name).await.map_err(Failure::of_settings)
+                let client = connection.client()?;
+                let status = status_of(&client, name).await?.unwrap_or_default();
+                client.delete_hook(name).await.map_err(Failure::of_settings)?;
+                if let count @ 1.. = status.pending.into_iter().chain(status.failed).sum::<u64>() {
+                    eprintln!("discarded {count} undelivered events");
+                }
+                Ok(())
             }
             Self::Enable(hook) => set_disabled(hook, false).await,
             Self::Disable(hook) => set_disabled(hook, true).await,
@@ -153,16 +159,15 @@ impl SetHook {
         if filters.contains(&HookFilter::default()) {
             filters.clear();
         }
-        let hook = Hook {
-            name,
-            bucket,
-            url,
-            filters,
-            format,
-            retry_for_s: self.retry_for.as_secs(),
-            disabled: false,
-        };
-        let set = self.hook.connection.client()?.set_hook(hook).await?;
+        let client = self.hook.connection.client()?;
+        let disabled =
+            status_of(&client, &name).await?.and_then(|status| status.hook).is_some_and(|hook| hook.disabled);
+        if disabled {
+            eprintln!("warning: the hook stays disabled until `holdfast hook enable {name}`");
+        }
+        let hook =
+            Hook { name, bucket, url, filters, format, retry_for_s: self.retry_for.as_secs(), disabled };
+        let set = client.set_hook(hook).await?;
         set.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
         self.hook.print(
             &json!({ "name": self.hook.name, "secret": set.secret, "warnings": set.warnings }),
@@ -171,10 +176,17 @@ impl SetHook {
     }
 }
 
+async fn status_of(client: &holdfast::Client, name: &str) -> Result<Option<HookStatus>, Failure> {
+    Ok(client
+        .hooks()
+        .await?
+        .into_iter()
+        .find(|status| status.hook.as_ref().is_some_and(|hook| hook.name == name)))
+}
+
 async fn set_disabled(Named { name, connection }: &Named, disabled: bool) -> Result<(), Failure> {
     let client = connection.client()?;
-    let hook =
-        client.hooks().await?.into_iter().filter_map(|status| status.hook).find(|hook| hook.name == *name);
+    let hook = status_of(&client, name).await?.and_then(|status| status.hook);
     let hook = hook.ok_or_else(|| Failure::not_found("there is no such hook".to_owned()))?;
     client.set_hook(Hook { disabled, ..hook }).await?;
     Ok(())

@@ -54,7 +54,7 @@ impl ListDeliveries {
         let rows = listed.iter().take(self.limit).map(if self.hook.json { delivery_json } else { row });
         print_rows(
             rows.collect(),
-            &["id", "time", "kind", "key", "attempts", "next", "answer"],
+            &["id", "time", "kind", "attempts", "next", "answer", "key"],
             self.hook.json,
         )?;
         if listed.len() > self.limit {

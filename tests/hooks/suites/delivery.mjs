@@ -160,6 +160,7 @@ export const scenarios = {
     const hook = await site.hookWithEvent("disabled", postpone);
     await hook.untilAttempted();
     await hook.run("disable");
+    await hook.set();
     await site.server.put("disabled/a", "unseen");
     hook.receiver.answer = accept;
     await hook.run("replay", "--pending");

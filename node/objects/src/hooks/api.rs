@@ -34,7 +34,9 @@ impl HookApi<'_> {
         let hook = request.hook.unwrap_or_default();
         let (name, hook) =
             (&hook.name.clone(), StoredHook::new(hook, HookId(self.random() as u64), self.new_seed())?);
-        self.hooks.sender.allowed_uri(&hook).map_err(invalid)?;
+        if !hook.disabled {
+            self.hooks.sender.allowed_uri(&hook).map_err(invalid)?;
+        }
         let mut warnings = hook.warnings();
         if !self.editor.document().await?.buckets.contains_key(&hook.bucket)
             && self.editor.has_objects(&BucketName::new(&hook.bucket)?).await == Ok(false)

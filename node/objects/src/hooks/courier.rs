@@ -20,8 +20,6 @@ use super::{payload, soon};
 use crate::access::settings_store::SettingsStore;
 
 const REQUESTS_AT_ONCE: usize = 16;
-/// A failed attempt takes this long at least. That bounds what a dead receiver costs, however long its queue is.
-const FAILURE_TIME_MIN: Duration = Duration::from_secs(1);
 /// After a failure of the cluster, not of the receiver.
 const RETRY_MS: (u64, u64) = (250, 10_000);
 const LOG_EVERY: Duration = Duration::from_secs(60);
@@ -134,7 +132,7 @@ impl Courier {
                 wait_ms = UNMOVED_WAIT_MS;
             }
         }
-        sleep(FAILURE_TIME_MIN.saturating_sub(began.elapsed())).await;
+        sleep(Duration::from_millis(attempted.slot_ms()).saturating_sub(began.elapsed())).await;
         Ok(wait_ms)
     }
 

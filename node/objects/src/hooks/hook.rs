@@ -122,7 +122,7 @@ impl StoredHook {
 
     /// Filters that are valid, but probably match nothing.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let is_odd = |text: &str| text.contains('*') || text.trim() != text;
+        let is_odd = |text: &str| text.contains(['*', ',', '|', '{']) || text.trim() != text;
         let odd = self
             .filters
             .iter()
