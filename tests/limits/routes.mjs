@@ -121,7 +121,7 @@ function plainRoutes({ folder, inline, large, picture, scratch }, files) {
     ...["DELETE", "POST", "PATCH"].map((method) => route(`${method} /o/`, method, object(scratch))),
     route("OPTIONS /o/", "OPTIONS", object(scratch), { headers: preflight }),
     route("GET /o/ listing", "GET", `/o/${BUCKET}?prefix=${folder}`),
-    ...["/metrics", "/healthz", "/readyz", ...files].map((path) => route(`GET ${path}`, "GET", path)),
+    ...["/metrics", "/healthz", "/readyz", "/minio/health/cluster", "/minio/admin/v3/info", ...files].map((path) => route(`GET ${path}`, "GET", path)),
   ];
 }
 

@@ -7,9 +7,10 @@ const ALGORITHM = "AWS4-HMAC-SHA256";
 const WRONG_SIGNATURE = "0".repeat(64);
 const UNSIGNED_CHUNKS = { "x-amz-content-sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER", "x-amz-trailer": "x-amz-checksum-crc32" };
 const BOUNDARY = "flood";
-/** Just within the limits of docs/s3.md. */
-const FORM_BYTES = 31 * MIB;
+/** Just within the limit of docs/s3.md. */
 const DOCUMENT_BYTES = 3 * MIB;
+/** Files and aws-chunks stream. Buffered, a few of this size would exceed an account's share. */
+const FORM_BYTES = 31 * MIB;
 const CHUNK_BYTES = 31 * MIB;
 
 export function s3Routes(account, accessKeyId) {

@@ -75,8 +75,13 @@ class Boto3(unittest.TestCase):
         self.s3.put_object(**self.name, Body=b"second", IfMatch=etag)
         self.assertEqual(self.read(), b"second")
 
-    def test_presigning_with_the_documented_setting(self):
-        signer = client(ENDPOINTS[2], Config(signature_version="s3v4"))
+    def test_presigning_with_version_4(self):
+        self.check_presigning(client(ENDPOINTS[2], Config(signature_version="s3v4")))
+
+    def test_presigning_by_default(self):
+        self.check_presigning(client(ENDPOINTS[2]))
+
+    def check_presigning(self, signer):
         form = signer.generate_presigned_post(**self.name)
         with urllib3.PoolManager(ca_certs=CA) as http:
             posted = http.request("POST", form["url"], fields=form["fields"] | {"file": ("cat.txt", b"meow")})

@@ -12,7 +12,8 @@ const sha256 = (bytes) => digest("sha256", bytes);
 const hmac = (key, message) => createHmac("sha256", key).update(message).digest();
 
 export class Wire {
-  constructor(endpoint, credentials) {
+  constructor(endpoint, credentials, region = REGION) {
+    this.region = region;
     this.endpoint = endpoint;
     this.credentials = credentials;
   }
@@ -23,13 +24,22 @@ export class Wire {
     return send(method, this.endpoint + path, { headers: { ...signed.headers, ...unsigned }, body });
   }
 
-  /** Puts signed aws-chunks. `edit` may change their frames, of which the last is the empty chunk. */
-  putSignedChunks(path, chunks, edit = (frames) => frames) {
-    const signed = this.#sign("PUT", path, chunkedHeaders(`STREAMING-${ALGORITHM}-PAYLOAD`, chunks.join("").length));
+  /** As curl 7.88 signs: without `x-amz-content-sha256`. */
+  putWithoutHash(path, body) {
+    return send("PUT", this.endpoint + path, { headers: this.#sign("PUT", path).headers, body });
+  }
+
+  /** Puts signed aws-chunks, and the line `trailer`. `edit` may change their frames, of which the last is the empty chunk. */
+  putSignedChunks(path, chunks, edit = (frames) => frames, trailer = "") {
+    const headers = chunkedHeaders(`STREAMING-${ALGORITHM}-PAYLOAD${trailer && "-TRAILER"}`, chunks.join("").length);
+    if (trailer) headers["x-amz-trailer"] = trailer.split(":")[0];
+    const signed = this.#sign("PUT", path, headers);
     let { signature } = signed;
     const frames = [...chunks, ""].map((chunk) => {
       signature = signed.signer.sign(`${ALGORITHM}-PAYLOAD`, signature, sha256(""), sha256(chunk));
-      return `${chunk.length.toString(16)};chunk-signature=${signature}\r\n${chunk}\r\n`;
+      const ofTrailer = signed.signer.sign(`${ALGORITHM}-TRAILER`, signature, sha256(`${trailer}\n`));
+      const rest = chunk || (trailer && `${trailer}\r\nx-amz-trailer-signature:${ofTrailer}\r\n`);
+      return `${chunk.length.toString(16)};chunk-signature=${signature}\r\n${rest}\r\n`;
     });
     return send("PUT", this.endpoint + path, { headers: signed.headers, body: edit(frames).join("") });
   }
@@ -41,18 +51,37 @@ export class Wire {
   }
 
   presign(method, path, expiresS = 3600, date = new Date()) {
-    const signer = new Signer(this.credentials, date);
+    const signer = new Signer(this.credentials, this.region, date);
     const url = new URL(this.endpoint + path);
     const parameters = { Algorithm: ALGORITHM, Credential: signer.credential, Date: signer.time, Expires: expiresS, SignedHeaders: "host" };
     for (const [name, value] of Object.entries(parameters)) url.searchParams.set(`X-Amz-${name}`, value);
     return `${url}&X-Amz-Signature=${signer.signRequest(method, url, { host: url.host }, "UNSIGNED-PAYLOAD")}`;
   }
 
+  /** `path` may end in signed parameters, in their order. */
+  presignV2(method, path, expiresS = 3600) {
+    const Expires = Math.floor(Date.now() / 1000) + expiresS;
+    const Signature = this.signV2(`${method}\n\n\n${Expires}\n${path}`);
+    const query = new URLSearchParams({ AWSAccessKeyId: this.credentials.accessKeyId, Expires, Signature });
+    return `${this.endpoint}${path}${path.includes("?") ? "&" : "?"}${query}`;
+  }
+
+  formV2(bucket, key, expiresS = 3600, conditions = []) {
+    const expiration = new Date(Date.now() + 1000 * expiresS);
+    const policy = btoa(JSON.stringify({ expiration, conditions: [{ bucket }, { key }, ...conditions] }));
+    const fields = { key, AWSAccessKeyId: this.credentials.accessKeyId, policy, signature: this.signV2(policy) };
+    return { url: `${this.endpoint}/${bucket}`, fields };
+  }
+
+  signV2(message) {
+    return createHmac("sha1", this.credentials.secretAccessKey).update(message).digest("base64");
+  }
+
   #sign(method, path, given, date = new Date()) {
-    const signer = new Signer(this.credentials, date);
+    const signer = new Signer(this.credentials, this.region, date);
     const url = new URL(this.endpoint + path);
     const headers = { host: url.host, "x-amz-date": signer.time, ...given };
-    const signature = signer.signRequest(method, url, headers, headers["x-amz-content-sha256"]);
+    const signature = signer.signRequest(method, url, headers, headers["x-amz-content-sha256"] ?? sha256(""));
     const names = Object.keys(headers).sort().join(";");
     headers.authorization = `${ALGORITHM} Credential=${signer.credential}, SignedHeaders=${names}, Signature=${signature}`;
     return { headers, signature, signer };
@@ -91,9 +120,9 @@ function chunkedHeaders(mode, length) {
 
 /** Signature Version 4 at one time. */
 class Signer {
-  constructor({ accessKeyId, secretAccessKey }, date) {
+  constructor({ accessKeyId, secretAccessKey }, region, date) {
     this.time = date.toISOString().replace(/[-:]|\.\d+/g, "");
-    this.scope = `${this.time.slice(0, 8)}/${REGION}/s3/aws4_request`;
+    this.scope = `${this.time.slice(0, 8)}/${region}/s3/aws4_request`;
     this.credential = `${accessKeyId}/${this.scope}`;
     this.key = this.scope.split("/").reduce(hmac, `AWS4${secretAccessKey}`);
   }

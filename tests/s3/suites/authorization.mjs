@@ -6,6 +6,7 @@ import { createPresignedPost } from "@aws-sdk/s3-presigned-post";
 
 import { read } from "../../docs/markdown.mjs";
 import { answers, assertAbsent, uploadParts } from "../harness/objects.mjs";
+import { allow, policyOf } from "../harness/public.mjs";
 import { postForm, send } from "../harness/wire.mjs";
 
 const Bucket = "matrix";
@@ -30,6 +31,7 @@ const IN_BUCKET = [...READERS, "other-prefix"];
 const Tagging = { TagSet: [{ Key: "a", Value: "b" }] };
 const Rules = [{ Status: "Enabled", Filter: { Prefix: "tmp/" }, Expiration: { Days: 1 } }];
 const Retention = { Mode: "GOVERNANCE", RetainUntilDate: new Date(Date.now() + 86_400_000) };
+const ServerSideEncryptionConfiguration = { Rules: [{ ApplyServerSideEncryptionByDefault: { SSEAlgorithm: "AES256" } }] };
 const CopySource = `${Bucket}/ann/source`;
 
 /** The callers who are `allowed`, and the `error` that they get, if any. Rows run in order. */
@@ -46,8 +48,24 @@ const MATRIX = {
   getObjectLockConfiguration: { allowed: IN_BUCKET, error: "ObjectLockConfigurationNotFoundError" },
   getBucketAcl: { allowed: IN_BUCKET },
   getObjectAcl: { allowed: READERS },
-  putBucketAcl: { allowed: IN_BUCKET, input: { ACL: "private" }, error: "NotImplemented" },
-  putObjectAcl: { allowed: IN_BUCKET, input: { ACL: "private" }, error: "NotImplemented" },
+  getBucketWebsite: { allowed: IN_BUCKET, error: "NoSuchWebsiteConfiguration" },
+  deleteBucketWebsite: { allowed: IN_BUCKET },
+  getBucketReplication: { allowed: IN_BUCKET, error: "ReplicationConfigurationNotFoundError" },
+  deleteBucketReplication: { allowed: IN_BUCKET },
+  getPublicAccessBlock: { allowed: IN_BUCKET, error: "NoSuchPublicAccessBlockConfiguration" },
+  deletePublicAccessBlock: { allowed: IN_BUCKET },
+  getBucketOwnershipControls: { allowed: IN_BUCKET, error: "OwnershipControlsNotFoundError" },
+  deleteBucketOwnershipControls: { allowed: IN_BUCKET },
+  getBucketLogging: { allowed: IN_BUCKET },
+  getBucketAccelerateConfiguration: { allowed: IN_BUCKET },
+  getBucketRequestPayment: { allowed: IN_BUCKET },
+  getBucketPolicyStatus: { allowed: IN_BUCKET },
+  putBucketEncryption: { allowed: IN_BUCKET, input: { ServerSideEncryptionConfiguration }, error: "NotImplemented" },
+  deleteBucketEncryption: { allowed: IN_BUCKET },
+  putBucketPolicy: { allowed: ADMIN, input: { Policy: policyOf(allow("GetObject", `${Bucket}/public/*`)) } },
+  deleteBucketPolicy: { allowed: ADMIN },
+  putBucketAcl: { allowed: ADMIN, input: { ACL: "private" } },
+  putObjectAcl: { allowed: WRITERS, input: { ACL: "private" } },
   putBucketCors: { allowed: ADMIN, input: { CORSConfiguration: { CORSRules: [{ AllowedMethods: ["GET"], AllowedOrigins: ["*"] }] } } },
   getBucketCors: { allowed: IN_BUCKET },
   deleteBucketCors: { allowed: ADMIN },
@@ -55,7 +73,7 @@ const MATRIX = {
   getBucketTagging: { allowed: IN_BUCKET },
   deleteBucketTagging: { allowed: ADMIN },
   putBucketNotificationConfiguration: { allowed: ADMIN, input: { NotificationConfiguration: {} } },
-  getBucketNotificationConfiguration: { allowed: ADMIN },
+  getBucketNotificationConfiguration: { allowed: IN_BUCKET },
   putObject: { allowed: WRITERS, input: { Body: "new" } },
   postObject: { allowed: WRITERS },
   copyObject: { allowed: WRITERS, input: { CopySource } },
@@ -95,6 +113,8 @@ export async function suite(t, cluster) {
 
   await t.test("every call has a row, and is documented", () => {
     const calls = read("node/frontend/src/http/s3/calls.rs").match(/^calls! \{.*?^\}/ms)[0].match(/\w+(?=Input\b)/g);
+    // A form becomes a PutObject before it reaches that table.
+    calls.push("PostObject");
     assert.deepEqual(Object.keys(MATRIX).sort(), calls.map((call) => call[0].toLowerCase() + call.slice(1)).sort());
     assert.deepEqual(calls.filter((call) => !new RegExp(`\\b${call}\\b`).test(read("docs/s3.md"))), []);
   });
@@ -133,7 +153,7 @@ export async function suite(t, cluster) {
     const upload = await uploadParts(admin, NAME, ["part"]);
     const part = { Bucket: RESERVED, Key: `parts/${Bucket}:${upload.UploadId}/00001` };
     for (const [call, { input }] of Object.entries(MATRIX).filter(([call]) => call !== "listBuckets")) {
-      const outcome = await attempt(admin, call, { ...upload, ...part, ...input });
+      const outcome = await attempt(admin, call, { ...upload, ...part, ...input, Policy: policyOf(allow("GetObject", `${RESERVED}/*`)) });
       assert.deepEqual([call, outcome], [call, call.startsWith("head") ? 400 : "InvalidArgument"]);
     }
     await assert.rejects(admin.copyObject({ ...NAME, CopySource: `${RESERVED}/${part.Key}` }), { name: "InvalidArgument" });

@@ -28,11 +28,11 @@ export async function suite(t, cluster) {
     await assertAbsent(s3, { Bucket, Key: "cut" });
   });
 
-  await t.test("a read ignores an unusable range or date, and refuses a signed one", async () => {
+  await t.test("a read ignores an unusable range or date, signed or not", async () => {
     await s3.putObject({ Bucket, Key: "read", Body: "meow" });
     for (const headers of [{ "if-modified-since": "junk" }, { range: "bytes=3-1" }, { range: "bytes=0-0,2-3" }]) {
       assert.equal((await answers(wire.send("GET", `/${Bucket}/read`, { unsigned: headers }), "200")).body, "meow");
-      await answers(wire.send("GET", `/${Bucket}/read`, { headers }), "400 InvalidArgument");
+      assert.equal((await answers(wire.send("GET", `/${Bucket}/read`, { headers }), "200")).body, "meow");
     }
   });
 
@@ -88,6 +88,9 @@ function badPuts(wire, body) {
     ["a wrong checksum", "400 BadDigest", header("x-amz-checksum-sha256", wrongSum)],
     ["a wrong trailer", "400 BadDigest", (path) => wire.putWithTrailer(path, body.length, wrongTrailer)],
     ["an altered chunk", "403 SignatureDoesNotMatch", chunks((frames) => frames.with(1, frames[1].replace("tail", "fail")))],
+    ["reordered chunks", "403 SignatureDoesNotMatch", chunks(([first, second, last]) => [second, first, last])],
+    ["a chunk without a signature", "403 SignatureDoesNotMatch", chunks((frames) => frames.with(1, "4\r\ntail\r\n"))],
+    ["no final chunk", "400 IncompleteBody", chunks((frames) => frames.slice(0, -1))],
     ["a truncated chunk", "400 IncompleteBody", chunks(([first, second]) => [first, second.slice(0, -4)])],
   ];
 }

@@ -1,8 +1,5 @@
 // The gaps of s3s 0.14 that Holdfast guards, a test or two for each. They must still pass after an upgrade of s3s.
 
-import assert from "node:assert/strict";
-import { createHmac } from "node:crypto";
-
 import { createPresignedPost } from "@aws-sdk/s3-presigned-post";
 
 import { StorageNode } from "../../browser/harness/cluster.mjs";
@@ -30,12 +27,6 @@ async function onSecuredCluster(t, cluster) {
     await answers(wire.send("PUT", "/guards/copy", { unsigned: headers }), "403 AccessDenied");
     await assertAbsent(s3, { Bucket, Key: "copy" });
     await answers(wire.send("PUT", "/guards/copy", { headers }), "200");
-  });
-
-  await t.test("a form's file has at most 32 MiB", async () => {
-    const name = { Bucket, Key: "form" };
-    await answers(postForm(await createPresignedPost(s3, name), Buffer.alloc(32 * MIB + 1)), "400 EntityTooLarge");
-    await assertAbsent(s3, name);
   });
 
   await t.test("a form's fields may exceed 20 KiB, but not 64 KiB", async () => {
@@ -66,10 +57,10 @@ async function onSecuredCluster(t, cluster) {
     await answers(naming("host;host;x-amz-date"), "400 AuthorizationHeaderMalformed");
   });
 
-  await t.test("an aws-chunk is not buffered without limit", async () => {
-    const announced = 1024 * MIB;
-    const body = Buffer.concat([Buffer.from(`${announced.toString(16)}\r\n`), Buffer.alloc(69 * MIB)]);
-    await answers(wire.putWithTrailer("/guards/huge", announced, body), "400 EntityTooLarge");
+  await t.test("the header line of an aws-chunk is not buffered without limit", async () => {
+    const rest = `4\r\nmeow\r\n0\r\nx-amz-checksum-sha256:${digest("sha256", "meow", "base64")}\r\n\r\n`;
+    await answers(wire.putWithTrailer("/guards/line", 4, "0".repeat(5000) + rest), "400 IncompleteBody");
+    await answers(wire.putWithTrailer("/guards/line", 4, `000${rest}`), "200");
   });
 
   await t.test("a chunked body needs its announced length and trailer", async () => {
@@ -90,8 +81,8 @@ async function onSecuredCluster(t, cluster) {
     await answers(send("GET", wire.presign("GET", "/guards/source", WEEK_S + 1)), "400 AuthorizationQueryParametersError");
   });
 
-  await t.test("SigV2 is refused by default", async () => {
-    for (const put of Object.values(sigV2Puts(wire))) await answers(put(), "400 InvalidRequest");
+  await t.test("SigV2 in a header is refused by default", async () => {
+    await answers(sigV2Puts(wire).header(), "400 InvalidRequest");
     await assertAbsent(s3, { Bucket, Key: "v2" });
   });
 }
@@ -117,37 +108,36 @@ async function onOpenNode(t, binary) {
     await answers(send("PUT", url), "200");
   });
 
-  await t.test("unfinished forms are charged to a memory budget of their own", async () => {
-    const field = (name) => `--edge\r\nContent-Disposition: form-data; name="${name}"`;
-    const head = `${field("key")}\r\n\r\nheld\r\n${field("file")}; filename="a"\r\nContent-Type: text/plain\r\n\r\n`;
-    const body = Buffer.concat([Buffer.from(head), Buffer.alloc(31 * MIB)]);
-    const headers = { "content-type": "multipart/form-data; boundary=edge", "content-length": 32 * MIB };
-    // Together just over the budget of 512 MiB.
-    const forms = Array.from({ length: 17 }, () => begin("POST", `${node.url}/guards`, headers));
-    for (const { outgoing } of forms) outgoing.write(body);
-    assert.equal((await Promise.any(forms.map(({ answer }) => answer))).outcome, "503 SlowDown");
-    await answers(wire.send("PUT", "/guards/beside", { body: "meow" }), "200");
-    for (const { outgoing } of forms) outgoing.destroy();
-    await until("forms are accepted again", async () => (await sigV2Puts(wire).form()).outcome === "204");
+  await t.test("a large form or aws-chunk streams, and leaves no object if it is cut", async () => {
+    const field = (name) => `--edge\r\nContent-Disposition: form-data; name="${name}"\r\n\r\n`;
+    const chunked = { "x-amz-content-sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER", "x-amz-decoded-content-length": 1024 * MIB };
+    for (const [method, path, headers, head] of [
+      ["POST", "/guards", { "content-type": "multipart/form-data; boundary=edge" }, `${field("key")}cut\r\n${field("file")}`],
+      ["PUT", "/guards/cut", chunked, `${(1024 * MIB).toString(16)}\r\n`],
+    ]) {
+      const { outgoing, answer } = begin(method, node.url + path, headers);
+      outgoing.write(head);
+      await new Promise((resolve) => outgoing.write(Buffer.alloc(69 * MIB), resolve));
+      await until("the node holds little of the body", async () => {
+        const held = (await send("GET", `${node.url}/metrics`)).body.match(/(?<=^holdfast_budget_held_bytes\S* )\d+/gm);
+        return Math.max(...held) < 16 * MIB;
+      });
+      outgoing.end();
+      await answers(answer, "400 IncompleteBody");
+      await answers(wire.send("GET", "/guards/cut"), "404 NoSuchKey");
+    }
   });
 }
 
 /** The three ways to write guards/v2 with Signature Version 2. */
-function sigV2Puts({ endpoint, credentials: { accessKeyId: AWSAccessKeyId, secretAccessKey } }) {
-  const sign = (text) => createHmac("sha1", secretAccessKey).update(text).digest("base64");
-  const signPut = (time) => sign(`PUT\n\n\n${time}\n/guards/v2`);
+function sigV2Puts(wire) {
   return {
     header(time = new Date()) {
       const date = time.toUTCString();
-      return send("PUT", `${endpoint}/guards/v2`, { headers: { date, authorization: `AWS ${AWSAccessKeyId}:${signPut(date)}` } });
+      const signature = wire.signV2(`PUT\n\n\n${date}\n/guards/v2`);
+      return send("PUT", `${wire.endpoint}/guards/v2`, { headers: { date, authorization: `AWS ${wire.credentials.accessKeyId}:${signature}` } });
     },
-    url(expiresS = 3600) {
-      const Expires = Math.floor(Date.now() / 1000) + expiresS;
-      return send("PUT", `${endpoint}/guards/v2?${new URLSearchParams({ AWSAccessKeyId, Expires, Signature: signPut(Expires) })}`);
-    },
-    form() {
-      const policy = btoa(JSON.stringify({ expiration: new Date(Date.now() + 3_600_000), conditions: [{ bucket: Bucket }, { key: "v2" }] }));
-      return postForm({ url: `${endpoint}/guards`, fields: { key: "v2", AWSAccessKeyId, policy, signature: sign(policy) } }, "meow");
-    },
+    url: (expiresS) => send("PUT", wire.presignV2("PUT", "/guards/v2", expiresS)),
+    form: () => postForm(wire.formV2(Bucket, "v2"), "meow"),
   };
 }

@@ -9,7 +9,9 @@ import { postForm, send } from "../harness/wire.mjs";
 
 const NO_ACLS = "AccessControlListNotSupported";
 const HEADERS = [
+  // This bucket has no object_acls.
   ["x-amz-acl", "public-read", `400 ${NO_ACLS}`],
+  ["x-amz-meta-snowball-auto-extract", "true"],
   ["x-amz-grant-read", "id=ann", `400 ${NO_ACLS}`],
   ["x-amz-storage-class", "GLACIER", "400 InvalidStorageClass"],
   ["x-amz-server-side-encryption", "AES256"],
@@ -20,11 +22,11 @@ const HEADERS = [
   ["x-amz-website-redirect-location", "/other"],
 ];
 const CALLS = [
-  ["putBucketAcl", { ACL: "public-read" }, NO_ACLS],
-  ["putObjectAcl", { ACL: "private" }],
+  ["putBucketAcl", { ACL: "authenticated-read" }, NO_ACLS],
+  ["putObjectAcl", { ACL: "authenticated-read" }, NO_ACLS],
   ["putBucketVersioning", { VersioningConfiguration: { Status: "Enabled", MFADelete: "Enabled" } }],
   ["putBucketEncryption", { ServerSideEncryptionConfiguration: { Rules: [{ BucketKeyEnabled: true }] } }],
-  ["putBucketPolicy", { Policy: "{}" }],
+  ["putBucketPolicy", { Policy: "{}" }, "MalformedPolicy"],
   ["putObject", { Body: "more", WriteOffsetBytes: 4 }],
   ["renameObject", { RenameSource: "other" }],
 ];
