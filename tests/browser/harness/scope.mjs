@@ -25,9 +25,9 @@ export class Scope {
   }
 
   /** Starts a program. `stdout` and `stderr` grow as it runs; `exited` resolves to its exit code or signal. */
-  spawn(name, command, args) {
+  spawn(name, command, args, variables = {}) {
     if (!open.has(this)) throw new Error(`cannot start ${name}: the test has ended`);
-    const child = spawn(command, args, { cwd: this.folder, env: ENVIRONMENT, stdio: ["ignore", "pipe", "pipe"] });
+    const child = spawn(command, args, { cwd: this.folder, env: { ...ENVIRONMENT, ...variables }, stdio: ["ignore", "pipe", "pipe"] });
     const kill = (signal) => child.kill(signal);
     const program = { name, pid: child.pid, stdout: "", stderr: "", status: undefined, kill };
     for (const stream of ["stdout", "stderr"]) {
