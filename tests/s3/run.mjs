@@ -11,8 +11,8 @@ import { installClients, isolateClients } from "./harness/clients.mjs";
 
 /** Only ends a suite that hangs. */
 const timeout = 600_000;
-/** These mostly wait for changed settings or for expiry, and restart no node. */
-const SIDE_BY_SIDE = ["history-access", "lifecycle", "locks", "notifications", "versions"];
+/** These mostly wait for changed settings or for expiry, and restart no shared node. */
+const SIDE_BY_SIDE = ["acls", "apps", "environment", "history-access", "lifecycle", "locks", "notifications", "policies", "versions"];
 
 const all = readdirSync(new URL("suites", import.meta.url)).map((file) => basename(file, ".mjs"));
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { binary: { type: "string" } } });
