@@ -91,7 +91,7 @@ impl BucketCommand {
             }
             Self::List(Listed { json, connection }) => print_rows(
                 connection.client()?.buckets().await?.iter().map(row).collect(),
-                &["name", "created", "public_read", "rules"],
+                &["name", "created", "public_read", "rules", "acl", "object_acls"],
                 *json,
             ),
         }
@@ -118,6 +118,8 @@ fn row(bucket: &holdfast::Bucket) -> serde_json::Value {
         "name": bucket.name,
         "created": (bucket.created_unix_ms > 0).then(|| time_text(bucket.created_unix_ms)),
         "public_read": policy.as_ref().map(|policy| policy.public_read),
+        "acl": policy.as_ref().map(|policy| policy.acl.name()),
+        "object_acls": policy.as_ref().map(|policy| policy.object_acls),
         "rules": policy.map(|policy| policy.rules.len()),
         "config": bucket.config,
     })

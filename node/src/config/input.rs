@@ -237,6 +237,14 @@ pub struct SettingsInput {
     )]
     pub root_password: Option<Secret>,
 
+    /// A file with the value of --root-user, such as a Docker secret [default: none]
+    #[arg(long, env = "HOLDFAST_ROOT_USER_FILE", value_name = "FILE", help_heading = "Security")]
+    pub root_user_file: Option<PathBuf>,
+
+    /// A file with the value of --root-password [default: none]
+    #[arg(long, env = "HOLDFAST_ROOT_PASSWORD_FILE", value_name = "FILE", help_heading = "Security")]
+    pub root_password_file: Option<PathBuf>,
+
     /// With --root-user, in place of a secrets file: 32 or more random characters, the same on all nodes and never changed
     /// [default: a standalone node keeps one in its data folder]
     #[arg(
@@ -418,6 +426,8 @@ impl SettingsInput {
             buckets: self.buckets.or(other.buckets),
             root_user: self.root_user.or(other.root_user),
             root_password: self.root_password.or(other.root_password),
+            root_user_file: self.root_user_file.or(other.root_user_file),
+            root_password_file: self.root_password_file.or(other.root_password_file),
             cluster_secret: self.cluster_secret.or(other.cluster_secret),
             encrypted_volume: self.encrypted_volume.or(other.encrypted_volume),
         }

@@ -1,7 +1,7 @@
 //! A secured node from settings alone, without the files of `holdfast init`.
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
@@ -14,19 +14,38 @@ use super::{Secret, SettingsInput};
 /// In a standalone node's data folder. The data key cannot follow from the root password, which must be able to change.
 const SECRET_FILE: &str = "cluster-secret";
 const BUCKETS_MAX: usize = 1000;
+/// More than a valid value has.
+const FILE_BYTES_MAX: u64 = 4096;
 
 pub(super) fn credentials(
     input: &SettingsInput,
     is_exposed: bool,
 ) -> Result<Option<Credentials>, ConfigError> {
-    let (user, password) = match (&input.root_user, &input.root_password) {
+    let user = given("root-user", input.root_user.as_deref(), input.root_user_file.as_deref())?;
+    let password = given(
+        "root-password",
+        input.root_password.as_ref().map(Secret::reveal),
+        input.root_password_file.as_deref(),
+    )?;
+    let (user, password) = match (&user, &password) {
         (None, None) => return Ok(None),
         (Some(user), Some(password)) => (user, password),
         _ => return Err(wrong("root-user and root-password go together: give both")),
     };
-    let checked = Credentials::new(user, password.reveal())
-        .and_then(|root| root.check_strength(is_exposed).map(|()| root));
+    let checked =
+        Credentials::new(user, password).and_then(|root| root.check_strength(is_exposed).map(|()| root));
     checked.map(Some).map_err(|why| wrong(format!("root-user and root-password: {why}")))
+}
+
+fn given(name: &str, value: Option<&str>, file: Option<&Path>) -> Result<Option<String>, ConfigError> {
+    let Some(path) = file else { return Ok(value.map(str::to_owned)) };
+    if value.is_some() {
+        return Err(wrong(format!("give either {name} or {name}-file, not both")));
+    }
+    let text = fs::File::open(path).and_then(|file| io::read_to_string(file.take(FILE_BYTES_MAX)));
+    let text =
+        text.map_err(|error| wrong(format!("{name}-file {} cannot be read: {error}", path.display())))?;
+    Ok(Some(text.trim_start_matches('\u{feff}').trim().to_owned()))
 }
 
 pub(super) fn buckets(input: &SettingsInput) -> Result<Vec<InitialBucket>, ConfigError> {
@@ -45,7 +64,7 @@ pub(super) fn buckets(input: &SettingsInput) -> Result<Vec<InitialBucket>, Confi
 pub(super) fn needs_own_secret(input: &SettingsInput) -> bool {
     let is_standalone = input.etcd.is_none() && input.registry_dir.is_none();
     is_standalone
-        && input.root_user.is_some()
+        && (input.root_user.is_some() || input.root_user_file.is_some())
         && input.secrets_file.is_none()
         && input.cluster_secret.is_none()
 }
@@ -71,4 +90,29 @@ pub(super) fn own_secret(folder: &Path, fresh: &Secret) -> Result<Secret, Config
         .trim()
         .parse();
     Ok(secret)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Settings;
+
+    #[test]
+    fn credentials_from_files_secure_a_node_with_a_lasting_secret() {
+        let folder = tempfile::tempdir().unwrap();
+        let [root_user_file, root_password_file] = [("user", "ann\n"), ("password", "\u{feff}hush-hush\r\n")]
+            .map(|(name, text)| {
+                fs::write(folder.path().join(name), text).unwrap();
+                Some(folder.path().join(name))
+            });
+        let input = SettingsInput {
+            root_user_file,
+            root_password_file,
+            data_dir: Some(folder.path().join("data")),
+            ..SettingsInput::default()
+        };
+        let [first, second] = [(); 2].map(|()| Settings::resolve(input.clone()).unwrap().security);
+        assert!(first.is_enforced && first == second);
+        assert_eq!(first.root, Credentials::new("ann", "hush-hush").ok());
+    }
 }

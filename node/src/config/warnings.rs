@@ -23,7 +23,9 @@ pub(crate) fn warnings(settings: &Settings, variables: impl Iterator<Item = Stri
     let variables = Vec::from_iter(variables);
     let mut warnings = unknown_variables(variables.iter().cloned(), false);
     if settings.security.secrets.is_none()
-        && variables.iter().any(|name| name == "MINIO_ROOT_USER" || name == "MINIO_ACCESS_KEY")
+        && variables
+            .iter()
+            .any(|name| name.starts_with("MINIO_ROOT_USER") || name.starts_with("MINIO_ACCESS_KEY"))
     {
         warnings.push("MinIO's variables are ignored, so there is no authentication: set HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD".to_owned());
     }
@@ -33,6 +35,9 @@ pub(crate) fn warnings(settings: &Settings, variables: impl Iterator<Item = Stri
             "accept-secrets-change is meant for one start: with it, a wrong secrets-file goes unnoticed"
                 .to_owned(),
         );
+    }
+    if settings.data_dir.join(".minio.sys").exists() {
+        warnings.push("data-dir holds MinIO's files, which are not read: copy the objects through S3. See docs/minio.md".to_owned());
     }
     let mut folders = vec![("data-dir", &settings.data_dir)];
     match &settings.registry {

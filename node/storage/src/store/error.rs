@@ -24,15 +24,15 @@ pub enum OpenError {
     /// It was secured, and the node has no secrets.
     #[error(
         "the data folder belongs to a secured cluster, and this node has no secrets: anybody could read and delete \
-         every object. Give --secrets-file. To turn authentication off on purpose, start once with \
-         --accept-secrets-change"
+         every object. Give --secrets-file, or the root user that it was started with. To turn authentication off on \
+         purpose, start once with --accept-secrets-change"
     )]
     NoSecrets,
     /// It was secured with another data key.
     #[error(
         "the data folder was secured with another data-key than the one in --secrets-file: its rules, issuers and \
-         access keys would be lost. Give the cluster's own secrets file. To change the data key on purpose, start \
-         once with --accept-secrets-change"
+         access keys would be lost. Give the cluster's own secrets file or cluster-secret. To change the data key on \
+         purpose, start once with --accept-secrets-change"
     )]
     OtherSecrets,
     /// A newer version of Holdfast wrote it.

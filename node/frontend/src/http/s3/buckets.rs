@@ -60,6 +60,14 @@ pub(super) async fn create_bucket(call: &Call, input: CreateBucketInput) -> S3Re
         (false, Acl::Private) => call.buckets().create(&bucket, region).await,
         (has_lock, acl) => call.buckets().create_with(&bucket, region, has_lock, acl).await,
     };
+    if created.is_ok()
+        && call.is_signed
+        && super::acl::canned(call)? == Some(Acl::Private)
+        && call.buckets().settings(&bucket).await.is_ok_and(|found| found.acl != Acl::Private)
+    {
+        // rclone asks so before each upload, and takes this code to mean that it can go on.
+        return Err(s3_error!(BucketAlreadyOwnedByYou, "the bucket exists, and keeps its public ACL"));
+    }
     match created {
         // Clients take the other code for success.
         Err(error) if matches!(error.code, Code::ConditionFailed(_)) && acl != Acl::Private => {

@@ -122,6 +122,6 @@ fn mismatch() -> S3Error {
     s3_error!(
         SignatureDoesNotMatch,
         "Check the secret key: it is the key's token or imported secret, or on an open cluster the access key id itself. A proxy \
-         must not change the Host header or the path."
+         must not change the Host header or the path. Version 2 also signs the Content-Type."
     )
 }
