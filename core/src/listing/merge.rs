@@ -3,12 +3,14 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
 
 use super::position::Position;
 use super::query::{Keys, Query};
-use super::sources::{Quorums, Sources};
+use super::quorum_map::{QuorumMap, Quorums};
+use super::sources::Sources;
 use crate::ids::{NodeId, ObjectKey, ObjectName, Partition};
 use crate::limit::Limit;
 use crate::placement::Layout;
@@ -157,9 +159,14 @@ enum Verdict {
 impl ListMerge {
     /// Starts a page. `answering`: the nodes that can be asked, the preferred first.
     pub fn begin(query: Query, layout: &Layout, answering: &[NodeId]) -> (Self, Vec<Effect>) {
+        Self::begin_with(query, Arc::new(QuorumMap::new(layout)), answering)
+    }
+
+    /// The same, for a caller that keeps the map of its layout.
+    pub fn begin_with(query: Query, map: Arc<QuorumMap>, answering: &[NodeId]) -> (Self, Vec<Effect>) {
         let start = query.start();
         let mut merge = Self {
-            sources: Sources::new(layout, answering, &start),
+            sources: Sources::new(map, answering, &start),
             cursor: start,
             query,
             found: BTreeMap::new(),

@@ -12,7 +12,9 @@
 mod merge;
 mod position;
 mod query;
+mod quorum_map;
 mod sources;
 
 pub use merge::{Effect, Entry, ListMerge, Listing};
 pub use query::{Keys, LIST_LIMIT_MAX, Query};
+pub use quorum_map::QuorumMap;

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::listing::QuorumMap;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Layout;
 use holdfast_core::register::Quorum;
@@ -39,6 +40,7 @@ struct Derived {
     quorums: Vec<Arc<Quorum>>,
     held: BTreeMap<NodeId, PartitionSet>,
     placement_id: u64,
+    quorum_map: OnceLock<Arc<QuorumMap>>,
 }
 
 impl ClusterView {
@@ -51,7 +53,12 @@ impl ClusterView {
             known.or_insert_with(|| Arc::new(Quorum::new(place))).clone()
         });
         let quorums = quorums.collect();
-        let derived = Arc::new(Derived { quorums, held: layout.held(), placement_id: layout.placement_id() });
+        let derived = Arc::new(Derived {
+            quorums,
+            held: layout.held(),
+            placement_id: layout.placement_id(),
+            quorum_map: OnceLock::new(),
+        });
         Self::assemble(layout, nodes, derived)
     }
 
@@ -91,6 +98,11 @@ impl ClusterView {
     /// Whether `other` has this view's layout, and was made from it.
     pub(crate) fn is_layout_of(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.derived, &other.derived)
+    }
+
+    /// The quorums as listings need them.
+    pub fn quorum_map(&self) -> Arc<QuorumMap> {
+        self.derived.quorum_map.get_or_init(|| Arc::new(QuorumMap::new(&self.layout))).clone()
     }
 
     /// What nodes tell each other where they must count by the same layout.

@@ -144,7 +144,7 @@ impl Lister {
                 .keys()
                 .filter(|node| **node != self.cluster.me && self.cluster.peers.links.is_healthy(**node)),
         );
-        let (mut merge, mut effects) = ListMerge::begin(query.clone(), &view.layout, &answering);
+        let (mut merge, mut effects) = ListMerge::begin_with(query.clone(), view.quorum_map(), &answering);
         // Bounded by the merge itself: one page for each node and a few resolves at a time.
         let (sender, mut receiver) = mpsc::unbounded_channel();
         // When each asked node counts as slow (again).
