@@ -6,7 +6,9 @@
 mod backlog;
 mod coverage;
 mod hint_log;
+mod pace;
 
 pub use backlog::{Backlog, Due, Entry};
 pub use coverage::{Coverage, Verdict};
 pub use hint_log::HintLog;
+pub use pace::{POLL_MS_MAX, POLL_MS_MIN, Pace};

@@ -139,7 +139,7 @@ impl Replication {
             sealer,
             pacer: pacer.clone(),
             audit: audit(),
-            hints: Arc::default(),
+            hints: Arc::new(changes::hints::Hints::new(cluster())),
             backlog: backlog.clone(),
         });
         let changes = Arc::<ChangeFeed>::default();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::NodeId;
 use holdfast_core::sometimes;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
@@ -54,7 +55,13 @@ impl PeerService {
                     reply,
                 );
             }
-            Ask::PollHints(poll) => reply(Reply::Hints(self.acceptor.hints.answer(&self.cluster, poll))),
+            Ask::PollHints(poll) => reply(Reply::Hints(self.acceptor.hints.answer(&poll))),
+            Ask::WakePoller(wake) => {
+                if let Ok(node) = NodeId::from_slice(&wake.node) {
+                    self.acceptor.hints.on_woken(node);
+                }
+                reply(Reply::Pong(self.cluster.peers.identity.pong()));
+            }
             Ask::ListQueue(asked) => reply(Reply::ListQueue(self.acceptor.backlog.list(&asked))),
             Ask::Read(read) => self.acceptor.on_read(read, reply),
             Ask::Accept(accept) => self.acceptor.on_accept(accept, reply),

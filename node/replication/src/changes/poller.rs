@@ -5,34 +5,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::watch::{Coverage, Verdict};
+use holdfast_core::watch::{Coverage, POLL_MS_MAX, POLL_MS_MIN, Pace, Verdict};
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 use super::ChangeFeed;
 use super::hints::Hints;
-
-/// Half of this is the mean delay of a change.
-const POLL_EVERY: Duration = Duration::from_millis(25);
-/// A replica that has not answered for this long does not count towards a quorum.
-const SILENT_MAX: Duration = Duration::from_secs(2);
 
 type Answer = (NodeId, Option<v1::Hints>);
 
 #[derive(Default)]
 struct Followed {
     next: v1::PollHints,
-    is_asked: bool,
-    heard_at: Option<Instant>,
+    pace: Pace,
 }
 
 struct Poller<'a> {
     feed: &'a ChangeFeed,
     cluster: &'a Arc<Cluster>,
+    own: &'a Hints,
+    answers: mpsc::UnboundedReceiver<Answer>,
+    epoch: Instant,
     replicas: BTreeMap<NodeId, Followed>,
     coverage: Coverage,
     /// The placement, and the answering replicas, of the last verdict.
@@ -43,42 +40,70 @@ struct Poller<'a> {
 pub(crate) async fn run(feed: Arc<ChangeFeed>, cluster: Arc<Cluster>, own: Arc<Hints>) {
     loop {
         feed.subscribed.notified().await;
+        // Holds at most one answer for each node.
+        let (sender, answers) = mpsc::unbounded_channel();
         let mut poller = Poller {
             feed: &feed,
             cluster: &cluster,
+            own: &own,
+            answers,
+            epoch: Instant::now(),
             replicas: BTreeMap::new(),
             coverage: Coverage::default(),
             placement_id: 0,
             judged: None,
         };
-        // Holds at most one answer for each node.
-        let (sender, mut answers) = mpsc::unbounded_channel();
         while feed.has_subscribers() {
+            poller.poll(&sender);
+            // The answers of one round are judged together, so that coverage begins with all replicas.
+            let round_ends_ms = poller.now_ms() + POLL_MS_MIN;
+            while poller.hears_before(round_ends_ms).await {}
             if let Some(view) = cluster.view() {
                 poller.judge(&view);
-                poller.poll(&view, &own, &sender);
             }
-            let until = Instant::now() + POLL_EVERY;
-            while let Ok(Some(answer)) = timeout_at(until, answers.recv()).await {
-                poller.on_answer(answer);
-            }
+            poller.hears_before(poller.due_ms()).await;
         }
         feed.on_verdict(Verdict::Uncovered);
     }
 }
 
 impl Poller<'_> {
-    fn poll(&mut self, view: &ClusterView, own: &Hints, sender: &mpsc::UnboundedSender<Answer>) {
-        for &node in view.layout.nodes.keys() {
+    /// Takes in one answer or wake-up, unless the time comes first.
+    async fn hears_before(&mut self, until_ms: u64) -> bool {
+        tokio::select! {
+            biased;
+            Some(answer) = self.answers.recv() => self.on_answer(answer),
+            nodes = self.own.woken() => nodes.into_iter().for_each(|node| self.replicas.entry(node).or_default().pace.on_woken()),
+            () = sleep_until(self.epoch + Duration::from_millis(until_ms)) => return false,
+        }
+        true
+    }
+
+    fn due_ms(&self) -> u64 {
+        let polls = self.replicas.values().filter_map(|replica| replica.pace.due_ms(self.replicas.len()));
+        polls.fold(self.now_ms() + POLL_MS_MAX, u64::min)
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.epoch.elapsed().as_millis() as u64
+    }
+
+    fn poll(&mut self, sender: &mpsc::UnboundedSender<Answer>) {
+        let (Some(view), now_ms) = (self.cluster.view(), self.now_ms()) else { return };
+        let nodes = &view.layout.nodes;
+        self.replicas.retain(|node, _| nodes.contains_key(node));
+        for &node in nodes.keys() {
             let replica = self.replicas.entry(node).or_default();
-            if std::mem::replace(&mut replica.is_asked, true) {
+            if replica.pace.due_ms(nodes.len()).is_none_or(|due_ms| now_ms < due_ms) {
                 continue;
             }
+            replica.pace.on_asked(now_ms);
+            let poll = v1::PollHints { node: self.cluster.me.to_bytes().to_vec().into(), ..replica.next };
             let mut asked = Asked { node, hints: None, sender: sender.clone() };
             if node == self.cluster.me {
-                asked.answer(own.answer(self.cluster, replica.next));
+                asked.answer(self.own.answer(&poll));
             } else if let Some(link) = self.cluster.peers.links.get(node) {
-                link.send(Ask::PollHints(replica.next), move |reply| {
+                link.send(Ask::PollHints(poll), move |reply| {
                     if let Ok(Reply::Hints(hints)) = reply {
                         asked.answer(hints);
                     }
@@ -88,10 +113,10 @@ impl Poller<'_> {
     }
 
     fn on_answer(&mut self, (node, hints): Answer) {
-        let replica = self.replicas.entry(node).or_default();
-        replica.is_asked = false;
-        let Some(hints) = hints else { return };
-        (replica.next, replica.heard_at) = (hints.next.unwrap_or_default(), Some(Instant::now()));
+        let (now_ms, replica) = (self.now_ms(), self.replicas.entry(node).or_default());
+        let Some(hints) = hints else { return replica.pace.on_failed() };
+        replica.pace.on_answer(hints.will_wake, now_ms);
+        replica.next = hints.next.unwrap_or_default();
         if !hints.is_continuous {
             self.coverage.on_gap(node);
             self.judged = None;
@@ -111,10 +136,8 @@ impl Poller<'_> {
                 self.coverage = Coverage::default();
             }
         }
-        let answering = self
-            .replicas
-            .iter()
-            .filter(|(_, replica)| replica.heard_at.is_some_and(|at| at.elapsed() < SILENT_MAX));
+        let now_ms = self.now_ms();
+        let answering = self.replicas.iter().filter(|(_, replica)| replica.pace.is_answering(now_ms));
         let answering = answering.map(|(node, _)| *node).collect();
         if self.judged.as_ref() != Some(&answering) {
             let is_quorum = |nodes: &BTreeSet<NodeId>| {
