@@ -39,6 +39,11 @@ pub(crate) fn warnings(settings: &Settings, variables: impl Iterator<Item = Stri
     if settings.data_dir.join(".minio.sys").exists() {
         warnings.push("data-dir holds MinIO's files, which are not read: copy the objects through S3. See docs/minio.md".to_owned());
     }
+    if settings.security.root.as_ref().is_some_and(|root| !root.is_token()) {
+        warnings.push(
+            "root-password works only for S3: the CLI and the console need ASCII without spaces".to_owned(),
+        );
+    }
     let mut folders = vec![("data-dir", &settings.data_dir)];
     match &settings.registry {
         RegistrySettings::Shared(folder) => folders.push(("registry-dir", folder)),

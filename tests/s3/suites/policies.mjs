@@ -69,5 +69,9 @@ export async function suite(t, cluster) {
   await t.test("deleting the policy fails if the bucket would stay public", async () => {
     await cluster.setBucket(Bucket, '[[allow]]\nprefix = "inbox/"\nanonymous = true\nverbs = ["create"]');
     await assert.rejects(s3.deleteBucketPolicy({ Bucket }), { name: "InvalidBucketState" });
+    await cluster.setBucket(Bucket, 'acl = "public-read-write"');
+    await assert.rejects(s3.deleteBucketPolicy({ Bucket }), { name: "InvalidBucketState" });
+    await assert.rejects(s3.createBucket({ Bucket, ACL: "private" }), { name: "BucketAlreadyOwnedByYou" });
+    await assert.rejects(s3.createBucket({ Bucket, ACL: "public-read" }), { name: "BucketAlreadyExists" });
   });
 }

@@ -57,6 +57,11 @@ impl Credentials {
         Ok(Self { id: id.to_owned(), secret: secret.to_owned() })
     }
 
+    /// Whether the secret also fits an `Authorization` header.
+    pub fn is_token(&self) -> bool {
+        self.secret.bytes().all(|byte| byte.is_ascii_graphic())
+    }
+
     /// Errors if the secret is easy to guess, and the node `is_exposed` beyond loopback.
     pub fn check_strength(&self, is_exposed: bool) -> Result<(), Invalid> {
         let id = self.id.to_lowercase();

@@ -109,6 +109,9 @@ impl SettingsEditor<'_> {
     /// The same, with given S3 credentials. Importing the same key again changes nothing.
     pub async fn import_key(&self, request: v1::ImportKeyRequest) -> Result<v1::CreateKeyResponse, Error> {
         let v1::ImportKeyRequest { request_id, key, access_key_id, secret_access_key } = request;
+        if self.writer.backend.extensions().feature_level() < FeatureLevel::USAGE {
+            return Err(invalid("importing a key needs feature level 3: upgrade every node first"));
+        }
         let credentials = Credentials::new(&access_key_id, &secret_access_key)?;
         self.authorizer.authenticator.iter().try_for_each(|it| it.check_import(&credentials))?;
         self.add_key(v1::CreateKeyRequest { request_id, key }, Some(credentials)).await

@@ -30,7 +30,7 @@ struct Rewrite<'a> {
 
 impl PublicEdit {
     /// The settings' text with this change. All else stays, in TOML with its comments. Errors with `ConditionFailed` if an
-    /// empty policy would leave anonymous rules.
+    /// empty policy would leave the bucket public.
     pub(crate) fn applied_to(&self, config: &str) -> Result<String, Error> {
         let old = parse_bucket_config(config)?;
         let mut rewrite = Rewrite { is_kept: vec![true; old.rules.len()], ..Rewrite::default() };
@@ -47,6 +47,12 @@ impl PublicEdit {
                         at + 1
                     );
                     return Err(Error::owned(Code::ConditionFailed(None), cause));
+                }
+                if grants.is_empty() && old.acl != Acl::Private {
+                    return Err(Error::new(
+                        Code::ConditionFailed(None),
+                        "the bucket would stay public by its ACL: set that to private first",
+                    ));
                 }
                 if *grants == old.public_grants() {
                     return Ok(config.to_owned());

@@ -68,7 +68,11 @@ pub(super) async fn put_bucket_notification_configuration(
         // S3 cannot tell `created` from `replaced`, and a client that adds a configuration sends the others back.
         let same =
             old.get(name).into_iter().flatten().find(|known| shown(name, known) == shown(name, &filter));
-        new.entry(name.to_owned()).or_default().push(same.cloned().unwrap_or(filter));
+        let (filters, filter) = (new.entry(name.to_owned()).or_default(), same.cloned().unwrap_or(filter));
+        // A start script adds the same one each time.
+        if !filters.contains(&filter) {
+            filters.push(filter);
+        }
     }
     hooks.set_filters(&bucket, &new).await.or_s3().map(|()| Default::default())
 }
