@@ -11,7 +11,7 @@ import { until } from "../browser/harness/wait.mjs";
 import { assertFails, BINARY, createSecrets, openScope, Server, USER_RULES } from "./site.mjs";
 
 /** They print nothing but instructions, a log or a script. */
-const WITHOUT_DATA = ["init", "serve", "cluster wait", "bucket delete", "key revoke", "issuer set", "issuer delete", "share revoke", "completions"];
+const WITHOUT_DATA = ["init", "serve", "cluster wait", "bucket delete", "key revoke", "issuer set", "issuer delete", "share revoke", "hook delete", "hook enable", "hook disable", "completions"];
 
 test("bucket set prints what changed, and warns of likely mistakes", async (t) => {
   const scope = openScope(t);

@@ -98,7 +98,10 @@ fn every_rpc_is_in_every_client() {
         let [_, js, method, command] =
             CLIENTS.iter().find(|row| row[0] == *rpc).unwrap_or_else(|| panic!("{rpc} has no row"));
         let has = |source: &str, begins: [&str; 2], name: &str| {
-            name.starts_with('-') || begins.iter().any(|begin| source.contains(&format!("{begin}{name}(")))
+            name.starts_with('-')
+                || begins.iter().any(|begin| {
+                    ['(', '<'].iter().any(|next| source.contains(&format!("{begin}{name}{next}")))
+                })
         };
         assert!(has(&npm, ["\n  ", "\n  async "], js), "{rpc}: the npm package has no {js}");
         assert!(has(&rust, ["pub fn ", "pub async fn "], method), "{rpc}: the Rust client has no {method}");
