@@ -54,6 +54,11 @@ pub(crate) fn on_point(sentence: &str) {
     }
 }
 
+/// Whether some node has ever failed to refresh the settings.
+pub(super) fn has_had_outage() -> bool {
+    OUTAGES.with_borrow(|times| !times.is_empty())
+}
+
 /// Whether some node may have checked a call against old settings, because it could not refresh them.
 pub(super) fn is_in_outage(call: Span) -> bool {
     OUTAGES.with_borrow(|times| times.iter().any(|at| call.began <= *at + OUTAGE && *at <= call.ended))
