@@ -27,7 +27,7 @@ impl SimClient {
     }
 
     /// It speaks HTTP/2 also in the direct mode, whose calls deliver a response only once it has ended.
-    pub(crate) fn streaming(&self) -> Client {
+    pub fn streaming(&self) -> Client {
         self.another("streaming", self.endpoints.to_vec(), Arc::new(Streaming(self.net.clone())))
     }
 

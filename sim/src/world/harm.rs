@@ -113,6 +113,18 @@ impl World {
         self.fabric.with_uplink(self.host(host), |uplink| uplink.sent_bytes)
     }
 
+    /// The packets with a payload that nodes send each other during `act`. They are missing from the run's picture.
+    pub fn peer_packets(&mut self, act: impl FnOnce(&mut Self)) -> usize {
+        self.fabric.keep_messages();
+        act(self);
+        let nodes = Vec::from_iter(self.nodes().iter().map(|node| self.host(node)));
+        self.fabric
+            .take_messages()
+            .iter()
+            .filter(|it| it.bytes > 0 && nodes.contains(&it.from) && nodes.contains(&it.to))
+            .count()
+    }
+
     /// Of a thousand packets between any two hosts, so many are lost.
     pub fn lose_everywhere(&mut self, of_thousand: u32) {
         let hosts = self.hosts();

@@ -262,7 +262,8 @@ impl World {
             host,
             net: SimNet::new(self.fabric.clone(), host),
             token: options.security.is_enforced.then_some(crate::cluster_node::ADMIN_KEY),
-            endpoints: (0..options.nodes.max(1))
+            // A client takes no more, and finds the others.
+            endpoints: (0..options.nodes.clamp(1, 64))
                 .map(|node| format!("http://n{node}:{CLIENT_PORT}"))
                 .collect(),
             clock: WallClock::ahead(random.log_ms(1, 2_000)),

@@ -20,6 +20,7 @@ mod events_outlast_their_receiver;
 mod every_node_serves_every_key;
 mod explore;
 mod health_is_true;
+mod large_clusters;
 mod large_objects_come_whole_and_once;
 mod many_with_one_call;
 mod most_copies_lost;
