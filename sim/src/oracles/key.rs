@@ -242,7 +242,11 @@ impl Key {
         self.chosen.iter().rev().any(|ballot| {
             let record = &self.proposals[ballot].record;
             let wrote = |effect: &Effect| effect.version() == Some(version);
-            record.version == version || record.history.entries().iter().any(|(_, effect)| wrote(effect))
+            // An edit keeps the version, and a full history forgets it at once if its op id is the oldest.
+            let is_revision = record.versions.as_ref().is_some_and(|versions| versions.revision == version.0);
+            record.version == version
+                || is_revision
+                || record.history.entries().iter().any(|(_, effect)| wrote(effect))
         })
     }
 }
