@@ -1,0 +1,135 @@
+// Starts each compared store on loopback, with fsync on and an empty bucket. Each resolves to `{ id, secret, urls, pids }`.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { CreateBucketCommand, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
+
+import { Cli } from "../../browser/harness/cli.mjs";
+import { StorageNode } from "../../browser/harness/cluster.mjs";
+import { freePort } from "../../browser/harness/ports.mjs";
+import { until, untilServing } from "../../browser/harness/wait.mjs";
+
+const HOST = "127.0.0.1";
+const BUCKET = "bench";
+const REGION = "us-east-1";
+const NODES = ["n1", "n2", "n3"];
+const SEAWEEDFS_SETTLE_MS = 5000;
+
+const hex = (bytes) => randomBytes(bytes).toString("hex");
+const freeAddress = async () => `${HOST}:${await freePort()}`;
+
+/** Three secured nodes with peer TLS. */
+export async function holdfast(scope, binary) {
+  await run(scope, binary, "init", "keys");
+  const [urls, programs] = [[], []];
+  for (const name of NODES) {
+    const node = await StorageNode.create(scope, name, ["--registry-dir=registry", "--secrets-file=keys/secrets.toml"]);
+    urls.push(node.url);
+    programs.push(node.spawn(binary));
+  }
+  await Promise.all(programs.map((program, at) => untilServing(program, `${urls[at]}/readyz`)));
+  const cli = new Cli(scope, binary, urls[0], ["--token-file=keys/admin.key"]);
+  await cli.untilHealthy();
+  const { stdout, stderr } = await cli.attempt("key", "create", "bench", "--role=admin");
+  return withBucket({ id: stderr.match(/created key (\S+);/)[1], secret: stdout.trim(), urls }, programs);
+}
+
+/** Three nodes with three copies and no compression. */
+export async function garage(scope) {
+  const [urls, programs, rpcSecret] = [[], [], hex(32)];
+  for (const name of NODES) {
+    const [rpc, s3, admin] = [await freeAddress(), await freeAddress(), await freeAddress()];
+    const settings = `
+      metadata_dir = "${name}/meta"
+      data_dir = "${name}/data"
+      replication_factor = 3
+      metadata_fsync = true
+      data_fsync = true
+      compression_level = "none"
+      rpc_bind_addr = "${rpc}"
+      rpc_public_addr = "${rpc}"
+      rpc_secret = "${rpcSecret}"
+      s3_api = { s3_region = "${REGION}", api_bind_addr = "${s3}" }
+      admin = { api_bind_addr = "${admin}" }`;
+    writeFileSync(join(scope.folder, `${name}.toml`), settings);
+    urls.push(`http://${s3}`);
+    programs.push(scope.spawn(name, "garage", ["-c", `${name}.toml`, "server"], { RUST_LOG: "error" }));
+    await untilServing(programs.at(-1), `http://${admin}/metrics`);
+  }
+  const cli = (...args) => run(scope, "garage", "-c", `${NODES[0]}.toml`, ...args);
+  for (const name of NODES) {
+    const node = (await run(scope, "garage", "-c", `${name}.toml`, "node", "id", "-q")).trim();
+    if (name !== NODES[0]) await cli("node", "connect", node);
+    await cli("layout", "assign", "-z", name, "-c", "100G", node.slice(0, 16));
+  }
+  await cli("layout", "apply", "--version", "1");
+  const [id, secret] = [`GK${hex(12)}`, hex(32)];
+  await cli("key", "import", "--yes", id, secret);
+  await cli("key", "allow", "--create-bucket", id);
+  return withBucket({ id, secret, urls }, programs);
+}
+
+/** Three volume servers with three copies. The first process is also master, filer and S3 gateway. */
+export async function seaweedfs(scope) {
+  const [id, secret] = [hex(8), hex(16)];
+  const identity = { name: "bench", credentials: [{ accessKey: id, secretKey: secret }], actions: ["Admin", "Read", "Write", "List"] };
+  writeFileSync(join(scope.folder, "s3.json"), JSON.stringify({ identities: [identity] }));
+  const ports = {};
+  for (const part of ["master", "filer", "s3", ...NODES]) ports[part] = [await freePort(), await freePort()];
+  const listen = (part, prefix) => [`-${prefix}port=${ports[part][0]}`, `-${prefix}port.grpc=${ports[part][1]}`];
+  const [master, filer] = ["master", "filer"].map((part) => `-${part}=${HOST}:${ports[part].join(".")}`);
+  const server = [
+    ...["server", "-filer", "-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", `-s3.ip.bind=${HOST}`, "-volume.max=100"],
+    ...["-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock", "-master.telemetry=false", "-master.defaultReplication=002"],
+    ...["master", "filer", "s3"].flatMap((part) => listen(part, `${part}.`)),
+  ];
+  const programs = NODES.map((name, at) => {
+    mkdirSync(join(scope.folder, name));
+    const role = at === 0 ? [...server, ...listen(name, "volume.")] : ["volume", master, "-max=100", ...listen(name, "")];
+    return scope.spawn(name, "weed", ["-logtostderr", ...role, `-dir=${name}`, `-ip=${HOST}`, `-ip.bind=${HOST}`]);
+  });
+  const store = await withBucket({ id, secret, urls: [`http://${HOST}:${ports.s3[0]}`] }, programs);
+  const input = "fs.configure -locationPrefix=/buckets/ -fsync -apply\n";
+  const options = { input, cwd: scope.folder, stdio: "pipe", encoding: "utf8", timeout: 60_000 };
+  assert.match(execFileSync("weed", ["shell", master, filer], options), /"fsync":\s+true/);
+  // It takes its first put while it still creates volumes, and fails concurrent ones then.
+  await sleep(SEAWEEDFS_SETTLE_MS);
+  return withBucket(store, programs);
+}
+
+/** One process with three folders, which it codes as two data shards and one parity shard. */
+export async function minio(scope) {
+  const [id, secret, address] = [hex(8), hex(16), await freeAddress()];
+  // MINIO_CI_CD lets it use folders on the root disk.
+  const variables = { MINIO_ROOT_USER: id, MINIO_ROOT_PASSWORD: secret, MINIO_BROWSER: "off", MINIO_UPDATE: "off", MINIO_CI_CD: "1" };
+  const flags = ["--quiet", `--address=${address}`, "--certs-dir=certs"];
+  const program = scope.spawn("minio", "minio", ["server", ...flags, join(scope.folder, "n{1...3}")], variables);
+  return withBucket({ id, secret, urls: [`http://${address}`] }, [program]);
+}
+
+async function run(scope, command, ...args) {
+  const program = scope.spawn(command, command, args);
+  assert.equal(await program.exited, 0, `${command} ${args.join(" ")}: ${program.stderr}`);
+  return program.stdout;
+}
+
+/** Creates the bucket, and waits until every URL takes a put. */
+async function withBucket(store, programs) {
+  const credentials = { accessKeyId: store.id, secretAccessKey: store.secret };
+  for (const endpoint of store.urls) {
+    const client = new S3Client({ endpoint, credentials, region: REGION, forcePathStyle: true, defaultsMode: "standard", maxAttempts: 1 });
+    const attempt = (command) => client.send(command).catch(() => undefined);
+    await until(`${endpoint} takes a put`, async () => {
+      for (const { name, status, stderr } of programs) assert.equal(status, undefined, `${name} has exited: ${stderr}`);
+      if (endpoint === store.urls[0]) await attempt(new CreateBucketCommand({ Bucket: BUCKET }));
+      return attempt(new PutObjectCommand({ Bucket: BUCKET, Key: "ready", Body: "yes" }));
+    });
+    client.destroy();
+  }
+  return { ...store, pids: programs.map((program) => program.pid) };
+}
