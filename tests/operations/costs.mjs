@@ -28,13 +28,16 @@ export async function startMeasured(scope, name, binary, flags = []) {
   scope.defer(() => agent.destroy());
   const tasks = `/proc/${program.pid}/task`;
   return {
+    url: node.url,
     cli: new Cli(scope, binary, node.url),
     nanoseconds: () => readdirSync(tasks).reduce((sum, task) => sum + Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, "utf8"), 10), 0),
     writtenBytes: () => Number(readFileSync(`/proc/${program.pid}/io`, "utf8").match(/^write_bytes: (\d+)/m)[1]),
     async send(method, path, body = method === "PUT" ? BODY : undefined) {
       const sent = (resolve, reject) => request(`${node.url}/o/${path}`, { method, agent }, resolve).on("error", reject).end(body);
       const response = await new Promise(sent);
-      assert.equal(response.statusCode, 200, await text(response));
+      const answer = await text(response);
+      assert(response.statusCode < 300, `${response.statusCode}: ${answer}`);
+      return answer;
     },
   };
 }
