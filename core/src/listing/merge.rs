@@ -11,6 +11,7 @@ use super::position::Position;
 use super::query::{Keys, Query};
 use super::quorum_map::{QuorumMap, Quorums};
 use super::sources::Sources;
+use super::tombstones::{Tombstones, Waiting};
 use crate::ids::{NodeId, ObjectKey, ObjectName, Partition};
 use crate::limit::Limit;
 use crate::placement::Layout;
@@ -88,6 +89,8 @@ pub struct ListMerge {
     cursor: Position,
     /// What was told of each key above the cursor.
     found: BTreeMap<ObjectKey, Found>,
+    /// Not yet in `found`. None is below the frontier when a key is judged.
+    tombstones: Waiting,
     /// Doubtful keys.
     doubts: BTreeMap<ObjectKey, Doubt>,
     listing: Listing,
@@ -110,9 +113,14 @@ struct Found {
 }
 
 impl Found {
+    fn new(quorums: Quorums) -> Self {
+        // Replicas mostly agree, and room for four copies would be a KiB for each key.
+        Self { quorums, copies: Vec::with_capacity(1) }
+    }
+
     /// Counts a copy that has so many votes: of the replicas, and of the next ones. One that was left behind when its
     /// partition moved away has none, and says nothing.
-    fn add(&mut self, (replicas, next): (usize, usize), ballot: Ballot, record: Record) {
+    fn add(&mut self, (replicas, next): (usize, usize), ballot: Ballot, record: Option<Record>) {
         if replicas + next == 0 {
             return;
         }
@@ -130,7 +138,8 @@ impl Found {
 #[derive(Debug)]
 struct Copies {
     ballot: Ballot,
-    record: Record,
+    /// `None`: it came among [`Tombstones`].
+    record: Option<Record>,
     /// Replicas that have it.
     replicas: usize,
     /// Next replicas that have it, where the partition moves.
@@ -170,6 +179,7 @@ impl ListMerge {
             cursor: start,
             query,
             found: BTreeMap::new(),
+            tombstones: Waiting::default(),
             doubts: BTreeMap::new(),
             listing: Listing::default(),
             versions: BTreeMap::new(),
@@ -183,18 +193,29 @@ impl ListMerge {
 
     /// `node` answered the last [`Effect::AskPage`]. `complete`: there is nothing after the last entry.
     pub fn on_page(&mut self, node: NodeId, entries: Vec<Entry>, complete: bool) -> Vec<Effect> {
+        self.on_split_page(node, entries, Tombstones::default(), complete)
+    }
+
+    /// The same for a listing of [`Keys::Live`], with the keys that have no object apart.
+    pub fn on_split_page(
+        &mut self,
+        node: NodeId,
+        entries: Vec<Entry>,
+        tombstones: Tombstones,
+        complete: bool,
+    ) -> Vec<Effect> {
         if self.finished {
             return Vec::new();
         }
         let Some((source, from)) = self.sources.on_page(node) else { return Vec::new() };
-        if !self.is_sound(&entries, complete, &from) {
+        let last = entries.last().map(|entry| entry.key.as_str()).max(tombstones.last_key());
+        // An empty page that is not the last would be asked for again and again.
+        let told = if complete { Some(Position::End) } else { last.map(Position::after) };
+        let Some(told) = told.filter(|_| self.is_sound(&entries, &tombstones, &from)) else {
             return self.on_node_failed(node);
-        }
-        let told = match entries.last() {
-            Some(last) if !complete => Position::after(last.key.as_str()),
-            _ => Position::End,
         };
         self.note(source, entries);
+        self.tombstones.add(source, tombstones);
         self.sources.told(source, told);
         self.advance()
     }
@@ -243,32 +264,32 @@ impl ListMerge {
     }
 
     /// Whether a page is what was asked for: else it cannot be trusted to be without gaps.
-    fn is_sound(&self, entries: &[Entry], complete: bool, from: &Position) -> bool {
-        let ascending = entries.windows(2).all(|pair| pair[0].key < pair[1].key);
-        let asked_for = |key: &str| from.is_below(key) && key.starts_with(self.query.prefix());
-        // An empty page that is not the last would be asked for again and again.
-        let proceeds = complete || !entries.is_empty();
-        ascending && proceeds && entries.iter().all(|entry| asked_for(entry.key.as_str()))
+    fn is_sound(&self, entries: &[Entry], tombstones: &Tombstones, from: &Position) -> bool {
+        let mut live = entries.iter().map(|entry| entry.key.as_str()).peekable();
+        let mut deleted = tombstones.iter().map(|(key, _)| key).peekable();
+        let mut previous = None;
+        while let Some(key) =
+            live.next_if(|key| deleted.peek().is_none_or(|other| key < other)).or_else(|| deleted.next())
+        {
+            let ascends = previous.replace(key).map_or_else(|| from.is_below(key), |previous| previous < key);
+            if !ascends || !key.starts_with(self.query.prefix()) {
+                return false;
+            }
+        }
+        self.query.keys() == Keys::Live || tombstones.last_key().is_none()
     }
 
     /// Keeps a replica's copies of undecided keys, which are in order.
     fn note(&mut self, source: usize, entries: Vec<Entry>) {
         let (sources, bucket) = (&self.sources, self.query.bucket());
-        // Replicas mostly agree, and room for four copies would be a KiB for each key.
-        let nothing = |key: &ObjectKey| Found {
-            quorums: sources.quorums_of(bucket, key),
-            copies: Vec::with_capacity(1),
-        };
-        let votes = |Quorums { replicas, next }: Quorums| {
-            let is_in = |quorum: usize| usize::from(sources.quorum(quorum).nodes.contains(&source));
-            (is_in(replicas), next.map_or(0, is_in))
-        };
+        let nothing = |key: &ObjectKey| Found::new(sources.quorums_of(bucket, key.as_str()));
+        let votes = |quorums| sources.votes_of(source, quorums);
         let undecided = entries.into_iter().skip_while(|entry| !self.cursor.is_below(entry.key.as_str()));
         if self.found.is_empty() {
             // Nothing has to be searched for.
             let alone = undecided.map(|Entry { key, ballot, record }| {
                 let mut found = nothing(&key);
-                found.add(votes(found.quorums), ballot, record);
+                found.add(votes(found.quorums), ballot, Some(record));
                 (key, found)
             });
             self.found = alone.collect();
@@ -277,13 +298,38 @@ impl ListMerge {
         }
         for Entry { key, ballot, record } in undecided {
             let found = self.found.entry(key).or_insert_with_key(nothing);
-            found.add(votes(found.quorums), ballot, record);
+            found.add(votes(found.quorums), ballot, Some(record));
+        }
+    }
+
+    /// Drops the chosen tombstones below the frontier: their replicas then count as holding nothing, which gives the same
+    /// verdict. The others are judged like any copy, and so is the last of each run from which a stopped page can go on.
+    fn sift_tombstones(&mut self, frontier: &Position) {
+        let (sources, bucket) = (&self.sources, self.query.bucket());
+        let all = self.tombstones.take(&self.cursor, frontier);
+        let mut has_resume_point = false;
+        for votes in all.chunk_by(|one, next| one.key == next.key).rev() {
+            let quorums = sources.quorums_of(bucket, votes[0].key);
+            let agreed = votes.iter().filter(|vote| vote.ballot == votes[0].ballot);
+            let agreed = agreed.map(|vote| sources.votes_of(vote.source, quorums));
+            let is_chosen =
+                sources.is_chosen(quorums, agreed.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1)));
+            if is_chosen && has_resume_point {
+                self.unlisted += 1;
+            } else if let Ok(key) = ObjectKey::stored(bucket.as_str(), votes[0].key) {
+                has_resume_point = is_chosen && self.query.can_resume_after(key.as_str());
+                let found = self.found.entry(key).or_insert_with(|| Found::new(quorums));
+                votes
+                    .iter()
+                    .for_each(|vote| found.add(sources.votes_of(vote.source, quorums), *vote.ballot, None));
+            }
         }
     }
 
     /// Decides what can be decided and asks for what is missing.
     fn advance(&mut self) -> Vec<Effect> {
         let frontier = self.sources.frontier().clone();
+        self.sift_tombstones(&frontier);
         let mut effects = Vec::new();
         loop {
             let Some((key, verdict)) = self.next(&frontier) else {
@@ -300,8 +346,7 @@ impl ListMerge {
                 Verdict::Gone => {
                     self.pass(Position::after(key.as_str()));
                     self.unlisted += 1;
-                    // A page after a key that ends with the delimiter would leave out all that begins with it.
-                    if self.query.common_prefix(key.as_str()) != Some(key.as_str()) {
+                    if self.query.can_resume_after(key.as_str()) {
                         self.passed = Some(key);
                     }
                 }
@@ -338,25 +383,22 @@ impl ListMerge {
         if let Some(Doubt::Resolved(found)) = self.doubts.get(key) {
             return if found.is_some() { Verdict::Live(None) } else { Verdict::Gone };
         }
-        let majority = |quorum: usize| self.sources.quorum(quorum).majority;
         let Quorums { replicas, next } = found.quorums;
         let holders: usize = found.copies.iter().map(|copies| copies.replicas).sum();
         let absent = self.sources.told_about(replicas, key.as_str()) - holders;
-        if absent >= majority(replicas) {
+        if absent >= self.sources.quorum(replicas).majority {
             sometimes!(holders > 0, "a listing leaves out a key that only a minority holds");
             // A write that is on a minority at most was not acknowledged before the call.
             return Verdict::Gone;
         }
         // A ballot on a majority (of the next replicas too) is chosen; and nothing newer was acknowledged before the
         // call, or one of these replicas, which were all read since, would have it.
-        let is_chosen = |copies: &Copies| {
-            let by_next = next.is_none_or(|next| copies.next >= majority(next));
-            copies.replicas >= majority(replicas) && by_next
-        };
+        let is_chosen =
+            |copies: &Copies| self.sources.is_chosen(found.quorums, (copies.replicas, copies.next));
         match found.copies.iter().position(is_chosen) {
             Some(at) => {
                 sometimes!(next.is_some(), "a listing meets a moving key that the next replicas hold too");
-                if self.query.keys().include(&found.copies[at].record) {
+                if found.copies[at].record.as_ref().is_some_and(|record| self.query.keys().include(record)) {
                     Verdict::Live(Some(at))
                 } else {
                     Verdict::Gone
@@ -383,7 +425,7 @@ impl ListMerge {
             None => {
                 let found = self.found.pop_first();
                 let record = match (copies, self.doubts.remove(&key)) {
-                    (Some(at), _) => found.map(|(_, mut found)| found.copies.swap_remove(at).record),
+                    (Some(at), _) => found.and_then(|(_, mut found)| found.copies.swap_remove(at).record),
                     (None, Some(Doubt::Resolved(record))) => record,
                     (None, _) => None,
                 };

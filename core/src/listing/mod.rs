@@ -14,7 +14,9 @@ mod position;
 mod query;
 mod quorum_map;
 mod sources;
+mod tombstones;
 
 pub use merge::{Effect, Entry, ListMerge, Listing};
 pub use query::{Keys, LIST_LIMIT_MAX, Query};
 pub use quorum_map::QuorumMap;
+pub use tombstones::Tombstones;

@@ -130,6 +130,11 @@ impl Query {
         Some(&key[..end])
     }
 
+    /// A page after a key that ends with the delimiter would leave out all that begins with it.
+    pub(super) fn can_resume_after(&self, key: &str) -> bool {
+        self.common_prefix(key) != Some(key)
+    }
+
     /// Where the page starts.
     pub(super) fn start(&self) -> Position {
         let first = Position::before(&self.prefix);

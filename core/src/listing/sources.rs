@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::position::Position;
 use super::quorum_map::{Quorum, QuorumMap, Quorums};
-use crate::ids::{BucketName, NodeId, ObjectKey, ObjectName, Partition};
+use crate::ids::{BucketName, NodeId, Partition};
 
 /// What a listing may expect of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -203,11 +203,23 @@ impl Sources {
     }
 
     /// The quorums of a key's partition.
-    pub(super) fn quorums_of(&self, bucket: &BucketName, key: &ObjectKey) -> Quorums {
+    pub(super) fn quorums_of(&self, bucket: &BucketName, key: &str) -> Quorums {
         self.map.of_all.unwrap_or_else(|| {
-            let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
-            self.map.of_partition[name.partition().index()]
+            let name = [bucket.as_str(), "\0", key].concat();
+            self.map.of_partition[Partition::of_name(name.as_bytes()).index()]
         })
+    }
+
+    /// What a copy at this node counts for: among the replicas, and among the next ones.
+    pub(super) fn votes_of(&self, source: usize, Quorums { replicas, next }: Quorums) -> (usize, usize) {
+        let is_in = |quorum: usize| usize::from(self.quorum(quorum).nodes.contains(&source));
+        (is_in(replicas), next.map_or(0, is_in))
+    }
+
+    /// Whether a ballot with so many votes is chosen.
+    pub(super) fn is_chosen(&self, Quorums { replicas, next }: Quorums, votes: (usize, usize)) -> bool {
+        votes.0 >= self.quorum(replicas).majority
+            && next.is_none_or(|next| votes.1 >= self.quorum(next).majority)
     }
 
     /// The quorum with this index.

@@ -17,7 +17,7 @@ use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView, no_layout};
 use node_env::tasks;
 use node_storage::name_of;
-use node_storage::store::{ScanStart, Store};
+use node_storage::store::{ScanPage, ScanStart, Store};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -40,7 +40,7 @@ const EDIT_RANGES: usize = 1000;
 
 #[allow(clippy::large_enum_variant, reason = "each is looked at at once, and not kept")]
 enum Event {
-    Page(NodeId, Result<(Vec<Entry>, bool), ()>),
+    Page(NodeId, Result<ScanPage, ()>),
     Resolved(ObjectKey, Result<Option<Record>, Error>),
 }
 
@@ -54,13 +54,17 @@ pub struct Lister {
 
 impl Lister {
     pub(crate) fn on_list(&self, list: &v1::ListLocal) -> Result<v1::ListLocalReply, Error> {
-        let (entries, complete) = self.list_here(list)?;
+        let ScanPage { entries, tombstones, complete } = self.list_here(list)?;
         let entries = entries.into_iter().map(|entry| v1::list_local_reply::Entry {
             key: entry.key.as_str().to_owned(),
             ballot: Some(entry.ballot.into()),
             record: Some((&entry.record).into()),
         });
-        Ok(v1::ListLocalReply { entries: entries.collect(), complete })
+        Ok(v1::ListLocalReply {
+            entries: entries.collect(),
+            tombstones: Some((&tombstones).into()),
+            complete,
+        })
     }
 
     /// One page of a listing.
@@ -194,7 +198,7 @@ impl Lister {
                 Ok(Some(Event::Page(node, page))) => {
                     waiting.remove(&node);
                     match page {
-                        Ok((entries, complete)) => merge.on_page(node, entries, complete),
+                        Ok(page) => merge.on_split_page(node, page.entries, page.tombstones, page.complete),
                         Err(()) => merge.on_node_failed(node),
                     }
                 }
@@ -220,6 +224,7 @@ impl Lister {
             limit: u32::try_from(limit).unwrap_or(u32::MAX),
             placement_id: view.placement_id(),
             with_versions: query.keys() != Keys::Live,
+            split: true,
         };
         if node == self.cluster.me {
             let this = self.clone();
@@ -277,13 +282,14 @@ impl Lister {
     }
 
     /// What this node's replicas hold.
-    fn list_here(&self, list: &v1::ListLocal) -> Result<(Vec<Entry>, bool), Error> {
+    fn list_here(&self, list: &v1::ListLocal) -> Result<ScanPage, Error> {
         if !self.is_placed(list.placement_id) {
             return Err(moved());
         }
         let bucket = BucketName::new(&list.bucket)?;
         let limit = usize::try_from(list.limit).unwrap_or(usize::MAX);
-        let mut page = self.store.scan(&bucket, &list.prefix, ScanStart::From(&list.from), limit)?;
+        let scan = if list.split && !list.with_versions { Store::scan_split } else { Store::scan };
+        let mut page = scan(&self.store, &bucket, &list.prefix, ScanStart::From(&list.from), limit)?;
         let mut ranges = 0;
         let too_large = page.entries.iter_mut().position(|Entry { record, .. }| {
             record.versions.take_if(|_| !list.with_versions);
@@ -299,7 +305,7 @@ impl Lister {
         }
         // What has moved away meanwhile may be gone already.
         match self.is_placed(list.placement_id) {
-            true => Ok((page.entries, page.complete)),
+            true => Ok(page),
             false => Err(moved()),
         }
     }
@@ -309,7 +315,7 @@ fn moved() -> Error {
     Error::new(Code::Unavailable, "the layout has changed: list again")
 }
 
-fn entries(page: v1::ListLocalReply) -> Result<(Vec<Entry>, bool), Invalid> {
+fn entries(page: v1::ListLocalReply) -> Result<ScanPage, Invalid> {
     let entries = page.entries.into_iter().map(|entry| {
         Ok(Entry {
             key: ObjectKey::new(&entry.key)?,
@@ -317,5 +323,9 @@ fn entries(page: v1::ListLocalReply) -> Result<(Vec<Entry>, bool), Invalid> {
             record: entry.record.ok_or(Invalid::new("an entry without a record"))?.try_into()?,
         })
     });
-    Ok((entries.collect::<Result<_, Invalid>>()?, page.complete))
+    Ok(ScanPage {
+        entries: entries.collect::<Result<_, Invalid>>()?,
+        tombstones: page.tombstones.unwrap_or_default().try_into()?,
+        complete: page.complete,
+    })
 }

@@ -5,7 +5,7 @@ mod steps;
 
 use holdfast_core::history::History;
 use holdfast_core::ids::{NodeId, ObjectKey, Partition};
-use holdfast_core::listing::Entry;
+use holdfast_core::listing::{Effect, Entry, ListMerge, Tombstones};
 use holdfast_core::placement::{Layout, PartitionLayout};
 use holdfast_core::record::{CONTENT_TYPE_DEFAULT, Object, Record, State};
 use holdfast_core::term::{Ballot, ConfigVersion, Term, Version};
@@ -64,4 +64,13 @@ fn record(seq: u64, live: bool) -> Record {
 
 fn entry(text: &str, seq: u64, live: bool) -> Entry {
     Entry { key: key(text), ballot: ballot(seq), record: record(seq, live) }
+}
+
+/// Gives the merge a page with its tombstones apart.
+fn on_split(merge: &mut ListMerge, node: NodeId, page: Vec<Entry>, complete: bool) -> Vec<Effect> {
+    let (live, deleted): (Vec<_>, Vec<_>) =
+        page.into_iter().partition(|entry| entry.record.object().is_some());
+    let mut tombstones = Tombstones::default();
+    deleted.iter().for_each(|entry| tombstones.push(entry.key.as_str(), entry.ballot));
+    merge.on_split_page(node, live, tombstones, complete)
 }

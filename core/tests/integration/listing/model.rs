@@ -265,7 +265,11 @@ fn run_page(case: &Case, world: &mut World, after: Option<&str>, choices: &mut C
                     Effect::AskPage { node, from, limit } => {
                         let limit = limit.min(1 + choices.next() % 4);
                         let (entries, complete) = world.page(node, case.prefix, &from, limit);
-                        merge.on_page(node, entries, complete)
+                        // Older nodes do not split their pages.
+                        match choices.next() % 4 {
+                            3 => merge.on_page(node, entries, complete),
+                            _ => super::on_split(&mut merge, node, entries, complete),
+                        }
                     }
                     Effect::Resolve(name) => merge.on_resolved(&name.key, world.resolved[&name.key].clone()),
                     other => unreachable!("{other:?}"),

@@ -4,7 +4,7 @@ use holdfast_core::ids::{BucketName, NodeId, ObjectName, Partition};
 use holdfast_core::listing::{Effect, Entry, ListMerge, Listing, Query};
 use holdfast_core::term::Version;
 
-use super::{ballot, entry, key, layout, object, record};
+use super::{ballot, entry, key, layout, object, on_split, record};
 
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
@@ -361,4 +361,45 @@ fn few_nodes_are_asked_and_the_preferred_first() {
         assert!(replicas.iter().filter(|node| asked.contains(node)).count() >= 2, "{asked:?}");
     }
     assert!(asked.len() <= 5, "{asked:?}");
+}
+
+#[test]
+fn packed_tombstones_count_only_where_a_majority_has_one_ballot() {
+    let mut merge = begun();
+    let deleted =
+        |keys: &[(&str, u64)]| Vec::from_iter(keys.iter().map(|(key, seq)| entry(key, *seq, false)));
+    assert_eq!(
+        on_split(&mut merge, A, deleted(&[("a", 1), ("b", 2), ("c", 2), ("d", 2), ("e", 1)]), true),
+        []
+    );
+    let of_b = [deleted(&[("a", 1), ("b", 3), ("e", 1)]), live(&["d"])].concat();
+    assert_eq!(on_split(&mut merge, B, of_b, true), [resolve("b"), resolve("c"), resolve("d")]);
+}
+
+#[test]
+fn a_page_of_packed_tombstones_grows_the_next_one_and_can_end_early() {
+    let (mut merge, _) = ListMerge::begin(query("", None, None, 1), &layout(&[vec![A, B, C]]), &[A, B, C]);
+    let copies: Vec<_> = (0..10).map(|n| entry(&format!("k{n}"), 1, false)).collect();
+    on_split(&mut merge, A, copies.clone(), false);
+    assert_eq!(on_split(&mut merge, B, copies, false), [ask(A, b"k9\0", 35), ask(B, b"k9\0", 35)]);
+    assert_eq!(merge.stop().unwrap().next_after.as_deref(), Some("k9"));
+}
+
+#[test]
+fn a_split_page_that_repeats_a_key_or_descends_is_not_trusted() {
+    for second in [entry("b", 1, true), entry("b", 1, false), entry("a", 1, false)] {
+        assert_eq!(on_split(&mut begun(), A, vec![entry("b", 1, false), second], true), [ask(C, b"", LIMIT)]);
+    }
+}
+
+#[test]
+fn packed_tombstones_leave_a_resume_point_before_a_folder_marker_or_a_doubtful_key() {
+    for (of_a, of_b) in [(["a/", "a/x", "b/"], ["a/", "a/x", "b/"]), (["a/x", "b", "z"], ["a/x", "c", "z"])] {
+        let (mut merge, _) =
+            ListMerge::begin(query("", Some("/"), None, 1), &layout(&[vec![A, B, C]]), &[A, B, C]);
+        for (node, keys) in [(A, of_a), (B, of_b)] {
+            on_split(&mut merge, node, keys.map(|key| entry(key, 1, false)).into(), false);
+        }
+        assert_eq!(merge.stop().unwrap().next_after.as_deref(), Some("a/x"));
+    }
 }

@@ -172,6 +172,19 @@ pub(super) fn says_events(value: &[u8]) -> bool {
     value.get(RECORD_AT..).and_then(|record| OutboxOnly::decode(record).ok()?.outbox).is_some()
 }
 
+/// Of a record, only whether it is a tombstone.
+#[derive(Clone, PartialEq, prost::Message)]
+struct TombstoneOnly {
+    #[prost(message, optional, tag = "3")]
+    tombstone: Option<()>,
+}
+
+/// Whether an unchecked head's value says that its key has no object.
+pub(super) fn says_deleted(value: &[u8]) -> bool {
+    says_body(value, Place::Inside)
+        && value.get(RECORD_AT..).and_then(|record| TombstoneOnly::decode(record).ok()?.tombstone).is_some()
+}
+
 /// The upload that an entry's record names.
 pub(super) fn upload_of(key: &[u8], entry: &Entry) -> Result<Option<UploadId>, StoreError> {
     if !says_body(&entry.head, Place::Upload) {

@@ -242,9 +242,24 @@ impl Store {
         start: ScanStart<'_>,
         limit: usize,
     ) -> Result<ScanPage, StoreError> {
+        self.scan_span(Span::new(bucket, prefix, start, limit, false))
+    }
+
+    /// The same, with the keys that have no object in [`ScanPage::tombstones`].
+    pub fn scan_split(
+        &self,
+        bucket: &BucketName,
+        prefix: &str,
+        start: ScanStart<'_>,
+        limit: usize,
+    ) -> Result<ScanPage, StoreError> {
+        self.scan_span(Span::new(bucket, prefix, start, limit, true))
+    }
+
+    fn scan_span(&self, span: Option<Span>) -> Result<ScanPage, StoreError> {
         self.shared.check()?;
-        let Some(span) = Span::new(bucket, prefix, start, limit) else {
-            return Ok(ScanPage { entries: Vec::new(), complete: true });
+        let Some(span) = span else {
+            return Ok(ScanPage { entries: Vec::new(), tombstones: Default::default(), complete: true });
         };
         let (page, next) = read_ahead::page(&self.shared, &span)?;
         if let Some(next) = next {

@@ -45,6 +45,8 @@ pub enum ScanStart<'a> {
 pub struct ScanPage {
     /// In key order.
     pub entries: Vec<listing::Entry>,
+    /// The keys without an object, if the scan keeps them apart from the entries.
+    pub tombstones: listing::Tombstones,
     /// Nothing with the prefix follows the last entry.
     pub complete: bool,
 }
@@ -66,11 +68,19 @@ pub(super) struct Span {
     /// Exclusive; `None`: the last.
     end: Option<Vec<u8>>,
     limit: usize,
+    /// Whether tombstones are kept apart.
+    splits: bool,
 }
 
 impl Span {
     /// `None`: there are none.
-    pub(super) fn new(bucket: &BucketName, prefix: &str, start: ScanStart<'_>, limit: usize) -> Option<Self> {
+    pub(super) fn new(
+        bucket: &BucketName,
+        prefix: &str,
+        start: ScanStart<'_>,
+        limit: usize,
+        splits: bool,
+    ) -> Option<Self> {
         let whole = |key: &str| [bucket.as_str().as_bytes(), b"\0", key.as_bytes()].concat();
         let prefix = whole(prefix);
         let end = after_prefix(prefix.clone());
@@ -82,15 +92,16 @@ impl Span {
             ScanStart::Past(common) => after_prefix(whole(common))?,
         };
         let (start, limit) = (start.max(prefix), limit.clamp(1, SCAN_ENTRIES_MAX));
-        end.as_ref().is_none_or(|end| start < *end).then_some(Self { start, end, limit })
+        end.as_ref().is_none_or(|end| start < *end).then_some(Self { start, end, limit, splits })
     }
 
     /// What follows a page of it. `None`: nothing.
     pub(super) fn after(&self, page: &ScanPage) -> Option<Self> {
-        let last = page.entries.last().filter(|_| !page.complete)?;
+        let last = page.entries.last().map(|entry| entry.key.as_str());
+        let last = last.max(page.tombstones.last_key()).filter(|_| !page.complete)?;
         let bucket = self.start.split_inclusive(|byte| *byte == 0).next()?;
-        let start = [bucket, last.key.as_str().as_bytes(), b"\0"].concat();
-        Some(Self { start, end: self.end.clone(), limit: self.limit })
+        let start = [bucket, last.as_bytes(), b"\0"].concat();
+        Some(Self { start, end: self.end.clone(), ..*self })
     }
 }
 
@@ -102,18 +113,25 @@ pub(super) fn page(shared: &Shared, span: &Span) -> Result<ScanPage, StoreError>
     let complete = rows.len() <= limit;
     let reached = if complete { end.as_deref() } else { rows.last().map(|(key, _)| &key[..]) };
     check_lost(lost.as_deref(), None, start, reached)?;
-    let entry = |(key, row): (Bytes, Row)| {
-        let (ballot, record) = format::decode_listed(&key, row.head())?;
-        let text = std::str::from_utf8(&key).ok().and_then(|text| text.split_once('\0'));
-        let text = text.and_then(|(bucket, text)| ObjectKey::stored(bucket, text).ok());
-        let text = text.ok_or_else(|| StoreError::Integrity("a stored key is invalid".to_owned()))?;
-        Ok(listing::Entry { key: text, ballot, record })
+    let (mut entries, mut tombstones) = (Vec::with_capacity(rows.len()), listing::Tombstones::default());
+    let mut add = |stored: &[u8], head: &Bytes| {
+        let invalid = || StoreError::Integrity("a stored key is invalid".to_owned());
+        let (bucket, key) =
+            std::str::from_utf8(stored).ok().and_then(|text| text.split_once('\0')).ok_or_else(invalid)?;
+        if span.splits && format::says_deleted(head) {
+            tombstones.push(key, format::check(stored, head)?.ballot);
+        } else {
+            let (ballot, record) = format::decode_listed(stored, head)?;
+            entries.push(listing::Entry {
+                key: ObjectKey::stored(bucket, key).map_err(|_| invalid())?,
+                ballot,
+                record,
+            });
+        }
+        Ok(())
     };
-    let mut entries = Vec::with_capacity(rows.len());
-    for row in rows.into_iter().take(limit) {
-        entries.push(shared.counted(entry(row))?);
-    }
-    Ok(ScanPage { entries, complete })
+    shared.counted(rows.iter().take(limit).try_for_each(|(key, row)| add(key, row.head())))?;
+    Ok(ScanPage { entries, tombstones, complete })
 }
 
 /// Rows that one call looks at most, of whatever partition they are: bounds the time that it takes.
