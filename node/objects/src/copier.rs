@@ -21,6 +21,7 @@ use crate::access::authorizer::{Authorizer, Intent};
 use crate::access::open_uploads::OpenUploads;
 use crate::access::reach::Reach;
 use crate::context::{DEADLINE_DEFAULT, RequestContext};
+use crate::local_copy::LocalCopy;
 use crate::request::Head;
 use crate::request::{Put, object_of, op_id};
 use crate::stream_writer::StreamedPut;
@@ -348,9 +349,13 @@ impl Copier {
         sometimes!(!there.is_empty(), "a copy goes on where an earlier try was");
         let chunks = 0..body.shape().chunks();
         let missing = chunks.filter(|index| !there.iter().any(|range| range.contains(index)));
+        let local = &LocalCopy::new(self.writer.backend.extensions(), to, upload);
         let copy = |index| async move {
             let closed = |_| Error::new(Code::Unavailable, "this node is stopping");
             let _turn = self.copied.acquire().await.map_err(closed)?;
+            if let Some(hash) = local.chunk((body, index), index).await {
+                return Ok(hash);
+            }
             // Whoever cannot go on gives its turn to others.
             let deadline = deadline.min(Instant::now() + DEADLINE_DEFAULT);
             let bytes = self.writer.backend.read_chunk(body, index, deadline).await?.bytes;

@@ -12,6 +12,7 @@ mod hooks;
 mod images;
 mod info;
 mod initial_buckets;
+mod local_copy;
 pub mod media_type;
 mod multipart;
 mod object_api;

@@ -56,6 +56,18 @@ pub trait Extensions: Send + Sync {
         None
     }
 
+    /// Has the replicas of `name` write a chunk of an upload from a stored chunk that they hold, and answers its hash.
+    /// `None`: the caller must read the bytes and write them.
+    fn copy_chunk<'a>(
+        &'a self,
+        _from: (&'a LargeBody, u64),
+        _name: &'a ObjectName,
+        _upload: UploadId,
+        _index: u64,
+    ) -> BoxFuture<'a, Option<Hash>> {
+        Box::pin(ready(None))
+    }
+
     /// Changes a key's versions, and records the event that the notice asks for.
     ///
     /// A delete of nothing errors with `NotFound`, and an outdated change with `ConditionFailed`.
@@ -132,7 +144,8 @@ macro_rules! declare {
         #[async_trait::async_trait]
         impl<O: Operations> Backend for O {
             $(async fn $call(&self, $($argument: $type),*) -> $answer {
-                timed(Stage::Storage, stringify!($call), Operations::$call(self, $($argument),*)).await
+                let call = std::pin::pin!(Operations::$call(self, $($argument),*));
+                timed(Stage::Storage, stringify!($call), call).await
             })*
             $(fn $get(&self, $($parameter: $of),*) -> $value {
                 Operations::$get(self, $($parameter),*)

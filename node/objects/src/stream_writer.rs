@@ -13,7 +13,7 @@ use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
-use holdfast_core::upload::OBJECT_BYTES_MAX;
+use holdfast_core::upload::{Chunk, OBJECT_BYTES_MAX};
 use node_env::tasks;
 use node_replication::NewChunk;
 use tokio::runtime::Handle;
@@ -70,6 +70,13 @@ pub enum NewBody<'a> {
     Whole(Bytes),
     /// Several chunks. Each but the last is 1 MiB.
     Chunks(BoxStream<'a, Result<Bytes, Error>>),
+}
+
+/// One chunk of a new upload.
+pub(crate) enum Piece {
+    Unwritten(Bytes),
+    /// A majority of the replicas has it already.
+    Written(Chunk),
 }
 
 /// What is known only after the last byte of a body.
@@ -134,6 +141,7 @@ impl StreamWriter {
                 Growth { upload: Some(upload), ..Step::Chunk { index, bytes }.into() },
             )
         };
+        let pieces = pieces.map_ok(Piece::Unwritten);
         let uploaded = match (self.write_chunks(&name, upload, pieces, &[], admit_chunk).await, op) {
             (Err(refusal), Some(op)) if retry && refusal.code == Code::DiskFull => {
                 let record =
@@ -160,13 +168,16 @@ impl StreamWriter {
         &self,
         name: &ObjectName,
         upload: UploadId,
-        pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
+        pieces: impl Stream<Item = Result<Piece, Error>> + Send,
         present: &[std::ops::Range<u64>],
         admit: impl Fn(u64, u64) -> A + Sync,
     ) -> Result<Uploaded, Error> {
         let admit = &admit;
-        let write = |(index, bytes): (u64, Result<Bytes, Error>)| async move {
-            let bytes = bytes?;
+        let write = |(index, piece): (u64, Result<Piece, Error>)| async move {
+            let bytes = match piece? {
+                Piece::Unwritten(bytes) => bytes,
+                Piece::Written(Chunk { len, hash }) => return Ok((len, hash)),
+            };
             if index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
                 return Err(object_too_large());
             }
@@ -182,7 +193,7 @@ impl StreamWriter {
             };
             Ok((len, with_retries(write).await?))
         };
-        let numbered = pieces.enumerate().map(|(index, bytes)| (index as u64, bytes));
+        let numbered = pieces.enumerate().map(|(index, piece)| (index as u64, piece));
         let written = write_behind(numbered.map(write), &self.behind).try_collect().await;
         let chunks: Vec<(u64, Hash)> = written?;
         let size = chunks.iter().map(|(len, _)| len).sum();

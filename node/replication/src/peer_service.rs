@@ -95,7 +95,12 @@ impl PeerService {
                 let cluster = self.cluster.clone();
                 tasks::spawn(async move { reply(Reply::Layout(cluster.on_layout_told(theirs).await)) });
             }
-            Ask::WriteChunk(_) | Ask::ListChunks(_) | Ask::ReadChunk(_) | Ask::Abort(_) | Ask::Seal(_) => {
+            Ask::WriteChunk(_)
+            | Ask::CopyChunk(_)
+            | Ask::ListChunks(_)
+            | Ask::ReadChunk(_)
+            | Ask::Abort(_)
+            | Ask::Seal(_) => {
                 self.server.on_bytes(Asker::Peer, request, reply);
             }
             // The transport and the maintenance workers answer these before they come here.

@@ -14,6 +14,7 @@ use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_core::versions::{Change, Changed};
 use holdfast_proto::v1;
+use node_env::trail::{Stage, timed};
 use node_objects::{
     Deleted, Extensions, LargeBody, Mutation, NewChunk, NewObject, Operations, OutcomeAnswer, Proved,
 };
@@ -97,6 +98,19 @@ impl Extensions for Engine {
 
     fn events(&self) -> Option<Arc<EventStore>> {
         Some(self.replication.events.clone())
+    }
+
+    fn copy_chunk<'a>(
+        &'a self,
+        from: (&'a LargeBody, u64),
+        name: &'a ObjectName,
+        upload: UploadId,
+        index: u64,
+    ) -> BoxFuture<'a, Option<Hash>> {
+        Box::pin(timed(Stage::Storage, "copy_chunk", async move {
+            let _admitted = self.admit().ok()?;
+            self.replication.replicator.copy_chunk(from, name, upload, index).await
+        }))
     }
 
     fn change(

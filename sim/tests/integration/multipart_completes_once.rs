@@ -59,6 +59,49 @@ scenario!(a_failed_condition_leaves_the_upload_open, WorldOptions::default(), |w
     );
 });
 
+scenario!(
+    only_the_chunks_after_an_unaligned_part_cross_the_network_again,
+    WorldOptions::default(),
+    |world| {
+        let upload = begin(world, vec![5 << 20, (5 << 20) + 7, 1 << 20]);
+        world.run_for(5 * SECOND);
+        let sent = |world: &World| world.nodes().iter().map(|node| world.sent_bytes(node)).sum::<usize>();
+        let before = sent(world);
+        complete(world, &upload);
+        // The last MiB goes to two replicas.
+        assert_eq!((sent(world) - before) >> 20, 2);
+        assert_stored(world, &upload);
+    }
+);
+
+scenario!(a_replica_without_the_parts_is_sent_their_bytes, WorldOptions::default(), |world| {
+    let upload = begin(world, vec![5 << 20, 2 << 20]);
+    world.run_for(5 * SECOND);
+    world.kill("n2");
+    let disk = world.disk("n1");
+    for file in disk.files().iter().filter(|file| file.starts_with("uploads/")) {
+        assert!(disk.erase(file));
+    }
+    complete(world, &upload);
+    world.restart("n2");
+    world.wait_whole();
+    assert_stored(world, &upload);
+});
+
+fn complete(world: &mut World, upload: &Upload) {
+    let Upload { path, list, .. } = upload.clone();
+    assert_eq!(
+        world.call("c0", async move |client| outcome(&send(&client, 0, "POST", &path, list).await)),
+        "200"
+    );
+    world.run_for(5 * SECOND);
+}
+
+fn assert_stored(world: &mut World, upload: &Upload) {
+    let got = world.call("c0", async |client| client.raw().get(BUCKET, "key", GetOptions::default()).await);
+    assert!(got.unwrap().body == upload.content);
+}
+
 /// Uploads parts of these sizes, the last one first.
 fn begin(world: &mut World, sizes: Vec<usize>) -> Upload {
     world.wait_whole();

@@ -301,7 +301,8 @@ impl Shared {
         state.next_id += 1;
         state.pending_bytes += bytes;
         state.steps.extend(step);
-        let stays = step.is_some() || matches!(request, Request::WriteChunk(_) | Request::Seal(_));
+        let stays = step.is_some()
+            || matches!(request, Request::WriteChunk(_) | Request::CopyChunk(_) | Request::Seal(_));
         let call = PeerCall::begin(self.node, super::span_name(&request));
         let trace =
             call.as_ref().and_then(PeerCall::span_id).map(|id| id.to_bytes().into()).unwrap_or_default();
@@ -310,7 +311,9 @@ impl Shared {
         let push = match request {
             Request::Ping(_) => Outbox::push_first,
             // A chunk that comes after its upload was given up would stay.
-            Request::WriteChunk(_) | Request::Seal(_) | Request::Abort(_) => Outbox::push_behind,
+            Request::WriteChunk(_) | Request::CopyChunk(_) | Request::Seal(_) | Request::Abort(_) => {
+                Outbox::push_behind
+            }
             _ => Outbox::push,
         };
         push(&outbox, PeerRequest { id, body: Some(request), trace });

@@ -72,6 +72,7 @@ fn span_name(request: &v1::peer_request::Body) -> &'static str {
         Body::Forward(_) => "peer/Forward",
         Body::ListLocal(_) => "peer/List",
         Body::WriteChunk(_) => "peer/WriteChunk",
+        Body::CopyChunk(_) => "peer/CopyChunk",
         Body::ReadChunk(_) => "peer/ReadChunk",
         Body::Seal(_) => "peer/Seal",
         _ => "peer/Other",

@@ -3,33 +3,28 @@
 //! It may stop after any step, and run on several nodes at once. The copy's id follows from the parts, so another
 //! attempt resumes it. Recording the op id decides a race with an abort, and makes all attempts one put.
 
-use bytes::{Bytes, BytesMut};
-use futures_util::stream::BoxStream;
-use futures_util::{StreamExt as _, TryStreamExt as _, future, stream};
+use futures_util::future;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::hash_tree::{Hash, HashTree};
 use holdfast_core::ids::{OpId, UploadId};
-use holdfast_core::record::{BODY_BYTES_MAX, Object, Record};
+use holdfast_core::record::{BODY_BYTES_MAX, Record};
 use holdfast_core::sometimes;
 use holdfast_core::versions::VersionId;
 use node_replication::NewObject;
-use node_storage::LargeBody;
 use tokio::time::Instant;
 
 use super::Completion;
 use super::ledger::{Ledger, MultipartUpload, Slot, State, no_such_upload, soon};
+use super::part_reader::PartReader;
 use crate::access::authorizer::WritePermit;
-use crate::access::invalid;
-use crate::request::{Put, new_object, new_upload, object_of};
+use crate::local_copy::LocalCopy;
+use crate::request::{Put, new_object, new_upload};
 use crate::stream_writer::{StreamWriter, seal_timeout};
 use crate::versions::numbered_id;
 use crate::writer::WritePolicy;
 
 /// An attempt is repeated when another call has changed the record, or the copy was bad.
 const ATTEMPTS_MAX: u32 = 5;
-/// Chunks of parts that are read at a time.
-const READS: usize = 4;
 
 /// One call to complete an upload.
 pub(super) struct Completer<'a> {
@@ -134,62 +129,16 @@ impl Completer<'_> {
     async fn assemble(&self, upload: &MultipartUpload, copy: UploadId) -> Result<NewObject, Error> {
         let mut head = upload.head().clone();
         head.headers.extend(self.completion.attributes.clone());
-        let mut chunks = in_chunks(self.read_parts());
+        let backend = &*self.ledger.writer.backend;
+        let parts = PartReader { backend, slot: self.slot, parts: &self.completion.parts };
         if self.size <= BODY_BYTES_MAX as u64 {
-            return new_object(head, chunks.try_next().await?.unwrap_or_default(), None);
+            return new_object(head, parts.whole().await?, None);
         }
-        let present = self.ledger.writer.backend.uploaded(upload.name.clone(), copy, soon()).await?;
+        let present = backend.uploaded(upload.name.clone(), copy, soon()).await?;
+        let local = LocalCopy::new(backend.extensions(), &upload.name, copy);
+        let chunks = parts.pieces(&local, &present);
         // The completion was admitted as a whole.
         let admit = |_, _| future::ok(WritePermit::internal());
         Ok(new_upload(head, self.streams.write_chunks(&upload.name, copy, chunks, &present, admit).await?))
     }
-
-    fn read_parts(&self) -> BoxStream<'_, Result<Bytes, Error>> {
-        let reads = self.completion.parts.iter().flat_map(move |(number, part)| {
-            (0..HashTree::new(part.size).chunks()).map(move |index| self.read_chunk(*number, part, index))
-        });
-        stream::iter(reads).buffered(READS).boxed()
-    }
-
-    async fn read_chunk(&self, number: u32, part: &Object, index: u64) -> Result<Bytes, Error> {
-        let backend = &self.ledger.writer.backend;
-        if let Some(body) = LargeBody::of(&self.slot.part(number), part)
-            && let Ok(chunk) = backend.read_chunk(&body, index, soon()).await
-        {
-            return Ok(chunk.bytes);
-        }
-        self.read_current(number, part.hash, index).await.map_err(|error| match error.code {
-            Code::NotFound => invalid(format!("part {number} was replaced during the completion")),
-            _ => error,
-        })
-    }
-
-    /// A late retry of a part replaces it with the same bytes, which serve as well.
-    async fn read_current(&self, number: u32, hash: Hash, index: u64) -> Result<Bytes, Error> {
-        let (backend, name) = (&self.ledger.writer.backend, self.slot.part(number));
-        let record = backend.get(name.clone(), soon()).await?;
-        let part =
-            Some(object_of(&record)?).filter(|part| part.hash == hash).ok_or(Error::not_found(None))?;
-        match LargeBody::of(&name, part) {
-            Some(body) => Ok(backend.read_chunk(&body, index, soon()).await?.bytes),
-            None => Ok(part.body.clone().unwrap_or_default()),
-        }
-    }
-}
-
-/// Cuts pieces of at most one chunk into whole chunks. Aligned ones pass without a copy.
-fn in_chunks(pieces: BoxStream<'_, Result<Bytes, Error>>) -> BoxStream<'_, Result<Bytes, Error>> {
-    stream::try_unfold((pieces.fuse(), BytesMut::new()), async |(mut pieces, mut rest)| {
-        while rest.len() < BODY_BYTES_MAX
-            && let Some(piece) = pieces.try_next().await?
-        {
-            if rest.is_empty() && piece.len() == BODY_BYTES_MAX {
-                return Ok(Some((piece, (pieces, rest))));
-            }
-            rest.extend_from_slice(&piece);
-        }
-        let chunk = rest.split_to(rest.len().min(BODY_BYTES_MAX)).freeze();
-        Ok((!chunk.is_empty()).then_some((chunk, (pieces, rest))))
-    })
-    .boxed()
 }

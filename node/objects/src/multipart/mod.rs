@@ -5,6 +5,7 @@
 
 mod completer;
 mod ledger;
+mod part_reader;
 mod sweeper;
 mod unfinished;
 

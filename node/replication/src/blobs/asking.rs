@@ -7,12 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::NodeId;
 use holdfast_core::register::Quorum;
 use holdfast_core::sometimes;
+use holdfast_proto::convert::hash_from_slice;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use node_cluster::peer::LinkError;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -89,6 +91,34 @@ pub(crate) async fn ask_majority<A: Future<Output = Result<Reply, LinkError>>>(
     }
 }
 
+/// Asks each replica once to write a chunk, and answers the hash that a majority reports. Gives up at the first refusal:
+/// that replica would otherwise fetch every chunk at the seal.
+pub(crate) async fn agreed_hash<A: Future<Output = Result<Reply, LinkError>>>(
+    quorum: &Quorum,
+    ask: impl Fn(NodeId) -> A,
+) -> Option<Hash> {
+    let mut asked = FuturesUnordered::from_iter(
+        quorum.voters().iter().map(|&node| ask(node).map(move |reply| (node, reply))),
+    );
+    let mut hashes = BTreeMap::new();
+    while let Some((node, reply)) = asked.next().await {
+        let hash = match reply {
+            Ok(Reply::WriteChunk(written)) => hash_from_slice(&written.hash).ok()?,
+            Ok(Reply::Error(detail)) => match Error::try_from(detail).ok()?.code {
+                // The bytes would not help it.
+                Code::Overloaded | Code::Unavailable | Code::DiskFull => continue,
+                _ => return None,
+            },
+            _ => continue,
+        };
+        hashes.insert(node, hash);
+        if quorum.is_majority(|node| hashes.get(&node) == Some(&hash)) {
+            return Some(hash);
+        }
+    }
+    None
+}
+
 fn unanswered() -> Error {
     Error::new(
         Code::Unavailable,
@@ -132,6 +162,30 @@ mod tests {
         let result = ask_majority(|| Ok(quorum.clone()), replica, patience, began + MINUTES).await;
         let result = result.map(|done| done.len()).map_err(|error| error.code);
         (result, began.elapsed(), asked.into_inner())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_local_copy_counts_once_a_majority_reports_one_hash() {
+        let replicas = [0, 1, 2].map(NodeId).to_vec();
+        let quorum = Quorum::new(&PartitionLayout { config: ConfigVersion(1), replicas, next: None });
+        for (answers, expected) in [
+            ([Ok(7), Ok(7), Err(Code::NotFound)], Some(7)),
+            ([Ok(8), Ok(7), Ok(7)], Some(7)),
+            ([Err(Code::Overloaded), Ok(7), Ok(7)], Some(7)),
+            ([Ok(8), Ok(7), Err(Code::DiskFull)], None),
+            ([Err(Code::NotFound), Ok(7), Ok(7)], None),
+            // As an older release answers.
+            ([Err(Code::Invalid), Ok(7), Ok(7)], None),
+        ] {
+            let replica = async |node: NodeId| {
+                sleep(Duration::from_secs(node.0 as u64)).await;
+                Ok(match answers[node.0 as usize].clone() {
+                    Ok(byte) => Reply::WriteChunk(v1::WriteChunkResponse { hash: vec![byte; 32].into() }),
+                    Err(code) => Reply::Error((&Error::new(code, "no")).into()),
+                })
+            };
+            assert_eq!(agreed_hash(&quorum, replica).await, expected.map(|byte| [byte; 32]), "{answers:?}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

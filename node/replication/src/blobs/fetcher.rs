@@ -153,15 +153,7 @@ impl ChunkFetcher {
         body: &LargeBody,
         index: u64,
     ) -> Result<Proved, Option<Code>> {
-        let ask = Ask::ReadChunk(v1::ReadChunkRequest {
-            bucket: body.name.bucket.as_str().to_owned(),
-            key: body.name.key.as_str().to_owned(),
-            upload: body.upload.to_bytes().to_vec().into(),
-            size: body.size,
-            hash: body.hash.to_vec().into(),
-            index,
-            ..v1::ReadChunkRequest::default()
-        });
+        let ask = Ask::ReadChunk(read_request(body, index));
         match ask_replica(node, ask).await.unwrap_or(Err(LinkError)) {
             Ok(Reply::ReadChunk(chunk)) => {
                 let proof = proof_from_wire(&chunk.proof).map_err(|_| None)?;
@@ -209,5 +201,17 @@ mod tests {
             |node| node.0 == 2 || node.0 == 3,
         );
         assert_eq!(order, [2, 4, 1, 3].map(NodeId));
+    }
+}
+
+pub(crate) fn read_request(body: &LargeBody, index: u64) -> v1::ReadChunkRequest {
+    v1::ReadChunkRequest {
+        bucket: body.name.bucket.as_str().to_owned(),
+        key: body.name.key.as_str().to_owned(),
+        upload: body.upload.to_bytes().to_vec().into(),
+        size: body.size,
+        hash: body.hash.to_vec().into(),
+        index,
+        ..v1::ReadChunkRequest::default()
     }
 }

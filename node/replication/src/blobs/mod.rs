@@ -27,6 +27,8 @@ pub(crate) const RETRY_PAUSE_MAX: Duration = Duration::from_millis(320);
 pub(crate) const SEALED_FOR: Duration = Duration::from_secs(120);
 /// Where nobody else has it, it may be readable here later. A disk can be busy for a minute with a bad sector.
 pub(crate) const LOOK_AGAIN: Duration = Duration::from_secs(600);
+/// After this, a chunk that replicas were to copy locally is sent: one of them may have a bad sector.
+const COPY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A replica's pending answer. Closed if it cannot be asked.
 pub(crate) type Asked = oneshot::Receiver<Result<Reply, LinkError>>;

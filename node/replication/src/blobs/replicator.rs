@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{ChunkHasher, Hash};
 use holdfast_core::ids::{NodeId, ObjectName, UploadId};
@@ -16,12 +17,12 @@ use node_cluster::peer::LinkError;
 use node_cluster::{Cluster, no_layout};
 use node_storage::{LargeBody, Proved};
 use tokio::sync::{Semaphore, oneshot};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::blobs::asking::ask_majority;
-use crate::blobs::fetcher::ChunkFetcher;
+use crate::blobs::asking::{agreed_hash, ask_majority};
+use crate::blobs::fetcher::{ChunkFetcher, read_request};
 use crate::blobs::server::{Asker, BlobServer};
-use crate::blobs::{Asked, RETRY_PAUSE, RETRY_PAUSE_MAX};
+use crate::blobs::{Asked, COPY_TIMEOUT, RETRY_PAUSE, RETRY_PAUSE_MAX};
 
 /// Once a majority has told what it has, the others are waited for so long.
 const LIST_PATIENCE: Duration = Duration::from_millis(500);
@@ -63,17 +64,39 @@ impl BlobReplicator {
         deadline: Instant,
     ) -> Result<Hash, Error> {
         let NewChunk { index, bytes, hash } = chunk;
+        let asker = if hash.is_some() { Asker::Me } else { Asker::MeWithOwnHash };
         let hash = hash.unwrap_or_else(|| ChunkHasher::new(index).update(&bytes).finish(false));
         let ask = Ask::WriteChunk(v1::WriteChunkRequest {
-            bucket: name.bucket.as_str().to_owned(),
-            key: name.key.as_str().to_owned(),
-            upload: upload.to_bytes().to_vec().into(),
-            index,
             hash: hash.to_vec().into(),
             body: bytes,
+            ..write_request(&name, upload, index)
         });
-        self.ask_majority(&name, &ask, deadline).await?;
+        self.ask_replicas(asker, &name, &ask, Duration::ZERO, deadline).await?;
         Ok(hash)
+    }
+
+    /// Has each replica of `name` write chunk `index` of an upload from its own copy of a stored chunk. Answers the hash that
+    /// a majority agrees on. `None`: the caller must send the bytes, which also reports any error.
+    pub async fn copy_chunk(
+        &self,
+        (from, from_index): (&LargeBody, u64),
+        name: &ObjectName,
+        upload: UploadId,
+        index: u64,
+    ) -> Option<Hash> {
+        let view = self.cluster.view()?;
+        let (holders, quorum) = (view.quorum(from.name.partition()), view.quorum(name.partition()));
+        quorum.voters().iter().all(|node| holders.contains(*node)).then_some(())?;
+        let ask = Ask::CopyChunk(v1::CopyChunk {
+            from: Some(read_request(from, from_index)),
+            to: Some(write_request(name, upload, index)),
+        });
+        let ask = |node| {
+            self.ask_replica(Asker::Me, node, ask.clone()).map(|reply| reply.unwrap_or(Err(LinkError)))
+        };
+        let hash = timeout(COPY_TIMEOUT, agreed_hash(quorum, ask)).await.ok().flatten();
+        sometimes!(hash.is_some(), "replicas copy a chunk on their own disks");
+        hash
     }
 
     /// The chunks of an upload that a majority has.
@@ -87,7 +110,7 @@ impl BlobReplicator {
         let (bucket, key) = (name.bucket.to_string(), name.key.to_string());
         let ask = Ask::ListChunks(v1::ListChunksRequest { bucket, key, upload });
         // What two of three have, no two of them need show: all are heard, if they answer soon.
-        let replies = self.ask_replicas(&name, &ask, LIST_PATIENCE, deadline).await?;
+        let replies = self.ask_replicas(Asker::Me, &name, &ask, LIST_PATIENCE, deadline).await?;
         let held = replies.into_iter().filter_map(|(node, reply)| {
             let Reply::ListChunks(list) = reply else { return None };
             let ranges = list.chunks.iter().map(|range| range.first..range.first.saturating_add(range.count));
@@ -124,12 +147,13 @@ impl BlobReplicator {
         ask: &Ask,
         deadline: Instant,
     ) -> Result<Vec<(NodeId, Reply)>, Error> {
-        self.ask_replicas(name, ask, Duration::ZERO, deadline).await
+        self.ask_replicas(Asker::Me, name, ask, Duration::ZERO, deadline).await
     }
 
     /// The same, waiting so long for the others.
     async fn ask_replicas(
         &self,
+        asker: Asker,
         name: &ObjectName,
         ask: &Ask,
         patience: Duration,
@@ -137,14 +161,14 @@ impl BlobReplicator {
     ) -> Result<Vec<(NodeId, Reply)>, Error> {
         let quorum = || Ok(self.cluster.view().ok_or_else(no_layout)?.quorum(name.partition()).clone());
         let ask = |node| {
-            let asked = self.ask_replica(node, ask.clone());
+            let asked = self.ask_replica(asker, node, ask.clone());
             async move { asked.await.unwrap_or(Err(LinkError)) }
         };
         ask_majority(quorum, ask, patience, deadline).await
     }
 
     /// Asks a replica, perhaps the own one, about bytes. It carries on when nobody waits for its answer any more.
-    fn ask_replica(&self, node: NodeId, ask: Ask) -> Asked {
+    fn ask_replica(&self, asker: Asker, node: NodeId, ask: Ask) -> Asked {
         if node != self.cluster.me {
             return self.fetcher.ask_peer(node, ask);
         }
@@ -152,7 +176,7 @@ impl BlobReplicator {
         let is_chunk = matches!(ask, Ask::WriteChunk(_));
         let turn = is_chunk.then(|| self.own_writes.clone().try_acquire_owned());
         if !matches!(turn, Some(Err(_))) {
-            self.server.on_bytes(Asker::Me, ask, move |reply| {
+            self.server.on_bytes(asker, ask, move |reply| {
                 drop(turn);
                 drop(sender.send(Ok(reply)));
             });
@@ -178,7 +202,14 @@ impl BlobReplicator {
             };
             let lacks = match self
                 .fetcher
-                .chunk_from(&|node, ask| self.ask_replica(node, ask), order, body, index, is_good, deadline)
+                .chunk_from(
+                    &|node, ask| self.ask_replica(Asker::Me, node, ask),
+                    order,
+                    body,
+                    index,
+                    is_good,
+                    deadline,
+                )
                 .await
             {
                 Ok(chunk) => return Ok(chunk),
@@ -200,6 +231,17 @@ impl BlobReplicator {
             sleep(pause).await;
             pause = (2 * pause).min(RETRY_PAUSE_MAX);
         }
+    }
+}
+
+/// Without hash and body.
+fn write_request(name: &ObjectName, upload: UploadId, index: u64) -> v1::WriteChunkRequest {
+    v1::WriteChunkRequest {
+        bucket: name.bucket.as_str().to_owned(),
+        key: name.key.as_str().to_owned(),
+        upload: upload.to_bytes().to_vec().into(),
+        index,
+        ..v1::WriteChunkRequest::default()
     }
 }
 

@@ -17,22 +17,30 @@ use node_env::tasks;
 use node_storage::store::Store;
 use node_storage::uploads::UploadError;
 use node_storage::{LargeBody, Proved};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
-use crate::blobs::SEALED_FOR;
 use crate::blobs::aborted::Aborted;
 use crate::blobs::fetcher::ChunkFetcher;
 use crate::blobs::local::LocalBlobs;
 use crate::blobs::repair::BlobRepair;
 use crate::blobs::sealer::{Fetching, Sealer};
+use crate::blobs::{COPY_TIMEOUT, SEALED_FOR};
 
 /// What no record names yet its client can send again.
 const UNNAMED_PATIENCE: Duration = Duration::from_millis(500);
+/// Chunks that are copied at a time, each in memory.
+const COPIES: usize = 8;
+/// Copies that may wait: so far this replica may lag behind a majority. What it refuses, it fetches at the seal.
+const COPIES_QUEUED_MAX: usize = 1024;
 
 /// Who asks.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Asker {
     /// This node, for a client of its own.
     Me,
+    /// The same, with a chunk whose hash it has computed itself.
+    MeWithOwnHash,
     Peer,
 }
 
@@ -44,6 +52,8 @@ pub(crate) struct BlobServer {
     fetcher: Arc<ChunkFetcher>,
     blob_repair: Arc<BlobRepair>,
     aborted: Aborted,
+    copies: Semaphore,
+    queued_copies: Semaphore,
 }
 
 impl BlobServer {
@@ -54,7 +64,17 @@ impl BlobServer {
         fetcher: Arc<ChunkFetcher>,
         blob_repair: Arc<BlobRepair>,
     ) -> Self {
-        Self { aborted: Aborted::default(), store, blobs, sealer, fetcher, blob_repair }
+        let (copies, queued_copies) = (Semaphore::new(COPIES), Semaphore::new(COPIES_QUEUED_MAX));
+        Self {
+            aborted: Aborted::default(),
+            copies,
+            queued_copies,
+            store,
+            blobs,
+            sealer,
+            fetcher,
+            blob_repair,
+        }
     }
 
     /// Answers in a task of its own.
@@ -68,6 +88,7 @@ impl BlobServer {
         tasks::spawn(async move {
             let answer = match ask {
                 Ask::WriteChunk(asked) => this.on_write_chunk(asker, asked).await,
+                Ask::CopyChunk(asked) => this.on_copy_chunk(asker, asked).await,
                 Ask::ListChunks(asked) => this.on_list_chunks(&asked).await,
                 Ask::ReadChunk(asked) => this.on_read_chunk(&asked).await,
                 Ask::Abort(asked) => this.on_abort(&asked).await,
@@ -80,8 +101,39 @@ impl BlobServer {
 
     async fn on_write_chunk(&self, asker: Asker, asked: v1::WriteChunkRequest) -> Result<Reply, Error> {
         let id = UploadId::from_slice(&asked.upload)?;
-        let expected = (!asked.hash.is_empty()).then(|| hash_from_slice(&asked.hash)).transpose()?;
         let _claim = self.blobs.claim_of(id).read_owned().await;
+        self.write_claimed(asker, id, asked).await
+    }
+
+    async fn on_copy_chunk(self: &Arc<Self>, asker: Asker, asked: v1::CopyChunk) -> Result<Reply, Error> {
+        let (from, to) = asked.from.zip(asked.to).ok_or(Invalid::new("a copy needs both of its chunks"))?;
+        let id = UploadId::from_slice(&to.upload)?;
+        if !self.store.has_room_for_files() {
+            return Err(UploadError::DiskFull.into());
+        }
+        let _queued = self.queued_copies.try_acquire().map_err(|_| UploadError::Overloaded)?;
+        // Before the turn, so that a seal waits for the queued copies and does not fetch their chunks.
+        let _claim = self.blobs.claim_of(id).read_owned().await;
+        let read = async { (self.copies.acquire().await, self.on_read_chunk(&from).await) };
+        let (_turn, read) = timeout(COPY_TIMEOUT, read).await.map_err(|_| UploadError::Overloaded)?;
+        match read? {
+            // One that comes with its own hash is of an unsealed upload, and not proved.
+            Reply::ReadChunk(chunk) if chunk.hash.is_empty() => {
+                // Parts and renamed objects are not read again, and their pages cost the copy less than fresh ones.
+                self.blobs.files.evict(UploadId::from_slice(&from.upload)?, from.index).await;
+                self.write_claimed(asker, id, v1::WriteChunkRequest { body: chunk.body, ..to }).await
+            }
+            _ => Err(UploadError::Absent.into()),
+        }
+    }
+
+    async fn write_claimed(
+        &self,
+        asker: Asker,
+        id: UploadId,
+        asked: v1::WriteChunkRequest,
+    ) -> Result<Reply, Error> {
+        let expected = (!asked.hash.is_empty()).then(|| hash_from_slice(&asked.hash)).transpose()?;
         if self.blobs.size_of_object(id).await.is_some() {
             sometimes!("a chunk comes when its upload has become an object");
             return Err(Error::new(Code::Invalid, "the upload is complete: begin another"));
@@ -93,7 +145,10 @@ impl BlobServer {
         // Older nodes do not say whose chunk it is.
         let name = ObjectName::new(&asked.bucket, &asked.key).ok();
         self.blobs.on_used(id, name.as_ref());
-        let hash = self.blobs.files.write(id, asked.index, asked.body, expected).await;
+        let hash = match expected.filter(|_| asker == Asker::MeWithOwnHash) {
+            Some(hash) => self.blobs.files.write_hashed(id, asked.index, asked.body, hash).await,
+            None => self.blobs.files.write(id, asked.index, asked.body, expected).await,
+        };
         self.blobs.on_used(id, name.as_ref());
         self.hurry_if_aborted(id);
         if matches!(hash, Err(UploadError::Corrupt(_))) {

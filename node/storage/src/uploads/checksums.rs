@@ -31,8 +31,12 @@ impl Checksums {
 
     /// The hash of a chunk, which is remembered with its checksum. `is_only`: its object has no other.
     pub(super) fn hash(&self, index: u64, bytes: &[u8], is_only: bool) -> Hash {
-        let (hash, checksum) =
-            (ChunkHasher::new(index).update(bytes).finish(is_only), XxHash3_128::oneshot(bytes));
+        self.remember(index, bytes, ChunkHasher::new(index).update(bytes).finish(is_only))
+    }
+
+    /// The same for bytes that this process has just hashed.
+    pub(super) fn remember(&self, index: u64, bytes: &[u8], hash: Hash) -> Hash {
+        let checksum = XxHash3_128::oneshot(bytes);
         self.0.lock().insert((index, hash), checksum);
         hash
     }

@@ -111,15 +111,38 @@ impl Uploads {
         bytes: Bytes,
         expected: Option<Hash>,
     ) -> Result<Hash, UploadError> {
+        self.write_with(id, index, bytes, move |checksums, bytes| match checksums.hash(index, bytes, false) {
+            hash if expected.is_some_and(|expected| expected != hash) => Err(UploadError::Corrupt(index)),
+            hash => Ok(hash),
+        })
+        .await
+    }
+
+    /// The same where this process has computed `hash` from these very bytes. Never for a hash from the network.
+    pub async fn write_hashed(
+        &self,
+        id: UploadId,
+        index: u64,
+        bytes: Bytes,
+        hash: Hash,
+    ) -> Result<Hash, UploadError> {
+        self.write_with(id, index, bytes, move |checksums, bytes| Ok(checksums.remember(index, bytes, hash)))
+            .await
+    }
+
+    async fn write_with(
+        &self,
+        id: UploadId,
+        index: u64,
+        bytes: Bytes,
+        hash_of: impl Fn(&Checksums, &[u8]) -> Result<Hash, UploadError> + Clone + Send + 'static,
+    ) -> Result<Hash, UploadError> {
         let len = bytes.len() as u64;
         if len == 0 || len > CHUNK_BYTES || index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
             return Err(UploadError::Beyond(index));
         }
         let (hashed, checksums) = (bytes.clone(), self.checksums.clone());
-        let check = move || match checksums.hash(index, &hashed, false) {
-            hash if expected.is_some_and(|expected| expected != hash) => Err(UploadError::Corrupt(index)),
-            hash => Ok(hash),
-        };
+        let check = move || hash_of(&checksums, &hashed);
         // No file is made for a chunk that is refused.
         let checked = if self.is_coming(id) { None } else { Some(self.perform(check.clone()).await?) };
         let upload = self.coming(id, true).await?;

@@ -14,7 +14,7 @@ use holdfast_core::ids::UploadId;
 use holdfast_core::limit::Limit;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::{Upload, Uploads};
+use super::{Upload, Uploads, path};
 use node_env::{DiskFile, tasks};
 
 /// An upload is synced when so many bytes have come since its last sync. Smaller ones cost one sync, as ever.
@@ -54,6 +54,18 @@ impl Uploads {
         // What was found may be in memory only, after a sync that failed, until the seal has written it again.
         if let Some(upload) = self.opened(id).filter(|upload| index * CHUNK_BYTES >= upload.found_bytes) {
             upload.syncs.unwanted.lock().insert(index);
+        }
+    }
+
+    /// Takes a chunk of an object out of the page cache. Only a hint.
+    pub async fn evict(&self, id: UploadId, index: u64) {
+        let disk = self.disk.clone();
+        let evict = move || {
+            Ok(disk.open(&path(id), false).map(|file| file.let_go(index * CHUNK_BYTES, CHUNK_BYTES))?)
+        };
+        // As above, one that still comes in may be in memory only.
+        if !self.is_coming(id) {
+            drop(self.perform(evict).await);
         }
     }
 

@@ -1,0 +1,118 @@
+//! Turns the chosen parts of an upload into the chunks of its object.
+
+use std::ops::Range;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::{CHUNK_BYTES, Hash, HashTree};
+use holdfast_core::record::{BODY_BYTES_MAX, Object};
+use holdfast_core::upload::Chunk;
+use node_storage::LargeBody;
+
+use super::Parts;
+use super::ledger::{Slot, soon};
+use crate::access::invalid;
+use crate::local_copy::LocalCopy;
+use crate::operations::Backend;
+use crate::request::object_of;
+use crate::stream_writer::Piece;
+
+/// Chunks of parts that are read or copied at a time.
+const READS: usize = 4;
+
+/// For one completion.
+pub(super) struct PartReader<'a> {
+    pub(super) backend: &'a dyn Backend,
+    pub(super) slot: &'a Slot,
+    pub(super) parts: &'a Parts,
+}
+
+impl PartReader<'_> {
+    /// Of an object that fits into its record.
+    pub(super) async fn whole(&self) -> Result<Bytes, Error> {
+        Ok(self.read_from(0).try_next().await?.unwrap_or_default())
+    }
+
+    /// The chunks of the upload `copy`. Up to the first part that is not whole MiB, they are the parts' own chunks, and
+    /// replicas copy them locally where they can.
+    pub(super) fn pieces<'a>(
+        &'a self,
+        copy: &'a LocalCopy<'a>,
+        present: &'a [Range<u64>],
+    ) -> BoxStream<'a, Result<Piece, Error>> {
+        let aligned = self
+            .chunks()
+            .take_while(|(number, index)| (index + 1) * CHUNK_BYTES <= self.parts[number].size)
+            .count();
+        let piece = move |(to, (number, index)): (u64, (u32, u64))| async move {
+            if !present.iter().any(|range| range.contains(&to))
+                && let Some(body) = LargeBody::of(&self.slot.part(number), &self.parts[&number])
+                && let Some(hash) = copy.chunk((&body, index), to).await
+            {
+                return Ok(Piece::Written(Chunk { hash, len: CHUNK_BYTES }));
+            }
+            self.read_chunk(number, &self.parts[&number], index).await.map(Piece::Unwritten)
+        };
+        let copied = stream::iter((0..).zip(self.chunks().take(aligned)).map(piece)).buffered(READS);
+        copied.chain(self.read_from(aligned).map_ok(Piece::Unwritten)).boxed()
+    }
+
+    /// Each chunk of each part, as the part's number and the chunk's index in it.
+    fn chunks(&self) -> impl Iterator<Item = (u32, u64)> + Send {
+        self.parts.iter().flat_map(|(&number, part)| {
+            (0..HashTree::new(part.size).chunks()).map(move |index| (number, index))
+        })
+    }
+
+    fn read_from(&self, first: usize) -> BoxStream<'_, Result<Bytes, Error>> {
+        let reads = self
+            .chunks()
+            .skip(first)
+            .map(|(number, index)| self.read_chunk(number, &self.parts[&number], index));
+        in_chunks(stream::iter(reads).buffered(READS).boxed())
+    }
+
+    async fn read_chunk(&self, number: u32, part: &Object, index: u64) -> Result<Bytes, Error> {
+        let backend = self.backend;
+        if let Some(body) = LargeBody::of(&self.slot.part(number), part)
+            && let Ok(chunk) = backend.read_chunk(&body, index, soon()).await
+        {
+            return Ok(chunk.bytes);
+        }
+        self.read_current(number, part.hash, index).await.map_err(|error| match error.code {
+            Code::NotFound => invalid(format!("part {number} was replaced during the completion")),
+            _ => error,
+        })
+    }
+
+    /// A late retry of a part replaces it with the same bytes, which serve as well.
+    async fn read_current(&self, number: u32, hash: Hash, index: u64) -> Result<Bytes, Error> {
+        let (backend, name) = (self.backend, self.slot.part(number));
+        let record = backend.get(name.clone(), soon()).await?;
+        let part =
+            Some(object_of(&record)?).filter(|part| part.hash == hash).ok_or(Error::not_found(None))?;
+        match LargeBody::of(&name, part) {
+            Some(body) => Ok(backend.read_chunk(&body, index, soon()).await?.bytes),
+            None => Ok(part.body.clone().unwrap_or_default()),
+        }
+    }
+}
+
+/// Cuts pieces of at most one chunk into whole chunks. Aligned ones pass without a copy.
+fn in_chunks(pieces: BoxStream<'_, Result<Bytes, Error>>) -> BoxStream<'_, Result<Bytes, Error>> {
+    stream::try_unfold((pieces.fuse(), BytesMut::new()), async |(mut pieces, mut rest)| {
+        while rest.len() < BODY_BYTES_MAX
+            && let Some(piece) = pieces.try_next().await?
+        {
+            if rest.is_empty() && piece.len() == BODY_BYTES_MAX {
+                return Ok(Some((piece, (pieces, rest))));
+            }
+            rest.extend_from_slice(&piece);
+        }
+        let chunk = rest.split_to(rest.len().min(BODY_BYTES_MAX)).freeze();
+        Ok((!chunk.is_empty()).then_some((chunk, (pieces, rest))))
+    })
+    .boxed()
+}
