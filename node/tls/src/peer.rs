@@ -14,11 +14,14 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
+use tokio::io::BufReader;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::handshake::with_handshake;
 use crate::provider;
 
+/// What rustls writes at a time.
+const READ_BYTES: usize = 64 << 10;
 /// PKCS #8 of an Ed25519 key, up to its 32 bytes of seed (RFC 8410).
 const PKCS8_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
 
@@ -70,7 +73,8 @@ impl Net for PeerTls {
         }
         Box::pin(async move {
             let name = ServerName::try_from("peer.holdfast.invalid").expect("it is a DNS name");
-            Ok(Box::new(connector.connect(name, connecting.await?).await.map_err(explained)?) as BoxIo)
+            Ok(Box::new(connector.connect(name, buffered(connecting.await?)).await.map_err(explained)?)
+                as BoxIo)
         })
     }
 
@@ -81,7 +85,9 @@ impl Net for PeerTls {
                 let acceptor = acceptor.clone();
                 Box::pin(async move {
                     match (is_tls, mode) {
-                        (true, _) => Ok(Box::new(acceptor.accept(io).await.map_err(explained)?) as BoxIo),
+                        (true, _) => {
+                            Ok(Box::new(acceptor.accept(buffered(io)).await.map_err(explained)?) as BoxIo)
+                        }
                         (false, PeerTlsMode::Require) => {
                             Err(io::Error::other("plaintext connection, but peer-tls is require"))
                         }
@@ -91,6 +97,11 @@ impl Net for PeerTls {
             }))
         })
     }
+}
+
+/// rustls reads 4 KiB at a time, which would be 256 system calls for a chunk.
+fn buffered(io: BoxIo) -> BufReader<BoxIo> {
+    BufReader::with_capacity(READ_BYTES, io)
 }
 
 fn explained(error: impl fmt::Display) -> io::Error {

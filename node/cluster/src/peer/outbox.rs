@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
@@ -59,6 +59,9 @@ struct Shared<T> {
     flushed: bool,
     /// Of the task in [`OutboxWriter`]; absent when it was woken and has not run yet.
     writer: Option<Waker>,
+    /// The writer is to let the other ready tasks run first. Tokio runs a woken task next, which would make a frame and a
+    /// system call of each message.
+    gathers: bool,
     /// Nothing more is taken: the end comes once all that is queued was written.
     closing: bool,
 }
@@ -74,6 +77,7 @@ pub(super) fn outbox<T: Message>(io: WriteHalf<BoxIo>) -> (Outbox<T>, OutboxWrit
         frame: BytesMut::new(),
         flushed: true,
         writer: None,
+        gathers: false,
         closing: false,
     }));
     (Outbox { shared: shared.clone() }, OutboxWriter { shared })
@@ -112,7 +116,11 @@ impl<T: Message> Outbox<T> {
 
     /// Has the writer's task send what is queued, together with what else is pushed until it runs.
     pub(super) fn send_soon(&self) {
-        let writer = self.shared.lock().writer.take();
+        let writer = {
+            let mut shared = self.shared.lock();
+            shared.gathers |= shared.writer.is_some();
+            shared.writer.take()
+        };
         if let Some(writer) = writer {
             writer.wake();
         }
@@ -122,6 +130,7 @@ impl<T: Message> Outbox<T> {
     /// expected to follow, waking another task (and often another thread) would only be a delay.
     pub(super) fn send_now(&self) {
         let mut shared = self.shared.lock();
+        shared.gathers = false;
         // Without a waker the task was woken before, and sends this too.
         let Some(writer) = shared.writer.take() else { return };
         while shared.queued_bytes <= WRITE_AT_ONCE_BYTES_MAX {
@@ -177,6 +186,12 @@ impl<T: Message> OutboxWriter<T> {
             loop {
                 // Locked for one frame at a time: others push meanwhile, the store's thread among them.
                 let mut shared = self.shared.lock();
+                if std::mem::take(&mut shared.gathers) {
+                    drop(shared);
+                    // It wakes this task after the runtime has also polled the sockets.
+                    ready!(pin!(tokio::task::yield_now()).poll(context));
+                    continue;
+                }
                 shared.writer = Some(context.waker().clone());
                 let more = ready!(shared.poll_frame(context))?;
                 if done(&shared) {
@@ -293,6 +308,23 @@ mod tests {
         let mut frame = vec![0; len as usize];
         io.read_exact(&mut frame).await.unwrap();
         PeerReplies::decode(&frame[..]).unwrap()
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn tasks_that_are_ready_together_share_a_frame() {
+        let (here, mut there) = tokio::io::duplex(1 << 20);
+        let (outbox, mut writer) = outbox(tokio::io::split(Box::new(here) as BoxIo).1);
+        tokio::spawn(async move {
+            for id in 0..20 {
+                let outbox = outbox.clone();
+                tokio::spawn(async move {
+                    outbox.push(reply(id, 1));
+                    outbox.send_soon();
+                });
+            }
+            writer.write().await
+        });
+        assert_eq!(read_frame(&mut there).await.replies.len(), 20);
     }
 
     #[tokio::test]
