@@ -7,6 +7,8 @@ mod reads;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
 use holdfast_core::access::{Caller, Verb, View};
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
@@ -297,16 +299,24 @@ impl ObjectApi {
     pub async fn put_body(
         &self,
         context: &RequestContext,
-        mut put: StreamedPut,
+        put: StreamedPut,
         body: NewBody<'_>,
         trailer: &(dyn Fn() -> Trailer + Sync),
     ) -> Result<Record, Error> {
-        let pieces = match body {
-            NewBody::Whole(body) => {
-                return self.put(&context.renewed(), put.with_body(body, trailer())?).await;
-            }
-            NewBody::Chunks(pieces) => pieces,
-        };
+        match body {
+            NewBody::Whole(body) => self.put(&context.renewed(), put.with_body(body, trailer())?).await,
+            // Boxed, or each small put would copy its state.
+            NewBody::Chunks(pieces) => Box::pin(self.put_chunks(context, put, pieces, trailer)).await,
+        }
+    }
+
+    async fn put_chunks(
+        &self,
+        context: &RequestContext,
+        mut put: StreamedPut,
+        pieces: BoxStream<'_, Result<Bytes, Error>>,
+        trailer: &(dyn Fn() -> Trailer + Sync),
+    ) -> Result<Record, Error> {
         let (name, content_type, retried) =
             (put.name.clone(), put.head.content_type.clone(), put.op.filter(|_| put.retry));
         let intent =

@@ -264,7 +264,7 @@ impl QuorumReader {
             Some(copy) => copy,
             None => {
                 sometimes!("a read knows what is chosen and must fetch it");
-                match self.copies.fetch_from(holder, quorum, name, ballot, deadline).await {
+                match Box::pin(self.copies.fetch_from(holder, quorum, name, ballot, deadline)).await {
                     Some(record) => (ballot, record),
                     None => {
                         sometimes!("a chosen record is not there any more when its body is fetched");

@@ -366,7 +366,7 @@ impl Router {
                 (!is_full).then_some(node)
             }
         };
-        let with_room = join_all(quorum.voters().iter().map(ask)).await;
+        let with_room = Box::pin(join_all(quorum.voters().iter().map(ask))).await;
         !quorum.is_majority(|node| with_room.contains(&Some(node)))
     }
 
@@ -417,12 +417,13 @@ impl Router {
         astray: bool,
         deadline: Instant,
     ) -> Result<Done, Error> {
-        let unix_ms = self.cluster.clock(name.partition()).stamp_unix_ms;
+        let partition = name.partition();
+        let unix_ms = self.cluster.clock(partition).stamp_unix_ms;
         let is_full = match operation {
-            Operation::Put { .. } if Queue::of(name).is_some() => self.is_out_of_room(name.partition()).await,
+            Operation::Put { .. } if Queue::of(name).is_some() => self.is_out_of_room(partition).await,
             // The bytes of a large one are there already.
             Operation::Put { object, .. } if object.upload.is_none() && !name.is_settings() => {
-                self.is_full(name.partition()).await
+                self.is_full(partition).await
             }
             _ => false,
         };

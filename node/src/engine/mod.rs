@@ -171,7 +171,7 @@ impl Engine {
         self.check_headers(&object.headers)?;
         if let Some((upload, size)) = object.upload {
             let body = LargeBody { name: name.clone(), upload, size, hash: object.hash };
-            if let Some(version) = self.seal(body, mutation, deadline).await? {
+            if let Some(version) = Box::pin(self.seal(body, mutation, deadline)).await? {
                 return Ok(object.to_head(version, self.ambient.unix_ms()));
             }
         }

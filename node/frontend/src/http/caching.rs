@@ -64,7 +64,7 @@ impl Caching {
 
     /// Sets what a 304 carries too.
     pub(super) fn set(&self, headers: &mut HeaderMap, object: &Object, tag: &str) {
-        headers.insert(ETAG, ascii(format!("\"{tag}\"")));
+        headers.insert(ETAG, ascii(["\"", tag, "\""].concat()));
         for (name, value) in
             [(CACHE_CONTROL, cache_control(object, self.is_pinned)), (EXPIRES, stored(object, "expires"))]
         {
@@ -121,11 +121,18 @@ fn cache_control(object: &Object, is_pinned: bool) -> Option<HeaderValue> {
 
 /// Makes `Cache-Control` private, and keeps what else it says to the browser's own cache.
 pub(super) fn make_private(headers: &mut HeaderMap) {
-    let given = headers
-        .get(CACHE_CONTROL)
-        .and_then(|value| value.to_str().ok())
-        .unwrap_or_default()
-        .to_ascii_lowercase();
+    let private = match headers.get(CACHE_CONTROL).and_then(|value| value.to_str().ok()) {
+        None => const { HeaderValue::from_static("private") },
+        Some("no-cache") => const { HeaderValue::from_static("private, no-cache") },
+        Some(given) => private_form(&given.to_ascii_lowercase()),
+    };
+    headers.insert(CACHE_CONTROL, private);
+    headers.insert(http::header::VARY, HeaderValue::from_static("authorization"));
+    // A link in the object must not pass its signed URL on.
+    headers.insert(http::header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+}
+
+fn private_form(given: &str) -> HeaderValue {
     let is_kept = |directive: &&str| {
         ["max-age=", "no-cache", "no-store", "no-transform", "must-revalidate", "immutable"]
             .iter()
@@ -133,10 +140,7 @@ pub(super) fn make_private(headers: &mut HeaderMap) {
     };
     let directives: Vec<_> =
         ["private"].into_iter().chain(given.split(',').map(str::trim).filter(is_kept)).collect();
-    headers.insert(CACHE_CONTROL, ascii(directives.join(", ")));
-    headers.insert(http::header::VARY, HeaderValue::from_static("authorization"));
-    // A link in the object must not pass its signed URL on.
-    headers.insert(http::header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    ascii(directives.join(", "))
 }
 
 #[cfg(test)]

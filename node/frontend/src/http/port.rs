@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -215,7 +216,7 @@ impl<O> ClientPort<O> {
             let mut observed = parts.log.begin(&request, sender.address());
             return Box::pin(async move {
                 let id = observed.name_for_s3();
-                let response = observed.trail.around(parts.s3.answer(request, sender, id)).await;
+                let response = observed.trail.around(pin!(parts.s3.answer(request, sender, id))).await;
                 let is_streamed = is_streamed(&response);
                 Ok(observed.answer(response, is_streamed))
             });
@@ -313,7 +314,7 @@ impl Service<Request<Body>> for Sorter {
         Box::pin(async move {
             let (route, sender) = (route(request.uri().path()), parts.proxies.sender(&request));
             let observed = parts.log.begin(&request, sender.address());
-            let response = observed.trail.around(parts.answer(route, sender, request)).await;
+            let response = observed.trail.around(pin!(parts.answer(route, sender, request))).await;
             Ok(match route {
                 // A probe fails while the node starts, and browsers ask for icons.
                 Route::Health | Route::Ready | Route::Page => observed.answer_unlogged(response),
@@ -334,7 +335,7 @@ impl Parts {
         let (mut response, method) = match route {
             _ if let Err(refusal) = &admitted => {
                 let (parts, body) = request.into_parts();
-                discard(&parts, body, &charge).await;
+                Box::pin(discard(&parts, body, &charge)).await;
                 match (route, grpc::Dialect::of(parts.headers.get(http::header::CONTENT_TYPE))) {
                     (Route::Objects(rpc), Some(dialect)) => {
                         (grpc::refuse(dialect, refusal), &self.rpcs[rpc as usize])
@@ -347,7 +348,7 @@ impl Parts {
             }
             _ if has_unknown_coding(request.headers()) => {
                 let (parts, body) = request.into_parts();
-                discard(&parts, body, &charge).await;
+                Box::pin(discard(&parts, body, &charge)).await;
                 let text = "only Transfer-Encoding: chunked is supported; to store compressed bytes, send Content-Encoding\n";
                 (reply::text(StatusCode::NOT_IMPLEMENTED, text), &self.http)
             }
@@ -379,9 +380,8 @@ impl Parts {
                 let method = self.other_rpc(request.uri().path());
                 (grpc::call(self.others.clone(), request, MESSAGE_BYTES_MAX, &charge).await, method)
             }
-            // Boxed, or every gRPC call would allocate and copy their 10 kB of state.
             Route::Plain => {
-                let response = Box::pin(self.plain(request, &charge)).await;
+                let response = self.plain(request, &charge).await;
                 (response.unwrap_or_else(|error| error_page::reply(&error, is_navigation)), &self.http)
             }
             probe_or_page => (Box::pin(self.fixed(probe_or_page, request, &charge)).await, &self.other_http),
@@ -449,34 +449,36 @@ impl Parts {
         (charge, admitted.map(|()| admission))
     }
 
-    /// `/o/…`.
+    /// `/o/…`. Each method is boxed, or every request would allocate and copy the state of the largest.
     async fn plain(&self, request: Request<Body>, charge: &Arc<Charge>) -> Result<Response<Body>, Error> {
         let (parts, body) = request.into_parts();
         let target = match Target::parse(parts.uri.path()) {
             Ok(target) => target,
             Err(error) => {
-                discard(&parts, body, charge).await;
+                Box::pin(discard(&parts, body, charge)).await;
                 return Err(error);
             }
         };
         let context = &context_of(&parts.extensions);
         match (&parts.method, target) {
             (&Method::GET, Target::Object(name)) => {
-                let read = read::read(&self.api, context, name, &parts, false, charge).await;
+                let read = Box::pin(read::read(&self.api, context, name, &parts, false, charge)).await;
                 read.map(|response| response.map(|body| counted(body, self.metrics.clone())))
             }
             (&Method::HEAD, Target::Object(name)) => {
-                read::read(&self.api, context, name, &parts, true, charge).await
+                Box::pin(read::read(&self.api, context, name, &parts, true, charge)).await
             }
             (&Method::PUT, Target::Object(name)) => {
-                write::put(&self.api, context, name, &parts, body, charge, &self.metrics).await
+                Box::pin(write::put(&self.api, context, name, &parts, body, charge, &self.metrics)).await
             }
-            (&Method::DELETE, Target::Object(name)) => write::delete(&self.api, context, name, &parts).await,
+            (&Method::DELETE, Target::Object(name)) => {
+                Box::pin(write::delete(&self.api, context, name, &parts)).await
+            }
             (&Method::GET | &Method::HEAD, Target::Bucket(bucket)) => {
-                listing::list(&self.api, context, &bucket, parts.uri.query()).await
+                Box::pin(listing::list(&self.api, context, &bucket, parts.uri.query())).await
             }
             _ => {
-                discard(&parts, body, charge).await;
+                Box::pin(discard(&parts, body, charge)).await;
                 let text = "use GET, HEAD, PUT or DELETE on /o/{bucket}/{key}, GET on /o/{bucket}\n";
                 let mut response = reply::text(StatusCode::METHOD_NOT_ALLOWED, text);
                 response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD, PUT, DELETE"));

@@ -33,6 +33,8 @@ use super::{picture, reply};
 pub(super) const OBJECT_BYTES: usize = BODY_BYTES_MAX + (64 << 10);
 /// The same before it reads a page of 1,000 of the largest heads.
 pub(super) const LISTING_BYTES: usize = 5 << 20;
+/// Of an object's response, with those of CORS. An empty map would grow twice.
+const USUAL_HEADERS: usize = 24;
 /// Prefix of the headers that carry metadata; values are UTF-8, percent-encoded where HTTP would not carry them.
 pub(super) const METADATA_PREFIX: &str = "x-holdfast-meta-";
 /// BLAKE3 of the whole body, in hex.
@@ -154,6 +156,7 @@ fn streamed(pieces: BoxStream<'static, Result<Bytes, Error>>) -> Body {
 
 pub(super) fn sized(body: Body, length: u64) -> Response<Body> {
     let mut response = Response::new(body);
+    response.headers_mut().reserve(USUAL_HEADERS);
     response.headers_mut().insert(CONTENT_LENGTH, length.into());
     response
 }
@@ -188,7 +191,10 @@ pub(super) fn sandbox(headers: &mut HeaderMap, content_type: &str) {
         headers.insert(CONTENT_SECURITY_POLICY, OBJECT_POLICY);
     }
     // Pages of other origins that isolate themselves may show it: who may read is decided elsewhere.
-    headers.insert("cross-origin-resource-policy", HeaderValue::from_static("cross-origin"));
+    headers.insert(
+        const { HeaderName::from_static("cross-origin-resource-policy") },
+        HeaderValue::from_static("cross-origin"),
+    );
 }
 
 /// `?download` and `?download=name`: saved rather than shown, under the key's last segment or `name`.
@@ -218,7 +224,7 @@ fn encode_metadata(value: &str) -> String {
 
 /// Lower-case hex.
 pub(super) fn hex(hash: &Hash) -> String {
-    blake3::Hash::from_bytes(*hash).to_string()
+    blake3::Hash::from_bytes(*hash).to_hex().as_str().to_owned()
 }
 
 #[cfg(test)]

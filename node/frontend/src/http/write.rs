@@ -71,7 +71,7 @@ pub(super) async fn put(
         // A retry has to fence the tries before it.
         if !put.retry
             && let Err(refusal @ Error { code: Code::ConditionFailed(_) | Code::Forbidden, .. }) =
-                api.check_condition(&context.renewed(), &put.name, put.condition).await
+                Box::pin(api.check_condition(&context.renewed(), &put.name, put.condition)).await
         {
             return Err(refusal);
         }
@@ -94,7 +94,7 @@ fn written(condition: Condition, record: &Record) -> Response<Body> {
     // Whether there was an object before is known only where the condition says so.
     let created = condition == Condition::IfAbsent;
     let mut response = reply::empty(if created { StatusCode::CREATED } else { StatusCode::OK });
-    response.headers_mut().insert(ETAG, ascii(format!("\"{}\"", record.version)));
+    response.headers_mut().insert(ETAG, ascii(["\"", &record.version.to_text(), "\""].concat()));
     if let Some(object) = record.object() {
         response.headers_mut().insert(HASH, ascii(hex(&object.hash)));
     }

@@ -113,7 +113,7 @@ impl SettingsStore {
             && (is_within(cached.read_at, STALE_MAX) || !self.is_enforced);
         if !is_within(cached.read_at, FRESH_FOR) && !is_unused && !is_in_outage {
             let arrived = Instant::now();
-            let after = self.until_refreshed(cached.refreshing.unwrap_or(arrived)).await;
+            let after = Box::pin(self.until_refreshed(cached.refreshing.unwrap_or(arrived))).await;
             // It may have read before a change that was answered before this request arrived.
             if self.is_enforced
                 && after.failed_at.is_none()
@@ -121,7 +121,7 @@ impl SettingsStore {
             {
                 sometimes!("a refresh of the access settings is outdated when it ends");
                 self.refresh_soon();
-                self.until_refreshed(Instant::now()).await;
+                Box::pin(self.until_refreshed(Instant::now())).await;
             }
         }
         let cached = self.cached.borrow();

@@ -219,7 +219,7 @@ impl Call {
 
     async fn found<T>(&self, name: &ObjectName, result: Result<T, Error>) -> S3Result<T> {
         if result.as_ref().is_err_and(|error| error.code == Code::NotFound) {
-            self.check_exists(&name.bucket).await?;
+            Box::pin(self.check_exists(&name.bucket)).await?;
             return Err(Box::pin(self.no_such_key(name)).await);
         }
         result.or_s3()

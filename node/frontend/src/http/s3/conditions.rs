@@ -43,7 +43,7 @@ pub(super) async fn resolve(
         (None, Some("*")) => return Ok(Condition::IfAbsent),
         _ => {}
     }
-    let (version, object) = match call.head(name).await {
+    let (version, object) = match Box::pin(call.head(name)).await {
         Err(error) if *error.code() == S3ErrorCode::NoSuchKey && if_match.is_none() => {
             return Ok(Condition::IfAbsent);
         }

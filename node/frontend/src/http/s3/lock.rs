@@ -129,8 +129,8 @@ pub(super) fn of_fields(
 /// The head of a new object, with this lock.
 pub(super) async fn locked(call: &Call, name: &ObjectName, mut head: Head, lock: Lock) -> S3Result<Head> {
     if lock.is_set() {
-        check_enabled(call, &name.bucket).await?;
-        call.versions().lock_new(name, &mut head, lock).await.or_s3()?;
+        Box::pin(check_enabled(call, &name.bucket)).await?;
+        Box::pin(call.versions().lock_new(name, &mut head, lock)).await.or_s3()?;
     }
     Ok(head)
 }

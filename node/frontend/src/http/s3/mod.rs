@@ -203,8 +203,11 @@ impl S3Port {
         let service = self.service.clone();
         Box::pin(async move {
             // Its parsers have panicked on bad input before.
-            let answered =
-                AssertUnwindSafe(service.call(request)).catch_unwind().await.ok().and_then(Result::ok);
+            let answered = AssertUnwindSafe(std::pin::pin!(service.call(request)))
+                .catch_unwind()
+                .await
+                .ok()
+                .and_then(Result::ok);
             let answered = answered.ok_or_else(|| s3_error!(InternalError));
             let answered = form.into_iter().fold(answered, |put, form| form.answer(put?));
             let (response, _) = error::finish(answered, intake.take_failure(), &id);

@@ -95,11 +95,11 @@ impl Payload {
         };
         let record = match target {
             Target::Object(put) => api.put_body(&call.context, put, body, &trailer).await.or_s3()?,
-            Target::Part(upload, number) => api
-                .multipart()
-                .put_part(&call.context, upload, number, body, &trailer)
-                .await
-                .or_absent(S3ErrorCode::NoSuchUpload)?,
+            Target::Part(upload, number) => {
+                Box::pin(api.multipart().put_part(&call.context, upload, number, body, &trailer))
+                    .await
+                    .or_absent(S3ErrorCode::NoSuchUpload)?
+            }
         };
         object_of(&record).cloned().or_s3()
     }

@@ -92,7 +92,8 @@ impl Call {
 
     pub(super) async fn head_version(&self, name: &ObjectName, id: Option<VersionId>) -> S3Result<Object> {
         let Some(id) = id else { return Ok(self.head(name).await?.1) };
-        let entry = self.versions().head(name, Some(id)).await.or_absent(S3ErrorCode::NoSuchVersion)?;
+        let entry =
+            Box::pin(self.versions().head(name, Some(id))).await.or_absent(S3ErrorCode::NoSuchVersion)?;
         if !entry.is_marker() {
             return Ok(entry.object);
         }
@@ -103,9 +104,9 @@ impl Call {
 
     pub(super) async fn open_version(&self, name: &ObjectName, id: Option<VersionId>) -> S3Result<Opened> {
         let Some(id) = id else { return self.open(name).await };
-        let opened = self.versions().open(name, id).await;
+        let opened = Box::pin(self.versions().open(name, id)).await;
         if opened.as_ref().is_err_and(|error| error.code == Code::Invalid) {
-            self.head_version(name, Some(id)).await?;
+            Box::pin(self.head_version(name, Some(id))).await?;
         }
         opened.or_absent(S3ErrorCode::NoSuchVersion)
     }
