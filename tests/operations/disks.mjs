@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { linkSync, mkdirSync, readdirSync, rmSync, statfsSync } from "node:fs";
+import { linkSync, mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
@@ -15,10 +15,10 @@ const options = enterMountNamespace();
 const RESERVE_BYTES = 32 * MIB;
 const BODY_BYTES = 100_000;
 
-async function startOnSmallDisk(t) {
+async function startOnSmallDisk(t, { isSecured = true } = {}) {
   const scope = openScope(t);
   const flags = [`--reserve=${RESERVE_BYTES}`, "--checkpoint-log=2Mi"];
-  const server = await Server.create(scope, "node", { secrets: await createSecrets(scope), flags });
+  const server = await Server.create(scope, "node", { secrets: isSecured ? await createSecrets(scope) : undefined, flags });
   const disk = join(scope.folder, "disk");
   mountDisk(scope, disk, "size=128m,nr_inodes=1000");
   server.folder = join(disk, "node");
@@ -91,4 +91,21 @@ test("compaction pauses while a snapshot holds the segments", options, async (t)
   rmSync(snapshot, { recursive: true });
   await until("compaction has freed space", () => freeBytes() > before + 8 * MIB);
   assert.equal(await server.metric("store_compaction_paused"), 0);
+});
+
+test("a multipart completion that fills the disk frees its copy, and can be repeated", options, async (t) => {
+  const { server, disk, freeBytes } = await startOnSmallDisk(t, { isSecured: false });
+  await server.request("PUT", "/films");
+  const path = `/films/key?uploadId=${(await server.request("POST", "/films/key?uploads")).text.match(/<UploadId>(\w+)/)[1]}`;
+  const content = randomBytes(32 * MIB);
+  const etag = (await server.request("PUT", `${path}&partNumber=1`, { body: content })).headers.get("etag");
+  const body = `<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>${etag}</ETag></Part></CompleteMultipartUpload>`;
+  writeFileSync(join(disk, "other"), Buffer.alloc(freeBytes() - RESERVE_BYTES - 8 * MIB));
+
+  assert.match((await server.request("POST", path, { body })).text, /InsufficientCapacity/);
+  await until("a put has room again", async () => (await tryPut(server, 0)).status === 200);
+
+  rmSync(join(disk, "other"));
+  assert.match((await server.request("POST", path, { body })).text, /CompleteMultipartUploadResult/);
+  assert((await server.object("GET", "films/key")).bytes.equals(content));
 });

@@ -52,7 +52,14 @@ impl Completer<'_> {
                     self.ledger.settle(upload).await?;
                 }
                 _ => {
-                    if let Some(record) = self.attempt(upload).await? {
+                    let (name, copy, was_open) =
+                        (upload.name.clone(), self.copy_id(&upload), upload.is_open());
+                    let attempted = self.attempt(upload).await;
+                    // The copy may have taken the space that recording its failure needs.
+                    if was_open && attempted.as_ref().is_err_and(|error| error.code == Code::DiskFull) {
+                        self.ledger.writer.give_up(&name, copy).await;
+                    }
+                    if let Some(record) = attempted? {
                         return Ok(record.object().and_then(numbered_id));
                     }
                 }
