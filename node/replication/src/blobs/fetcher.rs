@@ -189,6 +189,18 @@ fn nearest_first(
     nodes
 }
 
+pub(crate) fn read_request(body: &LargeBody, index: u64) -> v1::ReadChunkRequest {
+    v1::ReadChunkRequest {
+        bucket: body.name.bucket.as_str().to_owned(),
+        key: body.name.key.as_str().to_owned(),
+        upload: body.upload.to_bytes().to_vec().into(),
+        size: body.size,
+        hash: body.hash.to_vec().into(),
+        index,
+        ..v1::ReadChunkRequest::default()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -201,17 +213,5 @@ mod tests {
             |node| node.0 == 2 || node.0 == 3,
         );
         assert_eq!(order, [2, 4, 1, 3].map(NodeId));
-    }
-}
-
-pub(crate) fn read_request(body: &LargeBody, index: u64) -> v1::ReadChunkRequest {
-    v1::ReadChunkRequest {
-        bucket: body.name.bucket.as_str().to_owned(),
-        key: body.name.key.as_str().to_owned(),
-        upload: body.upload.to_bytes().to_vec().into(),
-        size: body.size,
-        hash: body.hash.to_vec().into(),
-        index,
-        ..v1::ReadChunkRequest::default()
     }
 }
