@@ -11,20 +11,32 @@ import { quantile } from "../../operations/costs.mjs";
 import { garage, holdfast, minio, seaweedfs } from "./stores.mjs";
 
 const STORES = { s3: holdfast, native: holdfast, garage, seaweedfs, minio };
+const USAGE = `usage: run.mjs [--stores ${Object.keys(STORES)}] [--rounds N] [--binary FILE] [--baseline FILE] [--bench FILE] [-- OPTION...]`;
+process.on("uncaughtException", (error) => {
+  console.error(`${error.message}\n${USAGE}`);
+  process.exit(1);
+});
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     binary: { type: "string", default: "target/release/node" },
     bench: { type: "string", default: "target/release/holdfast-bench" },
+    help: { type: "boolean" },
     baseline: { type: "string" },
     stores: { type: "string" },
     rounds: { type: "string", default: "3" },
   },
 });
+if (options.help) {
+  console.log(USAGE);
+  process.exit(0);
+}
 const known = options.baseline ? ["s3", "native"] : Object.keys(STORES);
 const names = options.stores?.split(",") ?? known;
 assert(names.every((name) => known.includes(name)), `--stores takes some of ${known}`);
 assert(Number(options.rounds) >= 1, "--rounds takes a positive number");
+// It refuses wrong options before it reaches --help.
+execFileSync(resolve(options.bench), ["s3", ...positionals, "--help"], { stdio: "pipe" });
 
 const samples = [];
 for (let round = 1; round <= Number(options.rounds); round++) {

@@ -95,7 +95,7 @@ export async function seaweedfs(scope) {
   });
   const store = await withBucket({ id, secret, urls: [`http://${HOST}:${ports.s3[0]}`] }, programs);
   const input = "fs.configure -locationPrefix=/buckets/ -fsync -apply\n";
-  const options = { input, cwd: scope.folder, stdio: "pipe", encoding: "utf8", timeout: 60_000 };
+  const options = { input, cwd: scope.folder, env: { ...process.env, TMPDIR: scope.folder }, stdio: "pipe", encoding: "utf8", timeout: 60_000 };
   assert.match(execFileSync("weed", ["shell", master, filer], options), /"fsync":\s+true/);
   // It takes its first put while it still creates volumes, and fails concurrent ones then.
   await sleep(SEAWEEDFS_SETTLE_MS);
