@@ -10,7 +10,9 @@ const ENVIRONMENT = Object.fromEntries(Object.entries(process.env).filter(([name
 const LOG_LINES_SHOWN = 8;
 
 const open = new Set();
-process.on("exit", () => {
+const logsOnFailure = [];
+process.on("exit", (code) => {
+  if (code !== 0) console.error([...logsOnFailure, ...[...open].map((scope) => scope.logs())].join("\n"));
   for (const scope of open) scope.abandon();
 });
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(1));
@@ -22,6 +24,17 @@ export class Scope {
 
   constructor() {
     open.add(this);
+  }
+
+  /** A scope that closes after the `node:test` test `t`. Its programs' logs are printed if the file fails. */
+  static of(t) {
+    const scope = new Scope();
+    t.after(() => {
+      // A failed subtest is not yet reflected in `t` here, so the exit code decides.
+      logsOnFailure.push(`Logs of "${t.name}":\n${scope.logs()}`);
+      return scope.close();
+    });
+    return scope;
   }
 
   /** Starts a program. `stdout` and `stderr` grow as it runs; `exited` resolves to its exit code or signal. */
