@@ -10,8 +10,13 @@ use serde_json::Value;
 #[test]
 fn the_page_of_a_failed_run_passes_its_checks() {
     let pages = place::scratch().unwrap().join("failure-report");
-    let writer = place::built().unwrap().join("examples/failure_report");
-    let written = Command::new(writer).arg(&pages).current_dir(place::repository()).status().unwrap();
+    let writer = place::built().unwrap().join("sim");
+    let written = Command::new(writer)
+        .arg("sample-reports")
+        .arg(&pages)
+        .current_dir(place::repository())
+        .status()
+        .unwrap();
     assert!(written.success(), "the pages were not written: {written}");
     let output = Command::new("node")
         .arg("sim/report-check/run.mjs")

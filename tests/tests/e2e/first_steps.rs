@@ -1,20 +1,10 @@
-//! What a new user does first: the manual's snippets, `npx`, shell completion.
+//! Shell completion. The manual's snippets are run in `tests/docs`, and `npx` in `tests/install`.
 
 use std::process::Command;
 
 use holdfast_tests::place;
 
-use crate::scene::{run, script};
-
-#[test]
-fn the_snippets_and_links_of_the_manual_work() {
-    script("tests/docs/run.mjs", "--binary");
-}
-
-#[test]
-fn npx_starts_a_store_from_the_tarballs() {
-    script("tests/install/npm-server.mjs", "--binary");
-}
+use crate::scene::run;
 
 #[test]
 fn bash_completes_a_subcommand() {

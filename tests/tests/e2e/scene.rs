@@ -93,15 +93,3 @@ pub(crate) async fn until<F: Future<Output = bool>>(
     }
     started.elapsed()
 }
-
-/// Runs a Node.js script of the repository, with the node's binary after `flag`.
-pub(crate) fn script(path: &str, flag: &str) {
-    use holdfast_tests::place::{node_binary, repository};
-    println!(
-        "{}",
-        run(std::process::Command::new("node")
-            .args([path, flag])
-            .arg(node_binary().unwrap())
-            .current_dir(repository()))
-    );
-}

@@ -1,4 +1,4 @@
-//! Live listings in browsers and on the command line, the package's other features for pages, and the console.
+//! Live listings on the command line.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
@@ -6,37 +6,7 @@ use std::process::{Command, Stdio};
 use holdfast_tests::cluster::{Cluster, RegistryKind};
 use holdfast_tests::place;
 
-use crate::scene::{play, script};
-
-#[test]
-fn browsers_watch_through_nginx() {
-    script("tests/browser/watch.mjs", "--node");
-}
-
-#[test]
-fn pages_wait_while_offline_and_tabs_share_connections() {
-    script("tests/browser/offline.mjs", "--node");
-}
-
-#[test]
-fn pages_sign_urls_and_cache_their_pictures() {
-    script("tests/browser/signer.mjs", "--node");
-}
-
-#[test]
-fn the_react_hooks_and_uppy_work() {
-    script("tests/browser/react.mjs", "--node");
-}
-
-#[test]
-fn pages_undo_their_mistakes() {
-    script("tests/browser/undo.mjs", "--node");
-}
-
-#[test]
-fn the_console_works() {
-    script("client-wasm/page/test/run.mjs", "--node");
-}
+use crate::scene::play;
 
 #[test]
 fn the_command_line_prints_the_listing_and_then_changes() {

@@ -26,8 +26,8 @@ fn every_metric_that_an_alert_or_a_panel_asks_for_is_there() {
     // Of requests there is something to tell once there was one.
     assert_eq!(get("/o/watched/none").status, 404);
     play(until("there was a census", READY_MAX, async || get("/metrics").text().contains("census_age")));
-    // Only a node with TLS has a certificate: tests/operations/acme.mjs looks for that one.
-    // Only a hook has a queue: tests/hooks/suites/delivery.mjs looks for its age.
+    // Only a node with TLS has a certificate: tests/operations looks for that one.
+    // Only a hook has a queue: tests/hooks looks for its age.
     let told = get("/metrics").text()
         + "holdfast_certificate_expiry_timestamp_seconds holdfast_hook_oldest_event_seconds";
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/deploy");
@@ -38,13 +38,4 @@ fn every_metric_that_an_alert_or_a_panel_asks_for_is_there() {
         let missing: Vec<_> = asked.difference(&named(&told)).copied().collect();
         assert!(missing.is_empty(), "{file} asks for {missing:?}, which no node tells");
     }
-}
-
-#[test]
-fn the_alerts_fire_and_the_deployment_files_hold() {
-    let mut checks = std::process::Command::new("node");
-    println!(
-        "{}",
-        crate::scene::run(checks.arg("tests/deploy.mjs").current_dir(holdfast_tests::place::repository()))
-    );
 }

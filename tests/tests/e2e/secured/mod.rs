@@ -187,19 +187,3 @@ fn signed(algorithm: &str, secret: &str, changes: &Value) -> String {
     let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()), text.as_bytes());
     format!("{text}.{}", BASE64_URL_SAFE_NO_PAD.encode(tag))
 }
-
-#[test]
-fn the_gallery_keeps_two_users_apart_in_chromium() {
-    let gallery = place::repository().join("client-wasm/gallery");
-    let npm = |arguments: &[&str]| {
-        run(Command::new("npm")
-            .args(arguments)
-            .env(place::NODE_BINARY_VARIABLE, binary())
-            .current_dir(&gallery))
-    };
-    if !gallery.join("node_modules").exists() {
-        npm(&["ci", "--no-audit", "--no-fund"]);
-    }
-    npm(&["run", "check"]);
-    println!("{}", npm(&["test"]));
-}
