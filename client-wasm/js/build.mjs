@@ -15,7 +15,7 @@ const common = { bundle: true, format: "esm", target: "es2022", logLevel: "warni
 if (process.argv.includes("--tests")) {
   const specs = readdirSync(here("src")).filter((name) => name.endsWith(".spec.ts")).map((name) => `src/${name}`);
   rmSync(here("dist-test"), { recursive: true, force: true });
-  await build({ ...common, entryPoints: specs, outdir: "dist-test", platform: "node", sourcemap: "inline", outExtension: { ".js": ".mjs" } });
+  await build({ ...common, entryPoints: specs, outdir: "dist-test", platform: "node", sourcemap: true, ignoreAnnotations: true, outExtension: { ".js": ".mjs" } });
 } else if (process.argv.includes("--sizes")) {
   await writeSizes();
 } else {

@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { Admin, type AdminOptions, histogramQuantile, parseMetrics, usage } from "./admin.js";
 import { CONTENT_TYPE, frame } from "./grpc-web.js";
 import { encode, type Field } from "./protobuf.js";
+import "./virtual-clock.js";
 
 const [A, B] = ["https://a.test", "https://b.test"];
 

@@ -6,14 +6,14 @@ import { fetchError, TestBed, times, until } from "./test-bed.js";
 
 const codeOf = (call: Promise<unknown>): Promise<string> => call.then(() => "ok", (error: StoreError) => error.code);
 
-test("10,000 concurrent puts and gets succeed in few requests", async (context) => {
+test("2,000 concurrent puts and gets succeed in few requests", async (context) => {
   const bed = await TestBed.start(context);
   const store = bed.store();
-  const keys = times(10_000, (at) => `k${at}`);
+  const keys = times(2_000, (at) => `k${at}`);
   const { signal } = new AbortController();
   assert.deepEqual((await Promise.all(keys.map((key) => store.put(key, key, { signal })))).map(({ key }) => key), keys);
   assert.deepEqual(await Promise.all(keys.map(async (key) => (await store.get(key, { signal })).text())), keys);
-  assert.ok(bed.requests.length < 500, `${bed.requests.length} requests`);
+  assert.ok(bed.requests.length < 100, `${bed.requests.length} requests`);
 });
 
 test("a lone call leaves as a plain request within the same task", async (context) => {

@@ -5,7 +5,8 @@ import { type TestContext, test } from "node:test";
 
 import { refusal } from "./canned-replies.js";
 import { CancelledError, type ManyResult, type Store, StoreError } from "./inline.js";
-import { type Intercepted, speedUp, TestBed, times, until } from "./test-bed.js";
+import { type Intercepted, TestBed, times, until } from "./test-bed.js";
+import { pendingTimers } from "./virtual-clock.js";
 import { ANONYMOUS, UNNAMED, userOf } from "./user.js";
 
 const PHOTO = new Uint8Array(800_000);
@@ -124,11 +125,10 @@ test("80 uploads outlast several tokens that are renewed only on refusal", async
       return cached;
     },
   });
-  speedUp(context, 40);
   let link = Promise.resolve();
   bed.intercept = async (request) => {
     const isValid = request.method !== "Put" || tokenOf(request) === valid();
-    // 2 Mbit/s. Tokens age by the bytes stored, so that a slow machine does not change the outcome.
+    // 2 Mbit/s. Tokens age by the bytes stored.
     link = link.then(() => new Promise((resolve) => setTimeout(resolve, isValid ? request.bytes / 250 : 0)));
     await link;
     sentBytes += isValid ? request.bytes : 0;
@@ -170,11 +170,10 @@ test("close cancels running requests, and a write that was sent is in doubt", as
 });
 
 test("close ends every kind of wait, and leaves no timer", async (context) => {
-  const timers = (): number => process.getActiveResourcesInfo().filter((kind) => kind === "Timeout").length;
   const { bed, store } = await signedIn(context);
   await store.put("large", LARGE);
   const body = await store.get("large");
-  const [before, never] = [timers(), new Promise<never>(() => undefined)];
+  const [before, never] = [pendingTimers(), new Promise<never>(() => undefined)];
   const [tokenless, unreachable] = [bed.store({ token: () => never }), bed.store({ fetch: () => never })];
   let isUpdating = false;
   bed.hold("Put");
@@ -193,5 +192,5 @@ test("close ends every kind of wait, and leaves no timer", async (context) => {
   await Promise.all([store, tokenless, unreachable].map((each) => each.close()));
   assert.deepEqual([...await Promise.all(waiting), await queued.at(-1), await codeOf(body.arrayBuffer())], times(8, () => "closed"));
   await Promise.all(queued);
-  assert.equal(timers(), before);
+  assert.equal(pendingTimers(), before);
 });

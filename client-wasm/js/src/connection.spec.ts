@@ -1,14 +1,15 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 
-import { fetchError, speedUp, TestBed, times, until } from "./test-bed.js";
-
-const SPEED = 50;
+import { fetchError, TestBed, times, until } from "./test-bed.js";
+import { sleep } from "./virtual-clock.js";
 
 /** A network that fails as a browser's does: without saying whether a request has left. */
 function network(context: TestContext, bed: TestBed) {
   const state = { onLine: true, isUp: true, failed: [] as string[] };
+  // Unlike Node.js, a page keeps running while only unreferenced timers are left.
+  const page = setInterval(() => undefined, 60_000);
+  context.after(() => clearInterval(page));
   const original = Object.getOwnPropertyDescriptor(globalThis, "navigator");
   Object.defineProperty(globalThis, "navigator", { value: state, configurable: true });
   context.after(() => (original ? Object.defineProperty(globalThis, "navigator", original) : Reflect.deleteProperty(globalThis, "navigator")));
@@ -27,7 +28,6 @@ test("calls outlast every stall limit while the browser is offline, whether they
   const link = network(context, bed);
   const token = (): string => (link.onLine ? "t" : assert.fail("the token function needs the network"));
   const [store, cold] = [await bed.warmStore({ token }), bed.store()];
-  speedUp(context, SPEED);
   const begin = (name: string): Promise<unknown>[] => [
     store.head("k"), store.get("k"), store.delete(`${name}-gone`), cold.delete(`${name}-cold`),
     store.put(`${name}-large`, new Uint8Array(3 << 20)), ...times(3, (at) => store.put(`${name}${at}`, "x")),
@@ -39,7 +39,7 @@ test("calls outlast every stall limit while the browser is offline, whether they
   const all = Promise.all([...before, ...begin("after")]);
   await until(() => store.connection.state === "offline");
   link.failed.length = 0;
-  await Promise.race([all, sleep(400_000 / SPEED)]);
+  await Promise.race([all, sleep(400_000)]);
   assert.deepEqual(new Set(link.failed), new Set(["Topology"]));
   assert.ok(link.failed.length < 300, `${link.failed.length} probes by two stores of three nodes in 400 s`);
   Object.assign(link, { onLine: true, isUp: true });
@@ -52,7 +52,6 @@ test("on a dead network a write that was held back did not happen, and one that 
   const bed = await TestBed.start(context);
   const link = network(context, bed);
   const store = await bed.warmStore();
-  speedUp(context, SPEED);
   link.isUp = false;
   const sent = assert.rejects(store.delete("k"), { code: "outcome-unknown", message: /offline/ });
   await until(() => store.connection.state === "offline");
@@ -61,7 +60,7 @@ test("on a dead network a write that was held back did not happen, and one that 
     sent, assert.rejects(store.delete("k"), held), ...times(3, (at) => assert.rejects(store.put(`k${at}`, "x", { timeout: 5_000 }), held)),
   ]);
   const closed = [store.delete("k"), store.put("a", ""), store.put("b", "")].map((call) => assert.rejects(call, { code: "closed", message: /offline/ }));
-  await sleep(2_000 / SPEED);
+  await sleep(2_000);
   await Promise.all([store.close(), ...closed]);
 });
 
@@ -70,7 +69,6 @@ test("one dead node does not make a store offline, and neither does a failed cal
   const store = await bed.warmStore();
   const states: string[] = [];
   context.after(store.connection.subscribe((state) => states.push(state)));
-  speedUp(context, SPEED);
   let dead = bed.cluster.urls.slice(0, 1);
   bed.intercept = ({ url, forward }) =>
     (dead.some((each) => url.startsWith(`${each}/`)) ? Promise.reject(fetchError("ECONNREFUSED", "connect")) : forward());

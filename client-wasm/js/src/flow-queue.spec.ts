@@ -5,7 +5,7 @@ import { hexOf } from "./hex.js";
 import type { Progress } from "./inline.js";
 import { putsIn } from "./peer-double.js";
 import { monotonic } from "./progress.js";
-import { fetchError, speedUp, TestBed, times, until } from "./test-bed.js";
+import { fetchError, TestBed, times, until } from "./test-bed.js";
 
 const PHOTO = new Uint8Array(800_000);
 const LARGE_BYTES = (1 << 20) + 1;
@@ -14,7 +14,6 @@ for (const { count, size, bitsPerS } of [{ count: 20, size: 800_000, bitsPerS: 2
   test(`${count} × ${size} bytes at ${bitsPerS} bit/s are stored and sent once, without upload progress`, async (context) => {
     const bed = await TestBed.start(context);
     const store = await bed.warmStore();
-    speedUp(context, 10);
     let freeAt = 0;
     bed.intercept = async ({ method, bytes, forward }) => {
       if (method === "Put") {
@@ -85,7 +84,6 @@ test("puts and gets of every size ride out 150 s offline, each put under one op 
   const store = await bed.warmStore();
   const sizes = [1, 2, 900_000, LARGE_BYTES];
   await Promise.all(sizes.map((size) => store.put(`old${size}`, new Uint8Array(size))));
-  speedUp(context, 40);
   const backAt = performance.now() + 150_000;
   const delivered = new Set<string>();
   bed.intercept = async ({ method, forward }) => {
@@ -115,7 +113,6 @@ test("without a timeout, calls end when the link stays down or the nodes keep re
   for (const node of refusing.cluster.nodes) {
     node.mode = "unavailable";
   }
-  speedUp(context, 50);
   const start = performance.now();
   await Promise.all([
     { call: cutOff.head("k"), code: /network/, seconds: 30 },
@@ -137,7 +134,6 @@ test("a file that becomes unreadable after it was sent may have been stored", as
     file.arrayBuffer = () => Promise.reject(new Error("no such file"));
     throw fetchError("ECONNRESET", "read");
   };
-  speedUp(context, 50);
   await assert.rejects(store.put("k", file), { code: "outcome-unknown", operation: /^[0-9a-f]{32}$/ });
 });
 

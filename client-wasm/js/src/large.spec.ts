@@ -104,7 +104,6 @@ test("chunks that share their memory one after another stay themselves", async (
 });
 
 test("a file that is picked again sends only what is missing", async () => {
-  // A slow machine may have one hedged.
   const sent = async (key: string, lastModified: number): Promise<unknown[]> => {
     cluster.nodes.forEach((node) => node.seen.splice(0));
     await store.put(key, new File([bytes], "film.webm", { lastModified }));

@@ -1,10 +1,34 @@
 /**
- * A stand-in for remote nodes, for tests only: speaks grpc-web over HTTP/1.1, keeps objects in memory that all of one
- * cluster's nodes share, and misbehaves when told to.
+ * A stand-in for remote nodes, for tests only: speaks grpc-web, keeps objects in memory that all of one cluster's nodes
+ * share, and misbehaves when told to. Importing it replaces `fetch` with an in-memory network on the virtual clock.
  */
 
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
+import { preload } from "./inline.js";
+import { sleep } from "./virtual-clock.js";
+
+const LATENCY_MS = 1;
+const PIECE_BYTES = 1 << 16;
+/** By origin. */
+const listening = new Map<string, NodeDouble>();
+let nextPort = 10_000;
+
+// The core compiles on another thread, which the virtual clock would not wait for.
+await preload();
+
+globalThis.fetch = async (input, init = {}) => {
+  init.signal?.throwIfAborted();
+  const url = new URL(String(input));
+  const node = listening.get(url.origin);
+  if (node === undefined) {
+    throw fetchError("ECONNREFUSED", "connect");
+  }
+  return node.fetch(url.pathname, init);
+};
+
+/** The error of Node.js's fetch after a failed system call. */
+export function fetchError(code: string, syscall: string): TypeError {
+  return new TypeError("fetch failed", { cause: Object.assign(new Error(code), { code, syscall }) });
+}
 
 /** How a node answers requests for objects; one that hangs answers nothing else either. */
 export type Mode =
@@ -32,7 +56,7 @@ interface Chunk {
 export interface Seen {
   readonly method: string;
   readonly fields: Fields;
-  readonly headers: IncomingMessage["headers"];
+  readonly headers: Record<string, string>;
 }
 
 type Fields = Map<number, (Uint8Array | number)[]>;
@@ -43,7 +67,7 @@ export function putsIn({ method, fields }: Seen): { key: string; op: Uint8Array;
   return items.map((item) => ({ key: text(item, 2), op: item.get(3)?.[0] as Uint8Array, retry: item.get(8)?.[0] === 1 }));
 }
 
-/** A cluster of nodes on loopback. */
+/** A cluster of nodes. */
 export class PeerDouble {
   readonly nodes: NodeDouble[] = [];
   readonly objects = new Map<string, Stored>();
@@ -51,16 +75,12 @@ export class PeerDouble {
   readonly uploads = new Map<string, Map<number, Chunk>>();
   writes = 0;
   featureLevel = 2;
-  /** Answers plain GETs; undefined: 404. For pages. */
-  onGet: ((path: string) => { readonly type: string; readonly body: Uint8Array } | undefined) | undefined;
 
   /** Starts `count` nodes. */
   static async start(count: number): Promise<PeerDouble> {
     const cluster = new PeerDouble();
     for (let index = 0; index < count; index += 1) {
-      const node = new NodeDouble(cluster, index);
-      await node.start();
-      cluster.nodes.push(node);
+      cluster.nodes.push(new NodeDouble(cluster, index));
     }
     return cluster;
   }
@@ -84,114 +104,92 @@ export class NodeDouble {
   aheadMs = 0;
   /** Requests whose connection the client closed before an answer. */
   aborted = 0;
-  url = "";
+  readonly url = `http://127.0.0.1:${nextPort++}`;
   readonly #cluster: PeerDouble;
   readonly #index: number;
-  readonly #server: Server;
+  /** Each fails one unanswered request. */
+  readonly #open = new Set<(error: unknown) => void>();
 
   constructor(cluster: PeerDouble, index: number) {
     this.#cluster = cluster;
     this.#index = index;
-    this.#server = createServer((request, response) => void this.#serve(request, response));
-  }
-
-  async start(): Promise<void> {
-    await new Promise<void>((resolve) => this.#server.listen(0, "127.0.0.1", resolve));
-    this.url = `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+    listening.set(this.url, this);
   }
 
   async stop(): Promise<void> {
-    this.#server.closeAllConnections();
-    await new Promise((resolve) => this.#server.close(resolve));
+    listening.delete(this.url);
+    this.breakOff();
   }
 
   /** Ends all connections, as a network does that is gone. */
   breakOff(): void {
-    this.#server.closeAllConnections();
+    for (const fail of this.#open) {
+      fail(fetchError("ECONNRESET", "read"));
+    }
   }
 
-  async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    response.setHeader("access-control-allow-origin", "*");
-    response.setHeader("access-control-expose-headers", "grpc-status, grpc-message, grpc-status-details-bin");
-    if (request.method === "OPTIONS") {
-      response.setHeader("access-control-max-age", "7200");
-      response.setHeader("access-control-allow-headers", request.headers["access-control-request-headers"] ?? "");
-      response.end();
-      return;
-    }
-    if (request.method === "GET") {
-      this.#get(request.url ?? "", response);
-      return;
-    }
+  fetch(path: string, init: RequestInit): Promise<Response> {
+    let fail: (error: unknown) => void;
+    let arrival: ReturnType<typeof setTimeout>;
+    const abort = (): void => {
+      this.aborted += 1;
+      fail(init.signal?.reason);
+    };
+    return new Promise<Response>((resolve, reject) => {
+      fail = reject;
+      this.#open.add(fail);
+      init.signal?.addEventListener("abort", abort);
+      arrival = setTimeout(() => this.#serve(path, init).then(resolve, reject), LATENCY_MS);
+    }).finally(() => {
+      clearTimeout(arrival);
+      this.#open.delete(fail);
+      init.signal?.removeEventListener("abort", abort);
+    });
+  }
+
+  async #serve(path: string, init: RequestInit): Promise<Response> {
     if (this.mode === "hangs") {
-      return;
+      return new Promise(() => undefined);
     }
-    const message = await messageOf(request);
-    if (message === undefined) {
-      return;
-    }
-    const method = request.url?.replace(/^.*\.(Objects|Cluster)\/|^.*\.(?=Chunks\/)/, "") ?? "";
-    const fields = decode(message);
-    if (method === "Topology" && this.mode === "knows-nobody") {
-      this.#fail(response, { status: 14, code: "unavailable", message: "this node has no layout yet" });
-      return;
-    }
+    const method = path.replace(/^.*\.(Objects|Cluster)\/|^.*\.(?=Chunks\/)/, "");
     if (method === "Topology") {
-      this.#answer(response, this.#topology());
-      return;
+      return this.mode === "knows-nobody"
+        ? this.#fail({ status: 14, code: "unavailable", message: "this node has no layout yet" })
+        : this.#answer(this.#topology());
     }
-    this.seen.push({ method, fields, headers: request.headers });
-    this.#misbehave(response, () => this.#handle(method, fields));
+    const headers = Object.fromEntries(new Headers(init.headers));
+    const framed = new Blob([Buffer.from(headers["x-holdfast-body-prefix"] ?? "", "base64"), init.body as Blob]);
+    const fields = decode(new Uint8Array(await framed.arrayBuffer(), 5));
+    this.seen.push({ method, fields, headers });
+    return this.#misbehave(() => this.#handle(method, fields));
   }
 
-  #get(path: string, response: ServerResponse): void {
-    const [bucketAndKey] = path.split("?");
-    const stored = this.#cluster.objects.get(decodeURIComponent(bucketAndKey?.replace(/^\/o\/[^/]+\//, "") ?? ""));
-    const found = stored === undefined ? this.#cluster.onGet?.(path) : { type: stored.contentType, body: stored.body };
-    response.writeHead(found === undefined ? 404 : 200, { "content-type": found?.type ?? "text/plain" }).end(found?.body);
-  }
-
-  #misbehave(response: ServerResponse, handle: () => Uint8Array | Failure): void {
+  async #misbehave(handle: () => Uint8Array | Failure): Promise<Response> {
     switch (this.mode) {
       case "silent":
-        response.on("close", () => (this.aborted += 1));
-        return;
+        return new Promise(() => undefined);
       case "breaks-off":
-        response.destroy();
-        return;
+        throw fetchError("ECONNRESET", "read");
       case "acts-then-breaks-off":
         handle();
-        response.destroy();
-        return;
+        throw fetchError("ECONNRESET", "read");
       case "slow":
-        setTimeout(() => this.#respond(response, handle()), 100);
-        return;
+        await sleep(100);
+        break;
       case "refused-by-proxy":
-        response.writeHead(200, { "content-type": "application/grpc-web+proto", "grpc-status": "16", "grpc-message": "log in" }).end();
-        return;
+        return grpcResponse("", { "grpc-status": "16", "grpc-message": "log in" });
       case "redirects":
-        response.writeHead(307, { location: `${this.url}/elsewhere` }).end();
-        return;
+        return Response.redirect(`${this.url}/elsewhere`, 307);
       case "unavailable":
-        this.#fail(response, { status: 14, code: "unavailable", message: "too few nodes answer" });
-        return;
+        return this.#fail({ status: 14, code: "unavailable", message: "too few nodes answer" });
       case "not-grpc":
-        response.writeHead(200, { "content-type": "text/html" }).end("<p>a captive portal</p>");
-        return;
-      default:
-        this.#respond(response, handle());
+        return new Response("<p>a captive portal</p>", { headers: { "content-type": "text/html" } });
     }
+    const answer = handle();
+    return answer instanceof Uint8Array ? this.#answer(answer) : this.#fail(answer);
   }
 
-  #respond(response: ServerResponse, answer: Uint8Array | Failure): void {
-    if (answer instanceof Uint8Array) {
-      this.#answer(response, answer);
-    } else {
-      this.#fail(response, answer);
-    }
-  }
-
-  #answer(response: ServerResponse, message: Uint8Array): void {
+  #answer(message: Uint8Array): Response {
     const trailers = frame(0x80, new TextEncoder().encode("grpc-status:0\r\n"));
     let data = Buffer.concat([frame(0, message), ...(this.mode === "no-trailers" ? [] : [trailers])]);
     if (this.mode === "truncated") {
@@ -201,20 +199,19 @@ export class NodeDouble {
       const last = 5 + message.length - 1;
       data[last] = (data[last] ?? 0) ^ 1;
     }
-    response.writeHead(200, { "content-type": "application/grpc-web+proto" }).end(data);
+    return grpcResponse(data);
   }
 
-  #fail(response: ServerResponse, failure: Failure): void {
+  #fail(failure: Failure): Response {
     const detail = Buffer.concat([
       bytes(1, failure.code), bytes(2, failure.message), failure.currentVersion ? bytes(3, failure.currentVersion) : Buffer.alloc(0),
     ]);
     const status = Buffer.concat([number(1, failure.status), bytes(3, bytes(2, detail))]);
-    response.writeHead(200, {
-      "content-type": "application/grpc-web+proto",
+    return grpcResponse("", {
       "grpc-status": String(failure.status),
       "grpc-message": encodeURIComponent(failure.message),
       "grpc-status-details-bin": status.toString("base64").replace(/=+$/, ""),
-    }).end();
+    });
   }
 
   #status(): Uint8Array {
@@ -384,17 +381,11 @@ export class NodeDouble {
   }
 }
 
-/** What came behind the frame's header; undefined: the client has ended the request on its way. */
-async function messageOf(request: IncomingMessage): Promise<Uint8Array | undefined> {
-  const chunks: Uint8Array[] = [Buffer.from(String(request.headers["x-holdfast-body-prefix"] ?? ""), "base64")];
-  try {
-    for await (const chunk of request as AsyncIterable<Uint8Array>) {
-      chunks.push(chunk);
-    }
-  } catch {
-    return undefined;
-  }
-  return new Uint8Array(Buffer.concat(chunks)).subarray(5);
+/** The body arrives in pieces, as from a socket. */
+function grpcResponse(body: BlobPart, headers: Record<string, string> = {}): Response {
+  const whole = new Blob([body]);
+  const pieces = Array.from({ length: Math.ceil(whole.size / PIECE_BYTES) }, (_, at) => whole.slice(at * PIECE_BYTES, (at + 1) * PIECE_BYTES));
+  return new Response(new Blob(pieces), { headers: { "content-type": "application/grpc-web+proto", ...headers } });
 }
 
 interface Failure {

@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { refusal } from "./canned-replies.js";
 import { CONTENT_TYPE } from "./grpc-web.js";
-import { speedUp, TestBed, until } from "./test-bed.js";
+import { TestBed, until } from "./test-bed.js";
 
 const LARGE = new Uint8Array((1 << 20) + 1);
 const film = (): File => new File([LARGE], "film.webm", { lastModified: 5 });
@@ -41,7 +41,6 @@ test("a refused upload is aborted before its put rejects", async (context) => {
 test("a chunk that arrives after the Abort is given up too", async (context) => {
   const bed = await TestBed.start(context, 1);
   const store = await bed.warmStore();
-  speedUp(context, 4);
   bed.intercept = async ({ method, forward }) => {
     if (method === "Write") {
       return new Promise(() => undefined);

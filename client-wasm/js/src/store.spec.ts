@@ -374,7 +374,7 @@ test("a read of silent nodes times out", async () => {
   everyNode("silent");
   const before = performance.now();
   await assert.rejects(store.get("k", { timeout: 200 }), (error: unknown) => error instanceof TimeoutError);
-  assert.ok(performance.now() - before < 1_000);
+  assert.equal(performance.now() - before, 200);
 });
 
 test("an abort rejects with the signal's reason, at once, and ends the request", async () => {
@@ -388,12 +388,9 @@ test("an abort rejects with the signal's reason, at once, and ends the request",
     const before = performance.now();
     controller.abort(reason);
     assert.equal(await result, reason);
-    assert.ok(performance.now() - before < 50);
+    assert.equal(performance.now(), before);
   }
-  const aborted = (): number => cluster.nodes.reduce((sum, each) => sum + each.aborted, 0);
-  while (aborted() < 2) {
-    await new Promise((resolve) => setImmediate(resolve));
-  }
+  assert.equal(cluster.nodes.reduce((sum, each) => sum + each.aborted, 0), objectCalls() - 1);
   await assert.rejects(store.get("k", { signal: AbortSignal.abort(reason) }), (error: unknown) => error === reason);
 });
 

@@ -4,6 +4,9 @@ import type { TestContext } from "node:test";
 
 import { Store, type StoreOptions } from "./inline.js";
 import { PeerDouble, type Seen } from "./peer-double.js";
+import { sleep } from "./virtual-clock.js";
+
+export { fetchError } from "./peer-double.js";
 
 /** A request on its way from a store. */
 export interface Intercepted {
@@ -82,24 +85,11 @@ export class TestBed {
   }
 }
 
-/** Makes the monotonic clock and timers run `factor` times as fast for the rest of the test. */
-export function speedUp(context: TestContext, factor: number): void {
-  const [clock, timer, start] = [performance.now.bind(performance), setTimeout, performance.now()];
-  performance.now = () => start + (clock() - start) * factor;
-  context.after(() => Reflect.deleteProperty(performance, "now"));
-  context.mock.method(globalThis, "setTimeout", (action: () => void, ms = 0, ...args: []) => timer(action, ms / factor, ...args));
-}
-
-/** Polls until the condition holds; the test's timeout bounds it. */
+/** Polls until the condition holds; the virtual clock bounds it. */
 export async function until(condition: () => boolean): Promise<void> {
   while (!condition()) {
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await sleep(5);
   }
-}
-
-/** The error of Node.js's fetch after a failed system call. */
-export function fetchError(code: string, syscall: string): TypeError {
-  return new TypeError("fetch failed", { cause: Object.assign(new Error(code), { code, syscall }) });
 }
 
 /** Calls `make` with 0 to `count` - 1. */

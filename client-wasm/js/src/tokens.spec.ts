@@ -6,7 +6,7 @@ import { itemRefusals, messageOf, refusal } from "./canned-replies.js";
 import { hexOf } from "./hex.js";
 import { ForbiddenError, type ManyResult, QuotaExceededError, TimeoutError, UnauthenticatedError } from "./inline.js";
 import { Message } from "./protobuf.js";
-import { fetchError, type Intercepted, speedUp, TestBed, times } from "./test-bed.js";
+import { fetchError, type Intercepted, TestBed, times } from "./test-bed.js";
 import { Tokens } from "./tokens.js";
 
 const DENIALS = ["unauthenticated", "forbidden", "quota-exceeded"] as const;
@@ -140,7 +140,6 @@ test("a hanging function ends by timeout, abort or stall, and is asked again lat
   let token = Promise.resolve("t");
   const store = await bed.warmStore({ token: () => token });
   token = new Promise(() => undefined);
-  speedUp(context, 30);
   await assert.rejects(store.put("k", "v", { timeout: 1_000 }), TimeoutError);
   const controller = new AbortController();
   setTimeout(() => controller.abort(), 100);

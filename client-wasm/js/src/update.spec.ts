@@ -3,7 +3,7 @@ import { test } from "node:test";
 
 import { errorOf, type Fault } from "./errors.js";
 import { limitsOf } from "./limits.js";
-import { speedUp, TestBed } from "./test-bed.js";
+import { TestBed } from "./test-bed.js";
 import type { ObjectResponse } from "./types.js";
 import { update } from "./update.js";
 
@@ -14,7 +14,6 @@ const CASES: readonly [string, Fault, number][] = [
 ];
 for (const [name, fault, expected] of CASES) {
   test(name, async (context) => {
-    speedUp(context, 1_000);
     const updater = context.mock.fn(() => "new");
     const store = {
       get: () => Promise.reject(errorOf({ code: "not-found", message: "" })),

@@ -6,7 +6,7 @@ import { messageOf, refusal } from "./canned-replies.js";
 import { CONTENT_TYPE, frame } from "./grpc-web.js";
 import type { Watch } from "./inline.js";
 import { encode, type Field, Message } from "./protobuf.js";
-import { type Intercepted, speedUp, TestBed, times, until } from "./test-bed.js";
+import { type Intercepted, TestBed, times, until } from "./test-bed.js";
 
 const [LISTING, LISTED]: [Field, Field] = [[2, 1], [3, 1]];
 const present = (...prefixes: string[]): Field => [4, encode(prefixes.map((prefix) => [2, prefix]))];
@@ -183,7 +183,6 @@ for (const [name, options, scheme, moves] of [
     const { intercept } = bed;
     // Probes are answered at once, so that the order of preference decides.
     bed.intercept = (request) => (request.method === "Topology" ? refusal("unavailable") : intercept(request));
-    speedUp(context, 100);
     follow(store.watch());
     const [first, second] = [await stream(0), await stream(1)];
     assert.deepEqual([first.signal?.aborted, first.url !== second.url, second.headers.get("x-proxy")], [true, moves, "1"]);
