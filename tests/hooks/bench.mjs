@@ -1,7 +1,7 @@
 // Measures webhooks: delay, duplicates, written bytes and CPU time. `--baseline` is a binary without them. Run it by hand,
 // with the temporary folder on a real disk: docs/performance.md has the results.
 //
-// usage: node tests/hooks/bench.mjs --binary FILE [--baseline FILE] [--rate PUTS_PER_SECOND]
+// usage: [HOLDFAST_NODE_BIN=FILE] node tests/hooks/bench.mjs [--baseline FILE] [--rate PUTS_PER_SECOND]
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -10,9 +10,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
 import { Scope } from "../browser/harness/scope.mjs";
+import { forEachNumber } from "../browser/harness/server.mjs";
+import { binary } from "../browser/harness/settings.mjs";
 import { until } from "../browser/harness/wait.mjs";
 import { compare, get, overwrite, quantile, startMeasured } from "../operations/costs.mjs";
-import { BINARY, forEachNumber } from "../operations/site.mjs";
 import { ALLOW_LOOPBACK, Hook } from "./harness/hook.mjs";
 
 const DELAY_SECONDS = 10;
@@ -22,7 +23,7 @@ const TAKEOVER_MS = 7_000;
 const CHECKPOINT_MS = 2_500;
 const LARGE_PUTS = 200;
 
-const { values } = parseArgs({ options: { binary: { type: "string" }, baseline: { type: "string" }, rate: { type: "string", default: "100" } } });
+const { values } = parseArgs({ options: { baseline: { type: "string" }, rate: { type: "string", default: "100" } } });
 const rate = Number(values.rate);
 assert(Number.isInteger(rate) && rate > 0, "--rate must be a positive integer");
 
@@ -33,7 +34,7 @@ for (const measure of [measureDelay, measureBytes, measureCpu]) {
 }
 
 async function startThree(scope, ...flags) {
-  const start = (number) => startMeasured(scope, `node-${number}`, BINARY, ["--registry-dir=registry", ALLOW_LOOPBACK, ...flags]);
+  const start = (number) => startMeasured(scope, `node-${number}`, binary, ["--registry-dir=registry", ALLOW_LOOPBACK, ...flags]);
   const nodes = await Promise.all([1, 2, 3].map(start));
   await nodes[0].cli.untilHealthy();
   // The first write to a partition elects its leader.
@@ -77,7 +78,7 @@ async function measureBytes(scope) {
 
 /** One node, which has a hook on another bucket while it is compared with the baseline. */
 async function measureCpu(scope) {
-  const node = await startMeasured(scope, "node", BINARY, [ALLOW_LOOPBACK]);
+  const node = await startMeasured(scope, "node", binary, [ALLOW_LOOPBACK]);
   const hook = await Hook.create({ scope, cli: node.cli }, "hooked");
   if (values.baseline) {
     const both = [node, await startMeasured(scope, "baseline", resolve(values.baseline))];

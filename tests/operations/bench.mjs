@@ -7,10 +7,11 @@ import { readFileSync } from "node:fs";
 import { Agent, request } from "node:http";
 import { text } from "node:stream/consumers";
 
-import { StorageNode } from "../browser/harness/cluster.mjs";
+import { createSecrets, StorageNode } from "../browser/harness/cluster.mjs";
 import { Scope } from "../browser/harness/scope.mjs";
+import { forEachNumber, MIB, Server } from "../browser/harness/server.mjs";
+import { binary } from "../browser/harness/settings.mjs";
 import { untilServing } from "../browser/harness/wait.mjs";
-import { BINARY, createSecrets, forEachNumber, MIB, Server } from "./site.mjs";
 
 const SETS = { small: [20_000, 1024], large: [100, 4 * MIB] };
 const PAIRS = 15;
@@ -81,6 +82,6 @@ async function compareCpu(binaries) {
 }
 
 await measureBackups();
-if (process.env.BASELINE) await compareCpu([BINARY, process.env.BASELINE]);
+if (process.env.BASELINE) await compareCpu([binary, process.env.BASELINE]);
 agent.destroy();
 await scope.close();

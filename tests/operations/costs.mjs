@@ -8,8 +8,8 @@ import { text } from "node:stream/consumers";
 
 import { Cli } from "../browser/harness/cli.mjs";
 import { StorageNode } from "../browser/harness/cluster.mjs";
+import { forEachNumber } from "../browser/harness/server.mjs";
 import { untilServing } from "../browser/harness/wait.mjs";
-import { forEachNumber } from "./site.mjs";
 
 // Many short turns, so that a noisy machine slows both sides alike.
 export const PAIRS = 61;

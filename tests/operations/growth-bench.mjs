@@ -7,19 +7,20 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
 import { Scope } from "../browser/harness/scope.mjs";
+import { forEachNumber } from "../browser/harness/server.mjs";
+import { binary } from "../browser/harness/settings.mjs";
 import { until } from "../browser/harness/wait.mjs";
 import { compare, startMeasured } from "./costs.mjs";
-import { BINARY, forEachNumber } from "./site.mjs";
 
 const DELETES = 50_000;
 const IDLE_S = 20;
 /** Until the checkpoint after the last write. */
 const SETTLE_MS = 8000;
 const { baseline, nodes } = parseArgs({
-  options: { binary: { type: "string" }, baseline: { type: "string" }, nodes: { type: "string", default: "9" } },
+  options: { baseline: { type: "string" }, nodes: { type: "string", default: "9" } },
 }).values;
 assert(baseline, "--baseline BINARY is needed");
-const binaries = [BINARY, resolve(baseline)];
+const binaries = [binary, resolve(baseline)];
 
 const scope = new Scope();
 const sides = [];

@@ -6,14 +6,15 @@ import { closeSync, mkdirSync, openSync, writeSync } from "node:fs";
 const INSIDE = "IN_MOUNT_NAMESPACE";
 const UNSHARE = ["--map-root-user", "--mount"];
 
-/** Runs this script again in its own namespace. Returns the options of a test that needs one. */
+/** Runs this script again in its own namespace, and returns only there. */
 export function enterMountNamespace() {
-  if (process.env[INSIDE]) return {};
-  if (spawnSync("unshare", [...UNSHARE, "mount", "-t", "tmpfs", "none", "/tmp"]).status !== 0) {
-    return { skip: "this system allows no mount namespaces" };
+  if (process.env[INSIDE]) return;
+  const { status, error, stderr } = spawnSync("unshare", [...UNSHARE, "mount", "-t", "tmpfs", "none", "/tmp"]);
+  if (status !== 0) {
+    throw new Error(`The full-disk tests need user and mount namespaces, but \`unshare ${UNSHARE.join(" ")}\` cannot mount a tmpfs: ${error ?? stderr}`);
   }
   const options = { stdio: "inherit", env: { ...process.env, [INSIDE]: "1" } };
-  process.exit(spawnSync("unshare", [...UNSHARE, ...process.argv], options).status ?? 1);
+  process.exit(spawnSync("unshare", [...UNSHARE, process.execPath, ...process.execArgv, ...process.argv.slice(1)], options).status ?? 1);
 }
 
 /** `limits` are tmpfs's, such as `size=64m`. */

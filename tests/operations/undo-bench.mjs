@@ -2,13 +2,14 @@
 // versions, it also compares a bucket without them. Run it by hand: docs/performance.md has the results.
 
 import { Scope } from "../browser/harness/scope.mjs";
+import { forEachNumber } from "../browser/harness/server.mjs";
+import { binary } from "../browser/harness/settings.mjs";
 import { compare, get, OPERATIONS, overwrite, PAIRS, startMeasured } from "./costs.mjs";
-import { BINARY, forEachNumber } from "./site.mjs";
 
 const putAndGet = (node, number) => overwrite("plain")(node, number).then(() => get("plain")(node, number));
 
 const scope = new Scope();
-const node = await startMeasured(scope, "node", BINARY);
+const node = await startMeasured(scope, "node", binary);
 if (process.env.BASELINE) {
   await compare("without versions ÷ baseline", [node, await startMeasured(scope, "baseline", process.env.BASELINE)].map((side) => [side, putAndGet]));
 }

@@ -1,4 +1,4 @@
-"""boto3 with its default settings. suites/boto3.mjs passes the key, the CA and the nodes' URLs."""
+"""boto3 with its default settings. boto3.test.mjs passes the key, the CA and the nodes' URLs."""
 
 import hashlib
 import io

@@ -1,4 +1,4 @@
-"""boto3's `Expect: 100-continue` through a proxy. suites/haproxy.mjs passes the key, the CA, the URL and a bucket."""
+"""boto3's `Expect: 100-continue` through a proxy. haproxy.test.mjs passes the key, the CA, the URL and a bucket."""
 
 import io
 import os
@@ -11,8 +11,8 @@ from botocore.exceptions import ClientError
 
 KEY_ID, SECRET, CA, ENDPOINT, BUCKET = sys.argv[1:]
 BODY = os.urandom(9_000_000)
-# A retry would hide a failure. The timeout ends a hang before the node does, after 30 s.
-CONFIG = Config(retries={"total_max_attempts": 1}, read_timeout=25)
+# A retry would hide a failure.
+CONFIG = Config(retries={"total_max_attempts": 1})
 
 
 class Proxy(unittest.TestCase):

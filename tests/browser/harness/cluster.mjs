@@ -1,9 +1,12 @@
 // Real nodes on loopback.
 
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { Cli } from "./cli.mjs";
 import { freePort } from "./ports.mjs";
+import { binary as testedBinary } from "./settings.mjs";
 import { untilServing, within } from "./wait.mjs";
 
 /** Starts three nodes and waits until all partitions are healthy. `flags` returns one node's additional flags. */
@@ -15,46 +18,42 @@ export async function startCluster(scope, binary, flags) {
   return nodes;
 }
 
-/** A node whose addresses and data folder outlast its process. */
-export class StorageNode {
-  #scope;
-  #flags;
-  #program;
+/** Runs `holdfast init` into the folder `name`. */
+export async function createSecrets(scope, name = "keys", binary = testedBinary) {
+  assert.equal(await scope.spawn("init", binary, ["init", name]).exited, 0);
+  const adminKey = readFileSync(join(scope.folder, name, "admin.key"), "utf8").trim();
+  return { adminKey, serveFlag: `--secrets-file=${name}/secrets.toml`, cliFlag: `--token-file=${name}/admin.key` };
+}
 
+/** A node whose addresses and data folder outlast its process. Changes to `folder` and `flags` apply at the next start. */
+export class StorageNode {
   static async create(scope, name, flags) {
     return new StorageNode(scope, name, await freePort(), [`--peer-listen=127.0.0.1:${await freePort()}`, ...flags]);
   }
 
   constructor(scope, name, port, flags) {
-    this.name = name;
-    this.address = `127.0.0.1:${port}`;
+    Object.assign(this, { scope, name, port, flags, folder: join(scope.folder, name), address: `127.0.0.1:${port}` });
     this.url = `http://${this.address}`;
-    this.#scope = scope;
-    this.#flags = [
-      `--data-dir=${join(scope.folder, name)}`,
-      `--client-listen=${this.address}`,
-      `--zone=${name}`,
-      ...flags,
-    ];
   }
 
-  /** Starts the process without waiting for it to become ready. */
-  spawn(binary) {
-    this.#program = this.#scope.spawn(this.name, binary, ["serve", ...this.#flags]);
-    return this.#program;
+  /** Starts the process without waiting for it to become ready. `flags` apply to this start only. */
+  spawn(binary = testedBinary, ...flags) {
+    const own = [`--data-dir=${this.folder}`, `--client-listen=${this.address}`, `--zone=${this.name}`];
+    this.program = this.scope.spawn(this.name, binary, ["serve", ...own, ...this.flags, ...flags]);
+    return this.program;
   }
 
-  start(binary) {
-    return untilServing(this.spawn(binary), `${this.url}/readyz`);
+  start(binary, ...flags) {
+    return untilServing(this.spawn(binary, ...flags), `${this.url}/readyz`);
   }
 
   signal(name) {
-    this.#program.kill(name);
+    this.program.kill(name);
   }
 
-  /** Stops gracefully; resolves to the exit code. */
-  stop() {
-    this.signal("SIGTERM");
-    return within(60_000, this.name, this.#program.exited);
+  /** Stops gracefully by default; resolves to the exit code or signal. */
+  stop(signal = "SIGTERM") {
+    this.signal(signal);
+    return within(60_000, this.name, this.program.exited);
   }
 }

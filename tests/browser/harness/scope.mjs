@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 /** A developer's own settings must not point the programs under test at another cluster. */
-const ENVIRONMENT = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(HOLDFAST|ETCD)_/.test(name)));
+const environment = () => Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(HOLDFAST|ETCD)_/.test(name)));
 const LOG_LINES_SHOWN = 8;
 
 const open = new Set();
@@ -40,7 +40,7 @@ export class Scope {
   /** Starts a program. `stdout` and `stderr` grow as it runs; `exited` resolves to its exit code or signal. */
   spawn(name, command, args, variables = {}) {
     if (!open.has(this)) throw new Error(`cannot start ${name}: the test has ended`);
-    const child = spawn(command, args, { cwd: this.folder, env: { ...ENVIRONMENT, ...variables }, stdio: ["ignore", "pipe", "pipe"] });
+    const child = spawn(command, args, { cwd: this.folder, env: { ...environment(), ...variables }, stdio: ["ignore", "pipe", "pipe"] });
     const kill = (signal) => child.kill(signal);
     const program = { name, pid: child.pid, stdout: "", stderr: "", status: undefined, kill };
     for (const stream of ["stdout", "stderr"]) {

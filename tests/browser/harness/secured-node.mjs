@@ -10,7 +10,7 @@ import { buffer } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
 
 import { Cli } from "./cli.mjs";
-import { StorageNode } from "./cluster.mjs";
+import { createSecrets, StorageNode } from "./cluster.mjs";
 import { Issuer } from "./issuer.mjs";
 import { freePort } from "./ports.mjs";
 import { until, within } from "./wait.mjs";
@@ -41,12 +41,12 @@ export class SecuredNode {
 
   /** `advertise` is the URL that clients are sent to, and `more` are further flags. The node's log is JSON, in `program.stderr`. */
   static async start(scope, binary, { tls = false, port, advertise, more = [] } = {}) {
-    assert.equal(await scope.spawn("init", binary, ["init", "keys"]).exited, 0);
+    const secrets = await createSecrets(scope, "keys", binary);
     const ca = tls ? await readFile(join(scope.folder, "keys/ca.pem"), "utf8") : undefined;
     const node = new SecuredNode(port ?? (await freePort()), ca);
-    node.adminKey = (await readFile(join(scope.folder, "keys/admin.key"), "utf8")).trim();
+    node.adminKey = secrets.adminKey;
 
-    const flags = [`--peer-listen=${HOST}:${await freePort()}`, "--secrets-file=keys/secrets.toml", "--log-format=json"];
+    const flags = [`--peer-listen=${HOST}:${await freePort()}`, secrets.serveFlag, "--log-format=json"];
     flags.push(...more);
     if (tls) flags.push("--tls-cert=keys/cert.pem", "--tls-key=keys/key.pem");
     if (advertise) flags.push(`--client-advertise=${advertise}`);
@@ -56,7 +56,7 @@ export class SecuredNode {
       return (await node.request("GET", "/readyz").catch(() => undefined))?.status === 200;
     });
 
-    node.cli = new Cli(scope, binary, node.url, ["--token-file=keys/admin.key", "--ca=keys/ca.pem"]);
+    node.cli = new Cli(scope, binary, node.url, [secrets.cliFlag, "--ca=keys/ca.pem"]);
     await node.cli.run("bucket", "create", BUCKET, await node.cli.file(RULES));
     await node.issuer.register(node.cli);
     return node;

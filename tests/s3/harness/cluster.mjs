@@ -1,14 +1,15 @@
-// The system under test: three secured nodes, an admin key, and clients that use it.
+// The system under test: secured nodes, an admin key, and clients that use it.
 
 import assert from "node:assert/strict";
-import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { S3 } from "@aws-sdk/client-s3";
 
 import { Cli } from "../../browser/harness/cli.mjs";
-import { StorageNode } from "../../browser/harness/cluster.mjs";
+import { createSecrets, StorageNode } from "../../browser/harness/cluster.mjs";
 import { Scope } from "../../browser/harness/scope.mjs";
+import { binary, full } from "../../browser/harness/settings.mjs";
+import { isolateClients } from "./clients.mjs";
 import { REGION, Wire } from "./wire.mjs";
 
 export const DOMAIN = "s3.test";
@@ -16,34 +17,30 @@ export const DOMAIN = "s3.test";
 export class Cluster {
   nodes = [];
 
-  /** The cluster ends with the test `t`. */
-  static async start(t, binary, { tls = false } = {}) {
-    const cluster = new Cluster(scopeOf(t), binary);
-    await cluster.#start(tls);
+  /** The cluster ends with the test `t`. A suite asks for three `nodes` if it tests that they agree. */
+  static async start(t, { nodes = full ? 3 : 1, tls = false } = {}) {
+    isolateClients();
+    const cluster = new Cluster(Scope.of(t));
+    await cluster.#start(nodes, tls);
     return cluster;
   }
 
-  constructor(scope, binary) {
+  constructor(scope) {
     this.scope = scope;
-    this.binary = binary;
   }
 
-  async #start(tls) {
-    await this.run(this.binary, "init", "init");
-    await this.configure("");
-    const flags = ["--config=node.toml", "--registry-dir=registry", "--secrets-file=init/secrets.toml", `--s3-domains=${DOMAIN}`];
+  async #start(count, tls) {
+    const secrets = await createSecrets(this.scope, "init");
+    const flags = [secrets.serveFlag, `--s3-domains=${DOMAIN}`];
+    if (count > 1) flags.push("--registry-dir=registry");
     if (tls) flags.push("--tls-cert=init/cert.pem", "--tls-key=init/key.pem");
-    for (const number of [1, 2, 3]) this.nodes.push(await StorageNode.create(this.scope, `node-${number}`, flags));
-    for (const node of this.nodes) node.spawn(this.binary);
-    this.urls = this.nodes.map(({ address }) => `${tls ? "https" : "http"}://${address}`);
-    this.cli = new Cli(this.scope, this.binary, this.urls.join(), ["--token-file=init/admin.key", "--ca=init/ca.pem"]);
-    await this.cli.untilHealthy();
+    for (let number = 1; number <= count; number++) this.nodes.push(await StorageNode.create(this.scope, `node-${number}`, flags));
+    for (const node of this.nodes) node.spawn();
+    // Suites spread their requests over three URLs, which are equal if there is one node.
+    this.urls = [0, 1, 2].map((index) => `${tls ? "https" : "http"}://${this.nodes[index % count].address}`);
+    this.cli = new Cli(this.scope, binary, this.urls.slice(0, count).join(), [secrets.cliFlag, "--ca=init/ca.pem"]);
+    await this.cli.run("cluster", "wait", `--nodes=${count}`, "--timeout=3m");
     this.admin = await this.createKey("admin", "--role=admin");
-  }
-
-  /** Settings in TOML, for the nodes' next start. */
-  configure(text) {
-    return writeFile(this.path("node.toml"), text);
   }
 
   path(...names) {
@@ -84,11 +81,4 @@ export class Cluster {
     await this.cli.run("bucket", "set", Bucket, await this.cli.file(settings));
     return Bucket;
   }
-}
-
-/** A scope that ends with the test `t`. */
-export function scopeOf(t) {
-  const scope = new Scope();
-  t.after(() => scope.close());
-  return scope;
 }

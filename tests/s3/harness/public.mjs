@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 
 import { Cli } from "../../browser/harness/cli.mjs";
+import { binary } from "../../browser/harness/settings.mjs";
 import { send } from "./wire.mjs";
 
 export const policyOf = (...Statement) => JSON.stringify({ Version: "2012-10-17", Statement });
@@ -24,7 +25,7 @@ export async function assertPrivate(cluster, { Bucket, Key }) {
   assert.match(grpc.stderr, /unauthenticated/);
 }
 
-async function readAnonymously({ scope, binary, urls }, path) {
+async function readAnonymously({ scope, urls }, path) {
   return {
     s3: await send("GET", `${urls[1]}/${path}`),
     http: await send("GET", `${urls[2]}/o/${path}`),

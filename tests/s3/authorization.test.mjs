@@ -1,0 +1,214 @@
+// Every S3 call with every kind of caller. A call in calls.rs without a row here fails the suite.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { createPresignedPost } from "@aws-sdk/s3-presigned-post";
+
+import { read } from "../docs/markdown.mjs";
+import { Cluster } from "./harness/cluster.mjs";
+import { answers, assertAbsent, uploadParts } from "./harness/objects.mjs";
+import { allow, policyOf } from "./harness/public.mjs";
+import { postForm, send } from "./harness/wire.mjs";
+
+const Bucket = "matrix";
+const NAME = { Bucket, Key: "ann/cat" };
+const RESERVED = "holdfast.system.5f1c9a7e";
+
+/** The flags of each caller's key. There is also "anonymous". */
+const KEYS = {
+  revoked: ["--role=admin"],
+  monitor: ["--role=monitor"],
+  "other-bucket": ["--bucket=elsewhere"],
+  "other-prefix": [`--bucket=${Bucket}`, "--prefix=bob/"],
+  "read-only": [`--bucket=${Bucket}`, "--verbs=read,list"],
+  owner: [`--bucket=${Bucket}`, "--prefix=ann/"],
+  admin: ["--role=admin"],
+};
+const ADMIN = ["admin"];
+const WRITERS = [...ADMIN, "owner"];
+const READERS = [...WRITERS, "read-only"];
+const IN_BUCKET = [...READERS, "other-prefix"];
+
+const Tagging = { TagSet: [{ Key: "a", Value: "b" }] };
+const Rules = [{ Status: "Enabled", Filter: { Prefix: "tmp/" }, Expiration: { Days: 1 } }];
+const Retention = { Mode: "GOVERNANCE", RetainUntilDate: new Date(Date.now() + 86_400_000) };
+const ServerSideEncryptionConfiguration = { Rules: [{ ApplyServerSideEncryptionByDefault: { SSEAlgorithm: "AES256" } }] };
+const CopySource = `${Bucket}/ann/source`;
+
+/** The callers who are `allowed`, and the `error` that they get, if any. Rows run in order. */
+const MATRIX = {
+  listBuckets: { allowed: [...IN_BUCKET, "other-bucket"] },
+  createBucket: { allowed: [...WRITERS, "other-prefix"] },
+  deleteBucket: { allowed: ADMIN, error: "BucketNotEmpty" },
+  headBucket: { allowed: IN_BUCKET },
+  getBucketLocation: { allowed: IN_BUCKET },
+  getBucketVersioning: { allowed: IN_BUCKET },
+  getBucketPolicy: { allowed: IN_BUCKET, error: "NoSuchBucketPolicy" },
+  getBucketEncryption: { allowed: IN_BUCKET, error: "ServerSideEncryptionConfigurationNotFoundError" },
+  getBucketLifecycleConfiguration: { allowed: IN_BUCKET, error: "NoSuchLifecycleConfiguration" },
+  getObjectLockConfiguration: { allowed: IN_BUCKET, error: "ObjectLockConfigurationNotFoundError" },
+  getBucketAcl: { allowed: IN_BUCKET },
+  getObjectAcl: { allowed: READERS },
+  getBucketWebsite: { allowed: IN_BUCKET, error: "NoSuchWebsiteConfiguration" },
+  deleteBucketWebsite: { allowed: IN_BUCKET },
+  getBucketReplication: { allowed: IN_BUCKET, error: "ReplicationConfigurationNotFoundError" },
+  deleteBucketReplication: { allowed: IN_BUCKET },
+  getPublicAccessBlock: { allowed: IN_BUCKET, error: "NoSuchPublicAccessBlockConfiguration" },
+  deletePublicAccessBlock: { allowed: IN_BUCKET },
+  getBucketOwnershipControls: { allowed: IN_BUCKET, error: "OwnershipControlsNotFoundError" },
+  deleteBucketOwnershipControls: { allowed: IN_BUCKET },
+  getBucketLogging: { allowed: IN_BUCKET },
+  getBucketAccelerateConfiguration: { allowed: IN_BUCKET },
+  getBucketRequestPayment: { allowed: IN_BUCKET },
+  getBucketPolicyStatus: { allowed: IN_BUCKET },
+  putBucketEncryption: { allowed: IN_BUCKET, input: { ServerSideEncryptionConfiguration }, error: "NotImplemented" },
+  deleteBucketEncryption: { allowed: IN_BUCKET },
+  putBucketPolicy: { allowed: ADMIN, input: { Policy: policyOf(allow("GetObject", `${Bucket}/public/*`)) } },
+  deleteBucketPolicy: { allowed: ADMIN },
+  putBucketAcl: { allowed: ADMIN, input: { ACL: "private" } },
+  putObjectAcl: { allowed: WRITERS, input: { ACL: "private" } },
+  putBucketCors: { allowed: ADMIN, input: { CORSConfiguration: { CORSRules: [{ AllowedMethods: ["GET"], AllowedOrigins: ["*"] }] } } },
+  getBucketCors: { allowed: IN_BUCKET },
+  deleteBucketCors: { allowed: ADMIN },
+  putBucketTagging: { allowed: ADMIN, input: { Tagging } },
+  getBucketTagging: { allowed: IN_BUCKET },
+  deleteBucketTagging: { allowed: ADMIN },
+  putBucketNotificationConfiguration: { allowed: ADMIN, input: { NotificationConfiguration: {} } },
+  getBucketNotificationConfiguration: { allowed: IN_BUCKET },
+  putObject: { allowed: WRITERS, input: { Body: "new" } },
+  postObject: { allowed: WRITERS },
+  copyObject: { allowed: WRITERS, input: { CopySource } },
+  getObject: { allowed: READERS },
+  headObject: { allowed: READERS },
+  getObjectAttributes: { allowed: READERS, input: { ObjectAttributes: ["ETag"] } },
+  deleteObject: { allowed: WRITERS },
+  deleteObjects: { allowed: WRITERS, input: { Delete: { Objects: [{ Key: NAME.Key }] } } },
+  putObjectTagging: { allowed: WRITERS, input: { Tagging } },
+  getObjectTagging: { allowed: READERS },
+  deleteObjectTagging: { allowed: WRITERS },
+  listObjects: { allowed: READERS, input: { Prefix: "ann/" } },
+  listObjectsV2: { allowed: READERS, input: { Prefix: "ann/" } },
+  listObjectVersions: { allowed: READERS, input: { Prefix: "ann/" } },
+  listMultipartUploads: { allowed: READERS, input: { Prefix: "ann/" } },
+  createMultipartUpload: { allowed: WRITERS },
+  uploadPart: { allowed: WRITERS, needsUpload: true, input: { PartNumber: 2, Body: "new" } },
+  uploadPartCopy: { allowed: WRITERS, needsUpload: true, input: { PartNumber: 2, CopySource } },
+  listParts: { allowed: WRITERS, needsUpload: true },
+  completeMultipartUpload: { allowed: WRITERS, needsUpload: true },
+  abortMultipartUpload: { allowed: WRITERS, needsUpload: true },
+  putBucketLifecycleConfiguration: { allowed: ADMIN, input: { LifecycleConfiguration: { Rules } } },
+  deleteBucketLifecycle: { allowed: ADMIN },
+  putBucketVersioning: { allowed: ADMIN, input: { VersioningConfiguration: { Status: "Enabled" } } },
+  putObjectLockConfiguration: { allowed: ADMIN, input: { ObjectLockConfiguration: { ObjectLockEnabled: "Enabled" } } },
+  putObjectRetention: { allowed: WRITERS, input: { Retention } },
+  getObjectRetention: { allowed: READERS, error: "NoSuchObjectLockConfiguration" },
+  putObjectLegalHold: { allowed: WRITERS, input: { LegalHold: { Status: "ON" } } },
+  getObjectLegalHold: { allowed: READERS, error: "NoSuchObjectLockConfiguration" },
+};
+
+test("authorization", async (t) => {
+  const cluster = await Cluster.start(t);
+  const clients = await clientsOf(cluster);
+  const { admin } = clients;
+  await cluster.createBucket(Bucket);
+  await admin.putObject({ Bucket, Key: "ann/source", Body: "source" });
+
+  await t.test("every call has a row, and is documented", () => {
+    const calls = read("node/frontend/src/http/s3/calls.rs").match(/^calls! \{.*?^\}/ms)[0].match(/\w+(?=Input\b)/g);
+    // A form becomes a PutObject before it reaches that table.
+    calls.push("PostObject");
+    assert.deepEqual(Object.keys(MATRIX).sort(), calls.map((call) => call[0].toLowerCase() + call.slice(1)).sort());
+    assert.deepEqual(calls.filter((call) => !new RegExp(`\\b${call}\\b`).test(read("docs/s3.md"))), []);
+  });
+
+  for (const [call, { allowed, error = "ok", input, needsUpload }] of Object.entries(MATRIX)) {
+    await t.test(call, async () => {
+      await admin.putObject({ ...NAME, Body: "old", Tagging: "x=1&y=2" });
+      const prepare = async () => ({ ...(needsUpload ? await uploadParts(admin, NAME, ["part"]) : NAME), ...input });
+      const request = await prepare();
+      for (const caller of Object.keys(clients).filter((caller) => !allowed.includes(caller))) {
+        const code = caller === "revoked" ? "InvalidAccessKeyId" : "AccessDenied";
+        assert.deepEqual([caller, await attempt(clients[caller], call, request)], [caller, call.startsWith("head") ? 403 : code]);
+      }
+      const { Body, TagCount } = await admin.getObject(NAME);
+      assert.deepEqual([await Body.transformToString(), TagCount], ["old", 2]);
+      if (needsUpload) assert.equal((await admin.listParts(request)).Parts.length, 1);
+      for (const caller of allowed) {
+        assert.deepEqual([caller, await attempt(clients[caller], call, await prepare())], [caller, error]);
+      }
+    });
+  }
+
+  await t.test("a key stays in its scope in copies, upload ids and listings", async () => {
+    const bob = clients["other-prefix"];
+    const own = await uploadParts(bob, { Bucket, Key: "bob/copy" }, []);
+    await assert.rejects(bob.copyObject({ ...own, CopySource }), { name: "AccessDenied" });
+    await assert.rejects(bob.uploadPartCopy({ ...own, PartNumber: 1, CopySource }), { name: "AccessDenied" });
+    const foreign = await uploadParts(admin, NAME, ["part"]);
+    await assert.rejects(bob.completeMultipartUpload({ ...foreign, Key: own.Key }), { name: "NoSuchUpload" });
+    await assertAbsent(admin, own);
+    await assert.rejects(bob.listObjectsV2({ Bucket }), { name: "AccessDenied" });
+    assert.deepEqual((await clients["other-bucket"].listBuckets({})).Buckets, []);
+  });
+
+  await t.test("the reserved bucket is closed even to an admin", async () => {
+    const upload = await uploadParts(admin, NAME, ["part"]);
+    const part = { Bucket: RESERVED, Key: `parts/${Bucket}:${upload.UploadId}/00001` };
+    for (const [call, { input }] of Object.entries(MATRIX).filter(([call]) => call !== "listBuckets")) {
+      const outcome = await attempt(admin, call, { ...upload, ...part, ...input, Policy: policyOf(allow("GetObject", `${RESERVED}/*`)) });
+      assert.deepEqual([call, outcome], [call, call.startsWith("head") ? 400 : "InvalidArgument"]);
+    }
+    await assert.rejects(admin.copyObject({ ...NAME, CopySource: `${RESERVED}/${part.Key}` }), { name: "InvalidArgument" });
+    assert(!(await admin.listBuckets({})).Buckets.some(({ Name }) => Name === RESERVED));
+  });
+
+  await t.test("a bucket's rules and limits apply", async () => {
+    await cluster.cli.run("bucket", "set", Bucket, await cluster.cli.file('public_read = true\nmax_size = "1Ki"\n[lock]'));
+    await answers(send("GET", `${cluster.urls[0]}/${CopySource}`), "200");
+    await answers(send("PUT", `${cluster.urls[0]}/${CopySource}`), "403 AccessDenied");
+    await answers(send("GET", `${cluster.urls[0]}/${Bucket}`), "403 AccessDenied");
+    await assert.rejects(admin.putObject({ ...NAME, Body: Buffer.alloc(1025) }), { name: "EntityTooLarge" });
+    await assert.rejects(uploadParts(admin, NAME, [Buffer.alloc(1025)]), { name: "EntityTooLarge" });
+  });
+});
+
+async function clientsOf(cluster) {
+  const anonymous = cluster.sdk(1, { signer: { sign: async (request) => request } });
+  anonymous.postObject = ({ Bucket, Key }) => post({ url: `${cluster.urls[1]}/${Bucket}`, fields: { key: Key } });
+  // Without a signature, "/" is the console. That gives away no bucket.
+  anonymous.listBuckets = async () => {
+    const { body } = await send("GET", `${cluster.urls[1]}/?x-id=ListBuckets`);
+    return body.includes("ListAllMyBucketsResult") ? {} : { Errors: [{ Code: "AccessDenied" }] };
+  };
+  const signed = Object.entries(KEYS).map(async ([caller, flags]) => {
+    const credentials = await cluster.createKey(`matrix-${caller}`, ...flags);
+    // Otherwise the SDK puts a bucket with dots, like the reserved one, in front of the IP address.
+    const s3 = cluster.sdk(1, { credentials, forcePathStyle: true });
+    s3.postObject = async (name) => post(await createPresignedPost(s3, name));
+    if (caller === "revoked") {
+      await s3.listBuckets({});
+      await cluster.cli.run("key", "revoke", credentials.accessKeyId);
+    }
+    return [caller, s3];
+  });
+  return { anonymous, ...Object.fromEntries(await Promise.all(signed)) };
+}
+
+/** Reports a refusal in the shape of DeleteObjects' output. */
+async function post(form) {
+  const { outcome } = await postForm(form, "new");
+  return outcome === "204" ? {} : { Errors: [{ Code: outcome.split(" ").at(-1) }] };
+}
+
+/** "ok" or the error code. The response to a HEAD has only a status. */
+async function attempt(s3, call, input) {
+  try {
+    const { Body, Errors } = await s3[call](input);
+    await Body?.transformToString();
+    return Errors?.[0]?.Code ?? "ok";
+  } catch (error) {
+    if (!error.$metadata) throw error;
+    return call.startsWith("head") ? error.$metadata.httpStatusCode : error.name;
+  }
+}

@@ -1,0 +1,61 @@
+// A feature that Holdfast lacks gets S3's error, never a silent success.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { createPresignedPost } from "@aws-sdk/s3-presigned-post";
+
+import { Cluster } from "./harness/cluster.mjs";
+import { answers, assertAbsent, assertBytes } from "./harness/objects.mjs";
+import { postForm, send } from "./harness/wire.mjs";
+
+const NO_ACLS = "AccessControlListNotSupported";
+const HEADERS = [
+  // This bucket has no object_acls.
+  ["x-amz-acl", "public-read", `400 ${NO_ACLS}`],
+  ["x-amz-meta-snowball-auto-extract", "true"],
+  ["x-amz-grant-read", "id=ann", `400 ${NO_ACLS}`],
+  ["x-amz-storage-class", "GLACIER", "400 InvalidStorageClass"],
+  ["x-amz-server-side-encryption", "AES256"],
+  ["x-amz-server-side-encryption-customer-algorithm", "AES256"],
+  // This bucket has no Object Lock.
+  ["x-amz-object-lock-legal-hold", "ON", "400 InvalidRequest"],
+  ["x-amz-object-lock-mode", "COMPLIANCE", "400 InvalidArgument"],
+  ["x-amz-website-redirect-location", "/other"],
+];
+const CALLS = [
+  ["putBucketAcl", { ACL: "authenticated-read" }, NO_ACLS],
+  ["putObjectAcl", { ACL: "authenticated-read" }, NO_ACLS],
+  ["putBucketVersioning", { VersioningConfiguration: { Status: "Enabled", MFADelete: "Enabled" } }],
+  ["putBucketEncryption", { ServerSideEncryptionConfiguration: { Rules: [{ BucketKeyEnabled: true }] } }],
+  ["putBucketPolicy", { Policy: "{}" }, "MalformedPolicy"],
+  ["putObject", { Body: "more", WriteOffsetBytes: 4 }],
+  ["renameObject", { RenameSource: "other" }],
+];
+
+test("unsupported", async (t) => {
+  const cluster = await Cluster.start(t);
+  const [s3, wire, Bucket] = [cluster.sdk(), cluster.wire(), await cluster.createBucket("unsupported")];
+  const kept = { Bucket, Key: "kept" };
+  await s3.putObject({ ...kept, Body: "meow", ACL: "private", StorageClass: "STANDARD" });
+
+  for (const [Key, value, outcome = "501 NotImplemented"] of HEADERS) {
+    await t.test(`${Key} in each kind of write`, async () => {
+      const [path, headers] = [`/${Bucket}/${Key}`, { [Key]: value }];
+      await answers(wire.send("PUT", path, { headers }), outcome);
+      await answers(wire.send("PUT", path, { headers: { ...headers, "x-amz-copy-source": `${Bucket}/kept` } }), outcome);
+      await answers(wire.send("POST", `${path}?uploads`, { headers }), outcome);
+      await answers(send("PUT", wire.presign("PUT", `${path}?${new URLSearchParams(headers)}`)), outcome);
+      const Fields = Key === "x-amz-acl" ? { acl: value } : headers;
+      await answers(postForm(await createPresignedPost(s3, { Bucket, Key, Fields }), "meow"), outcome);
+      await assertAbsent(s3, { Bucket, Key });
+    });
+  }
+
+  for (const [call, input, name = "NotImplemented"] of CALLS) {
+    await t.test(`${call} with ${Object.keys(input).at(-1)}`, async () => {
+      await assert.rejects(s3[call]({ ...kept, ...input }), { name });
+      await assertBytes(s3, kept, "meow");
+    });
+  }
+});
