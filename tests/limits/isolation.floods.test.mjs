@@ -1,9 +1,12 @@
 // One account floods a node wave after wave. Another user must not notice, and the node's memory must stay bounded.
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { Scope } from "../browser/harness/scope.mjs";
 import { SecuredNode } from "../browser/harness/secured-node.mjs";
+import { binary, full } from "../browser/harness/settings.mjs";
 import { ACCOUNTS, MIB, prepareAccount } from "./accounts.mjs";
 import { Bystander } from "./bystander.mjs";
 import { budgetsOf, describe, mib, residentOf } from "./memory.mjs";
@@ -26,23 +29,23 @@ const UNIMPLEMENTED = "grpc 12";
 /** Clients do not retry after this one. */
 const INVALID_ARGUMENT = "grpc 3";
 
-export const scenarios = {
-  "endless-unary-call": (test) => flood(test, "anonymous", plans.endlessUnaryCalls),
-  ...forEachAccount("routes", (routes, full) => (full ? plans.everyRouteAtLength(routes) : plans.everyRoute(routes))),
-  ...forEachAccount("budgets", (routes) => [plans.budgetFillers, plans.fullWindows, plans.openStreams].flatMap((plansOf) => plansOf(routes))),
-};
+/** Sends only the waves whose name contains this, such as "Objects/Put". */
+const only = process.env.HOLDFAST_WAVE ?? "";
 
-function forEachAccount(name, plansOf) {
-  return Object.fromEntries(ACCOUNTS.map((account) => [`${account}-${name}`, (test) => flood(test, account, plansOf)]));
+test("endless unary calls", (t) => flood(t, "anonymous", plans.endlessUnaryCalls));
+for (const account of ACCOUNTS) {
+  test(`every route as ${account}`, (t) => flood(t, account, full ? plans.everyRouteAtLength : plans.everyRoute));
+  test(`every budget as ${account}`, (t) =>
+    flood(t, account, (routes) => [plans.budgetFillers, plans.fullWindows, plans.openStreams].flatMap((plansOf) => plansOf(routes))));
 }
 
-async function flood({ scope, binary, full, only, verbose, note }, accountName, plansOf) {
-  const node = await SecuredNode.start(scope, binary);
+async function flood(t, accountName, plansOf) {
+  const node = await SecuredNode.start(Scope.of(t), binary);
   const [account, accessKeyId] = await Promise.all([prepareAccount(node, accountName), node.createKey()]);
   const bystander = new Bystander(node);
   assert.deepEqual(await bystander.everySize(), [], "before any flood");
 
-  const currentPlans = async () => plansOf(await routesOf(node, account, accessKeyId), full).filter(({ name }) => name.includes(only));
+  const currentPlans = async () => plansOf(await routesOf(node, account, accessKeyId)).filter(({ name }) => name.includes(only));
   let [selected, plannedAt] = [await currentPlans(), performance.now()];
   assert(selected.length > 0, `no wave is named like "${only}"`);
   const failures = [];
@@ -51,7 +54,7 @@ async function flood({ scope, binary, full, only, verbose, note }, accountName, 
     if (performance.now() - plannedAt > 300_000) [selected, plannedAt] = [await currentPlans(), performance.now()];
     const [plan, started] = [selected[index], performance.now()];
     const { summary, faults } = await sendWave(node, bystander, plan);
-    if (verbose) console.log(`${plan.name}: ${summary}; ${Math.round(performance.now() - started)} ms`);
+    t.diagnostic(`${plan.name}: ${summary}; ${Math.round(performance.now() - started)} ms`);
     failures.push(...faults.map((fault) => `${plan.name}: ${fault}`));
     const held = await untilReleased(node);
     assert(held.length === 0, [...failures, `${plan.name}: afterwards the node still holds ${describe(held)}`].join("\n"));
@@ -61,7 +64,7 @@ async function flood({ scope, binary, full, only, verbose, note }, accountName, 
   const allowedBytes = budgets.reduce((sum, { capacityBytes }) => sum + SHARE_MAX * capacityBytes, UNCOUNTED_BYTES);
   if (budgets.length === 0) failures.push("the node reports no budgets");
   else if (peakBytes > allowedBytes) failures.push(`the resident set reached ${mib(peakBytes)}, more than ${mib(allowedBytes)}`);
-  note(`${selected.length} waves; peak resident set ${mib(peakBytes)}`);
+  t.diagnostic(`${selected.length} waves; peak resident set ${mib(peakBytes)}`);
   assert(failures.length === 0, failures.join("\n"));
 }
 

@@ -1,6 +1,4 @@
-// Checks the files in docs/deploy; needs promtool. browser/proxy.mjs runs nginx.conf, the Caddyfile and haproxy.cfg.
-//
-// usage: node tests/deploy.mjs
+// Checks the files in docs/deploy; needs promtool. The proxy tests run nginx.conf, the Caddyfile and haproxy.cfg.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";

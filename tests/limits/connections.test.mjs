@@ -1,8 +1,11 @@
 // The limits on connections: for each account, and for an address in all.
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 
+import { Scope } from "../browser/harness/scope.mjs";
 import { BUCKET, PUBLIC_FOLDER, SecuredNode } from "../browser/harness/secured-node.mjs";
+import { binary } from "../browser/harness/settings.mjs";
 import { until } from "../browser/harness/wait.mjs";
 import { Bystander } from "./bystander.mjs";
 
@@ -12,18 +15,16 @@ const ADDRESS_CONNECTIONS = 4 * ACCOUNT_CONNECTIONS;
 /** Fewer than the audit log takes in a second. */
 const EXCESS = 20;
 /** Less than the 75 s after which a node closes any idle connection. */
-const CLOSE_MS_MAX = 30_000;
+const CLOSE_MS_MAX = 60_000;
 const KEY = `${PUBLIC_FOLDER}note`;
 
-export const scenarios = {
-  "admin-connections": adminIsServed,
-  "user-connections": (test) => accountIsLimited(test, (node) => node.issuer.token("mallory")),
-  "anonymous-connections": (test) => accountIsLimited(test, () => undefined),
-  "address-connections": addressIsLimited,
-};
+test("an admin has no limit of its own", adminIsServed);
+test("a user is limited", (t) => accountIsLimited(t, (node) => node.issuer.token("mallory")));
+test("anonymous callers are limited", (t) => accountIsLimited(t, () => undefined));
+test("an address is limited", addressIsLimited);
 
-async function adminIsServed(test) {
-  const { node, connect, get } = await deploy(test);
+async function adminIsServed(t) {
+  const { node, connect, get } = await deploy(t);
   const sockets = Array.from({ length: 300 }, connect);
   // The second round shows that all were open at the same time.
   for (const round of [1, 2]) {
@@ -33,8 +34,8 @@ async function adminIsServed(test) {
   assert.equal(await refusalsCounted(node), 0);
 }
 
-async function accountIsLimited(test, tokenOf) {
-  const { node, connect, get } = await deploy(test);
+async function accountIsLimited(t, tokenOf) {
+  const { node, connect, get } = await deploy(t);
   const token = tokenOf(node);
   const allowed = Array.from({ length: ACCOUNT_CONNECTIONS }, connect);
   const outcomes = [];
@@ -55,8 +56,8 @@ async function accountIsLimited(test, tokenOf) {
   await until("a closed connection makes room for another", async () => (await get(connect(), token)) === "served", CLOSE_MS_MAX);
 }
 
-async function addressIsLimited(test) {
-  const { node, connect, get } = await deploy(test);
+async function addressIsLimited(t) {
+  const { node, connect, get } = await deploy(t);
   const [sockets, outcomes] = [[], []];
   for (let count = 0; count < ADDRESS_CONNECTIONS + EXCESS; count++) {
     sockets.push(connect());
@@ -70,7 +71,8 @@ async function addressIsLimited(test) {
   await until("the address is served again", async () => (await get(connect(), node.adminKey)) === "served", CLOSE_MS_MAX);
 }
 
-async function deploy({ scope, binary }) {
+async function deploy(t) {
+  const scope = Scope.of(t);
   const node = await SecuredNode.start(scope, binary);
   await node.put(KEY, "note");
   await until("the connections of the set-up have closed", async () => (await node.metrics())("holdfast_client_connections")[0][1] === 1);

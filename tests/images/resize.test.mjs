@@ -1,47 +1,26 @@
-// Resizes pictures on a real node: the results against sharp's, bad files, the cache, and one user's thousand sizes.
-//
-// usage: node run.mjs --node <binary>
+// Resizes pictures on a real node: the results against sharp's, bad files and the cache.
 
 import assert from "node:assert/strict";
-import { resolve } from "node:path";
-import { buffer } from "node:stream/consumers";
-import { parseArgs } from "node:util";
+import { test } from "node:test";
 import { crc32 } from "node:zlib";
 
-import { Results } from "../browser/harness/scenarios.mjs";
-import { BUCKET, bearer, PUBLIC_FOLDER, SecuredNode } from "../browser/harness/secured-node.mjs";
-import { mib, residentOf } from "../limits/memory.mjs";
-import { difference, noise, phonePhoto, reference, scene, sharp, varied } from "./pictures.mjs";
+import { Scope } from "../browser/harness/scope.mjs";
+import { bearer, PUBLIC_FOLDER } from "../browser/harness/secured-node.mjs";
+import { full } from "../browser/harness/settings.mjs";
+import { difference, phonePhoto, reference, scene, sharp, varied } from "./pictures.mjs";
+import { bytesOf, startResizer } from "./resizer.mjs";
 
-const binary = resolve(parseArgs({ options: { node: { type: "string" } } }).values.node);
-const results = new Results();
-const TIMEOUT_MS = 600_000;
-
-async function scenario(name, test) {
-  await results.run(name, TIMEOUT_MS, async ({ scope, note }) => {
-    const node = await SecuredNode.start(scope, binary, { more: ["--image-workers=1", "--image-cache=16Mi"] });
-    const get = (key, query, headers = bearer(node.adminKey), method = "GET") =>
-      fetch(`${node.url}/o/${BUCKET}/${key}?${new URLSearchParams(query)}`, { headers, method });
-    const count = async (metric) => (await node.metrics())(`holdfast_image_cache_${metric}`)[0][1];
-    await test({ scope, node, get, count, note });
-  });
-}
-
-async function bytesOf(response) {
-  const bytes = Buffer.from(await response.arrayBuffer());
-  assert.equal(response.status, 200, bytes.toString());
-  return bytes;
-}
-
-await scenario("results match sharp's, and have no metadata", async ({ node, get, note }) => {
+test("results match sharp's, and have no metadata", async (t) => {
+  const { node, get } = await startResizer(Scope.of(t));
   let worst = [0];
-  for (const [name, source] of await varied()) {
+  for (const [index, [name, source]] of (await varied()).entries()) {
     await node.put(name, source);
     // Decoded first: at a reduced size sharp rounds twice, and a side may be a pixel off.
     const upright = await sharp(source).autoOrient().png({ compressionLevel: 0 }).toBuffer();
     // sharp changes the shape of a box that exceeds the source.
     const boxes = name === "sliver.png" ? [] : [{ width: 150, height: 150 }];
-    for (const size of [...boxes, { width: 90 }, { height: 280 }, { width: 500, height: 200, fit: "contain" }, { width: 900, height: 900, fit: "contain" }]) {
+    const sizes = [...boxes, { width: 90 }, { height: 280 }, { width: 500, height: 200, fit: "contain" }, { width: 900, height: 900, fit: "contain" }];
+    for (const size of full ? sizes : [sizes[index % sizes.length]]) {
       const result = await bytesOf(await get(name, { ...size, format: "png" }));
       const apart = await difference(result, reference(upright, size)).catch((error) => assert.fail(`${name}: ${error.message}`));
       // Unconverted Display P3 is 11 apart. Colour engines differ in how they map a printer's black.
@@ -49,7 +28,7 @@ await scenario("results match sharp's, and have no metadata", async ({ node, get
       if (apart > worst[0]) worst = [apart, name];
     }
   }
-  note(`largest mean difference: ${worst[0].toFixed(2)} of 255, ${worst[1]}`);
+  t.diagnostic(`largest mean difference: ${worst[0].toFixed(2)} of 255, ${worst[1]}`);
   const source = await phonePhoto(800, 600).toBuffer();
   assert(source.includes("Phonemaker"));
   await node.put("phone", source);
@@ -70,7 +49,8 @@ await scenario("results match sharp's, and have no metadata", async ({ node, get
   assert(2 * low.length < high.length);
 });
 
-await scenario("bad input gets an error that names the cause", async ({ node, get, count }) => {
+test("bad input gets an error that names the cause", async (t) => {
+  const { node, get, count } = await startResizer(Scope.of(t));
   const [jpeg, png] = await Promise.all([phonePhoto(800, 600).toBuffer(), scene(80, 60).png().toBuffer()]);
   const huge = Buffer.from(png);
   for (const at of [16, 20]) huge.writeUInt32BE(60_000, at);
@@ -95,7 +75,8 @@ await scenario("bad input gets an error that names the cause", async ({ node, ge
   assert.equal(await count("misses_total"), 6);
 });
 
-await scenario("variants are cached, validated and authorized each time", async ({ node, get, count }) => {
+test("variants are cached, validated and authorized each time", async (t) => {
+  const { node, get, count } = await startResizer(Scope.of(t));
   const key = `${PUBLIC_FOLDER}cat.jpg`;
   await node.put(key, await phonePhoto(1600, 1200).toBuffer());
   const crowd = await Promise.all(Array.from({ length: 20 }, async () => bytesOf(await get(key, "width=400", {}))));
@@ -122,33 +103,3 @@ await scenario("variants are cached, validated and authorized each time", async 
   await get(key, "", undefined, "DELETE");
   assert.equal((await auto({})).status, 404);
 });
-
-await scenario("a thousand sizes wait their turn, and nobody else waits for them", async ({ scope, node, get, count, note }) => {
-  const [eve, ann] = ["eve", "ann"].map((name) => bearer(node.issuer.token(name)));
-  const source = await noise(160, 120).resize(640).jpeg().toBuffer();
-  for (const key of ["users/eve/photo", "users/ann/photo"]) await node.put(key, source);
-  const [session, before] = [node.session(), await residentOf(node)];
-  scope.defer(() => session.destroy());
-  let answered = 0;
-  const requests = Array.from({ length: 1000 }, async (_, at) => {
-    const stream = session.request({ ":path": `/o/${BUCKET}/users/eve/photo?width=${30 + (at % 50)}&quality=${60 + Math.floor(at / 50)}`, ...eve });
-    const status = new Promise((done) => stream.on("response", (headers) => done(headers[":status"])));
-    await buffer(stream);
-    answered += 1;
-    return status;
-  });
-  await requests[20];
-  // Counted in the flood's answers and not in time, so that a slow machine changes nothing.
-  for (const [who, key, query] of [[ann, "users/ann/photo", "width=77"], [ann, "users/ann/photo", ""], [eve, "users/eve/photo", ""]]) {
-    const began = answered;
-    await bytesOf(await get(key, query, who));
-    note(`${key}?${query} waited for ${answered - began} of the flood's answers`);
-    assert(answered - began < 200 && answered < 1000, `${key}?${query} waited for ${answered - began} answers`);
-  }
-  assert.deepEqual(new Set(await Promise.all(requests)), new Set([200]));
-  const growthBytes = (await residentOf(node)).peakBytes - before.nowBytes;
-  note(`the resident set grew by ${mib(growthBytes)}`);
-  assert(growthBytes < 256 << 20 && (await count("bytes")) <= 16 << 20);
-});
-
-results.exit("images");

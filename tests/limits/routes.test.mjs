@@ -1,0 +1,31 @@
+// The floods' table of routes has every RPC of the .proto files, under a path that the node serves.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { Scope } from "../browser/harness/scope.mjs";
+import { SecuredNode } from "../browser/harness/secured-node.mjs";
+import { binary } from "../browser/harness/settings.mjs";
+import { prepareAccount } from "./accounts.mjs";
+import { Http2Exchange } from "./exchanges.mjs";
+import { routesOf } from "./routes.mjs";
+import { RPCS } from "./schema.mjs";
+
+test("every RPC has a row, and is served", async (t) => {
+  const scope = Scope.of(t);
+  const node = await SecuredNode.start(scope, binary);
+  const routes = await routesOf(node, await prepareAccount(node, "user"));
+  const session = node.session();
+  scope.defer(() => session.destroy());
+  for (const { name } of RPCS) {
+    const route = routes.find((route) => route.name === name);
+    assert(route, `routes.mjs has no row for ${name}`);
+    const exchange = new Http2Exchange(session, route);
+    await exchange.write(route.valid);
+    exchange.end();
+    await exchange.answered;
+    exchange.abort();
+    // 12 is UNIMPLEMENTED.
+    assert.match(`${name}: ${exchange.status}`, /: (200|grpc (?!12)\d+)$/);
+  }
+});
