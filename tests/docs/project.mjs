@@ -16,8 +16,7 @@ const PRELUDE = `export PATH="$PWD/bin:$PATH" no_proxy=127.0.0.1 HOLDFAST_ENDPOI
 
 /** The folder and its processes last until `test` ends. */
 export async function openProject(test, binary) {
-  const scope = new Scope();
-  test.after(() => scope.close());
+  const scope = Scope.of(test);
   for (const [folder, target] of Object.entries({ bin: binary, node_modules: join(ROOT, "client-wasm/js") })) {
     mkdirSync(join(scope.folder, folder));
     symlinkSync(target, join(scope.folder, folder, "holdfast"));

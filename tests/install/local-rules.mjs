@@ -1,21 +1,15 @@
-// Tests `npx holdfast-server --rules`, as part of npm-server.mjs.
+// Tests `npx holdfast-server --rules`, as part of npm-server.installs.test.mjs.
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { existsSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
-import { request } from "node:http";
-import { text } from "node:stream/consumers";
+import { existsSync, renameSync, rmSync } from "node:fs";
 import { describe, test } from "node:test";
 
 import { parseOptions } from "../../client-wasm/server/src/options.mjs";
 import { readBanner } from "./npm-packages.mjs";
 import { TIMEOUT_MS } from "./project.mjs";
+import { OWN_FOLDER, rule, securedStore } from "./secured-store.mjs";
 
 /** @import { Project } from "./project.mjs" */
-
-/** @param {string} prefix @param {string[]} verbs */
-const rule = (prefix, verbs) => `[[allow]]\nprefix = "${prefix}"\nverbs = ${JSON.stringify(verbs)}\n`;
-const OWN_FOLDER = rule("users/{sub}/", ["read", "create", "replace"]);
 
 /** @param {Project} project It has the packages installed. */
 export function testLocalRules(project) {
@@ -25,18 +19,7 @@ export function testLocalRules(project) {
   const run = (name, ...args) => project.start(holdfast, ["--port", "0", "--data-dir", name, ...args]);
 
   /** Starts a store on the folder `name`, with the rules in `name.toml`. @param {string} name @param {string[]} args */
-  async function start(name, ...args) {
-    const job = run(name, "--rules", `${name}.toml`, ...args);
-    const { endpoint, snippet } = await readBanner(job);
-    const tokenUrl = /'(http:\S+)\?/.exec(job.stdout)?.[1] ?? assert.fail(job.stdout);
-    /** @param {string} user */
-    const token = async (user, claims = {}, query = "") =>
-      (await send(`${tokenUrl}?user=${encodeURIComponent(user)}${query}`, { body: JSON.stringify(claims) })).body;
-    /** @param {string} method @param {string} path @param {string} [bearer] */
-    const status = async (method, path, bearer) =>
-      (await send(`${endpoint}/o/${path}`, { method, headers: bearer ? { authorization: `Bearer ${bearer}` } : {} })).status;
-    return { job, endpoint, snippet, tokenUrl, token, status };
-  }
+  const start = (name, ...args) => securedStore(run(name, "--rules", `${name}.toml`, ...args));
 
   /** @param {import("./project.mjs").Job} job @param {number} code @param {RegExp} message */
   async function assertEnds(job, code, message) {
@@ -46,61 +29,6 @@ export function testLocalRules(project) {
 
   // The tests mostly wait for changes of settings, which take a second each.
   describe("--rules", { concurrency: true, timeout: 2 * TIMEOUT_MS }, () => {
-    test("the printed snippet works, and the rules keep users and teams apart", async () => {
-      project.write("apart.toml", OWN_FOLDER + rule("teams/{teams}/", ["create"]));
-      const { job, snippet, token, status } = await start("apart", "--bucket", "photos");
-      project.write("rules-snippet.mjs", snippet);
-      assert.equal(await project.run("node", ["rules-snippet.mjs"]), "Hello, Holdfast!\n");
-
-      const adminKeyFile = /Admin key +(.*)/.exec(job.stdout)?.[1] ?? "";
-      assert.equal(statSync(adminKeyFile).mode & 0o077, 0);
-      const [alice, bob] = [await token("alice"), await token("bob ü", { teams: ["red"] })];
-      const callers = [alice, bob, undefined, `${alice.slice(0, -8)}AAAAAAAA`, readFileSync(adminKeyFile, "utf8").trim()];
-      const reads = callers.map((caller) => status("GET", "photos/users/alice/hello.txt", caller));
-      assert.deepEqual(await Promise.all(reads), [200, 403, 401, 401, 200]);
-      const paths = ["photos/users/bob%20%C3%BC/a", "photos/teams/red/a", "photos/teams/blue/a", "demo/teams/red/a"];
-      const writes = await Promise.all(paths.map((path) => status("PUT", path, bob)));
-      assert.deepEqual(writes.map((code) => (code < 300 ? "ok" : code)), ["ok", "ok", 403, 403]);
-
-      const brief = await token("alice", {}, "&expires_in=1");
-      await job.waitUntil(async () => (await status("GET", "photos/users/alice/hello.txt", brief)) === 401);
-    });
-
-    test("only local pages and scripts get tokens, and bad requests are explained", async () => {
-      project.write("guard.toml", OWN_FOLDER);
-      const { tokenUrl } = await start("guard");
-      const url = `${tokenUrl}?user=alice`;
-      for (const origin of ["http://localhost:5173", "https://127.0.0.1", "http://app.localhost:3000", "http://[::1]:8080"]) {
-        for (const method of ["OPTIONS", "POST"]) {
-          const { status, allowed } = await send(url, { method, headers: { origin } });
-          assert.deepEqual([status, allowed], [200, origin]);
-        }
-      }
-      const names = ["site.example", "localhost.site.example", "127.0.0.1.site.example:7071", "notlocalhost"];
-      const foreign = names.flatMap((name) => [{ origin: `http://${name}` }, { host: name }]);
-      for (const headers of [...foreign, { origin: "null" }]) {
-        const { status, allowed } = await send(url, { headers });
-        assert.deepEqual([status, allowed], [403, undefined], JSON.stringify(headers));
-      }
-      /** @type {[string, Sent, RegExp][]} */
-      const mistakes = [
-        // A <script> or <img> of another site sends no Origin.
-        [url, { method: "GET" }, /^405 use POST/],
-        [tokenUrl, {}, /^400 .*user must have/],
-        [url + "ü".repeat(126), {}, /^400 .*255 bytes/],
-        [`${url}&role=editor`, {}, /^400 unknown parameter "role"/],
-        [`${url}&expires_in=1h`, {}, /^400 expires_in/],
-        [url, { body: "role=editor" }, /^400 .*JSON object/],
-        [url, { body: "[]" }, /^400 .*JSON object/],
-        [url, { body: '{"sub": "bob"}' }, /^400 the claim sub/],
-        [url, { body: " ".repeat(8193) }, /^413 .*8192 bytes/],
-      ];
-      for (const [address, sent, expected] of mistakes) {
-        const { status, body } = await send(address, sent);
-        assert.match(`${status} ${body}`, expected);
-      }
-    });
-
     test("a changed or replaced file is reloaded, and a broken one keeps the rules", async () => {
       project.write("reload.toml", OWN_FOLDER);
       const { job, token, status } = await start("reload");
@@ -188,12 +116,4 @@ export function testLocalRules(project) {
       }
     });
   });
-}
-
-/** @typedef {{ method?: string, headers?: Record<string, string | undefined>, body?: string }} Sent */
-
-/** Unlike `fetch`, it can set `Host`. @param {string} url @param {Sent} sent */
-async function send(url, { method = "POST", headers = {}, body }) {
-  const [response] = await once(request(url, { method, headers, agent: false }).end(body), "response");
-  return { status: response.statusCode, allowed: response.headers["access-control-allow-origin"], body: await text(response) };
 }

@@ -1,6 +1,7 @@
-// Installs Holdfast by each route in an empty folder, and does a put and a get. Too slow for CI.
+// Installs Holdfast by each route in an empty folder, and does a put and a get. `cargo xtask dist --check` runs it.
 
 import { join, resolve } from "node:path";
+import { test } from "node:test";
 import { parseArgs } from "node:util";
 
 import { archive, cargo, deb, rustClient } from "./native-routes.mjs";
@@ -33,22 +34,12 @@ if (values.help || positionals.some((name) => !ROUTES.has(name))) {
 const target = process.env.CARGO_TARGET_DIR ?? join(REPOSITORY, "target");
 const options = { packages: resolve(values.packages ?? join(target, "packages")), debug: values.debug ?? false };
 
-const failed = [];
 for (const [name, route] of ROUTES) {
   const isSelected = positionals.length > 0 ? positionals.includes(name) : name !== "deb" || process.platform === "linux";
   if (!isSelected) continue;
-  console.log(name);
-  const project = new Project();
-  const started = performance.now();
-  try {
-    await route(project, options);
-    console.log(`  ok in ${((performance.now() - started) / 1000).toFixed(1)} s`);
-  } catch (error) {
-    console.log(`  FAILED: ${error instanceof Error ? error.stack : error}`);
-    failed.push(name);
-  } finally {
-    project.remove();
-  }
+  test(name, (t) => {
+    const project = new Project();
+    t.after(project.remove);
+    return route(project, options);
+  });
 }
-console.log(failed.length > 0 ? `Failed: ${failed.join(", ")}` : "All selected routes passed.");
-process.exit(failed.length > 0 ? 1 : 0);

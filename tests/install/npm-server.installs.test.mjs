@@ -1,32 +1,27 @@
 // Packs the npm packages, installs them offline, and tests the launcher.
-//
-// usage: node tests/install/npm-server.mjs --binary FILE
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, renameSync } from "node:fs";
 import { createServer } from "node:http";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
-import { parseArgs } from "node:util";
 
 import { platformPackage } from "../../client-wasm/server/src/binary.mjs";
 import { listen } from "../../client-wasm/server/src/local-store.mjs";
+import { binary } from "../browser/harness/settings.mjs";
 import { testLocalRules } from "./local-rules.mjs";
 import { assertNotices } from "./notices.mjs";
 import { installTarballs, NPX_SERVER, readBanner } from "./npm-packages.mjs";
 import { Project, REPOSITORY, TIMEOUT_MS, VERSION } from "./project.mjs";
-
-const { binary } = parseArgs({ options: { binary: { type: "string" } } }).values;
-assert(binary, "usage: node tests/install/npm-server.mjs --binary FILE");
 
 const project = new Project();
 const holdfast = project.path("node_modules/.bin/holdfast");
 const timed = { timeout: TIMEOUT_MS };
 
 // Compressing debug information would take most of the test's time.
-await project.run("strip", ["-o", "stripped", resolve(binary)]);
+await project.run("strip", ["-o", "stripped", binary]);
 await project.run("node", [join(REPOSITORY, "client-wasm/server/pack.mjs"), "--binary", "stripped", "--out", "."]);
 await installTarballs(project, project.folder);
 after(project.remove);

@@ -9,6 +9,7 @@ import { basename, join } from "node:path";
 import { test } from "node:test";
 
 import { installLauncher } from "../../client-wasm/server/stage.mjs";
+import { binary } from "../browser/harness/settings.mjs";
 import { until } from "../browser/harness/wait.mjs";
 import { playwright, serve } from "../browser/serve.mjs";
 import { ROOT, snippets } from "./markdown.mjs";
@@ -18,38 +19,36 @@ const GUIDE = "docs/browser-app.md";
 const PACKAGE = join(ROOT, "client-wasm/js");
 const require = createRequire(join(PACKAGE, "package.json"));
 
-export function testBrowserGuide(binary) {
-  test("the guide's page uploads a file and links to it", async (t) => {
-    const project = await openProject(t, binary);
-    await project.startNode();
-    const [html, script] = snippets(GUIDE, "Write the page", ["html", "js"]);
-    const page = await openPage(t, project, html, { "main.js": script });
-    const buffer = randomBytes(1_500_000);
-    await page.setInputFiles("input", { name: "my cat.png", mimeType: "image/png", buffer });
-    const response = await fetch(await page.getByRole("link", { name: "my cat.png" }).getAttribute("href"));
-    assert(buffer.equals(Buffer.from(await response.arrayBuffer())));
-    assert.equal(await page.getAttribute("progress", "value"), "1");
-  });
+test("the guide's page uploads a file and links to it", async (t) => {
+  const project = await openProject(t, binary);
+  await project.startNode();
+  const [html, script] = snippets(GUIDE, "Write the page", ["html", "js"]);
+  const page = await openPage(t, project, html, { "main.js": script });
+  const buffer = randomBytes(1_500_000);
+  await page.setInputFiles("input", { name: "my cat.png", mimeType: "image/png", buffer });
+  const response = await fetch(await page.getByRole("link", { name: "my cat.png" }).getAttribute("href"));
+  assert(buffer.equals(Buffer.from(await response.arrayBuffer())));
+  assert.equal(await page.getAttribute("progress", "value"), "1");
+});
 
-  test("the guide's gallery shows, shares and hides a photo", async (t) => {
-    const project = await openProject(t, binary);
-    const [rules, command, store] = snippets(GUIDE, "Give each user a folder", ["toml", "sh", "js"]);
-    const [html, main, photo] = snippets(GUIDE, "Show private photos", ["html", "jsx", "jsx"]);
-    writeFileSync(join(project.folder, "rules.toml"), rules);
-    const [port, tokenPort] = project.localize("localhost:7070 localhost:7071").match(/\d+/g);
-    const launcher = `node ${installLauncher(project.folder, binary)} --port ${port} --token-port ${tokenPort}`;
-    // The project kills its programs, which would leave the launcher's node running.
-    const server = project.background(command.replace("npx holdfast-server", launcher));
-    try {
-      await until("the store is ready", () => server.stdout.includes("Ctrl-C") || server.status !== undefined);
-      assert.equal(server.status, undefined, server.stderr);
-      await operateGallery(await openPage(t, project, html, { "main.jsx": main, "photo.jsx": photo, "store.js": store }));
-    } finally {
-      server.kill("SIGTERM");
-      await server.exited;
-    }
-  });
-}
+test("the guide's gallery shows, shares and hides a photo", async (t) => {
+  const project = await openProject(t, binary);
+  const [rules, command, store] = snippets(GUIDE, "Give each user a folder", ["toml", "sh", "js"]);
+  const [html, main, photo] = snippets(GUIDE, "Show private photos", ["html", "jsx", "jsx"]);
+  writeFileSync(join(project.folder, "rules.toml"), rules);
+  const [port, tokenPort] = project.localize("localhost:7070 localhost:7071").match(/\d+/g);
+  const launcher = `node ${installLauncher(project.folder, binary)} --port ${port} --token-port ${tokenPort}`;
+  // The project kills its programs, which would leave the launcher's node running.
+  const server = project.background(command.replace("npx holdfast-server", launcher));
+  try {
+    await until("the store is ready", () => server.stdout.includes("Ctrl-C") || server.status !== undefined);
+    assert.equal(server.status, undefined, server.stderr);
+    await operateGallery(await openPage(t, project, html, { "main.jsx": main, "photo.jsx": photo, "store.js": store }));
+  } finally {
+    server.kill("SIGTERM");
+    await server.exited;
+  }
+});
 
 async function operateGallery(page) {
   const sharp = require("sharp");
