@@ -1,46 +1,52 @@
-// Builds a release or the working tree. Each function returns the paths of the node binary and of the npm package's dist folder.
+// Builds each release once. target/released/COMMIT keeps its binary as `node`, and its npm package as `dist`.
+// To skip a build, put prebuilt ones there.
 
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const REPOSITORY = fileURLToPath(new URL("../../", import.meta.url));
+const CACHE = resolve(REPOSITORY, process.env.CARGO_TARGET_DIR ?? "target", "released");
 const PACKAGE = "client-wasm/js/dist";
+/** Replaces each release's own, so that they share compiled dependencies. Assertions are off, as in a released binary. */
+const PROFILE = `
+[profile.dev]
+debug = false
+debug-assertions = false
+overflow-checks = false
+incremental = false
+package.blake3.opt-level = 3
+`;
 
 export const WORKING_TREE_PACKAGE = join(REPOSITORY, PACKAGE);
 
-export function buildReleased(commit) {
-  const folder = join(REPOSITORY, "target/released", commit);
-  extract(commit, folder);
-  // With a target folder shared through the environment, one version's binary would overwrite the other's.
-  const target = join(folder, "target");
-  const env = { ...process.env, CARGO_TARGET_DIR: target };
-  run("cargo", ["xtask", "page"], { cwd: folder, env });
-  run("cargo", ["build", "--release", "-p", "node"], { cwd: folder, env });
-  return { binary: join(target, "release/node"), packageFolder: join(folder, PACKAGE) };
+/** `scratch` must be outside the repository, whose .cargo/config.toml would apply. Builds must not run concurrently. */
+export function buildReleased(commit, scratch) {
+  const built = { binary: join(CACHE, commit, "node"), packageFolder: join(CACHE, commit, "dist") };
+  if (Object.values(built).every((path) => existsSync(path))) return built;
+
+  const [source, target] = [join(scratch, "source"), join(CACHE, "target")];
+  extract(commit, source);
+  const env = { ...process.env, CARGO_TARGET_DIR: target, PROTOC: undefined, RUSTC_WORKSPACE_WRAPPER: undefined };
+  run("cargo", ["xtask", "wasm"], { cwd: source, env });
+  run("cargo", ["build", "--locked", "--package=node", "--bin=node"], { cwd: source, env });
+  cpSync(join(source, PACKAGE), built.packageFolder, { recursive: true });
+  // Last and atomic, so that an interrupted build does not look complete.
+  renameSync(join(target, "debug/node"), built.binary);
+  return built;
 }
 
-export function buildWorkingTree() {
-  run("cargo", ["xtask", "build"]);
-  const metadata = execFileSync("cargo", ["metadata", "--no-deps", "--format-version", "1"], { cwd: REPOSITORY });
-  return { binary: join(JSON.parse(metadata).target_directory, "release/node"), packageFolder: WORKING_TREE_PACKAGE };
-}
-
-/** Keeps an earlier complete extraction of the same commit, and with it the build cache. */
 function extract(commit, folder) {
-  const stamp = join(folder, ".commit");
-  if (existsSync(stamp) && readFileSync(stamp, "utf8") === commit) return;
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
-  const archive = join(folder, "source.tar");
-  run("git", ["archive", "--output", archive, commit]);
-  run("tar", ["-xf", archive, "-C", folder]);
-  rmSync(archive);
-  writeFileSync(stamp, commit);
+  mkdirSync(folder);
+  run("git", ["archive", "--output", `${folder}.tar`, commit]);
+  // -m dates the files now. With the commit's date, Cargo would reuse another release's crates of the same name and version.
+  run("tar", ["-xmf", `${folder}.tar`, "-C", folder]);
+  const manifest = join(folder, "Cargo.toml");
+  const tables = readFileSync(manifest, "utf8").split(/^(?=\[)/m);
+  writeFileSync(manifest, tables.filter((table) => !table.startsWith("[profile.dev")).join("") + PROFILE);
 }
 
 function run(command, args, options) {
-  console.log(`$ ${command} ${args.join(" ")}`);
-  execFileSync(command, args, { cwd: REPOSITORY, stdio: ["ignore", "inherit", "inherit"], ...options });
+  execFileSync(command, args, { cwd: REPOSITORY, stdio: ["ignore", process.stderr, process.stderr], ...options });
 }

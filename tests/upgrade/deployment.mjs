@@ -1,6 +1,8 @@
 // Three nodes of a released version on a real etcd, and their rolling restart under load.
 
 import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
 
 import { StorageNode } from "../browser/harness/cluster.mjs";
 import { startEtcd } from "./etcd.mjs";
@@ -20,6 +22,16 @@ export class Deployment {
     deployment.cli = current.cli(deployment.nodes);
     await deployment.cli.untilHealthy();
     return deployment;
+  }
+
+  /** Resolves to the `cluster`, and to both versions signed in with its admin key. */
+  static async startSecured(scope, versions, flags = []) {
+    assert.equal(await scope.spawn("init", versions.released.binary, ["init", "--no-tls", "keys"]).exited, 0);
+    const tokenFile = join(scope.folder, "keys/admin.key");
+    const admin = { tokenFile, token: (await readFile(tokenFile, "utf8")).trim() };
+    const [released, current] = [versions.released.signedIn(admin), versions.current.signedIn(admin)];
+    const cluster = await Deployment.start(scope, released, current, ["--secrets-file=keys/secrets.toml", "--peer-tls=require", ...flags]);
+    return { cluster, released, current };
   }
 
   constructor(scope, flags) {

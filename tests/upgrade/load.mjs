@@ -8,7 +8,7 @@ import { until } from "../browser/harness/wait.mjs";
 import { BUCKET } from "./version.mjs";
 
 /** With the pause between steps, this also bounds the number of calls. */
-const DURATION_MS_MAX = 15 * 60_000;
+const DURATION_MS_MAX = 60 * 60_000;
 const COUNTERS = ["counter-0", "counter-1"];
 
 const digestOf = (bytes) => createHash("sha256").update(new Uint8Array(bytes)).digest("hex");
@@ -23,7 +23,7 @@ export class Load {
   /** Each version's clients put new objects, and its package competes with the others for the same counters. */
   static async start(scope, versions, nodes) {
     const load = new Load();
-    // After a failed step, the load must not run on into the next upgrade.
+    // After a failed step, the load must not keep the process running.
     scope.defer(() => {
       load.#deadline = 0;
     });

@@ -4,8 +4,9 @@ import { checkClients } from "./clients.mjs";
 import { Deployment } from "./deployment.mjs";
 import * as level from "./feature-level.mjs";
 import { Undo } from "./undo.mjs";
+import { testUpgradeFrom } from "./upgrade.mjs";
 
-export async function upgradeOpenCluster({ scope, released, current, step }) {
+testUpgradeFrom("29ac221", async ({ scope, released, current, step }) => {
   const cluster = await Deployment.start(scope, released, current);
   const { nodes, cli } = cluster;
   const [first, second, third] = nodes;
@@ -43,4 +44,4 @@ export async function upgradeOpenCluster({ scope, released, current, step }) {
     await level.checkHeadersServed(nodes);
     await cluster.verify([released, current]);
   });
-}
+});

@@ -1,25 +1,18 @@
 // The upgrade of a secured cluster from feature level 2: its settings, tokens, signed URLs and quotas hold throughout.
 
-import assert from "node:assert/strict";
-import { readFile } from "node:fs/promises";
-import { join } from "node:path";
-
 import { Access, PUBLIC_KEY } from "./access.mjs";
 import { checkClients } from "./clients.mjs";
 import { Deployment } from "./deployment.mjs";
 import * as level from "./feature-level.mjs";
 import { Hooks } from "./hooks.mjs";
 import { Undo } from "./undo.mjs";
+import { testUpgradeFrom } from "./upgrade.mjs";
 import { Usage } from "./usage.mjs";
 
 const RELEASED_LEVEL = 2;
 
-export async function upgradeSecuredCluster({ scope, step, ...versions }) {
-  assert.equal(await scope.spawn("init", versions.released.binary, ["init", "--no-tls", "keys"]).exited, 0);
-  const tokenFile = join(scope.folder, "keys/admin.key");
-  const admin = { tokenFile, token: (await readFile(tokenFile, "utf8")).trim() };
-  const [released, current] = [versions.released.signedIn(admin), versions.current.signedIn(admin)];
-  const cluster = await Deployment.start(scope, released, current, ["--secrets-file=keys/secrets.toml", "--peer-tls=require"]);
+testUpgradeFrom("e7ac530", async ({ scope, step, ...versions }) => {
+  const { cluster, released, current } = await Deployment.startSecured(scope, versions);
   const { nodes, cli } = cluster;
   const [first, second, third] = nodes;
 
@@ -77,4 +70,4 @@ export async function upgradeSecuredCluster({ scope, step, ...versions }) {
   });
   await step("no call failed", () => cluster.load.stop());
   await step("no acknowledged write is lost", () => cluster.verify(apps));
-}
+});
