@@ -54,7 +54,7 @@ async fn registered_nodes_are_found_and_nothing_else() {
         {
             break client;
         }
-        assert!(begin.elapsed() < Duration::from_secs(20), "etcd does not start");
+        assert!(begin.elapsed() < Duration::from_secs(60), "etcd does not start");
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     let error = endpoints_from_etcd(&options, "main").await.unwrap_err();

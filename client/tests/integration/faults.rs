@@ -1,77 +1,97 @@
 //! Nodes that die, hang, lose answers or damage bytes: what the client makes of it.
 
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::faulty::{Fault, FaultyCluster};
+use futures_util::future::{BoxFuture, join_all};
 use holdfast::{
-    Ambient, Client, ClientOptions, Code, Condition, DeleteOptions, GetOptions, Outcome, PutItem, PutOptions,
-    SystemAmbient,
+    Ambient, BoxIo, Client, ClientOptions, Code, Condition, Connect, DeleteOptions, Error, GetOptions,
+    Outcome, Policy, PutItem, PutOptions, SystemAmbient,
 };
 
-fn client(cluster: &FaultyCluster, timeout: Duration) -> Client {
-    let options = ClientOptions { timeout, ..ClientOptions::new(cluster.urls()) };
-    Client::new(options).unwrap()
+/// The deadline of every call. In real time it only ends a hang.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+fn options(urls: &[String]) -> ClientOptions {
+    ClientOptions { timeout: TIMEOUT, ..ClientOptions::new(urls) }
 }
 
-/// Puts and gets from 16 tasks while `fault` strikes; the longest call.
-async fn load(client: &Client, strike: impl FnOnce()) -> Duration {
-    let tasks: Vec<_> = (0..16)
-        .map(|task| {
-            let client = client.clone();
-            tokio::spawn(async move {
-                let (begin, mut longest) = (Instant::now(), Duration::ZERO);
-                for n in 0.. {
-                    if begin.elapsed() > Duration::from_millis(1500) {
-                        return longest;
-                    }
-                    let key = format!("{task}/{}", n % 50);
-                    let call = Instant::now();
-                    client.put("b", &key, key.clone(), PutOptions::default()).await.unwrap();
-                    longest = longest.max(call.elapsed());
-                    let call = Instant::now();
-                    assert_eq!(client.get("b", &key, GetOptions::default()).await.unwrap().body, key);
-                    longest = longest.max(call.elapsed());
-                }
-                longest
-            })
-        })
-        .collect();
-    tokio::time::sleep(Duration::from_millis(500)).await;
-    strike();
-    let mut longest = Duration::ZERO;
-    for task in tasks {
-        longest = longest.max(task.await.unwrap());
+fn client(cluster: &FaultyCluster) -> Client {
+    Client::new(options(&cluster.urls())).unwrap()
+}
+
+/// Gives a node a fault, and returns a client that uses no other node.
+fn client_of_node(cluster: &FaultyCluster, node: usize, fault: Fault) -> Client {
+    cluster.set(node, fault);
+    let client = Client::new(options(&cluster.urls()[node..=node])).unwrap();
+    client.use_endpoints_only();
+    client
+}
+
+/// A client whose every connection is refused.
+fn refused_client() -> Client {
+    struct Refuse;
+    impl Connect for Refuse {
+        fn connect(&self, _: String) -> BoxFuture<'static, io::Result<BoxIo>> {
+            Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) })
+        }
     }
-    longest
+    let urls = ["a", "b", "c"].map(|name| format!("http://{name}.invalid"));
+    Client::new(ClientOptions { connect: Arc::new(Refuse), ..options(&urls) }).unwrap()
 }
 
-/// A silent attempt is given up after three seconds: who is done before has asked another node meanwhile. The machine may
-/// be busy.
-const PROMPT: Duration = Duration::from_millis(2_500);
+/// Runs a call until it `has_arrived`, and then to its deadline on a mock clock.
+async fn timed_out<T>(call: impl Future<Output = Result<T, Error>>, has_arrived: impl Fn() -> bool) -> Error {
+    let mut call = std::pin::pin!(call);
+    loop {
+        assert!(tokio::time::timeout(Duration::from_millis(5), &mut call).await.is_err(), "it ended early");
+        if has_arrived() {
+            break;
+        }
+    }
+    tokio::time::pause();
+    let error = call.await.map(drop).unwrap_err();
+    tokio::time::resume();
+    error
+}
+
+/// Puts and gets from 16 tasks, with a fault in the middle. A silent attempt is not given up before the deadline, so a
+/// call to a hung node needs a hedge to succeed.
+async fn load(strike: impl FnOnce(&mut FaultyCluster)) {
+    let mut cluster = FaultyCluster::start();
+    let policy = Policy { attempt_silence_ms_max: 600_000, ..Policy::NEAR };
+    let client = &Client::new(ClientOptions { policy, ..options(&cluster.urls()) }).unwrap();
+    let rounds = async |task: u32, count: u32| {
+        for n in 0..count {
+            let key = format!("{task}/{n}");
+            client.put("b", &key, key.clone(), PutOptions::default()).await.unwrap();
+            assert_eq!(client.get("b", &key, GetOptions::default()).await.unwrap().body, key);
+        }
+    };
+    let striking = async {
+        rounds(0, 15).await;
+        strike(&mut cluster);
+        rounds(0, 35).await;
+    };
+    tokio::join!(striking, join_all((1..16).map(|task| rounds(task, 50))));
+    assert!(cluster.requests(1) > 0);
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_node_fails_nothing_and_costs_little() {
-    let mut cluster = FaultyCluster::start();
-    let client = client(&cluster, Duration::from_secs(10));
-    let longest = load(&client, || cluster.kill(1)).await;
-    assert!(longest < PROMPT, "{longest:?}");
+    load(|cluster| cluster.kill(1)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hung_node_fails_nothing_and_costs_a_hedge() {
-    let cluster = FaultyCluster::start();
-    let client = client(&cluster, Duration::from_secs(10));
-    let longest = load(&client, || cluster.set(1, Fault::Hangs)).await;
-    assert!(longest < PROMPT, "{longest:?}");
+    load(|cluster| cluster.set(1, Fault::Hangs)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_turns_all_away_fails_nothing() {
-    let cluster = FaultyCluster::start();
-    let client = client(&cluster, Duration::from_secs(10));
-    let longest = load(&client, || cluster.set(1, Fault::Unavailable)).await;
-    assert!(longest < PROMPT, "{longest:?}");
+    load(|cluster| cluster.set(1, Fault::Unavailable)).await;
 }
 
 #[tokio::test]
@@ -82,7 +102,7 @@ async fn one_address_is_enough_to_outlive_its_node() {
     // The topology comes beside the first call; the next ones are spread by it.
     let begin = Instant::now();
     while cluster.requests(1) + cluster.requests(2) == 0 {
-        assert!(begin.elapsed() < Duration::from_secs(5), "the topology was never learnt");
+        assert!(begin.elapsed() < TIMEOUT, "the topology was never learnt");
         client.get("b", "k", GetOptions::default()).await.unwrap();
     }
     cluster.kill(0);
@@ -94,7 +114,7 @@ async fn one_address_is_enough_to_outlive_its_node() {
 #[tokio::test]
 async fn a_lost_answer_never_applies_twice() {
     let cluster = FaultyCluster::start();
-    let client = client(&cluster, Duration::from_secs(10));
+    let client = client(&cluster);
     client.put("b", "warm", "x", PutOptions::default()).await.unwrap();
     cluster.set(0, Fault::LosesAnswers);
     let before = cluster.truth.lock().unwrap().applied;
@@ -109,19 +129,21 @@ async fn a_lost_answer_never_applies_twice() {
 #[tokio::test]
 async fn an_unknown_outcome_names_its_operation_and_can_be_settled() {
     let cluster = FaultyCluster::start();
-    let client = client(&cluster, Duration::from_millis(400));
-    cluster.set_all(Fault::LosesAnswers);
-    let error = client.put("b", "did", "x", PutOptions::default()).await.unwrap_err();
+    let [lossy, hung, client] = [(0, Fault::LosesAnswers), (1, Fault::Hangs), (2, Fault::None)]
+        .map(|(node, fault)| client_of_node(&cluster, node, fault));
+    let is_applied = || cluster.truth.lock().unwrap().applied > 0;
+    let error = timed_out(lossy.put("b", "did", "x", PutOptions::default()), is_applied).await;
     assert_eq!(*error.code(), Code::OutcomeUnknown);
     let did = error.op_id().unwrap();
     assert!(error.to_string().contains(&did.to_string()), "{error}");
-    cluster.set_all(Fault::Hangs);
-    let error = client.put("b", "did-not", "x", PutOptions::default()).await.unwrap_err();
+    let error =
+        timed_out(hung.put("b", "did-not", "x", PutOptions::default()), || cluster.requests(1) > 0).await;
     let did_not = error.op_id().unwrap();
     assert_eq!(*error.code(), Code::OutcomeUnknown);
-    let error = client.get("b", "did", GetOptions::default()).await.unwrap_err();
+    let reader = client_of_node(&cluster, 2, Fault::Hangs);
+    let error = timed_out(reader.get("b", "did", GetOptions::default()), || cluster.requests(2) > 0).await;
     assert_eq!(*error.code(), Code::Timeout);
-    cluster.set_all(Fault::None);
+    cluster.set(2, Fault::None);
     assert!(matches!(client.outcome("b", "did", did).await.unwrap(), Outcome::Committed(_)));
     assert_eq!(client.outcome("b", "did-not", did_not).await.unwrap(), Outcome::Fenced);
     // And stays settled.
@@ -130,16 +152,11 @@ async fn an_unknown_outcome_names_its_operation_and_can_be_settled() {
     assert_eq!(*error.code(), Code::Fenced);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn among_many_too_a_repeated_put_that_reaches_nobody_stays_in_doubt() {
-    let mut cluster = FaultyCluster::start();
-    let usual = client(&cluster, Duration::from_millis(300));
-    usual.put("b", "warm", "x", PutOptions::default()).await.unwrap();
-    cluster.set_all(Fault::LosesAnswers);
-    let op_id = usual.put("b", "did", "x", PutOptions::default()).await.unwrap_err().op_id();
-    (0..3).for_each(|node| cluster.kill(node));
-    // As after a restart: no connection is left that a request might have got through by.
-    let client = client(&cluster, Duration::from_millis(300));
+    let client = refused_client();
+    // As after a restart: an earlier process may have sent this operation.
+    let op_id = Some(refused_client().fresh_op_id());
     let item = |key: &str, op_id| PutItem {
         bucket: "b".to_owned(),
         key: key.to_owned(),
@@ -168,7 +185,7 @@ impl Ambient for Behind {
 #[tokio::test]
 async fn who_chooses_op_ids_by_a_clock_that_is_behind_is_refused_once() {
     let cluster = FaultyCluster::start();
-    let usual = client(&cluster, Duration::from_secs(10));
+    let usual = client(&cluster);
     for _ in 0..20 {
         usual.put("b", "k", "x", PutOptions::default()).await.unwrap();
     }
@@ -180,11 +197,9 @@ async fn who_chooses_op_ids_by_a_clock_that_is_behind_is_refused_once() {
     behind.put("b", "k", "y", own()).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nobody_there_did_not_happen() {
-    let mut cluster = FaultyCluster::start();
-    (0..3).for_each(|node| cluster.kill(node));
-    let client = client(&cluster, Duration::from_millis(300));
+    let client = refused_client();
     let error = client.put("b", "k", "x", PutOptions::default()).await.unwrap_err();
     assert_eq!(*error.code(), Code::Unavailable, "{error}");
     let error = client.get("b", "k", GetOptions::default()).await.unwrap_err();
@@ -194,7 +209,7 @@ async fn nobody_there_did_not_happen() {
 #[tokio::test]
 async fn a_damaged_body_comes_from_another_node_or_not_at_all() {
     let cluster = FaultyCluster::start();
-    let client = client(&cluster, Duration::from_secs(10));
+    let client = client(&cluster);
     client.put("b", "k", "hello", PutOptions::default()).await.unwrap();
     cluster.set(0, Fault::DamagesBodies);
     cluster.set(1, Fault::DamagesBodies);

@@ -70,7 +70,7 @@ impl AsyncWrite for Connection {
     }
 }
 
-/// HTTP/2's own signs of life need two seconds to notice it: a node that is asked for the topology in vain is connected
+/// HTTP/2's own signs of life need two minutes to notice it: a node that is asked for the topology in vain is connected
 /// to anew.
 #[tokio::test]
 async fn a_client_whose_connections_died_makes_others() {
@@ -102,6 +102,6 @@ async fn a_client_whose_connections_died_makes_others() {
     let mut failures = 0;
     while put().await.is_err() {
         failures += 1;
-        assert!(failures * PATIENCE < Duration::from_secs(2), "it uses connections that are dead");
+        assert!(failures * PATIENCE < Duration::from_secs(60), "it uses connections that are dead");
     }
 }

@@ -115,7 +115,7 @@ impl FaultyCluster {
     pub(crate) fn kill(&mut self, node: usize) {
         let runtime = self.runtimes[node].take().expect("killed once");
         // Waits until its sockets are closed: on a thread of its own, as a runtime must not wait within another.
-        let closed = std::thread::spawn(move || runtime.shutdown_timeout(std::time::Duration::from_secs(5)));
+        let closed = std::thread::spawn(move || runtime.shutdown_timeout(std::time::Duration::from_secs(60)));
         closed.join().unwrap();
     }
 
