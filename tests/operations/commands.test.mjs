@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
+import { describe, test } from "node:test";
 
 import { Cli } from "../browser/harness/cli.mjs";
 import { createSecrets } from "../browser/harness/cluster.mjs";
@@ -16,78 +16,80 @@ import { until } from "../browser/harness/wait.mjs";
 /** They print nothing but instructions, a log or a script. */
 const WITHOUT_DATA = ["init", "serve", "cluster wait", "bucket delete", "key revoke", "issuer set", "issuer delete", "share revoke", "hook delete", "hook enable", "hook disable", "completions"];
 
-test("bucket set prints what changed, and warns of likely mistakes", async (t) => {
-  const scope = Scope.of(t);
-  const { cli } = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
-  await new Issuer().register(cli);
-  const set = async (rules, ...flags) => cli.attempt("bucket", "set", "b", await cli.file(rules), ...flags);
+describe("commands", { concurrency: true }, () => {
+  test("bucket set prints what changed, and warns of likely mistakes", async (t) => {
+    const scope = Scope.of(t);
+    const { cli } = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
+    await new Issuer().register(cli);
+    const set = async (rules, ...flags) => cli.attempt("bucket", "set", "b", await cli.file(rules), ...flags);
 
-  const added = await set(USER_RULES);
-  assert.match(added.stdout, /added rule: .*users\/\{sub\}\//);
-  assert.doesNotMatch(added.stderr, /warning/);
-  assert.doesNotMatch((await set(USER_RULES)).stdout, /rule/);
-  const emptied = await set("");
-  assert.match(emptied.stdout, /removed rule: .*users\/\{sub\}\//);
-  assert.match(emptied.stderr, /warning: all rules were removed/);
-  assert.match((await set(`${USER_RULES}issuer = "Default"`)).stderr, /warning: .*did you mean "default"/);
-  const { warnings } = JSON.parse((await set(USER_RULES.replace('/"', '/ "'), "--json")).stdout);
-  assert.match(warnings.join(), /has a space/);
+    const added = await set(USER_RULES);
+    assert.match(added.stdout, /added rule: .*users\/\{sub\}\//);
+    assert.doesNotMatch(added.stderr, /warning/);
+    assert.doesNotMatch((await set(USER_RULES)).stdout, /rule/);
+    const emptied = await set("");
+    assert.match(emptied.stdout, /removed rule: .*users\/\{sub\}\//);
+    assert.match(emptied.stderr, /warning: all rules were removed/);
+    assert.match((await set(`${USER_RULES}issuer = "Default"`)).stderr, /warning: .*did you mean "default"/);
+    const { warnings } = JSON.parse((await set(USER_RULES.replace('/"', '/ "'), "--json")).stdout);
+    assert.match(warnings.join(), /has a space/);
 
-  const pair = async (shared, own) => {
-    const rules = `[[allow]]\nprefix = "s/"\n${shared}\n[[allow]]\nprefix = "s/"\nowner = true\n${own}\n`;
-    return JSON.parse((await set(rules, "--json")).stdout).warnings.join();
-  };
-  const [create, change] = ['verbs = ["read", "create"]\n', 'verbs = ["read", "replace", "delete"]\n'];
-  assert.equal(await pair(create, change), "");
-  assert.equal(await pair(`${create}max_size = 9`, `${change}max_size = 9`), "");
-  assert.equal(await pair(`${change}claims = { role = "editor" }`, change), "");
-  assert.match(await pair(`${create}max_size = 9\nquota = "1Mi"`, change), /^rule 1: rule 2 .* without its max_size, quota:/);
-  assert.match(await pair('verbs = ["replace"]', 'verbs = ["delete"]'), /^rule 2: rule 1 .* become its owner$/);
-  assert.match(await pair('verbs = ["delete"]', change), /^rule 2: rule 1 .* delete any object/);
-});
+    const pair = async (shared, own) => {
+      const rules = `[[allow]]\nprefix = "s/"\n${shared}\n[[allow]]\nprefix = "s/"\nowner = true\n${own}\n`;
+      return JSON.parse((await set(rules, "--json")).stdout).warnings.join();
+    };
+    const [create, change] = ['verbs = ["read", "create"]\n', 'verbs = ["read", "replace", "delete"]\n'];
+    assert.equal(await pair(create, change), "");
+    assert.equal(await pair(`${create}max_size = 9`, `${change}max_size = 9`), "");
+    assert.equal(await pair(`${change}claims = { role = "editor" }`, change), "");
+    assert.match(await pair(`${create}max_size = 9\nquota = "1Mi"`, change), /^rule 1: rule 2 .* without its max_size, quota:/);
+    assert.match(await pair('verbs = ["replace"]', 'verbs = ["delete"]'), /^rule 2: rule 1 .* become its owner$/);
+    assert.match(await pair('verbs = ["delete"]', change), /^rule 2: rule 1 .* delete any object/);
+  });
 
-test("a BOM, lower-case units and a loose endpoint are understood", async (t) => {
-  const scope = Scope.of(t);
-  const flags = ["--capacity=2.5gb", "--tls-cert=keys/cert.pem", "--tls-key=keys/key.pem"];
-  const server = await Server.create(scope, "node", { secrets: await createSecrets(scope), flags });
-  for (const name of ["cert.pem", "key.pem", "ca.pem"]) {
-    const file = join(scope.folder, "keys", name);
-    writeFileSync(file, `\ufeff${readFileSync(file, "utf8").replaceAll("\n", "\r\n")}`);
-  }
-  server.spawn();
-  await server.untilLogged(({ ready }) => ready);
-  const cli = new Cli(scope, binary, `HTTPS://127.0.0.1:${server.port}/,`, ["--ca=keys/ca.pem", server.secrets.cliFlag]);
-  await until("it is registered", async () => (await cli.status()).nodes.length > 0);
-  assert.equal((await cli.status()).nodes[0].capacity, 2.5e9);
-});
+  test("a BOM, lower-case units and a loose endpoint are understood", async (t) => {
+    const scope = Scope.of(t);
+    const flags = ["--capacity=2.5gb", "--tls-cert=keys/cert.pem", "--tls-key=keys/key.pem"];
+    const server = await Server.create(scope, "node", { secrets: await createSecrets(scope), flags });
+    for (const name of ["cert.pem", "key.pem", "ca.pem"]) {
+      const file = join(scope.folder, "keys", name);
+      writeFileSync(file, `\ufeff${readFileSync(file, "utf8").replaceAll("\n", "\r\n")}`);
+    }
+    server.spawn();
+    await server.untilLogged(({ ready }) => ready);
+    const cli = new Cli(scope, binary, `HTTPS://127.0.0.1:${server.port}/,`, ["--ca=keys/ca.pem", server.secrets.cliFlag]);
+    await until("it is registered", async () => (await cli.status()).nodes.length > 0);
+    assert.equal((await cli.status()).nodes[0].capacity, 2.5e9);
+  });
 
-test("an error in the settings file does not quote a secret", async (t) => {
-  const server = await Server.create(Scope.of(t), "node");
-  server.flags = [`--config=${await server.cli.file('otlp-headers = ["x-key=hidden"]')}`];
-  await server.assertRefusesToStart(/line 1.*expected a string/s);
-  assert.doesNotMatch(server.program.stderr, /hidden/);
-});
+  test("an error in the settings file does not quote a secret", async (t) => {
+    const server = await Server.create(Scope.of(t), "node");
+    server.flags = [`--config=${await server.cli.file('otlp-headers = ["x-key=hidden"]')}`];
+    await server.assertRefusesToStart(/line 1.*expected a string/s);
+    assert.doesNotMatch(server.program.stderr, /hidden/);
+  });
 
-test("a key is revoked by its name, if that is unique", async (t) => {
-  const scope = Scope.of(t);
-  const server = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
-  const [old, current] = [await server.json("key", "create", "app"), await server.json("key", "create", "app")];
-  assertFails(await server.cli.attempt("key", "revoke", "app"), new RegExp(`several keys.*${current.id}`), 2);
-  await server.cli.run("key", "revoke", old.id);
-  await server.cli.run("key", "revoke", "app");
-  assert.deepEqual(await server.json("key", "list"), []);
-  assertFails(await server.cli.attempt("key", "revoke", "app"), /no such key/, 3);
-});
+  test("a key is revoked by its name, if that is unique", async (t) => {
+    const scope = Scope.of(t);
+    const server = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
+    const [old, current] = [await server.json("key", "create", "app"), await server.json("key", "create", "app")];
+    assertFails(await server.cli.attempt("key", "revoke", "app"), new RegExp(`several keys.*${current.id}`), 2);
+    await server.cli.run("key", "revoke", old.id);
+    await server.cli.run("key", "revoke", "app");
+    assert.deepEqual(await server.json("key", "list"), []);
+    assertFails(await server.cli.attempt("key", "revoke", "app"), /no such key/, 3);
+  });
 
-test("every command that prints data takes --json", async (t) => {
-  const scope = Scope.of(t);
-  async function lacking(path) {
-    const help = scope.spawn("help", binary, [...path, "-h"]);
-    await help.exited;
-    const [, list] = help.stdout.match(/^Commands:\n((?: .*\n)+)/m) ?? [];
-    if (!list) return help.stdout.includes("--json") ? [] : [path.join(" ")];
-    const names = list.match(/(?<=^ {2})[\w-]+/gm).filter((name) => name !== "help");
-    return (await Promise.all(names.map((name) => lacking([...path, name])))).flat();
-  }
-  assert.deepEqual(await lacking([]), WITHOUT_DATA);
+  test("every command that prints data takes --json", async (t) => {
+    const scope = Scope.of(t);
+    async function lacking(path) {
+      const help = scope.spawn("help", binary, [...path, "-h"]);
+      await help.exited;
+      const [, list] = help.stdout.match(/^Commands:\n((?: .*\n)+)/m) ?? [];
+      if (!list) return help.stdout.includes("--json") ? [] : [path.join(" ")];
+      const names = list.match(/(?<=^ {2})[\w-]+/gm).filter((name) => name !== "help");
+      return (await Promise.all(names.map((name) => lacking([...path, name])))).flat();
+    }
+    assert.deepEqual(await lacking([]), WITHOUT_DATA);
+  });
 });
