@@ -15,7 +15,7 @@ const named = (Key) => ({ Bucket, Key });
 const publicGrants = ({ Grants }) => Grants.filter(({ Grantee }) => Grantee.URI).map(({ Permission }) => Permission);
 
 test("acls", async (t) => {
-  const cluster = await Cluster.start(t);
+  const cluster = await Cluster.start(t, { nodes: 3 });
   await cluster.sdk().createBucket({ Bucket, ACL });
   await cluster.sdk().putObject({ ...named("private"), Body });
   await ofBucket(t, cluster);

@@ -6,7 +6,8 @@ import { test } from "node:test";
 import { PutObjectCommand } from "@aws-sdk/client-s3";
 import { getSignedUrl } from "@aws-sdk/s3-request-presigner";
 
-import { playwright, serve } from "../browser/serve.mjs";
+import { launchChromium } from "../browser/harness/browsers.mjs";
+import { serve } from "../browser/serve.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { assertAbsent, assertBytes } from "./harness/objects.mjs";
 import { digest } from "./harness/wire.mjs";
@@ -16,9 +17,7 @@ test("cors", async (t) => {
   const [s3, Bucket] = [cluster.sdk(), await cluster.createBucket("cors")];
   const [app, stranger] = [await serve(), await serve()];
   for (const site of [app, stranger]) t.after(() => site.close());
-  const executablePath = process.env.CHROMIUM ?? (await cluster.run("sh", "-c", "command -v chromium")).stdout.trim();
-  const browser = await playwright.chromium.launch({ executablePath, args: ["--no-proxy-server"] });
-  t.after(() => browser.close());
+  const browser = await launchChromium(cluster.scope);
   const page = await browser.newPage();
 
   async function upload(site, Key) {
