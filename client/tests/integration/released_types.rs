@@ -1,7 +1,8 @@
-//! The exhaustive public types of the release `e7ac530`. This file stops compiling if one of them gains, loses or changes a
-//! field, a variant or a required method. Never edit it to pass: put new data into a new, non-exhaustive type.
+//! The public names of the releases up to 0.2.0 (`f72ff34d`). This file stops compiling if one of them goes, or if an
+//! exhaustive type gains, loses or changes a field, a variant or a required method. Never edit it to pass: put new data
+//! into a new, non-exhaustive type.
 
-#![allow(dead_code, reason = "compiling it is the check")]
+#![allow(dead_code, unused_imports, reason = "compiling it is the check")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +10,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use holdfast::*;
+#[cfg(feature = "etcd")]
+use holdfast::endpoints_from_etcd as _;
+use holdfast::tasks::{spawn as _, within as _};
+use holdfast::{node_error as _, *};
 
 /// Takes each struct apart and builds it again, without `..`.
 macro_rules! structs {
@@ -28,6 +32,20 @@ macro_rules! enums {
             $($name::$variant $(($($value),*))? => $name::$variant $(($(std::convert::identity::<$type>($value)),*))?,)*
         };
     )*};
+}
+
+/// Reads the fields of each struct that may gain more.
+macro_rules! fields {
+    ($($name:ident { $($field:ident: $type:ty),* })*) => {$(
+        const _: fn($name) = |value| { $(let _: $type = value.$field;)* };
+    )*};
+}
+
+/// Names each type's methods and constants, and the variants of each enum that may gain more.
+macro_rules! members {
+    ($($name:ident { $($member:ident)* })*) => {
+        const _: fn() = || { $($(let _ = $name::$member;)*)* };
+    };
 }
 
 structs! {
@@ -100,6 +118,105 @@ enums! {
     Verb { Read, List, Create, Replace, Delete }
 }
 
+fields! {
+    BucketChange { changes: Vec<String>, warnings: Vec<String> }
+    Delivery { id: String, kind: String, bucket: String, key: String, event_unix_ms: u64, attempts: u32,
+        last_answer: Option<HookAnswer>, next_attempt_unix_ms: u64 }
+    DetailedPage { objects: Vec<Details>, prefixes: Vec<String>, next_page_token: String }
+    Details { info: ObjectInfo, attributes: BTreeMap<String, String>, replicas: Vec<NodeId> }
+    ExpireOptions { prefix: String, dry_run: bool, config: Option<String>, ahead: Duration }
+    Expired { key: String, kind: String, id: String, size: u64, rule: String }
+    Hook { name: String, bucket: String, url: String, filters: Vec<HookFilter>, format: String, retry_for_s: u64,
+        disabled: bool }
+    HookAnswer { status: u32, text: String, unix_ms: u64, duration_ms: u32 }
+    HookFilter { prefix: String, suffix: String, kinds: Vec<String>, id: String }
+    HookSet { secret: String, warnings: Vec<String> }
+    HookStatus { hook: Option<Hook>, pending: Option<u64>, failed: Option<u64>, oldest: Option<Delivery> }
+    ImageOptions { width: Option<u32>, height: Option<u32>, fit: Option<Fit>, quality: Option<u8>,
+        format: Option<ImageFormat> }
+    ImportOptions { bucket: String, overwrite: bool, dry_run: bool }
+    ImportedSetting { name: String, restored: bool, skipped: Option<String> }
+    ImportedSettings { items: Vec<ImportedSetting>, warnings: Vec<String> }
+    LockChange { version_id: Option<String>, retention: Option<Option<Retention>>, legal_hold: Option<bool> }
+    Quota { prefix: String, limit: u64, used: u64 }
+    QuotaUse { limit: u64, used: u64 }
+    Retention { mode: RetentionMode, until_unix_ms: u64 }
+    RewindChange { key: String, action: RewindAction }
+    RewindPage { changes: Vec<RewindChange>, unchanged: u64 }
+    ShareLink { id: String, key: String, version: Option<Version>, image: ImageOptions, url: String,
+        creator: Option<String>, created_unix_ms: u64, expires_unix_ms: Option<u64> }
+    ShareOptions { version: Option<Version>, image: ImageOptions, expires_in: Option<Duration> }
+    SignerOptions { expires_in: Option<Duration>, window: Option<Duration> }
+    TrashEntry { version: VersionInfo, deleted_unix_ms: u64, expires_unix_ms: Option<u64> }
+    UnfinishedUpload { bucket: String, key: String, id: String, bytes: u64, idle: Duration, multipart: bool }
+    UnfinishedUploads { uploads: Vec<UnfinishedUpload>, truncated: bool }
+    UrlOptions { version: Option<Version>, image: ImageOptions }
+    Usage { objects: u64, bytes: u64, versions: u64, version_bytes: u64, charged_bytes: u64, upload_bytes: u64,
+        quotas: Vec<Quota>, max_size: Option<u64>, types: Vec<String> }
+    VersionInfo { info: ObjectInfo, version_id: String, owner: Option<String>, current: bool, delete_marker: bool,
+        retention: Option<Retention>, legal_hold: bool, lost: bool }
+    VersionOptions { condition: Condition, bypass_governance: bool, timeout: Option<Duration>, op_id: Option<OpId> }
+}
+
+members! {
+    Client { abort_upload buckets change_layout cluster_status configure_bucket copy copy_between create_bucket
+        create_key delete delete_all delete_bucket delete_hook delete_issuer delete_prefix deliveries details
+        discard_deliveries expire explain export_settings fresh_op_id get get_many get_version head hook_secret hooks
+        import_key import_settings issuers keeps_versions keys keys_with_s3_ids list new outcome purge put_bucket
+        put_many read read_version rename rename_between replay_deliveries restore_version revoke_key revoke_share
+        rewind rotate_hook_secret scrub scrub_of set_hook set_issuer set_lock set_metadata set_token set_trust share
+        shares sign sign_url signer test_hook trash trash_folders undelete unfinished_uploads url usage use_attributes
+        use_endpoints_only versions versions_under watch with_public_url }
+    ClientOptions { WHEN_STALLED }
+    Code { is_transient name retryable }
+    Condition { holds }
+    DeliveryState { Failed Pending }
+    Details { owner }
+    Entry { name }
+    Error { code is_not_found message op_id quota request_id version with_op_id }
+    Fit { Contain Cover name }
+    ImageFormat { Auto Jpeg Png Webp name }
+    ImageOptions { NAMES check fit format height is_empty quality set to_query values width }
+    Lister { entries next_detailed_page next_page }
+    MetadataChange { if_version }
+    NodeId { from_slice to_bytes }
+    ObjectInfo { hash_hex }
+    OpId { UNIX_MS_MAX from_parts from_slice to_bytes unix_ms }
+    Page { into_entries }
+    Policy { FAR NEAR }
+    Purge { All Old Trash Version }
+    Range { checked within }
+    Reading { into_stream next }
+    Retention { new }
+    RetentionMode { Compliance Governance name }
+    RewindAction { Delete Fail Gone Restore }
+    Rewinder { began_unix_ms next_page }
+    Scrub { ask id }
+    ShareOptions { expires_in image version }
+    Signer { expires_unix_ms is_due srcset url }
+    SignerOptions { expires_in window }
+    Tcp { open }
+    Trust { and_system ca handshake system }
+    UploadId { from_slice of_object to_bytes }
+    UrlOptions { image version }
+    Usage { quota }
+    Verb { ALL name }
+    Version { to_text }
+    Watcher { changes entries next }
+}
+
+/// Generic functions cannot be named without a call.
+async fn generic(client: Client, connect: Arc<dyn Connect>, _: NodeChannel, _: &dyn Io) -> Result<(), Error> {
+    let _ = (Client::connect([""]), ClientOptions::new([""]), ClientOptions::with_connect([""], connect));
+    let _ = MetadataChange::default().content_type("").metadata([("", "")]).header("", "");
+    client.with_object_headers([("", "")]).put("", "", "", PutOptions::default()).await?;
+    client.put_from("", "", &b""[..], PutOptions::default()).await?;
+    client.put_sized("", "", &b""[..], 0, PutOptions::default()).await?;
+    client.update("", "", MetadataChange::default(), async |_| Ok::<_, Error>(None)).await?;
+    Ok(())
+}
+
+const _: (SystemAmbient, Tcp, tasks::Executor) = (SystemAmbient, Tcp, tasks::Executor);
 const _: (NodeId, OpId, UploadId, [Verb; 5]) = (NodeId(1), OpId(1), UploadId(1), Verb::ALL);
 const _: fn(Version) -> Version = |Version(ballot)| Version(ballot);
 const _: fn(Reading) -> (ObjectInfo, bool, std::ops::Range<u64>) =

@@ -1,67 +1,66 @@
-//! Every public path of the release `29ac221`. This file stops compiling if one of them goes.
+//! Every public path of the releases up to 0.2.0 (`f72ff34d`). This file stops compiling if one of them goes.
 
 #![allow(unused_imports, reason = "importing them is the check")]
 
-use node::cli::{ClientCommand as _, ClusterCommand as _, run as _};
-use node::config::{
-    ByteCount as _, ConfigError as _, EtcdSettings as _, LogFormat as _, RegistrySettings as _, Secret as _,
-    Settings as _, SettingsInput as _,
-};
-use node::engine::{
-    ClusterView as _, Deleted as _, Engine as _, EngineParts as _, Mutation as _, NewChunk as _,
-    NewObject as _, OutcomeAnswer as _, Patience as _,
-};
-use node::env::real::{
-    RealAmbient as _, RealDisk as _, RealNet as _, begin_block as _, block as _, env as _, spawn_thread as _,
-};
-use node::env::witness::{Fact as _, Recovered as _, Unwatched as _, Witness as _};
-use node::env::{
-    Ambient as _, Blocking as _, BoxIo as _, Calls as _, Disk as _, DiskFile as _, Env as _, Io as _,
-    Listener as _, Net as _, settle as _, tasks as _,
-};
-use node::http::{
-    ClientPort as _, DRAIN_BYTES_MAX as _, MANY_MESSAGE_BYTES_MAX as _, MESSAGE_BYTES_MAX as _,
-    StoreCheck as _, serve_connections as _,
-};
-use node::launch::run_node as _;
-use node::logging::start_logging as _;
-use node::metrics::Metrics as _;
-use node::pace::Pace as _;
-use node::page::{self as _};
-use node::peer::link::{
-    IDLE_PROBE_EVERY as _, LinkError as _, LinkSignals as _, PROBE_EVERY as _, PeerLink as _,
-    SUSPECT_AFTER as _, Step as _,
-};
-use node::peer::{
-    Identity as _, LinkError as _, LinkSignals as _, Links as _, Opened as _, PeerHandler as _,
-    PeerLink as _, serve_peers as _,
-};
-use node::pulse::Pulse as _;
-use node::registry::embedded::EmbeddedStore as _;
-use node::registry::etcd::{EtcdConfig as _, EtcdStore as _, EtcdTls as _, EtcdUser as _};
-use node::registry::store::{
-    Change as _, Entry as _, LeaseId as _, Listing as _, RegistryStore as _, Revision as _, StoreError as _,
-    Swap as _, VALUE_BYTES_MAX as _, WATCH_HEARTBEAT as _, Watch as _,
-};
-use node::registry::{
-    HeldLayout as _, Keys as _, LayoutWrite as _, NODE_BYTES_MAX as _, NODES_MAX as _, NodeEntry as _,
-    REPLICAS_MAX as _, Registration as _, Registry as _, RegistryError as _, RegistryStore as _,
-    RegistryTiming as _, RegistryView as _, Revision as _, StoreError as _, check_layout as _,
-    check_successor as _, check_zone as _, decode_layout as _, encode_layout as _, layout_of as _,
-    text_of as _,
-};
-use node::serve::{ServeError as _, serve as _};
-use node::service::{
-    ClusterService as _, DEADLINE_DEFAULT as _, DEADLINE_MAX as _, MANY_BODY_BYTES_MAX as _,
-    MANY_CONCURRENT_MAX as _, MANY_ENTRIES_MAX as _, ObjectsService as _, Operations as _,
-    PAGE_TOKEN_BYTES_MAX as _, Put as _, check_hash as _, deadline_of as _, decode_page_token as _,
-    encode_page_token as _, grpc_code as _, http_status as _, list_query as _, object_info as _,
-    to_status as _,
-};
-use node::store::{
-    BODY_INSIDE_BYTES_MAX as _, BallotPage as _, CHECKPOINT_LOG_BYTES as _, CHECKPOINT_QUIET_S as _,
-    Checked as _, FORMAT as _, Holds as _, OpenError as _, RangePage as _, ReplicaAnswer as _,
-    ReplicaOp as _, Room as _, SCAN_ENTRIES_MAX as _, ScanPage as _, ScanStart as _, Store as _,
-    StoreError as _, StoreOptions as _, StoreStats as _, Tombstone as _, TombstonePage as _, is_guarded as _,
-};
-use node::uploads::{Footer as _, LargeBody as _, Proved as _, UploadError as _, Uploads as _};
+macro_rules! paths {
+    ($($($module:ident)::+ { $($name:ident)* })*) => {$(use $($module)::+::{$($name as _),*};)*};
+}
+
+paths! {
+    node { page stored_layout }
+    node::cli { ClientCommand ClusterCommand run }
+    node::config { AcmeSettings ByteCount CertificateFiles ClientTls ConfigError EtcdSettings HookHosts ImageSettings
+        LogFormat Otlp PeerTlsMode RegistrySettings Secret Secrets Security Settings SettingsInput Telemetry }
+    node::engine { ClusterView Deleted Engine EngineParts Mutation NewChunk NewObject OutcomeAnswer Patience }
+    node::env { Ambient Blocking BoxIo Calls Disk DiskFile Env Io Listener Net Workers on_disk settle tasks }
+    node::env::checked_file { read write }
+    node::env::counted { Counted Moved }
+    node::env::pace { Pace }
+    node::env::pulse { Pulse }
+    node::env::real { RealAmbient RealDisk RealNet begin_block block check_writable create_dir_durably env spawn_thread
+        }
+    node::env::tasks { Executor Scope spawn within }
+    node::env::trace { ALL_PER_MILLION OpenSpan Span SpanId SpanKind Tracer }
+    node::env::trail { Around Failure Notes PeerCall Stage Timed Trail carried note note_failure timed
+        without_credentials }
+    node::env::witness { Fact Recovered Unwatched Witness }
+    node::http { CONNECTIONS_MAX ClientPort DRAIN_BYTES_MAX MANY_MESSAGE_BYTES_MAX MESSAGE_BYTES_MAX RequestLogOptions
+        S3Options StoreCheck TrustedProxies serve_connections }
+    node::init { Init }
+    node::launch { run_node }
+    node::logging { start_logging }
+    node::metrics { Metrics }
+    node::objects { AccessOptions AdminApi Admission BucketUsage Buckets Budget Budgets ByteCount Charge Completion
+        CopyObject Credentials DEADLINE_DEFAULT DEADLINE_MAX DataKey Deleted Exposure Extensions Extent Fetch Head
+        HookApi HookHosts HookStats ImageSettings ImageStats InitialBucket LargeBody ListedVersion Multipart
+        MultipartUpload Mutation NewBody NewChunk NewObject ObjectApi OpenUpload Opened Operation Operations
+        OutcomeAnswer PAGE_TOKEN_BYTES_MAX PARTS_MAX Parts Picture Position Post Posted Principal Proved PublicEdit
+        Purged Put RequestContext S3Key SettingsEditor Shares StreamedPut TOKEN_BYTES_MAX Trailer Transit UndoEdit
+        Uploaded UserLimits VERSION_GONE Variant VersionApi VersionPage Watches YEAR_MS check_hash check_head
+        decode_page_token encode_page_token info_for infos_for is_url_token list_query network_of new_object new_upload
+        numbered_id object_info object_infos object_of object_too_large op_id parse_bucket_config range_from_wire
+        s3_etag version_info }
+    node::objects::media_type { guess }
+    node::pace { Pace }
+    node::peer { ACCEPT_STALE_FILE Gate Holder Identity LinkError LinkSignals Links Opened PeerHandler PeerLink
+        running_at serve_peers }
+    node::peer::link { IDLE_PROBE_EVERY LinkError LinkSignals PROBE_EVERY PeerLink SUSPECT_AFTER Step }
+    node::program { main }
+    node::pulse { Pulse }
+    node::registry { HeldLayout Keys LayoutWrite NODES_MAX NODE_BYTES_MAX NodeEntry REPLICAS_MAX Registration Registry
+        RegistryError RegistryStore RegistryTiming RegistryView Revision StoreError check_layout check_successor
+        check_zone decode_layout encode_layout layout_of text_of }
+    node::registry::embedded { EmbeddedStore }
+    node::registry::etcd { EtcdConfig EtcdStore EtcdTls EtcdUser }
+    node::registry::store { Change Entry LeaseId Listing RegistryStore Revision StoreError Swap VALUE_BYTES_MAX
+        WATCH_HEARTBEAT Watch }
+    node::serve { ServeError serve }
+    node::service { ClusterService DEADLINE_DEFAULT DEADLINE_MAX MANY_BODY_BYTES_MAX MANY_CONCURRENT_MAX
+        MANY_ENTRIES_MAX ObjectsService Operations PAGE_TOKEN_BYTES_MAX Put check_hash deadline_of decode_page_token
+        encode_page_token grpc_code http_status list_query object_info to_status }
+    node::store { BODY_INSIDE_BYTES_MAX BallotPage CHECKPOINT_LOG_BYTES CHECKPOINT_QUIET_S Checked FORMAT FORMAT_NEWEST
+        Holds IDENTITY_FILE KeptPage OpenError OutboxPage RangePage ReplicaAnswer ReplicaOp Room SCAN_ENTRIES_MAX
+        ScanPage ScanStart Space Store StoreError StoreOptions StoreStats Tombstone TombstonePage is_guarded raise_level
+        stored_level }
+    node::uploads { Footer LargeBody Proved UploadError Uploads }
+}
