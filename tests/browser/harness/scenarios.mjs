@@ -1,31 +1,25 @@
-// Runs named scenarios, each in a scope of its own, and prints their results.
+// Declares a table of scenarios as a `node:test` suite, so that several files can run them in other browsers or sizes.
+
+import { after, before, describe, test } from "node:test";
 
 import { Scope } from "./scope.mjs";
-import { within } from "./wait.mjs";
 
-export class Results {
-  #counts = { passed: 0, failed: 0 };
-
-  /** `scenario` gets a `scope`, and `note` for lines to print with its result. */
-  async run(name, timeoutMs, scenario) {
-    const [started, scope, notes] = [performance.now(), new Scope(), []];
-    let result = "passed";
-    try {
-      await within(timeoutMs, name, scenario({ scope, note: (text) => notes.push(text) }));
-    } catch (error) {
-      result = "failed";
-      notes.push(error.stack, scope.logs());
+/**
+ * `deploy(scope)` runs once, and resolves to a function that prepares one scenario. That function gets the scenario's `name`,
+ * its own `scope` and `note`, which prints a figure. The scenario gets these too, and the function's result.
+ */
+export function describeScenarios(title, deploy, scenarios, { concurrency = 1, timeout = 240_000 } = {}) {
+  describe(title, { concurrency }, () => {
+    const shared = Scope.of({ name: title, after });
+    let prepare;
+    before(async () => {
+      prepare = await deploy(shared);
+    });
+    for (const [name, scenario] of Object.entries(scenarios)) {
+      test(name, { timeout }, async (t) => {
+        const own = { name, scope: Scope.of(t), note: (text) => t.diagnostic(text) };
+        await scenario({ ...own, ...(await prepare(own)) });
+      });
     }
-    await scope.close();
-    this.#counts[result] += 1;
-    const title = `${result === "passed" ? "ok  " : "FAIL"} ${name} (${Math.round((performance.now() - started) / 1000)} s)`;
-    console.log([title, ...notes].join("\n").replaceAll("\n", "\n     "));
-  }
-
-  /** Ends the process, with 1 if any scenario failed. */
-  exit(suite) {
-    const { passed, failed } = this.#counts;
-    console.log(`${suite}: ${passed} passed, ${failed} failed`);
-    process.exit(failed === 0 ? 0 : 1);
-  }
+  });
 }

@@ -1,23 +1,21 @@
 // Three open nodes, a Chromium, and pages that reach the nodes through links.
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
+import { launchChromium } from "../harness/browsers.mjs";
 import { startCluster } from "../harness/cluster.mjs";
 import { Link } from "../harness/link.mjs";
+import { binary } from "../harness/settings.mjs";
 import { serve } from "../serve.mjs";
-import { launchChromium } from "../watch/browsers.mjs";
-
-/** Chromium maps it to loopback, but neither it nor the package can tell: a page from there is not a secure context. */
-export const REMOTE = "holdfast.test";
 
 /** Resolves to a function that gives one scenario its own bucket, links and browser context. */
-export async function deploy(shared, binary) {
+export async function deploy(shared) {
   const [nodes, browser, site] = await Promise.all([
     startCluster(shared, binary, () => ["--registry-dir=registry"]),
-    launchChromium(shared, [`--host-resolver-rules=MAP ${REMOTE} 127.0.0.1`]),
+    launchChromium(shared),
     serve(),
   ]);
   shared.defer(site.close);
-  return async (scope, bucket) => {
+  return async ({ scope, name: bucket }) => {
     const links = await Promise.all(nodes.map((node) => Link.open(scope, Number(new URL(node.url).port))));
     const context = await browser.newContext();
     scope.defer(() => context.close());

@@ -3,8 +3,11 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { REMOTE } from "../harness/browsers.mjs";
+import { full } from "../harness/settings.mjs";
 import { until } from "../harness/wait.mjs";
-import { REMOTE } from "./deployment.mjs";
+
+const OUTAGE_MS = full ? 60_000 : 3_000;
 
 const isIn = (page, state) => until(`the store is ${state}`, () => page.evaluate((wanted) => store.connection.state === wanted, state), 60_000);
 
@@ -26,7 +29,7 @@ function beginCalls() {
 }
 
 /** Calls begin during an outage, send almost nothing, and succeed after it. */
-async function rideOut({ direct, note, outageMs }, page, setOffline) {
+async function rideOut({ direct, note, outageMs = OUTAGE_MS }, page, setOffline) {
   await page.evaluate(warmUp);
   const failed = [];
   await setOffline(true);
@@ -47,14 +50,6 @@ async function rideOut({ direct, note, outageMs }, page, setOffline) {
 
 export const scenarios = {
   offline: async (test) => rideOut(test, await test.open({ host: REMOTE }), (isOffline) => test.context.setOffline(isOffline)),
-
-  /** As with the developer tools' switch. */
-  "offline-on-loopback": async (test) => rideOut(test, await test.open(), (isOffline) => test.context.setOffline(isOffline)),
-
-  /** `navigator.onLine` stays true, so the outage must end before calls stall. */
-  "dead-network": async (test) => rideOut({ ...test, outageMs: Math.min(test.outageMs, 20_000) }, await test.open(), (isOffline) => {
-    for (const link of test.links) link[isOffline ? "disconnect" : "reconnect"]();
-  }),
 
   async "limits-while-offline"({ open, context, direct }) {
     const page = await open();
@@ -94,6 +89,16 @@ export const scenarios = {
     await isIn(client, "offline");
     assert.equal((await client.evaluate(() => store.close().then(() => call))).code, "outcome-unknown");
   },
+};
+
+export const variants = {
+  /** As with the developer tools' switch. */
+  "offline-on-loopback": async (test) => rideOut(test, await test.open(), (isOffline) => test.context.setOffline(isOffline)),
+
+  /** `navigator.onLine` stays true, so the outage must end before calls stall. */
+  "dead-network": async (test) => rideOut({ ...test, outageMs: Math.min(OUTAGE_MS, 20_000) }, await test.open(), (isOffline) => {
+    for (const link of test.links) link[isOffline ? "disconnect" : "reconnect"]();
+  }),
 
   /** A laptop without a network, and nodes on it. */
   async "browser-is-wrong"({ open }) {

@@ -66,7 +66,7 @@ export const scenarios = {
         // Less than any chunk.
         if (link.down.bytes - before > 300_000) link.down.bitsPerSecond = 0;
         return page.evaluate(() => events.some(({ loaded, total }) => loaded > 0 && loaded < total));
-      }, 20_000);
+      });
       note(`${JSON.stringify(download)}: progress within ${Math.round(performance.now() - started)} ms`);
       link.down.bitsPerSecond = 1e9;
       await assertEnd(page, download);

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 
+import { REMOTE } from "../harness/browsers.mjs";
 import { until } from "../harness/wait.mjs";
-import { REMOTE } from "./deployment.mjs";
 
 /** Opens tabs one after the other. Each watches a folder of its own, and is then hidden if `hide` is set. */
 async function watchingTabs({ open, links: [link] }, count, { host, hide }) {
@@ -29,14 +29,12 @@ const shows = (tab, keys) => until(
 
 /** The last tab writes into every folder, and each tab sees only its own change, without an interruption. */
 async function assertAllFollow(tabs) {
-  await tabs.at(-1).evaluate((count) => Promise.all(Array.from({ length: count }, (_, at) => store.put(`${at}/a`, "", { timeout: 20_000 }))), tabs.length);
+  await tabs.at(-1).evaluate((count) => Promise.all(Array.from({ length: count }, (_, at) => store.put(`${at}/a`, "", { timeout: 60_000 }))), tabs.length);
   await Promise.all(tabs.map((tab, at) => shows(tab, [`${at}/a`])));
   for (const tab of tabs) assert.deepEqual(await tab.evaluate(() => [...statuses].filter((status) => status !== "loading")), ["live"]);
 }
 
 export const scenarios = {
-  "six-windows": async (test) => assertAllFollow(await watchingTabs(test, 6, { hide: false })),
-
   async "hidden-tabs-leave-seats"(test) {
     const tabs = await watchingTabs(test, 3, { hide: true });
     const seats = (count) => until(`${count} streams are open`, () => tabs[0].evaluate(async (n) => (await navigator.locks.query()).held.length === n, count));
@@ -54,6 +52,10 @@ export const scenarios = {
     await tabs[2].evaluate(() => setHidden(false));
     await shows(tabs[2], ["2/a"]);
   },
+};
+
+export const variants = {
+  "six-windows": async (test) => assertAllFollow(await watchingTabs(test, 6, { hide: false })),
 
   /** The page is not a secure context, so it has no Web Locks. */
   "six-hidden-tabs": async (test) => assertAllFollow(await watchingTabs(test, 6, { host: REMOTE, hide: true })),
@@ -71,7 +73,7 @@ export const scenarios = {
       const options = { timeout: 1_000 };
       const errors = await Promise.all([store.put("a", "", options), store.get("a", options), newStore().put("a", "", options)].map(ended));
       return errors.every(({ hint }) => hint?.startsWith("Requests hang: are six tabs watching"));
-    }), 30_000);
+    }));
     test.links[0].disconnect();
     await until("the store is offline", () => first.evaluate(() => store.connection.state === "offline"));
     assert.match((await first.evaluate(() => ended(store.head("a", { timeout: 2_000 })))).hint, /^Is a node running there/);

@@ -2,7 +2,7 @@
 
 /** Signs all keys at once with the npm package, as their owner. */
 export async function signUrls({ options, keys }) {
-  const { Store } = await import(`${location.origin}/package/index.js`);
+  const { Store } = await import(`${location.origin}/dist/index.js`);
   const store = new Store(options);
   return Promise.all(keys.map((key) => store.signedUrl(key)));
 }

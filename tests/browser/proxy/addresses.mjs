@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { join } from "node:path";
 
 import { Link } from "../harness/link.mjs";
 import { serve } from "../serve.mjs";
@@ -16,15 +15,7 @@ const FILES = Array.from({ length: 24 }, (_, index) => ({ key: `key-${index}`, s
 const LARGE = { key: "large", size: 3_000_000 };
 
 export const scenarios = {
-  "private-addresses": async (test) => usePublicAddress(await deploy(test, { advertise: closedPort }), FILES),
-
-  async "endpoints-only"(test) {
-    const decoy = await openDecoy(test.scope);
-    const deployment = await deploy(test, { advertise: () => decoy.url });
-    const setupBytes = decoy.up.bytes;
-    await usePublicAddress(deployment, [...FILES, LARGE], { endpointsOnly: true });
-    assert.equal(decoy.up.bytes, setupBytes, "the client contacted an advertised address");
-  },
+  "private-addresses": async (test) => usePublicAddress(await deploy(test, { advertise: closedPort, isCluster: true }), FILES),
 
   async "cli-endpoints-only-under-prefix"(test) {
     const decoy = await openDecoy(test.scope);
@@ -37,11 +28,21 @@ export const scenarios = {
     assert.equal(await deployment.nginx.count(/ POST (?!\/storage\/)/), 0, "a request left the prefix");
     assert.equal(decoy.up.bytes, setupBytes, "the client contacted an advertised address");
   },
+};
+
+export const variants = {
+  async "endpoints-only"(test) {
+    const decoy = await openDecoy(test.scope);
+    const deployment = await deploy(test, { advertise: () => decoy.url });
+    const setupBytes = decoy.up.bytes;
+    await usePublicAddress(deployment, [...FILES, LARGE], { endpointsOnly: true });
+    assert.equal(decoy.up.bytes, setupBytes, "the client contacted an advertised address");
+  },
 
   async prefix(test) {
     const deployment = await deploy(test, { proxy: proxyPass("", "/storage"), prefix: "/storage" });
     await usePublicAddress(deployment, [...FILES, LARGE]);
-    await useConsole(test, deployment);
+    await useConsole(deployment);
     assert.equal(await deployment.nginx.count(/^\d+ \w+ (?!\/storage\/|\/app\/)/), 0, "a request left the prefix");
   },
 };
@@ -68,12 +69,11 @@ async function usePublicAddress({ url, openApp, assertStored }, files, options) 
   assertSameBytes(await call(page, "get", files), puts);
 }
 
-async function useConsole({ artifacts }, { url, visit }) {
+async function useConsole({ url, nodes, visit }) {
   const page = await visit(`${url}/#/cluster`);
-  await page.getByText("3 of 3", { exact: true }).waitFor();
+  await page.getByText(`${nodes.length} of ${nodes.length}`, { exact: true }).waitFor();
   await page.goto(`${url}/#/files/pictures`);
   await page.getByLabel("Files to upload").setInputFiles({ name: "picture.png", mimeType: "image/png", buffer: await page.screenshot() });
   await page.getByRole("gridcell", { name: "picture.png", exact: true }).click();
   await page.getByAltText("picture.png").evaluate((image) => image.decode());
-  if (artifacts) await page.screenshot({ path: join(artifacts, "prefix.png"), fullPage: true });
 }

@@ -12,7 +12,6 @@ const HEADERS = { authorization: "Bearer example-token" };
 const FILES = [10, 800_000, 3_000_000].map((size) => ({ key: `size-${size}`, size }));
 
 export const scenarios = {
-  unauthorized: async (test) => requireToken(test, proxyPass(await documentedTokenCheck()), true),
   "recipe-unauthorized": async (test) => requireToken(test, recipe("http", await documentedTokenCheck()), false),
 
   async "cli-unauthorized"(test) {
@@ -34,6 +33,10 @@ export const scenarios = {
       });
     }
   },
+};
+
+export const variants = {
+  unauthorized: async (test) => requireToken(test, proxyPass(await documentedTokenCheck()), true),
 };
 
 async function requireToken(test, proxy, sameOrigin) {

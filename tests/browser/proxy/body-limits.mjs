@@ -15,6 +15,19 @@ const LOWER_LIMIT = "client_max_body_size 256k;";
 const REFUSED_SIZES = [800_000, 3_000_000];
 
 export const scenarios = {
+  async "cli-default-limit"(test) {
+    const deployment = await deploy(test, { proxy: grpcPass(), advertise: closedPort });
+    const cli = deployment.cli();
+    for (const size of SIZES) {
+      const bytes = randomBytes(size);
+      await cli.put(`${BUCKET}/${size}`, bytes);
+      assert(bytes.equals(await cli.get(`${BUCKET}/${size}`)), `different bytes at size ${size}`);
+    }
+    assert.equal(await deployment.nginx.count(/^413 /), 0, "nginx refused a request with 413");
+  },
+};
+
+export const variants = {
   async "default-limit"(test) {
     const { nginx, openApp, assertStored } = await deploy(test);
     const page = await openApp();
@@ -49,17 +62,6 @@ export const scenarios = {
     // Each of these fits, so coalescing must not make it fail.
     const files = Array.from({ length: 100 }, (_, index) => ({ key: `small-${index}`, size: 15_000 }));
     await assertStored(await call(page, "put", files));
-  },
-
-  async "cli-default-limit"(test) {
-    const deployment = await deploy(test, { proxy: grpcPass(), advertise: closedPort });
-    const cli = deployment.cli();
-    for (const size of SIZES) {
-      const bytes = randomBytes(size);
-      await cli.put(`${BUCKET}/${size}`, bytes);
-      assert(bytes.equals(await cli.get(`${BUCKET}/${size}`)), `different bytes at size ${size}`);
-    }
-    assert.equal(await deployment.nginx.count(/^413 /), 0, "nginx refused a request with 413");
   },
 
   async "cli-lower-limit"(test) {

@@ -36,7 +36,7 @@ export function recipe(listener, directives = "") {
   return async (nodes, port) => {
     const [used, unused] = listener === "http" ? [8080, 8081] : [8081, 8080];
     const addresses = new Map([
-      ...nodes.map(({ address }, index) => [`127.0.0.1:7${index}70`, address]),
+      ...[0, 1, 2].map((index) => [`127.0.0.1:7${index}70`, nodes[index % nodes.length].address]),
       [`127.0.0.1:${used}`, `127.0.0.1:${port}`],
       [`127.0.0.1:${unused}`, `127.0.0.1:${await freePort()}`],
     ]);

@@ -1,35 +1,48 @@
-// The system under test: client -> link -> nginx or Caddy -> three nodes.
+// The system under test: client -> link -> nginx or Caddy -> one node or three.
 //
 // Nodes never advertise the ports that they listen on, so a client has no way around the link.
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { fileURLToPath } from "node:url";
 
+import { launchChromium } from "../harness/browsers.mjs";
 import { Cli } from "../harness/cli.mjs";
-import { startCluster } from "../harness/cluster.mjs";
+import { StorageNode, startCluster } from "../harness/cluster.mjs";
 import { Link } from "../harness/link.mjs";
 import { startNginx } from "../harness/nginx.mjs";
 import { freePort } from "../harness/ports.mjs";
+import { binary } from "../harness/settings.mjs";
 import { proxyPass } from "./configurations.mjs";
 import { assertNoErrors } from "./expectations.mjs";
 import { installPageApi } from "./page-api.mjs";
 
 export const BUCKET = "photos";
+const PACKAGE = fileURLToPath(new URL("../../../client-wasm/js/dist", import.meta.url));
 
 export const sha256 = (bytes) => createHash("sha256").update(bytes).digest("hex");
 
 /** An `advertise` setting: stands in for a private address that clients cannot reach. */
 export const closedPort = async () => `http://127.0.0.1:${await freePort()}`;
 
+/** Scenarios share only the browser. `isCluster` gives each of them three nodes, instead of only those that ask. */
+export async function shareBrowser(scope, isCluster = false) {
+  const browser = await launchChromium(scope);
+  return () => ({ browser, isCluster });
+}
+
 /** `advertise` returns one node's advertised URL; the default is the public one, `url`. */
-export async function deploy(test, { start = startNginx, proxy = proxyPass(), prefix = "", advertise } = {}) {
-  const { scope, binary, browser, packageFolder } = test;
+export async function deploy(test, { start = startNginx, proxy = proxyPass(), prefix = "", advertise, isCluster = test.isCluster } = {}) {
+  const { scope, browser } = test;
   const port = await freePort();
   const link = await Link.open(scope, port);
   const url = link.url + prefix;
-  const flags = async () => ["--registry-dir=registry", `--client-advertise=${advertise ? await advertise() : url}`];
-  const nodes = await startCluster(scope, binary, flags);
-  const server = await start(scope, packageFolder, await proxy(nodes, port));
+  const flags = async () => [`--client-advertise=${advertise ? await advertise() : url}`];
+  const nodes = isCluster
+    ? await startCluster(scope, binary, async () => ["--registry-dir=registry", ...(await flags())])
+    : [await StorageNode.create(scope, "node", await flags())];
+  if (!isCluster) await nodes[0].start(binary);
+  const server = await start(scope, PACKAGE, await proxy(nodes, port));
 
   async function visit(address) {
     const page = await browser.newPage();

@@ -12,7 +12,9 @@ export const scenarios = {
     assert.equal(headers["x-holdfast-meta-album"], "cats");
     assert.equal(headers.etag, `"${version}"`);
   },
+};
 
+export const variants = {
   async "content-encoding"(test) {
     const page = await (await deploy(test)).openApp();
     const json = JSON.stringify({ greeting: "grüß dich" });

@@ -27,19 +27,8 @@ export const scenarios = {
     await assertPlainHttp(url);
   },
 
-  async "without-recipe"(test) {
-    const { url } = await deploy(test, { proxy: proxyPass(GZIP, "/storage") });
-    for (const { probe, without } of PROBES) {
-      assert.deepEqual([probe.name, await probe(`${url}/storage/o/${BUCKET}`)], [probe.name, without]);
-    }
-  },
-
-  async "cli-recipe"(test) {
-    await assertRoundTrip((await deploy(test, { proxy: recipe("grpc") })).cli());
-  },
-
   async "caddy-recipe"(test) {
-    const options = { start: startCaddy, proxy: caddyRecipe, prefix: "/storage" };
+    const options = { start: startCaddy, proxy: caddyRecipe, prefix: "/storage", isCluster: true };
     const { link, nodes, cli, openApp, assertStored } = await deploy(test, options);
     await assertPlainHttp(link.url);
     await assertRoundTrip(cli());
@@ -51,6 +40,19 @@ export const scenarios = {
     await assertStored(puts);
     assertSameBytes(await call(page, "get", files), puts);
     assertSameBytes(await call(page, "getByUrl", files), puts);
+  },
+};
+
+export const variants = {
+  async "without-recipe"(test) {
+    const { url } = await deploy(test, { proxy: proxyPass(GZIP, "/storage") });
+    for (const { probe, without } of PROBES) {
+      assert.deepEqual([probe.name, await probe(`${url}/storage/o/${BUCKET}`)], [probe.name, without]);
+    }
+  },
+
+  async "cli-recipe"(test) {
+    await assertRoundTrip((await deploy(test, { proxy: recipe("grpc") })).cli());
   },
 };
 

@@ -5,6 +5,7 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { full } from "../harness/settings.mjs";
 import { grpcPass, proxyPass, recipe } from "./configurations.mjs";
 import { BUCKET, closedPort, deploy, sha256 } from "./deployment.mjs";
 import { assertMonotonicProgress, assertNoErrors, assertOverhead, assertSameBytes } from "./expectations.mjs";
@@ -17,11 +18,8 @@ export const scenarios = {
   photos: (test) => uploadAlbum(test, { advertise: closedPort }),
   "photos-node-killed": (test) => uploadAlbumWithFault(test, "SIGKILL", 20),
   // nginx keeps sending a third of the requests to a frozen node, which makes the whole album slow.
-  "photos-node-frozen": (test) => uploadAlbumWithFault(test, "SIGSTOP", test.full ? 20 : 4),
+  "photos-node-frozen": (test) => uploadAlbumWithFault(test, "SIGSTOP", full ? 20 : 4),
   "cli-photos": (test) => uploadFolder(test),
-};
-
-export const fullScenarios = {
   // The plain PUT of 3 MB needs a higher limit.
   "photos-against-fetch": (test) => uploadAgainstFetch(test, proxyPass("client_max_body_size 4m;")),
   "recipe-photos-against-fetch": (test) => uploadAgainstFetch(test, recipe("http")),

@@ -1,15 +1,18 @@
 // One secured node and one tab for all scenarios. Each scenario gets its own users, document and shaped link.
 
+import assert from "node:assert/strict";
 import { join } from "node:path";
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
+import { launchChromium } from "../harness/browsers.mjs";
 import { Link } from "../harness/link.mjs";
+import { describeScenarios } from "../harness/scenarios.mjs";
 import { BUCKET, SecuredNode } from "../harness/secured-node.mjs";
+import { binary } from "../harness/settings.mjs";
 import { serve } from "../serve.mjs";
-import { launchChromium } from "../watch/browsers.mjs";
 import { bundle, require } from "./bundle.mjs";
 
-const WAIT_MS = 120_000;
+const screenshots = process.env.HOLDFAST_SHOTS;
 /** What the browser and Uppy log about requests. Any other warning fails a scenario. */
 const REQUEST_NOISE = /^(Failed to load resource|\[Uppy\])/;
 
@@ -20,7 +23,16 @@ export function photo(background = "teal", width = 1200, height = 900) {
   return sharp({ create: { width, height, channels: 3, background } }).jpeg().toBuffer();
 }
 
-export async function deploy(shared, binary, screenshots) {
+/** Declares `scenarios` for the major version `react`. */
+export function describeWithReact(react, scenarios) {
+  const checked = Object.entries(scenarios).map(([name, scenario]) => [name, async (context) => {
+    await scenario(context);
+    assert.deepEqual(context.complaints, [], "React or the page complained");
+  }]);
+  describeScenarios(`React ${react}`, (shared) => deploy(shared, react), Object.fromEntries(checked));
+}
+
+async function deploy(shared, react) {
   const [files, bundles] = [new Map(), new Map()];
   const [node, browser, site] = await Promise.all([
     SecuredNode.start(shared, binary),
@@ -29,11 +41,10 @@ export async function deploy(shared, binary, screenshots) {
   ]);
   shared.defer(site.close);
   const page = await browser.newPage({ viewport: { width: 900, height: 640 } });
-  page.setDefaultTimeout(WAIT_MS);
   await page.goto(site.url);
   const adminOf = (bucket) => new Store({ bucket, endpoints: node.url, token: node.adminKey });
 
-  async function contextOf(scope, name, react) {
+  return async ({ scope, name }) => {
     const [link, complaints] = [await Link.open(scope, node.port), []];
     const users = Object.fromEntries(["ann", "bob"].map((user) => {
       return [user, { token: node.issuer.token(`${user}-${name}`), folder: `users/${user}-${name}/` }];
@@ -68,8 +79,7 @@ export async function deploy(shared, binary, screenshots) {
         await page.evaluate(installGlobals, { path, users, defaults: { bucket: BUCKET, endpoints: link.url, endpointsOnly: true } });
       },
     };
-  }
-  return { contextOf };
+  };
 }
 
 async function installGlobals({ path, users, defaults }) {

@@ -77,19 +77,6 @@ export const scenarios = {
     assert.equal(await names({ sort: "largest", delimiter: "/" }), "b a c d/");
   },
 
-  async "large-listing"({ page, load, admin, ann, note }) {
-    const items = Array.from({ length: 10_000 }, (_, at) => ({ key: `${ann.folder}${at}`, body: "x".repeat((at * 7919) % 101) }));
-    assert((await admin.putMany(items)).every(({ ok }) => ok));
-    await load("hooks-page.mjs");
-    await page.evaluate(() => probe(() => useListing(store, ann.folder, { sort: "largest" })));
-    await page.waitForFunction(() => now.status === "live" && now.objects.length === 10_000);
-    note(`${await page.evaluate(() => commits.length)} renders for 10,000 objects`);
-    await page.evaluate(() => Object.assign(globalThis, { before: now.objects }) && undefined);
-    await admin.put(`${ann.folder}largest`, "x".repeat(200));
-    await page.waitForFunction(() => now.objects[0].size === 200);
-    assert(await page.evaluate(() => before.every((object, at) => object === now.objects[at + 1])), "objects keep their identity and order");
-  },
-
   async renewal({ page, load, admin, ann }) {
     const object = await admin.put(`${ann.folder}a.jpg`, await photo());
     await load("hooks-page.mjs");
@@ -120,6 +107,33 @@ export const scenarios = {
     assert.equal(await count("signer"), 2);
   },
 
+  async "unwatched-usage"({ page, load, admin, ann, count }) {
+    await load("hooks-page.mjs");
+    await page.evaluate(() => probe(() => ({ ...useUsage(store, ann.folder, { watch: false }), ...useUploads(store) })));
+    await page.waitForFunction(() => now.usage?.objects === 0);
+    await page.evaluate(() => now.upload(`${ann.folder}a`, "größe"));
+    await page.waitForFunction(() => now.usage.bytes === 7);
+    await admin.delete(`${ann.folder}a`);
+    await page.evaluate(() => now.refresh());
+    await page.waitForFunction(() => now.usage.objects === 0);
+    assert.deepEqual([await count("watch"), await count("usage")], [0, 3]);
+  },
+};
+
+export const variants = {
+  async "large-listing"({ page, load, admin, ann, note }) {
+    const items = Array.from({ length: 10_000 }, (_, at) => ({ key: `${ann.folder}${at}`, body: "x".repeat((at * 7919) % 101) }));
+    assert((await admin.putMany(items)).every(({ ok }) => ok));
+    await load("hooks-page.mjs");
+    await page.evaluate(() => probe(() => useListing(store, ann.folder, { sort: "largest" })));
+    await page.waitForFunction(() => now.status === "live" && now.objects.length === 10_000);
+    note(`${await page.evaluate(() => commits.length)} renders for 10,000 objects`);
+    await page.evaluate(() => Object.assign(globalThis, { before: now.objects }) && undefined);
+    await admin.put(`${ann.folder}largest`, "x".repeat(200));
+    await page.waitForFunction(() => now.objects[0].size === 200);
+    assert(await page.evaluate(() => before.every((object, at) => object === now.objects[at + 1])), "objects keep their identity and order");
+  },
+
   async outage({ page, load, link }) {
     await load("hooks-page.mjs");
     link.disconnect();
@@ -135,17 +149,5 @@ export const scenarios = {
     link.reconnect();
     await page.waitForFunction(() => now.connection === "online" && now.picture.src && now.usage.usage);
     assert.deepEqual(await page.evaluate(() => [now.picture.error, now.usage.error]), [undefined, undefined]);
-  },
-
-  async "unwatched-usage"({ page, load, admin, ann, count }) {
-    await load("hooks-page.mjs");
-    await page.evaluate(() => probe(() => ({ ...useUsage(store, ann.folder, { watch: false }), ...useUploads(store) })));
-    await page.waitForFunction(() => now.usage?.objects === 0);
-    await page.evaluate(() => now.upload(`${ann.folder}a`, "größe"));
-    await page.waitForFunction(() => now.usage.bytes === 7);
-    await admin.delete(`${ann.folder}a`);
-    await page.evaluate(() => now.refresh());
-    await page.waitForFunction(() => now.usage.objects === 0);
-    assert.deepEqual([await count("watch"), await count("usage")], [0, 3]);
   },
 };

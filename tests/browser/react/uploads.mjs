@@ -80,21 +80,26 @@ export const scenarios = {
     assert.equal((await results())[0], "done");
     assert.equal(await (await admin.get(`${ann.folder}taken`)).text(), "new");
   },
+};
 
+export const variants = {
   async "many-uploads"({ page, load, note }) {
     await load("hooks-page.mjs");
     await page.evaluate(() => probe(() => useUploads(store)));
-    const { renders, events, ms } = await page.evaluate(async () => {
-      let events = 0;
-      const began = performance.now();
+    const { renders, events, intervals } = await page.evaluate(async () => {
+      let [events, intervals] = [0, 0];
+      const timer = setTimeout;
+      globalThis.setTimeout = (action, ms, ...rest) => timer(() => {
+        intervals += Number(ms === 100);
+        action(...rest);
+      }, ms);
       commits.length = 0;
       const onProgress = () => events++;
       await Promise.all(Array.from({ length: 200 }, (_, at) => now.upload(`${ann.folder}${at}`, new Blob([new Uint8Array(20_000)]), { onProgress })));
-      return { renders: commits.length, events, ms: performance.now() - began };
+      return { renders: commits.length, events, intervals };
     });
-    note(`${renders} renders for ${events} progress events in ${Math.round(ms)} ms`);
-    // A slow machine raises this bound as much as the count.
-    assert(renders <= 3 + ms / 100, "at most ten renders a second");
+    note(`${renders} renders for ${events} progress events in ${intervals} intervals`);
+    assert(renders <= 3 + intervals, "progress renders only when its timer of 100 ms fires");
     assert.equal(await page.evaluate(() => commits[0].uploads.length), 200, "one render adds them all");
     await page.waitForFunction(() => now.uploads.every(({ state, loaded }) => state === "done" && loaded === 20_000));
     assert.equal(await page.evaluate(() => new Set(now.uploads.map(({ id }) => id)).size), 200);

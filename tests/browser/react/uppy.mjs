@@ -27,33 +27,6 @@ async function openDashboard({ page, load, scope }) {
 const itemOf = (page, name) => page.locator(".uppy-Dashboard-Item", { hasText: name });
 
 export const scenarios = {
-  async "uppy-pause-and-cancel"(context) {
-    const { page, link, admin, ann, screenshot } = context;
-    const [upload, film] = [await openDashboard(context), randomBytes(FILM_BYTES)];
-    link.up.bitsPerSecond = SLOW_BITS_PER_SECOND;
-    await upload({ "film.webm": film, "other.webm": Buffer.alloc(FILM_BYTES) });
-    await page.waitForFunction(() => uppy.getFiles().some(({ progress }) => progress.bytesUploaded > 0));
-    await itemOf(page, "film.webm").getByRole("button", { name: "Pause upload" }).click();
-    await itemOf(page, "other.webm").getByRole("button", { name: "Remove file" }).click();
-    await drain(link);
-    await screenshot("uppy-paused");
-    assert.deepEqual((await admin.listPage(ann.folder)).objects, []);
-
-    await page.locator(".uppy-StatusBar").getByRole("button", { name: "Resume" }).click();
-    await page.locator(".uppy-StatusBar.is-complete").waitFor();
-    const stored = await admin.get(`${ann.folder}film.webm`);
-    assert.equal(stored.info.contentType, "video/webm");
-    assert(film.equals(Buffer.from(await stored.arrayBuffer())));
-
-    await page.getByRole("button", { name: "Done" }).click();
-    link.up.bitsPerSecond = SLOW_BITS_PER_SECOND;
-    await upload({ "third.webm": Buffer.alloc(FILM_BYTES, 3) });
-    await page.waitForFunction(() => fileOf("third.webm").progress.bytesUploaded > 0);
-    await page.locator(".uppy-StatusBar").getByRole("button", { name: "Cancel" }).click();
-    await drain(link);
-    assert.deepEqual((await admin.listPage(ann.folder)).objects.map(({ key }) => key), [`${ann.folder}film.webm`]);
-  },
-
   async "uppy-errors"(context) {
     const { page, admin, ann, screenshot } = context;
     await admin.put(`${ann.folder}taken.jpg`, "old");
@@ -104,5 +77,34 @@ export const scenarios = {
     assert.equal(await (await fetch(url)).text(), "new");
     assert.match(failed, /remote source/);
     assert.deepEqual(codes, [undefined, "forbidden"]);
+  },
+};
+
+export const variants = {
+  async "uppy-pause-and-cancel"(context) {
+    const { page, link, admin, ann, screenshot } = context;
+    const [upload, film] = [await openDashboard(context), randomBytes(FILM_BYTES)];
+    link.up.bitsPerSecond = SLOW_BITS_PER_SECOND;
+    await upload({ "film.webm": film, "other.webm": Buffer.alloc(FILM_BYTES) });
+    await page.waitForFunction(() => uppy.getFiles().some(({ progress }) => progress.bytesUploaded > 0));
+    await itemOf(page, "film.webm").getByRole("button", { name: "Pause upload" }).click();
+    await itemOf(page, "other.webm").getByRole("button", { name: "Remove file" }).click();
+    await drain(link);
+    await screenshot("uppy-paused");
+    assert.deepEqual((await admin.listPage(ann.folder)).objects, []);
+
+    await page.locator(".uppy-StatusBar").getByRole("button", { name: "Resume" }).click();
+    await page.locator(".uppy-StatusBar.is-complete").waitFor();
+    const stored = await admin.get(`${ann.folder}film.webm`);
+    assert.equal(stored.info.contentType, "video/webm");
+    assert(film.equals(Buffer.from(await stored.arrayBuffer())));
+
+    await page.getByRole("button", { name: "Done" }).click();
+    link.up.bitsPerSecond = SLOW_BITS_PER_SECOND;
+    await upload({ "third.webm": Buffer.alloc(FILM_BYTES, 3) });
+    await page.waitForFunction(() => fileOf("third.webm").progress.bytesUploaded > 0);
+    await page.locator(".uppy-StatusBar").getByRole("button", { name: "Cancel" }).click();
+    await drain(link);
+    assert.deepEqual((await admin.listPage(ann.folder)).objects.map(({ key }) => key), [`${ann.folder}film.webm`]);
   },
 };

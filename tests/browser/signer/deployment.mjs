@@ -2,36 +2,31 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFile } from "node:fs/promises";
 import { createServer, request } from "node:http";
 import { createRequire } from "node:module";
-import { join } from "node:path";
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
-import { Cli } from "../harness/cli.mjs";
-import { StorageNode } from "../harness/cluster.mjs";
+import { launchChromium } from "../harness/browsers.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
 import { Issuer } from "../harness/issuer.mjs";
+import { startServers } from "../harness/server.mjs";
 import { serve } from "../serve.mjs";
 
 export const sharp = createRequire(new URL("../../../client-wasm/js/package.json", import.meta.url))("sharp");
 
-export async function deploy(scope, binary) {
-  assert.equal(await scope.spawn("init", binary, ["init", "--no-tls", "keys"]).exited, 0);
-  const flags = ["--registry-dir=registry", "--secrets-file=keys/secrets.toml"];
-  const nodes = [];
-  for (const number of [1, 2, 3]) nodes.push(await StorageNode.create(scope, `node-${number}`, flags));
-  await Promise.all(nodes.map((node) => node.start(binary)));
-  const endpoints = nodes.map((node) => node.url);
-  const [cli, issuer] = [new Cli(scope, binary, endpoints[0], ["--token-file=keys/admin.key"]), new Issuer()];
-  await cli.untilHealthy();
-  await issuer.register(cli);
-  const adminKey = (await readFile(join(scope.folder, "keys/admin.key"), "utf8")).trim();
+export async function deploy(scope) {
+  const [secrets, issuer] = [await createSecrets(scope), new Issuer()];
+  const nodes = await startServers(scope, 3, { secrets });
+  await issuer.register(nodes[0].cli);
+  const [{ adminKey }, endpoints] = [secrets, nodes.map((node) => node.url)];
+  const browser = await launchChromium(scope);
   const { buckets } = new Store({ bucket: "photos", endpoints, token: adminKey });
   await buckets.create("photos", { allow: [{ prefix: "users/{sub}/", verbs: ["read", "list", "create", "replace", "delete", "share"] }] });
   await buckets.create("public", { publicRead: true, imageSizes: [100, "60x30"] });
   /** The options of a Store for this user. */
   const optionsOf = (user) => ({ bucket: "photos", endpoints, token: issuer.token(user) });
-  return { nodes, endpoints, issuer, adminKey, optionsOf, store: (user, more) => new Store({ ...optionsOf(user), ...more }) };
+  const cluster = { nodes, endpoints, issuer, adminKey, optionsOf, store: (user, more) => new Store({ ...optionsOf(user), ...more }) };
+  return () => ({ browser, cluster });
 }
 
 /** Sends each request to the next node, and lists the paths in `requests`. */

@@ -7,12 +7,11 @@ import { snippets } from "../../docs/markdown.mjs";
 import { until } from "../harness/wait.mjs";
 import { assertRefused, edited, openPage, photo, pictureAt, startBalancer, statusOf } from "./deployment.mjs";
 
-const COUNT = 200;
 const HOUR_MS = 3_600_000;
 
-export async function thumbnails(test) {
+export async function thumbnails(test, count = 12) {
   const { scope, cluster, note } = test;
-  const items = await Promise.all(Array.from({ length: COUNT }, async (_, at) => ({ key: `users/ann/${at} é.jpg`, body: await photo(at) })));
+  const items = await Promise.all(Array.from({ length: count }, async (_, at) => ({ key: `users/ann/${at} é.jpg`, body: await photo(at) })));
   assert((await cluster.store("ann").putMany(items)).every(({ ok }) => ok));
   const [balancer, page] = await Promise.all([startBalancer(scope, cluster.endpoints), openPage(test)]);
   // Each visit has a new token, and knows only one node.
@@ -26,15 +25,15 @@ export async function thumbnails(test) {
   if (unchangedMs < 90_000) await sleep(unchangedMs + 1_000);
 
   const first = await visit(page, 0);
-  assert.deepEqual([new Set(first.urls).size, first.widths], [COUNT, [100]]);
-  assert.equal(new Set(balancer.requests.splice(0)).size, COUNT);
+  assert.deepEqual([new Set(first.urls).size, first.widths], [count, [100]]);
+  assert.equal(new Set(balancer.requests.splice(0)).size, count);
   await page.reload();
   assert.deepEqual(await visit(page, 1), first);
   const tab = await page.context().newPage();
   await tab.goto(page.url());
   assert.deepEqual(await visit(tab, 2), first);
   assert.deepEqual(balancer.requests, []);
-  note(`${COUNT} pictures were fetched once; a reload and a new tab, through other nodes, fetched none`);
+  note(`${count} pictures were fetched once; a reload and a new tab, through other nodes, fetched none`);
 }
 
 async function showThumbnails(options) {

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
 import { SecuredNode } from "../harness/secured-node.mjs";
+import { binary } from "../harness/settings.mjs";
 
 const BASIC = ["read", "list", "create", "replace", "delete"];
 const allow = [
@@ -15,17 +16,16 @@ const BUCKETS = { trash: { trash: "30d", allow }, locked: { lock: {}, allow }, p
 
 export const DAY_MS = 86_400_000;
 
-export async function deploy(scope, binary) {
+/** Each scenario is a user of its own. */
+export async function deploy(scope) {
   const node = await SecuredNode.start(scope, binary);
   const [endpoints, { adminKey }] = [node.url, node];
   const adminStore = (bucket) => new Store({ bucket, endpoints, token: adminKey });
   await Promise.all(Object.entries(BUCKETS).map(([name, config]) => adminStore(name).buckets.create(name, config)));
-  return {
-    forUser(user) {
-      const optionsFor = (more) => ({ bucket: "trash", endpoints, token: node.issuer.token(user), ...more });
-      const storeWith = (more) => new Store(optionsFor(more));
-      return { user, folder: `users/${user}/`, store: storeWith(), storeWith, optionsFor, adminStore, endpoints, adminKey };
-    },
+  return ({ name: user }) => {
+    const optionsFor = (more) => ({ bucket: "trash", endpoints, token: node.issuer.token(user), ...more });
+    const storeWith = (more) => new Store(optionsFor(more));
+    return { user, folder: `users/${user}/`, store: storeWith(), storeWith, optionsFor, adminStore, endpoints, adminKey };
   };
 }
 

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 
 import { Admin } from "../../../client-wasm/js/dist/admin.js";
 import { snippets } from "../../docs/markdown.mjs";
+import { launchChromium } from "../harness/browsers.mjs";
 import { serve } from "../serve.mjs";
-import { launchChromium } from "../watch/browsers.mjs";
 import { all, contents } from "./deployment.mjs";
 
 export async function manual({ scope, store, folder, optionsFor, adminStore, endpoints, adminKey }) {

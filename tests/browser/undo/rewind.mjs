@@ -57,12 +57,3 @@ export async function partlyRefusedRewind({ store, user, adminStore }) {
   assert.deepEqual([restored, failed, error.name, error.key], [2, 1, "ForbiddenError", `${folder}added`]);
   assert.deepEqual(await contents(store, folder), { added: "new", ...BEFORE });
 }
-
-export async function longRewind({ store, folder }) {
-  const time = await moment();
-  const keys = Array.from({ length: 250 }, (_, index) => folder + index);
-  assert((await store.putMany(keys.map((key) => ({ key, body: "x" })))).every(({ ok }) => ok));
-  assert.equal((await store.versions.rewind(folder, time)).deleted, keys.length);
-  assert.equal(await store.trash.empty(folder), keys.length);
-  assert.deepEqual(await all(store.versions.listAll(folder)), []);
-}

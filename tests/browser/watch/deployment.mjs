@@ -1,52 +1,42 @@
 // Three secured nodes behind an nginx with default buffering and timeouts, and pages that use them.
 
-import assert from "node:assert/strict";
-import { createHmac, randomBytes } from "node:crypto";
-import { readFile } from "node:fs/promises";
-import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
-import { Cli } from "../harness/cli.mjs";
-import { StorageNode } from "../harness/cluster.mjs";
+import { launchChromium } from "../harness/browsers.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { Issuer } from "../harness/issuer.mjs";
 import { startNginx } from "../harness/nginx.mjs";
 import { freePort } from "../harness/ports.mjs";
+import { startServers } from "../harness/server.mjs";
 import { proxyPass } from "../proxy/configurations.mjs";
 
 export const PACKAGE = new URL("../../../client-wasm/js/dist", import.meta.url);
 
-export async function deploy(scope, binary) {
+/** Each scenario gets its own bucket, and a blank app with the globals `store`, `newStore`, `follow`, `watches` and `streams`. */
+export async function deploy(scope, launch = launchChromium) {
   const port = await freePort();
   const url = `http://127.0.0.1:${port}`;
-  assert.equal(await scope.spawn("init", binary, ["init", "--no-tls", "keys"]).exited, 0);
-  const flags = ["--registry-dir=registry", "--secrets-file=keys/secrets.toml", `--client-advertise=${url}`];
-  const nodes = await Promise.all([1, 2, 3].map((number) => StorageNode.create(scope, `node-${number}`, flags)));
-  await Promise.all(nodes.map((node) => node.start(binary)));
+  const [secrets, issuer] = [await createSecrets(scope), new Issuer()];
+  const nodes = await startServers(scope, 3, { secrets, flags: ["--registry-dir=registry", `--client-advertise=${url}`] });
+  await issuer.register(nodes[0].cli);
+  const [{ adminKey }, endpoints] = [secrets, nodes.map((node) => node.url)];
   // The header tells a test which node to kill.
   await startNginx(scope, fileURLToPath(PACKAGE), proxyPass("add_header x-upstream $upstream_addr;")(nodes, port));
+  const page = await (await launch(scope)).newPage();
 
-  const cli = new Cli(scope, binary, nodes[0].url, ["--token-file=keys/admin.key"]);
-  await cli.untilHealthy();
-  const [secret, iss] = [randomBytes(32).toString("hex"), `${url}/issuer`];
-  await cli.run("issuer", "set", "--url", iss, "--audience", "app", "--secret-file", await cli.file(secret));
-  const adminKey = (await readFile(join(scope.folder, "keys/admin.key"), "utf8")).trim();
-
-  return {
-    url,
-    nodes,
-    adminKey,
-    /** Bypasses nginx. */
-    admin: (bucket) => new Store({ bucket, endpoints: nodes.map((node) => node.url), endpointsOnly: true, token: adminKey }),
-    userToken(seconds, claims = {}) {
-      const parts = [{ alg: "HS256" }, { iss, aud: "app", sub: "ann", exp: Math.ceil(Date.now() / 1000) + seconds, ...claims }];
-      const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
-      return `${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`;
-    },
-    /** Loads a blank app with the globals `store`, `newStore`, `follow`, `watches` and `streams`. */
-    async load(page, bucket) {
-      await page.goto(`${url}/app/`);
-      await page.evaluate(installGlobals, { bucket, token: adminKey });
-    },
+  return async ({ name: bucket }) => {
+    await page.goto(`${url}/app/`);
+    await page.evaluate(installGlobals, { bucket, token: adminKey });
+    return {
+      url,
+      nodes,
+      adminKey,
+      page,
+      /** Bypasses nginx. */
+      admin: new Store({ bucket, endpoints, endpointsOnly: true, token: adminKey }),
+      userToken: (seconds, claims) => issuer.token("ann", { exp: Math.ceil(Date.now() / 1000) + seconds, ...claims }),
+    };
   };
 }
 

@@ -38,9 +38,9 @@ export const scenarios = {
       globalThis.app = newStore({ token });
     }, userToken(600));
     const used = () => page.evaluate(async () => (await app.usage("users/ann/")).quota.used);
-    await until("the upload is charged", async () => (await used()) === 3 * MIB, 30_000);
+    await until("the upload is charged", async () => (await used()) === 3 * MIB);
     await page.evaluate(async () => (await app.unfinished())[0].discard());
-    await until("the quota is free", async () => (await used()) === 0, 30_000);
+    await until("the quota is free", async () => (await used()) === 0);
     assert.deepEqual(await uploadsOf(context), []);
   },
 };
@@ -69,7 +69,7 @@ export const nodeScenarios = {
     await admin.putMany([[`${FOLDER}a`, 1], [`${FOLDER}b`, 5_000], ["other", 2_000]].map(([key, bytes]) => ({ key, body: zeros(bytes) })));
     const { store } = storeOfAnn(context);
     const quotas = [{ prefix: FOLDER, limit: 10_240, used: 6_024 }, { prefix: "", limit: 2 ** 30, used: 8_024 }];
-    await until("all replicas have the objects", async () => (await admin.usage()).objects === 3, 30_000);
+    await until("all replicas have the objects", async () => (await admin.usage()).objects === 3);
     assert.deepEqual(await store.usage(FOLDER), {
       objects: 2, bytes: 5_001, chargedBytes: 6_024, uploadBytes: 0, versions: 0, versionBytes: 0,
       quota: quotas[0], quotas, maxSize: 5 * MIB, types: ["image/*"],
@@ -92,7 +92,7 @@ export const nodeScenarios = {
     const cancelled = store.put(`${FOLDER}cancelled`, new File([zeros(3 * MIB)], "f"), { onProgress });
     await assert.rejects(cancelled, { name: "AbortError" });
     await store.close();
-    await until("no upload is left", async () => (await uploadsOf(context)).length === 0, 30_000);
+    await until("no upload is left", async () => (await uploadsOf(context)).length === 0);
   },
 
   async "operator-aborts-upload"(context) {
@@ -107,7 +107,7 @@ export const nodeScenarios = {
     assert.deepEqual(await uploadsOf(context, "users/bob/"), []);
     await assert.rejects(new Admin({ endpoints: url, token: context.userToken(600) }).abortUpload({ id, ...upload }), { code: "forbidden" });
     for (const _ of ["first", "again"]) await new Admin({ endpoints: url, token: adminKey }).abortUpload({ id, ...upload });
-    await until("no upload is left", async () => (await uploadsOf(context)).length === 0, 30_000);
+    await until("no upload is left", async () => (await uploadsOf(context)).length === 0);
   },
 
   /** Bypasses nginx, whose default limit for a header is 8 KiB. */

@@ -19,7 +19,7 @@ async function shows(page, ...expected) {
       return { live: [...prefixes, ...objects.map(({ key }) => key)], error: error?.code }[status] ?? `${status}: ${error}`;
     }));
     return isDeepStrictEqual(actual, expected);
-  }, 45_000).catch((error) => {
+  }).catch((error) => {
     assert.deepEqual(actual, expected);
     throw error;
   });
@@ -87,9 +87,9 @@ export const scenarios = {
   },
 };
 
-/** These run in one browser at a time. */
-export const exclusiveScenarios = {
-  async "node-killed"({ page, admin, nodes, binary }) {
+/** These leave a node dead, so they run last. */
+export const lastScenarios = {
+  async "node-killed"({ page, admin, nodes }) {
     await admin.putMany(["counter", "gone", "kept"].map((key) => ({ key, body: "" })));
     await page.evaluate(() => follow(store.watch()));
     await shows(page, ["counter", "gone", "kept"]);
@@ -116,12 +116,10 @@ export const exclusiveScenarios = {
     }));
     assert.deepEqual(sizes, sizes.toSorted((a, b) => a - b));
     assert.deepEqual(seen, { statuses: ["live", "reconnecting"], identities: 1 });
-    await serving.start(binary);
   },
 };
 
-/** These need no browser. */
-export const nodeScenarios = {
+export const endurance = {
   /** A stopped process reads nothing, and 8 MB of heads exceed the socket buffers. It must also exit by itself. */
   async "stalled-watcher"({ scope, admin, nodes, adminKey }) {
     const count = 2_800;

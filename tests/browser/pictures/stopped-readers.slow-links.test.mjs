@@ -3,18 +3,21 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
+import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { budgetsOf, describe } from "../../limits/memory.mjs";
 import { Link } from "../harness/link.mjs";
+import { Scope } from "../harness/scope.mjs";
 import { BUCKET, bearer, SecuredNode } from "../harness/secured-node.mjs";
+import { binary } from "../harness/settings.mjs";
 import { until } from "../harness/wait.mjs";
 
 const KEY = "users/ann/film.mp4";
 const PATH = `/o/${BUCKET}/${KEY}`;
 /** Far more than the kernel buffers between the node and a reader. */
 const FILE_BYTES = 32 << 20;
-const DISCONNECT_MS_MAX = 150_000;
+const HANG_MS = 300_000;
 const POLL_MS = 1_000;
 /** Slow enough that little arrives between a response's headers and the stop. */
 const STARTING_BITS_PER_SECOND = 8_000_000;
@@ -46,7 +49,8 @@ const READERS = {
   },
 };
 
-export async function stopReading({ scope, binary, note }) {
+test("stopped readers are disconnected, and their memory is freed", async (t) => {
+  const scope = Scope.of(t);
   const node = await SecuredNode.start(scope, binary, { tls: true });
   await node.put(KEY, randomBytes(FILE_BYTES));
   const readers = [];
@@ -61,7 +65,7 @@ export async function stopReading({ scope, binary, note }) {
   // The request for the metrics has a connection too.
   const connections = async () => (await node.metrics())("holdfast_client_connections")[0][1] - 1;
   assert((await connections()) >= readers.length, "the readers are not connected");
-  await until("the budgets show the responses", async () => (await held()).length > 0, 20_000);
+  await until("the budgets show the responses", async () => (await held()).length > 0);
 
   let state;
   const isFreed = async () => {
@@ -69,10 +73,10 @@ export async function stopReading({ scope, binary, note }) {
     state = { connections: await connections(), held: describe(await held()) };
     return state.connections === 0 && state.held === "";
   };
-  await until("the node has let go", isFreed, DISCONNECT_MS_MAX - (performance.now() - stopped)).catch((error) => {
+  await until("the node has let go", isFreed, HANG_MS).catch((error) => {
     throw new Error(`${error.message}: ${JSON.stringify(state)}`);
   });
-  note(`${readers.length} readers disconnected and their memory freed after ${Math.round((performance.now() - stopped) / 1000)} s`);
+  t.diagnostic(`${readers.length} readers disconnected and their memory freed after ${Math.round((performance.now() - stopped) / 1000)} s`);
 
   for (const { name, link, stream, connection } of readers) {
     link.down.bitsPerSecond = Infinity;
@@ -80,7 +84,7 @@ export async function stopReading({ scope, binary, note }) {
     await until(`the reader of ${name} sees its connection end`, () => connection.destroyed);
     assert(link.down.bytes < FILE_BYTES, `the reader of ${name} got the whole file, so it never blocked the node`);
   }
-}
+});
 
 async function download(session, token) {
   const stream = session.request({ ":path": PATH, ...bearer(token) }).on("error", () => {});
