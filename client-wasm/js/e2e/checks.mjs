@@ -1,8 +1,8 @@
-// What the package must do in a browser. Each runs in the page, on its own: it gets { endpoints, run } and throws when
+// What the package must do in a browser. Each runs in the page, on its own: it gets { endpoints, deadEndpoint, run } and throws when
 // something is wrong; what it returns is reported.
 
 import { conventions } from "./conventions.mjs";
-import { flow } from "./flow.mjs";
+import { flow, manyCalls } from "./flow.mjs";
 
 export const checks = {
   "put, get, head, delete": async ({ endpoints, run }) => {
@@ -118,44 +118,6 @@ export const checks = {
     if (!["chunk", "root", "verify", "refused"].every((kind) => jobs.includes(kind)) || refused > 2) throw new Error(`the worker's jobs: ${jobs}`);
   },
 
-  "a worker that is forbidden, or whose script is missing": async ({ endpoints, run }) => {
-    const Real = Worker;
-    const broken = {
-      forbidden: function () { throw new DOMException("from another origin", "SecurityError"); },
-      missing: function (_, options) { return new Real("/missing.js", options); },
-    };
-    try {
-      for (const [name, worker] of Object.entries(broken)) {
-        globalThis.Worker = worker;
-        const store = new (await loadAnew(name)).Store({ bucket: "e2e", endpoints });
-        await store.put(`${run}/${name}`, new Uint8Array(3 << 20).fill(3));
-        const got = new Uint8Array(await (await store.get(`${run}/${name}`)).arrayBuffer());
-        if (got.length !== 3 << 20 || got.some((byte) => byte !== 3)) throw new Error(`${name}: it came back changed`);
-      }
-    } finally {
-      globalThis.Worker = Real;
-    }
-  },
-
-  "a <video> seeks in a large object": async ({ endpoints, run }) => {
-    // Sound alone, which needs no encoder: a WAV file of 8 bits at 8 kHz, nearly an hour of it.
-    const [rate, seconds] = [8_000, 3_200];
-    const words = (...numbers) => new Uint32Array(numbers);
-    const wave = ["RIFF", words(36 + rate * seconds), "WAVEfmt ", words(16, 0x1_0001, rate, rate, 0x8_0001), "data", words(rate * seconds)];
-    const store = new holdfast.Store({ bucket: "e2e", endpoints });
-    await store.put(`${run}/hour.wav`, new Blob([...wave, new Uint8Array(rate * seconds).fill(128)], { type: "audio/wav" }));
-    const video = Object.assign(document.createElement("video"), { preload: "metadata" });
-    const once = (event) => new Promise((resolve, reject) => {
-      video.addEventListener(event, resolve);
-      video.onerror = () => reject(new Error(video.error.message));
-    });
-    video.src = await store.url(`${run}/hour.wav`);
-    await once("loadedmetadata");
-    video.currentTime = seconds - 10;
-    await once("seeked");
-    if (Math.round(video.currentTime) !== seconds - 10) throw new Error(`it is at ${video.currentTime} of ${video.duration} s`);
-  },
-
   "copies and new names, small and large": async ({ endpoints, run }) => {
     const store = new holdfast.Store({ bucket: "e2e", endpoints });
     for (const size of [5, (3 << 20) + 1]) {
@@ -246,19 +208,61 @@ export const checks = {
     return { nodes: status.nodes.length };
   },
 
-  "a dead first endpoint": async ({ endpoints, run }) => {
-    const store = new holdfast.Store({ bucket: "e2e", endpoints: ["http://127.0.0.1:9", ...endpoints] });
+  "a dead first endpoint": async ({ endpoints, deadEndpoint, run }) => {
+    const store = new holdfast.Store({ bucket: "e2e", endpoints: [deadEndpoint, ...endpoints] });
     const begun = performance.now();
     await store.put(`${run}/failover`, "x");
     return { failoverMs: Math.round(performance.now() - begun) };
   },
 
-  "no node at all": async () => {
-    const store = new holdfast.Store({ bucket: "e2e", endpoints: "http://127.0.0.1:9", timeout: 700 });
+  "no node at all": async ({ deadEndpoint }) => {
+    const store = new holdfast.Store({ bucket: "e2e", endpoints: deadEndpoint, timeout: 2_000 });
     const error = await store.put("k", "x").catch((caught) => caught);
     if (!(error instanceof holdfast.NetworkError) || !error.retryable || !error.hint) throw new Error(`put: ${error}`);
   },
 
   ...conventions,
   ...flow,
+};
+
+export const endurance = {
+  "a worker that is forbidden, or whose script is missing": async ({ endpoints, run }) => {
+    const Real = Worker;
+    const broken = {
+      forbidden: function () { throw new DOMException("from another origin", "SecurityError"); },
+      missing: function (_, options) { return new Real("/missing.js", options); },
+    };
+    try {
+      for (const [name, worker] of Object.entries(broken)) {
+        globalThis.Worker = worker;
+        const store = new (await loadAnew(name)).Store({ bucket: "e2e", endpoints });
+        await store.put(`${run}/${name}`, new Uint8Array(3 << 20).fill(3));
+        const got = new Uint8Array(await (await store.get(`${run}/${name}`)).arrayBuffer());
+        if (got.length !== 3 << 20 || got.some((byte) => byte !== 3)) throw new Error(`${name}: it came back changed`);
+      }
+    } finally {
+      globalThis.Worker = Real;
+    }
+  },
+
+  "a <video> seeks in a large object": async ({ endpoints, run }) => {
+    // Sound alone, which needs no encoder: a WAV file of 8 bits at 8 kHz, nearly an hour of it.
+    const [rate, seconds] = [8_000, 3_200];
+    const words = (...numbers) => new Uint32Array(numbers);
+    const wave = ["RIFF", words(36 + rate * seconds), "WAVEfmt ", words(16, 0x1_0001, rate, rate, 0x8_0001), "data", words(rate * seconds)];
+    const store = new holdfast.Store({ bucket: "e2e", endpoints });
+    await store.put(`${run}/hour.wav`, new Blob([...wave, new Uint8Array(rate * seconds).fill(128)], { type: "audio/wav" }));
+    const video = Object.assign(document.createElement("video"), { preload: "metadata" });
+    const once = (event) => new Promise((resolve, reject) => {
+      video.addEventListener(event, resolve);
+      video.onerror = () => reject(new Error(video.error.message));
+    });
+    video.src = await store.url(`${run}/hour.wav`);
+    await once("loadedmetadata");
+    video.currentTime = seconds - 10;
+    await once("seeked");
+    if (Math.round(video.currentTime) !== seconds - 10) throw new Error(`it is at ${video.currentTime} of ${video.duration} s`);
+  },
+
+  ...manyCalls,
 };

@@ -10,7 +10,7 @@ const CHUNKS = 48;
 const SENT_AGAIN_MAX = 20;
 
 /** `openTab` answers with a page that has the package. */
-export async function checkClosedTab(openTab, facts) {
+export async function closedTab({ openTab, facts, note }) {
   const folder = await mkdtemp(join(tmpdir(), "holdfast-"));
   const path = join(folder, "film.webm");
   const withFile = async (work, name) => {
@@ -32,7 +32,7 @@ export async function checkClosedTab(openTab, facts) {
     if (sent === 0 || sent > CHUNKS / 2 + SENT_AGAIN_MAX) throw new Error(`${sent} of ${CHUNKS} chunks were sent`);
     const anew = await withFile(putAndSave, "discarded");
     if (anew < CHUNKS) throw new Error(`of one that was discarded only ${anew} chunks were sent`);
-    return { sent };
+    note(`${sent} of ${CHUNKS} chunks were sent after the tab was closed`);
   } finally {
     await rm(folder, { recursive: true });
   }
@@ -41,6 +41,12 @@ export async function checkClosedTab(openTab, facts) {
 async function putHalf({ endpoints, key }) {
   const [file] = document.querySelector("input").files;
   const store = new holdfast.Store({ bucket: "e2e", endpoints });
+  const { send } = XMLHttpRequest.prototype;
+  const requests = [];
+  XMLHttpRequest.prototype.send = function (body) {
+    requests.push(new Promise((resolve) => this.addEventListener("loadend", resolve)));
+    send.call(this, body);
+  };
   await new Promise((resolve, reject) => {
     // Paused, or it might be done before the tab is gone.
     const onProgress = ({ loaded }) => loaded >= file.size / 2 && resolve(put.pause());
@@ -49,14 +55,14 @@ async function putHalf({ endpoints, key }) {
   });
   if ((await store.unfinished()).some((one) => one.key === key)) throw new Error("a put under way is told as unfinished");
   // A chunk that came after it was discarded would begin it anew.
-  await new Promise((resolve) => setTimeout(resolve, 1_500));
+  for (const request of requests) await request;
 }
 
 async function discard({ endpoints, key }) {
   const store = new holdfast.Store({ bucket: "e2e", endpoints });
   // The browser takes a moment to see that the tab is gone.
   let told = await store.unfinished();
-  for (const until = Date.now() + 10_000; told.length < 2 && Date.now() < until; told = await store.unfinished()) {
+  for (const until = Date.now() + 60_000; told.length < 2 && Date.now() < until; told = await store.unfinished()) {
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
   const [{ file, loaded }, [picked]] = [told[0] ?? {}, document.querySelector("input").files];

@@ -1,16 +1,6 @@
 // Checks of batching, request sizes and op ids. They run like those of checks.mjs.
 
 export const flow = {
-  "10,000 concurrent puts and gets": async ({ endpoints, run }) => {
-    const store = new holdfast.Store({ bucket: "e2e", endpoints });
-    const keys = Array.from({ length: 10_000 }, (_, at) => `${run}/tiny/${at}`);
-    const start = performance.now();
-    await Promise.all(keys.map((key) => store.put(key, key)));
-    const putMs = Math.round(performance.now() - start);
-    await Promise.all(keys.map(async (key) => same(await (await store.get(key)).text(), key, "a body")));
-    return { putMs };
-  },
-
   "concurrent gets of photos are not answered in one batch": async ({ endpoints, run }) => {
     let largest = 0;
     const store = new holdfast.Store({ bucket: "e2e", endpoints, fetch: async (url, init) => {
@@ -56,5 +46,17 @@ export const flow = {
     } finally {
       Date.now = now;
     }
+  },
+};
+
+export const manyCalls = {
+  "10,000 concurrent puts and gets": async ({ endpoints, run }) => {
+    const store = new holdfast.Store({ bucket: "e2e", endpoints });
+    const keys = Array.from({ length: 10_000 }, (_, at) => `${run}/tiny/${at}`);
+    const start = performance.now();
+    await Promise.all(keys.map((key) => store.put(key, key)));
+    const putMs = Math.round(performance.now() - start);
+    await Promise.all(keys.map(async (key) => same(await (await store.get(key)).text(), key, "a body")));
+    return { putMs };
   },
 };
