@@ -1,71 +1,27 @@
 // Opens the console, and operates it by roles and labels as a user does.
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
-import { delimiter, join } from "node:path";
-import axe from "axe-core";
-import { chromium } from "playwright-core";
-import { WAIT_MS } from "./nodes.mjs";
-import { options } from "./options.mjs";
+import { join } from "node:path";
+import { launchChromium, Scope } from "./harness.mjs";
 
+/** A folder for screenshots of every view in light, dark and phone width. */
+const SHOTS = process.env.HOLDFAST_SHOTS;
 const DESKTOP = { width: 1280, height: 800 };
 const PHONE = { width: 375, height: 800 };
 
-/**
- * Even headless, each window would load its address bar's popups, which takes a second of CPU. The flag replaces Playwright's own,
- * so the rest repeats those of its entries that affect pages.
- */
-const DISABLED_FEATURES = [
-  "WebUIOmniboxPopup",
-  "WebUIOmniboxAimPopup",
-  "AimEnabled",
-  "AvoidCorsURLLoaderRestartOnRedirect",
-  "AvoidUnnecessaryBeforeUnloadCheckSync",
-  "DestroyProfileOnBrowserClose",
-  "HttpsFirstBalancedModeAutoEnable",
-  "HttpsUpgrades",
-  "LensOverlay",
-  "MediaRouter",
-  "NetworkTimeServiceQuerying",
-  "OptimizationHints",
-  "PaintHolding",
-  "PreconnectToSearch",
-  "ThirdPartyStoragePartitioning",
-  "Translate",
-];
+/** Reviews are costly, so the gate has only that of the main view. reviews.variants.test.mjs has all. */
+export const reviews = { wanted: SHOTS ? /./ : /^files$/ };
 
-/** @type {Promise<import("playwright-core").Browser> | undefined} */
-let browser;
-
-/** A tab with storage of its own, in the browser that all suites share. @param {import("node:test").TestContext} t */
+/** @param {import("node:test").TestContext} t */
 export async function openTab(t) {
-  browser ??= launch();
-  const context = await (await browser).newContext({ viewport: DESKTOP, reducedMotion: "reduce" });
-  t.after(() => context.close());
-  context.setDefaultTimeout(WAIT_MS);
+  const browser = await launchChromium(Scope.of(t));
+  const context = await browser.newContext({ viewport: DESKTOP, reducedMotion: "reduce" });
   return new Tab(t, await context.newPage());
-}
-
-export async function closeBrowser() {
-  await (await browser)?.close();
-}
-
-function launch() {
-  const candidates = (process.env.PATH ?? "")
-    .split(delimiter)
-    .flatMap((folder) => ["chromium", "chromium-browser", "google-chrome"].map((name) => join(folder, name)));
-  const executablePath = options.chromium ?? process.env.CHROMIUM ?? candidates.find(existsSync);
-  assert(executablePath, "Chromium was not found: install it, or pass --chromium");
-  return chromium.launch({
-    executablePath,
-    args: ["--disable-gpu", "--disable-quic", "--disable-background-networking", `--disable-features=${DISABLED_FEATURES}`],
-  });
 }
 
 class Tab {
   /** @type {string[]} */
   #problems = [];
-  #hasFailed = false;
   #test;
 
   /** @param {import("node:test").TestContext} t @param {import("playwright-core").Page} page */
@@ -77,17 +33,19 @@ class Tab {
     page.on("dialog", (dialog) => dialog.accept());
   }
 
-  /** Steps build on each other, so those after an exception are skipped.
+  /** Steps build on each other, so an exception ends the test.
    * @param {string} name @param {() => Promise<void>} body */
-  step(name, body) {
-    return this.#test.test(name, { skip: this.#hasFailed }, async (t) => {
+  async step(name, body) {
+    let hasThrown = false;
+    await this.#test.test(name, async (t) => {
       await body().catch(async (error) => {
-        this.#hasFailed = true;
+        hasThrown = true;
         t.diagnostic((await this.page.innerText("body")).replace(/\s+/g, " "));
         throw error;
       });
       assert.deepEqual(this.#problems.splice(0), []);
     });
+    assert(!hasThrown, `cannot continue after "${name}"`);
   }
 
   /** The open dialog, or else the page. */
@@ -134,10 +92,12 @@ class Tab {
 
   /** Checks that the view is accessible and fits a phone, and saves its screenshots. @param {string} name */
   async review(name, height = DESKTOP.height) {
+    if (!reviews.wanted.test(name)) return;
+    const { default: axe } = await import("axe-core");
     const { page } = this;
     /** @param {string} variant */
     const shoot = (variant) =>
-      options.shots && page.screenshot({ path: join(options.shots, `${name}-${variant}.png`) });
+      SHOTS && page.screenshot({ path: join(SHOTS, `${name}-${variant}.png`) });
     await page.setViewportSize({ ...PHONE, height: 2 * height - DESKTOP.height });
     const overflows = await page
       .locator("html, main, dialog, .card")
@@ -146,10 +106,10 @@ class Tab {
     await shoot("phone");
     await page.setViewportSize({ ...DESKTOP, height });
     if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
-    for (const colorScheme of /** @type {("dark" | "light")[]} */ (options.shots ? ["dark", "light"] : ["light"])) {
+    for (const colorScheme of /** @type {("dark" | "light")[]} */ (SHOTS ? ["dark", "light"] : ["light"])) {
       await page.emulateMedia({ colorScheme });
       await shoot(colorScheme);
-      /** @type {axe.Result[]} */
+      /** @type {import("axe-core").Result[]} */
       const violations = await page.evaluate(
         "axe.run({ runOnly: ['wcag2a', 'wcag2aa'], resultTypes: ['violations'], preload: false }).then((result) => result.violations)",
       );

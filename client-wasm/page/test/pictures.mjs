@@ -1,4 +1,4 @@
-// Generated landscapes of a camera's size, each in other colours.
+// Generated landscapes, wider than a preview and each in other colours.
 
 import { createRequire } from "node:module";
 
@@ -6,7 +6,7 @@ import { createRequire } from "node:module";
 const sharp = createRequire(new URL("../../js/", import.meta.url))("sharp");
 
 /** @param {number} seed @param {"jpeg" | "png" | "webp" | "gif"} format */
-export function landscape(seed, format = "jpeg", width = 1_800) {
+export function landscape(seed, format = "jpeg", width = 900) {
   const hue = (seed * 47) % 360;
   const peak = 90 + ((seed * 83) % 380);
   const svg = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 600 400" width="${width}" height="${(width * 2) / 3}">

@@ -1,21 +1,23 @@
 // A bucket with all its objects in one folder. Times and bytes are reported, not asserted.
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Store } from "../../js/dist/inline.js";
-import { openTab } from "./browser.mjs";
+import { openTab, reviews } from "./browser.mjs";
+import { full } from "./harness.mjs";
 import { consoleUrl, startNode } from "./nodes.mjs";
-import { options } from "./options.mjs";
-import { suite } from "./suites.mjs";
 
-const [COUNT, LOADS, IDLE_MS] = options.full ? [100_000, 5, 60_000] : [3_000, 1, 3_000];
+const [COUNT, LOADS, IDLE_MS] = full ? [100_000, 5, 60_000] : [3_000, 1, 3_000];
 /** @param {number} at */
 const nameAt = (at) => `file-${String(at).padStart(6, "0")}.txt`;
 
-suite(`a bucket of ${COUNT} objects`, async (t) => {
-  const node = await startNode(t, [], options.keep);
+reviews.wanted = /./;
+
+test(`a bucket of ${COUNT} objects`, async (t) => {
+  const node = await startNode(t);
   const store = new Store({ endpoints: node.url, bucket: `large-${COUNT}` });
-  for (let from = (await store.head(nameAt(COUNT - 1))) ? COUNT : 0; from < COUNT; from += 1_000) {
+  for (let from = 0; from < COUNT; from += 1_000) {
     const items = Array.from({ length: 1_000 }, (_, at) => ({ key: nameAt(from + at), body: String(from + at) }));
     assert((await store.putMany(items)).every(({ ok }) => ok));
   }
@@ -103,5 +105,15 @@ suite(`a bucket of ${COUNT} objects`, async (t) => {
     await measure("switching to tiles", () => tab.click("Thumbnails"), COUNT - 1);
     await measure("going to the last tile", () => page.getByRole("grid").press("End"), 0);
     assert((await page.getByRole("gridcell").count()) < 60);
+  });
+
+  await tab.step("a selection over the archive's limit is refused before any download", async () => {
+    const other = new Store({ endpoints: node.url, bucket: "archive" });
+    await other.putMany(Array.from({ length: 10_001 }, (_, at) => ({ key: `many/${at}`, body: "" })));
+    await page.goto(`${url}#/files/archive`);
+    await tab.field("Select many").click();
+    await tab.click("Download selection");
+    await tab.sees("The selection has more than 10,000 files");
+    assert(await tab.front.getByRole("button", { name: "Download" }).isDisabled());
   });
 });

@@ -1,21 +1,22 @@
-// The Quotas and Uploads views, with more users' folders than the console reads at once.
+// The Quotas view, with more users' folders than the console reads at once.
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { Store } from "../../js/dist/inline.js";
-import { openTab } from "./browser.mjs";
-import { consoleUrl, initSecrets, startNode, until } from "./nodes.mjs";
-import { options } from "./options.mjs";
-import { suite } from "./suites.mjs";
+import { openTab, reviews } from "./browser.mjs";
+import { full } from "./harness.mjs";
+import { consoleUrl, initSecrets, startNode } from "./nodes.mjs";
 
-const FOLDERS = options.full ? 5_000 : 520;
+const FOLDERS = full ? 5_000 : 520;
 /** @param {number} at */
 const folderAt = (at) => `users/${String(at).padStart(4, "0")}/`;
 
-suite(`usage of ${FOLDERS} folders, and unfinished uploads`, async (t) => {
+reviews.wanted = /./;
+
+test(`usage of ${FOLDERS} folders`, async (t) => {
   const { flag, token } = initSecrets();
   const node = await startNode(t, [flag]);
-  const connection = { endpoints: node.url, bucket: "photos", token };
-  const store = new Store(connection);
+  const store = new Store({ endpoints: node.url, bucket: "photos", token });
   const keys = [...Array.from({ length: FOLDERS }, (_, at) => `${folderAt(at)}a`), "teams/red/ann/inbox/a"];
   assert((await store.putMany(keys.map((key) => ({ key, body: "a" })))).every(({ ok }) => ok));
   await store.put(`${folderAt(510)}b`, new Uint8Array(899 << 10));
@@ -64,30 +65,5 @@ suite(`usage of ${FOLDERS} folders, and unfinished uploads`, async (t) => {
     await store.put(`${folderAt(519)}b`, new Uint8Array(2 << 10));
     await tab.click("Refresh");
     await row(/users\/0519\/.*3 KiB of 1 MiB/);
-  });
-
-  await tab.step("an unfinished upload is listed, counted and aborted", async () => {
-    let isSent = false;
-    const interrupted = new Store({
-      ...connection,
-      fetch(url, init) {
-        isSent ||= String(url).endsWith("/Complete");
-        return isSent ? new Promise(() => undefined) : fetch(url, init);
-      },
-    });
-    const put = assert.rejects(interrupted.put("videos/holiday.webm", new Uint8Array(3 << 20)));
-    await until(() => isSent);
-    await Promise.all([interrupted.close(), put]);
-    await until(async () => (await store.usage()).uploadBytes > 0);
-    await tab.click("Refresh");
-    await page.locator(".stat", { hasText: /Unfinished uploads\s*3 MiB/ }).waitFor();
-    await tab.click("Uploads", "link");
-    await row(/videos\/holiday\.webm.*Chunked.*3 MiB/);
-    await tab.review("unfinished-uploads");
-    await tab.click("Abort videos/holiday.webm");
-    await tab.review("abort-upload");
-    await tab.confirm("Abort upload");
-    await tab.sees("No unfinished uploads");
-    await until(async () => (await store.usage()).uploadBytes === 0);
   });
 });

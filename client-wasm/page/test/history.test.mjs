@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { ISSUER, jwt, SECRET } from "./jwt.mjs";
 import { consoleUrl, initSecrets, startNode, until } from "./nodes.mjs";
 import { landscape } from "./pictures.mjs";
-import { suite } from "./suites.mjs";
 
 const MARKUP = "<img src=x onerror=ran=1>.txt";
 
@@ -18,7 +18,7 @@ function typed(ms) {
   return new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19).replace(/:00$/, "");
 }
 
-suite("history on a secured node", async (t) => {
+test("history on a secured node", async (t) => {
   const { flag, token } = initSecrets();
   const node = await startNode(t, [flag]);
   const admin = new Admin({ endpoints: node.url, token });
@@ -80,8 +80,8 @@ suite("history on a secured node", async (t) => {
     const large = randomBytes(2 << 20);
     await store.put("cover.jpg", large);
     await store.delete("cover.jpg");
-    await store.put("cover.jpg", await landscape(1, "jpeg", 900));
-    const { version } = await store.put("cover.jpg", await landscape(2, "jpeg", 900));
+    await store.put("cover.jpg", await landscape(1));
+    const { version } = await store.put("cover.jpg", await landscape(2));
     await tab.file("cover.jpg").click();
     await tab.sees(version);
     await tab.click("History");

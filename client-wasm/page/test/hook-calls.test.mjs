@@ -1,13 +1,13 @@
 // The webhook calls of holdfast/admin against a real node, for what the console's view does not reach.
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { startNode, until } from "./nodes.mjs";
 import { startReceiver } from "./receiver.mjs";
-import { suite } from "./suites.mjs";
 
-suite("webhook calls on an open node", async (t) => {
+test("webhook calls on an open node", async (t) => {
   const receiver = await startReceiver(t);
   const node = await startNode(t, [`--hook-hosts=${new URL(receiver.url).host}`]);
   const admin = new Admin({ endpoints: node.url });

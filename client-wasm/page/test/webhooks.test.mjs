@@ -1,16 +1,16 @@
 // The Webhooks view, on a secured node.
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { consoleUrl, initSecrets, startNode, until } from "./nodes.mjs";
 import { startReceiver } from "./receiver.mjs";
-import { suite } from "./suites.mjs";
 
 const MARKUP = "<b>The database is down</b>";
 
-suite("webhooks on a secured node", async (t) => {
+test("webhooks on a secured node", async (t) => {
   const { flag, token } = initSecrets();
   const node = await startNode(t, [flag]);
   const receiver = await startReceiver(t);
@@ -100,8 +100,8 @@ suite("webhooks on a secured node", async (t) => {
     await tab.click("Send test");
     await tab.sees("The receiver accepted");
     await tab.confirm("Close");
-    const test = receiver.accepted.find(({ event }) => event.type === "hook.test");
-    assert(test?.isSignedWith(secret) && test.isSignedWith(previous));
+    const probe = receiver.accepted.find(({ event }) => event.type === "hook.test");
+    assert(probe?.isSignedWith(secret) && probe.isSignedWith(previous));
   });
 
   await tab.step("deleting returns to the list, also if a poll finds the hook gone first", async () => {

@@ -1,22 +1,16 @@
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { ISSUER, jwt, SECRET } from "./jwt.mjs";
-import { consoleUrl, initSecrets, startNode } from "./nodes.mjs";
-import { options } from "./options.mjs";
-import { suite } from "./suites.mjs";
+import { consoleUrl, initSecrets, startNode, until } from "./nodes.mjs";
 
-suite("access on a secured node", async (t) => {
-  const { folder: cwd, flag, token } = initSecrets();
+test("access on a secured node", async (t) => {
+  const { flag, token } = initSecrets();
   const node = await startNode(t, [flag]);
-  writeFileSync(join(cwd, "secret"), SECRET);
-  const issuer = `issuer set --url ${ISSUER} --audience app --secret-file secret --token-file admin.key`;
-  execFileSync(options.node, [...issuer.split(" "), "--endpoint", node.url], { cwd, stdio: "pipe" });
   const admin = new Admin({ endpoints: node.url, token });
+  await admin.setIssuer({ url: ISSUER, audience: "app", secret: SECRET });
   const store = new Store({ endpoints: node.url, bucket: "photos", token });
   await store.put("users/ann/a.txt", "of ann");
   await store.put("users/bob/b.bin", new Uint8Array(950 << 10));
@@ -87,6 +81,33 @@ suite("access on a secured node", async (t) => {
     await page.getByRole("row", { name: /users\/bob\/.*950 KiB of 1 MiB/ }).waitFor();
     await tab.sees("951 KiB of 100 GiB");
     await tab.review("quotas");
+  });
+
+  await tab.step("an unfinished upload is listed, counted and aborted", async () => {
+    let isSent = false;
+    const interrupted = new Store({
+      endpoints: node.url,
+      bucket: "photos",
+      token,
+      fetch(url, init) {
+        isSent ||= String(url).endsWith("/Complete");
+        return isSent ? new Promise(() => undefined) : fetch(url, init);
+      },
+    });
+    const put = assert.rejects(interrupted.put("videos/holiday.webm", new Uint8Array(3 << 20)));
+    await until(() => isSent);
+    await Promise.all([interrupted.close(), put]);
+    await until(async () => (await store.usage()).uploadBytes > 0);
+    await tab.click("Refresh");
+    await page.locator(".stat", { hasText: /Unfinished uploads\s*3 MiB/ }).waitFor();
+    await tab.click("Uploads", "link");
+    await page.getByRole("row", { name: /videos\/holiday\.webm.*Chunked.*3 MiB/ }).waitFor();
+    await tab.review("unfinished-uploads");
+    await tab.click("Abort videos/holiday.webm");
+    await tab.review("abort-upload");
+    await tab.confirm("Abort upload");
+    await tab.sees("No unfinished uploads");
+    await until(async () => (await store.usage()).uploadBytes === 0);
   });
 
   await tab.step("keys are created and revoked", async () => {

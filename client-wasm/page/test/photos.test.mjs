@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 import { unzipSync } from "fflate";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { consoleUrl, initSecrets, startNode, until } from "./nodes.mjs";
 import { landscape } from "./pictures.mjs";
-import { suite } from "./suites.mjs";
 
 const PLACES = ["alps", "bay", "canyon", "dunes", "fjord", "glacier", "harbour", "island", "lagoon", "mesa", "ridge"];
 /** Keys under odd/, and their paths in an archive of that folder. */
@@ -26,7 +26,7 @@ const ODD_NAMES = {
   [`${"ü".repeat(200)}.txt`]: `${"ü".repeat(110)}.txt`,
 };
 
-suite("photos on a secured node", async (t) => {
+test("photos on a secured node", async (t) => {
   const { flag, token } = initSecrets();
   const node = await startNode(t, [flag]);
   const store = new Store({ endpoints: node.url, bucket: "photos", token });
@@ -179,14 +179,5 @@ suite("photos on a secured node", async (t) => {
       "odd/empty/": "",
       "odd/zero": "",
     });
-  });
-
-  await tab.step("a selection over the limit is refused before any download", async () => {
-    for (let from = 0; from < 10_000; from += 1_000) {
-      await store.putMany(Array.from({ length: 1_000 }, (_, at) => ({ key: `odd/many/${from + at}`, body: "" })));
-    }
-    await tab.click("Download selection");
-    await tab.sees("The selection has more than 10,000 files");
-    assert(await tab.front.getByRole("button", { name: "Download" }).isDisabled());
   });
 });

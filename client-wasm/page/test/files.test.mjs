@@ -2,16 +2,16 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { test } from "node:test";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { recordMedia } from "./media.mjs";
 import { consoleUrl, scratch, startNode, until } from "./nodes.mjs";
-import { suite } from "./suites.mjs";
 
 const MARKUP = '<img src=x onerror="ran=1"> ü #1 100%?&+';
 const SCRIPT = '<script>localStorage.setItem("ran", "1")</script>';
 
-suite("files on an open node that is reachable only under /storage/", async (t) => {
+test("files on an open node that is reachable only under /storage/", async (t) => {
   const node = await startNode(t);
   const url = await consoleUrl(t, node.url, "/storage/");
   const store = new Store({ endpoints: node.url, bucket: "media" });

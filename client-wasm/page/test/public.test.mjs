@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
+import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { consoleUrl, startNode } from "./nodes.mjs";
-import { suite } from "./suites.mjs";
 
 const PASSWORD = "the-root-password";
 const IMPORTED = { name: "shop", bucket: "media", accessKeyId: "shop-uploader", secretAccessKey: "kept-from-minio" };
 const DISPOSITION = 'attachment; filename="报告.txt"';
 
-suite("public access and imported keys", async (t) => {
+test("public access and imported keys", async (t) => {
   const node = await startNode(t, ["--root-user=root", `--root-password=${PASSWORD}`, "--buckets=assets:download,vault"]);
   const admin = new Admin({ endpoints: node.url, token: PASSWORD });
   const store = new Store({ endpoints: node.url, bucket: "media", token: PASSWORD });

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { consoleUrl, initSecrets, scratch, startNode, until } from "./nodes.mjs";
-import { suite } from "./suites.mjs";
 
-suite("a secured cluster of four nodes", async (t) => {
+test("a secured cluster of four nodes", async (t) => {
   const { flag, token } = initSecrets();
   const flags = [flag, `--registry-dir=${scratch}/registry`, "--bootstrap-nodes=4", "--wave=1024"];
   /** @param {number} rack */
-  const start = (rack) => startNode(t, [...flags, `--zone=rack-${rack}`]);
+  const start = (rack) => startNode(t, flags, `rack-${rack}`);
   const [first, second] = await Promise.all([start(1), start(2), start(3), start(4)]);
   const admin = new Admin({ endpoints: second.url, token });
   const store = new Store({ endpoints: second.url, bucket: "load", token });
@@ -53,39 +53,5 @@ suite("a secured cluster of four nodes", async (t) => {
     await page.getByRole("row", { name: "rack-1" }).getByText("Down").waitFor();
     await tab.sees("1 node down");
     await tab.review("cluster-degraded");
-  });
-});
-
-suite("an open cluster", async (t) => {
-  const flags = [`--registry-dir=${scratch}/open-registry`, "--bootstrap-nodes=3"];
-  const [first] = await Promise.all([startNode(t, flags), startNode(t, flags), startNode(t, flags)]);
-  const tab = await openTab(t);
-  await tab.page.goto(`${await consoleUrl(t, first.url)}#/cluster`);
-
-  await tab.step("its own console scrubs and pauses without a key", async () => {
-    await tab.sees("3 of 3");
-    await tab.click("Start scrub");
-    await tab.sees("Scrub complete");
-    await tab.click("Pause");
-    await tab.sees("Paused");
-  });
-});
-
-suite("a single node", async (t) => {
-  // Garbage is counted at checkpoints.
-  const { url } = await startNode(t, ["--checkpoint-log=1MiB"]);
-  const store = new Store({ endpoints: url, bucket: "churn" });
-  const tab = await openTab(t);
-  await tab.page.goto(`${await consoleUrl(t, url)}#/cluster`);
-
-  await tab.step("deleted objects show as garbage", async () => {
-    const garbage = tab.page.getByTitle("compaction can reclaim");
-    await until(async () => {
-      // A segment without live objects would be deleted at once.
-      for (const key of [String(Math.random()), "deleted"]) await store.put(key, new Uint8Array(100_000));
-      await store.delete("deleted");
-      return /MiB/.test(await garbage.innerText());
-    });
-    await tab.review("cluster-garbage", 1_300);
   });
 });

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
+import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { ISSUER, jwt, SECRET } from "./jwt.mjs";
 import { consoleUrl, initSecrets, startNode } from "./nodes.mjs";
-import { suite } from "./suites.mjs";
 
 const KEY = "users/ann/a.txt";
 
@@ -18,7 +18,7 @@ async function read(link) {
   return response.ok ? text : "refused";
 }
 
-suite("sharing on a secured node", async (t) => {
+test("sharing on a secured node", async (t) => {
   const { flag, token } = initSecrets();
   const node = await startNode(t, [flag]);
   const admin = new Admin({ endpoints: node.url, token });

@@ -1,12 +1,12 @@
 // The package by itself against a real node, for what the console's views do not reach.
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { Admin, AdminError } from "../../js/dist/admin.js";
 import { Store, StoreError } from "../../js/dist/inline.js";
 import { initSecrets, startNode, until } from "./nodes.mjs";
-import { suite } from "./suites.mjs";
 
-suite("the package on a secured node", async (t) => {
+test("the package on a secured node", async (t) => {
   const { flag, token } = initSecrets();
   const node = await startNode(t, [flag]);
   const options = { endpoints: node.url, bucket: "photos" };

@@ -1,0 +1,13 @@
+// The gate's tests again, checking that every view is accessible and fits a phone.
+
+import { reviews } from "./browser.mjs";
+import "./access.test.mjs";
+import "./cluster.test.mjs";
+import "./files.test.mjs";
+import "./history.test.mjs";
+import "./photos.test.mjs";
+import "./public.test.mjs";
+import "./sharing.test.mjs";
+import "./webhooks.test.mjs";
+
+reviews.wanted = /./;
