@@ -10,7 +10,7 @@ import { createInterface } from "node:readline";
 import { createServer as createVite, type ViteDevServer } from "vite";
 
 import { installLauncher } from "../../server/stage.mjs";
-import { buildHoldfast, ROOT } from "./repository.js";
+import { buildHoldfast, ROOT, VITE_CACHE } from "./repository.js";
 
 /** Call `stop` after a failed `start` too. */
 export class LocalStack {
@@ -34,7 +34,8 @@ export class LocalStack {
     this.url = `http://127.0.0.1:${(this.#app.address() as AddressInfo).port}`;
     await this.#startStore(firstPort && firstPort + 1);
     Object.assign(process.env, { VITE_HOLDFAST_URL: this.nodeUrl, VITE_TOKEN_URL: this.tokenUrl });
-    this.#vite = await createVite({ root: ROOT, server: { middlewareMode: true, ws: { server: this.#app } } });
+    const cacheDir = join(this.#folder, VITE_CACHE);
+    this.#vite = await createVite({ root: ROOT, cacheDir, server: { middlewareMode: true, ws: { server: this.#app } } });
     this.#app.on("request", this.#vite.middlewares);
   }
 

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { createServer as createVite, type ViteDevServer } from "vite";
 
 import { AUDIENCE, identityProvider } from "./identity-provider.js";
-import { ROOT } from "./repository.js";
+import { ROOT, VITE_CACHE } from "./repository.js";
 import { StorageNode } from "./storage-node.js";
 
 /** Call `stop` after a failed `start` too. */
@@ -63,7 +63,8 @@ export class OidcStack {
 
   async #serveApp(issuer: string): Promise<void> {
     Object.assign(process.env, { VITE_HOLDFAST_URL: this.node.url, VITE_OIDC_ISSUER: issuer });
-    this.#vite = await createVite({ root: ROOT, server: { middlewareMode: true, ws: { server: this.#app } } });
+    const cacheDir = this.node.path(VITE_CACHE);
+    this.#vite = await createVite({ root: ROOT, cacheDir, server: { middlewareMode: true, ws: { server: this.#app } } });
     this.#app.on("request", this.#vite.middlewares);
   }
 }

@@ -5,6 +5,8 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 
 export const ROOT = resolve(import.meta.dirname, "..");
+/** Within a state folder, because servers that share a cache replace each other's files. */
+export const VITE_CACHE = "node_modules/.vite";
 const REPOSITORY = resolve(ROOT, "../..");
 
 /** Builds both unless `$HOLDFAST_NODE_BIN` is set, and returns the binary's path. */

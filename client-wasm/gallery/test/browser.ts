@@ -1,30 +1,17 @@
-/** Starts Chromium, and operates the gallery as a user does. */
+/** Operates the gallery as a user does. */
 
-import { existsSync, mkdirSync, mkdtempSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { mkdirSync, mkdtempSync } from "node:fs";
+import { join } from "node:path";
 
-import { type Browser, chromium, type Locator, type Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
 
 import { ROOT } from "../dev/repository.js";
 import { landscape } from "./photos.js";
 
-const NAMES = ["chromium", "chromium-browser", "google-chrome"];
-
 /** A new state folder, beside the one of `npm start`. */
 export function stateFolder(): string {
-  process.once("SIGTERM", () => process.exit(1));
   mkdirSync(join(ROOT, ".state"), { recursive: true });
   return mkdtempSync(join(ROOT, ".state/test-"));
-}
-
-/** Uses `$CHROMIUM`, or looks on the PATH. */
-export function launch(...flags: string[]): Promise<Browser> {
-  const candidates = (process.env.PATH ?? "").split(delimiter).flatMap((folder) => NAMES.map((name) => join(folder, name)));
-  const executablePath = process.env.CHROMIUM ?? candidates.find(existsSync);
-  if (executablePath === undefined) {
-    throw new Error("Chromium was not found: install it, or set CHROMIUM to its path");
-  }
-  return chromium.launch({ executablePath, args: [...flags, "--disable-gpu", "--disable-quic", "--disable-background-networking"] });
 }
 
 export function button(parent: Page | Locator, name: string): Locator {

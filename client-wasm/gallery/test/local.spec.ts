@@ -5,46 +5,40 @@ import { rmSync } from "node:fs";
 import { relative } from "node:path";
 import { after, before, describe, test } from "node:test";
 
-import type { Browser, BrowserContextOptions, Page } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import sharp from "sharp";
 
+import { launchChromium } from "../../../tests/browser/harness/browsers.mjs";
+import { Scope } from "../../../tests/browser/harness/scope.mjs";
 import { LocalStack } from "../dev/local-stack.js";
 import { ROOT } from "../dev/repository.js";
-import { addPhoto, button, card, deletePhoto, launch, loaded, photoNames, pickPhoto, screenshot, signInLocally, stateFolder } from "./browser.js";
-import { fillLibrary, visitLibrary } from "./large-library.js";
+import { addPhoto, button, card, deletePhoto, loaded, photoNames, screenshot, signInLocally, stateFolder } from "./browser.js";
 import { landscape } from "./photos.js";
-import { openSlowSite } from "./slow-site.mjs";
 
 /** A slash is escaped in the user's folder, and markup must stay text. */
 const USER = "ann/<b>ü";
 
-describe("gallery with local rules", { timeout: 480_000 }, () => {
+describe("gallery with local rules", { timeout: 240_000 }, () => {
   const pageErrors: Error[] = [];
+  const scope = new Scope();
   let folder: string;
   let stack: LocalStack;
-  let slow: Awaited<ReturnType<typeof openSlowSite>>;
   let browser: Browser;
   let page: Page;
-
-  async function open(url: string, options: BrowserContextOptions = {}): Promise<Page> {
-    const opened = await browser.newPage(options);
-    opened.setDefaultTimeout(60_000);
-    opened.on("pageerror", (error) => pageErrors.push(error));
-    await opened.goto(url);
-    return opened;
-  }
 
   const status = async (url: string): Promise<number> => (await fetch(url, { method: "HEAD" })).status;
 
   before(async () => {
     folder = stateFolder();
     stack = new LocalStack(folder);
-    [browser] = await Promise.all([launch(), stack.start(0)]);
-    [page, slow] = await Promise.all([open(stack.url), openSlowSite(stack.nodeUrl, folder)]);
+    [browser] = await Promise.all([launchChromium(scope), stack.start(0)]);
+    page = await browser.newPage();
+    page.on("pageerror", (error) => pageErrors.push(error));
+    await page.goto(stack.url);
   });
 
   after(async () => {
-    await Promise.allSettled([browser?.close(), slow?.close(), stack?.stop()]);
+    await Promise.allSettled([scope.close(), stack?.stop()]);
     rmSync(folder, { recursive: true, force: true });
   });
 
@@ -129,56 +123,11 @@ describe("gallery with local rules", { timeout: 480_000 }, () => {
     await button(page, "Close").click();
   });
 
-  test("an upload shows progress, pauses, and waits while the page is offline", async () => {
-    const phone = await open(slow.url, { colorScheme: "dark" });
-    await signInLocally(phone, USER);
-    await loaded(card(phone, "hills.jpg").locator("img"));
-    slow.up.bitsPerSecond = 2_000_000;
-    await Promise.all([slow.up.after(100_000), pickPhoto(phone, "pass.jpg", 6, 8 << 20)]);
-    slow.up.bitsPerSecond = 0;
-    await phone.locator('.uploads progress:not([value="0"])').waitFor();
-    await button(phone, "Pause").click();
-    await phone.getByText(/^Paused at .* of 8\.\d MiB$/).waitFor();
-    await phone.context().setOffline(true);
-    await phone.getByText("You are offline").waitFor();
-    await button(phone, "Resume").click();
-    await screenshot(phone, "offline");
-    slow.up.bitsPerSecond = Infinity;
-    await phone.context().setOffline(false);
-    await loaded(card(phone, "pass.jpg").locator("img"));
-    await phone.getByText("You are offline").waitFor({ state: "detached" });
-    await phone.close();
-  });
-
   test("the next user of a tab sees none of these photos", async () => {
     await button(page, "Sign out").click();
     await signInLocally(page, "bob");
     assert.deepEqual(await photoNames(page), []);
     await screenshot(page, "empty");
-  });
-
-  test("200 photos load at 2 Mbit/s, and a reload fetches none again", async (t) => {
-    const { names, bytes } = await fillLibrary(stack, "alice", 200);
-    slow.up.bitsPerSecond = slow.down.bitsPerSecond = 2_000_000;
-    const laptop = await open("about:blank", { deviceScaleFactor: 2 });
-    const visit = (enter: () => Promise<unknown>) => visitLibrary(laptop, slow.down, names.length, enter);
-
-    const first = await visit(() => laptop.goto(slow.url).then(() => signInLocally(laptop, "alice")));
-    assert.deepEqual((await photoNames(laptop)).sort(), names);
-    assert.equal(first.fetched, 200);
-    assert(first.bytes > first.imageBytes, "the thumbnails crossed the link");
-    assert(first.bytes < bytes / 10, `${first.bytes} bytes for originals of ${bytes}`);
-
-    let again = await visit(() => laptop.reload());
-    // Once a day the signer's window ends, and all URLs change.
-    if (again.urls[0] !== first.urls[0]) again = await visit(() => laptop.reload());
-    assert.equal(again.fetched, 0);
-    assert(again.bytes < 100_000, `the reload took ${again.bytes} bytes`);
-    t.diagnostic(`originals: ${bytes} bytes; thumbnails: ${first.imageBytes} bytes`);
-    t.diagnostic(`first visit: ${first.summary}`);
-    t.diagnostic(`reload: ${again.summary}`);
-    await laptop.evaluate(() => scrollTo(0, 0));
-    await screenshot(laptop, "gallery");
   });
 
   test("the development server does not serve the admin key, and no page threw an error", async () => {

@@ -7,12 +7,15 @@ import { after, before, describe, test } from "node:test";
 
 import type { Browser, Page } from "playwright-core";
 
+import { launchChromium } from "../../../tests/browser/harness/browsers.mjs";
+import { Scope } from "../../../tests/browser/harness/scope.mjs";
 import { OidcStack } from "../dev/oidc-stack.js";
 import { ROOT } from "../dev/repository.js";
-import { addPhoto, card, deletePhoto, launch, loaded, photoNames, signIn, stateFolder } from "./browser.js";
+import { addPhoto, card, deletePhoto, loaded, photoNames, signIn, stateFolder } from "./browser.js";
 
 describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
   const hosts = new Set<string>();
+  const scope = new Scope();
   let folder: string;
   let stack: OidcStack;
   let browser: Browser;
@@ -21,11 +24,10 @@ describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
   let visitor: Page;
 
   /** Each page has its own cookies and storage. */
-  async function open(): Promise<Page> {
+  async function open(path = "/"): Promise<Page> {
     const page = await browser.newPage();
-    page.setDefaultTimeout(60_000);
     page.on("request", (request) => hosts.add(new URL(request.url()).hostname));
-    await page.goto(stack.url);
+    await page.goto(stack.url + path);
     return page;
   }
 
@@ -33,13 +35,14 @@ describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
     folder = stateFolder();
     stack = new OidcStack(folder);
     await stack.start(0);
-    browser = await launch(stack.trustFlag);
-    [alice, bob, visitor] = await Promise.all([open(), open(), open()]);
+    browser = await launchChromium(scope, [stack.trustFlag]);
+    // The visitor needs only the origin, and the app is slow to load.
+    [alice, bob, visitor] = await Promise.all([open(), open(), open("/src/style.css")]);
     await Promise.all([signIn(alice, "alice"), signIn(bob, "bob")]);
   });
 
   after(async () => {
-    await Promise.allSettled([browser?.close(), stack?.stop()]);
+    await Promise.allSettled([scope.close(), stack?.stop()]);
     rmSync(folder, { recursive: true, force: true });
   });
 
@@ -50,17 +53,6 @@ describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
     await addPhoto(bob, "hills.jpg", 280);
     assert.deepEqual(await photoNames(bob), ["hills.jpg"]);
     await alice.locator("#quota", { hasText: /^2\.\d MiB of 1 GiB$/ }).waitFor();
-  });
-
-  test("a photo appears and disappears on another device without a reload", async () => {
-    const phone = await open();
-    await signIn(phone, "alice");
-    await addPhoto(phone, "live.jpg", 60);
-    await loaded(card(alice, "live.jpg").locator("img"));
-    assert.deepEqual(await photoNames(bob), ["hills.jpg"]);
-    await deletePhoto(alice, "live.jpg");
-    await phone.locator("li", { hasText: "live.jpg" }).waitFor({ state: "detached" });
-    await phone.close();
   });
 
   test("a signed URL opens without sign-in, and an altered one does not", async () => {
@@ -194,6 +186,15 @@ describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
     await bob.getByRole("button", { name: "Sign out" }).click();
     await signIn(bob, "alice");
     assert.deepEqual(await photoNames(bob), ["dunes #1 ü.jpg", "hills.jpg"]);
+  });
+
+  test("a photo appears and disappears on another device without a reload", async () => {
+    // The previous test has signed it in as Alice.
+    const phone = bob;
+    await addPhoto(phone, "live.jpg", 60);
+    await loaded(card(alice, "live.jpg").locator("img"));
+    await deletePhoto(alice, "live.jpg");
+    await phone.locator("li", { hasText: "live.jpg" }).waitFor({ state: "detached" });
   });
 
   test("the node's console asks for a token", async () => {

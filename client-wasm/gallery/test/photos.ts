@@ -17,7 +17,7 @@ export async function landscape(seed: number, width = 640): Promise<Buffer> {
     <rect width="100%" height="100%" fill="url(#sky)"/><circle cx="${120 + ((seed * 71) % 270)}" cy="95" r="30" fill="#fffbea"/>${ridges.join("")}</svg>`;
   const pixels = await sharp(Buffer.from(svg)).removeAlpha().raw().toBuffer();
   let random = seed + 1;
-  const noisy = Uint8ClampedArray.from(pixels, (value, at) => {
+  const noisy = new Uint8ClampedArray(pixels).map((value, at) => {
     if (at % 3 === 0) random = (random * 48_271) % 0x7fff_ffff;
     return value + ((random % 41) - 20) * (at / pixels.length);
   });
