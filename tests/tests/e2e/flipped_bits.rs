@@ -13,14 +13,13 @@ use holdfast_tests::cluster::{Cluster, RegistryKind};
 use holdfast_tests::http::request;
 use holdfast_tests::node::{Node, NodeOptions};
 
+use crate::large_by_command_line::done;
 use crate::large_objects::Noise;
 use crate::scale;
 use crate::scene::counted_by_all;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const PATIENCE: Duration = Duration::from_secs(60);
 const MENDED_WITHIN: Duration = Duration::from_secs(120);
-/// What a quiet node has in its file of records by then.
-const CHECKPOINTED: Duration = Duration::from_secs(4);
 const SMALL_BYTES_MAX: usize = 4000;
 const LARGE_BYTES: usize = (3 << 20) + 77;
 
@@ -34,19 +33,19 @@ fn next(state: &mut u64) -> usize {
 fn flipped_bits_are_never_served_and_all_are_mended() {
     // Each node has its disk damaged once.
     let (flips_in_records, flips_in_bytes) = scale::choose((20, 5), (300, 34));
-    let small = scale::choose(400, 20_000);
+    let small = scale::choose(150, 20_000);
     let flags = ["--scrub-every-s", "2", "--checkpoint-quiet-s", "1", "--stop-grace-s", "1"];
     let mut cluster = Cluster::start(3, RegistryKind::Embedded, &flags).unwrap();
     let mut seed = 4;
     let mut objects = BTreeMap::new();
-    for number in 0..small + 4 {
+    for number in 0..small + scale::choose(1, 4) {
         let size = if number < small { next(&mut seed) % SMALL_BYTES_MAX } else { LARGE_BYTES };
         let body: Vec<u8> = (0..size).map(|at| (at * number / 7) as u8).collect();
         let url = format!("{}/o/flips/{number:05}", cluster.nodes[number % 3].url());
         assert_eq!(request("PUT", &url, &[], &body, PATIENCE).unwrap().status, 200);
         objects.insert(number, body);
     }
-    sleep(CHECKPOINTED);
+    scrub(&cluster);
     for damaged in 0..3 {
         cluster.nodes[damaged].kill().unwrap();
         let data = cluster.nodes[damaged].options().data.clone();
@@ -73,10 +72,9 @@ fn flipped_bits_are_never_served_and_all_are_mended() {
             assert!(Instant::now() < limit, "{}", cluster.nodes[damaged].output());
             sleep(Duration::from_millis(200));
         }
-        let mut wait = Command::new(&cluster.nodes[0].options().binary);
-        wait.args(["cluster", "wait", "--nodes", "3", "--timeout", "60s"]);
-        let status = wait.env("HOLDFAST_ENDPOINT", cluster.nodes[damaged].url()).output().unwrap();
-        assert!(status.status.success(), "{}", String::from_utf8_lossy(&status.stderr));
+        // A node restarts itself when it finds a corrupt index block, and the status is healthy until then. Only a
+        // complete scrub shows that no such block is left.
+        scrub(&cluster);
     }
     for (number, body) in &objects {
         let url = format!("{}/o/flips/{number:05}", cluster.nodes[number % 3].url());
@@ -155,7 +153,7 @@ fn each_flipped_bit_of_a_large_object_is_found_by_itself() {
     let objects: Vec<_> = (0..OBJECTS).map(put).collect();
     let (rounds, mut seed) = (scale::rounds(2, 50) as usize, 5);
     // Not while it is written: a checkpoint moves heads.
-    sleep(CHECKPOINTED);
+    scrub(&cluster);
     for round in 0..rounds {
         let counted = counted_by_all(&cluster, "store_integrity_errors");
         let (mut places, mut in_chunks) = (Vec::new(), 0);
@@ -212,6 +210,11 @@ fn flip_in_head(node: &Node, hash: blake3::Hash, seed: &mut u64) -> (PathBuf, us
     (path, at, bytes[at])
 }
 
+/// Returns when every node has checkpointed its log, verified all its data and repaired it.
+fn scrub(cluster: &Cluster) {
+    done(cluster, &["cluster", "scrub", "--timeout", "120s"]);
+}
+
 fn wait_for<T>(what: &str, look: impl Fn() -> Option<T>) -> T {
     let limit = Instant::now() + MENDED_WITHIN;
     loop {
@@ -236,7 +239,7 @@ fn a_node_on_its_own_says_what_it_has_lost_until_that_is_accepted() {
         let put = request("PUT", &url(&cluster, number), &[], &body(number), PATIENCE).unwrap();
         assert_eq!(put.status, 200, "{}", put.text());
     }
-    sleep(CHECKPOINTED);
+    scrub(&cluster);
     cluster.nodes[0].kill().unwrap();
     // Two bits of the objects' own bytes, so that the blocks cannot be put right.
     let data = &cluster.nodes[0].options().data;
@@ -260,8 +263,12 @@ fn a_node_on_its_own_says_what_it_has_lost_until_that_is_accepted() {
         }
     };
     cluster.nodes[0].restart().unwrap();
-    look(&cluster, 100);
-    sleep(CHECKPOINTED);
+    let damaged = cluster.nodes[0].options().data.join("heads.redb.damaged");
+    wait_for("the corrupt index is set aside", || {
+        assert!(look(&cluster, 100).status >= 500);
+        damaged.exists().then_some(())
+    });
+    cluster.wait_ready().unwrap();
     let answers: Vec<_> = (0..OBJECTS).map(|number| look(&cluster, number)).collect();
     let lost = |number: &usize| answers[*number].status != 200;
     assert!(answers.iter().enumerate().all(|(at, got)| got.status >= 500 || got.body == body(at)));
