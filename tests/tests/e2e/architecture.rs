@@ -48,9 +48,11 @@ fn each_part_of_the_node_depends_only_on_what_it_may() {
             holdfast_tests::place::repository().join(format!("node/{part}/Cargo.toml")),
         )
         .unwrap();
+        let manifest = manifest.split("[dev-dependencies]").next().unwrap();
         let used: Vec<_> =
             manifest.lines().filter_map(|line| line.strip_prefix("node-")?.split(' ').next()).collect();
         assert_eq!(used, allowed, "the dependencies of {part}");
         assert_eq!(manifest.contains("\nredb"), part == "storage", "redb in {part}");
+        assert!(!manifest.contains("\nholdfast "), "an edit of the Rust client would rebuild {part}");
     }
 }
