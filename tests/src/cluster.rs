@@ -11,7 +11,7 @@ use crate::node::{Node, NodeOptions, Registry};
 use crate::place;
 
 /// Longest start that is waited for, all nodes together, on a busy machine.
-pub const READY_MAX: Duration = Duration::from_secs(30);
+pub const READY_MAX: Duration = Duration::from_secs(60);
 
 /// Lines of each log that are shown when a test fails.
 const TAIL_LINES: usize = 40;

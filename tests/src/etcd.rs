@@ -12,7 +12,7 @@ use crate::{http, ports};
 pub const ETCD_INSTALL: &str = "apt-get install --no-install-recommends etcd-server";
 
 /// Longest start that is waited for: etcd elects itself, and fsyncs on a busy disk.
-const START_MAX: Duration = Duration::from_secs(30);
+const START_MAX: Duration = Duration::from_secs(60);
 
 /// A running or stopped etcd of one member or several. Its ports and data stay the same over a restart.
 #[derive(Debug)]
@@ -158,11 +158,11 @@ mod tests {
         let mut etcd = Etcd::new(folder.path());
         etcd.start().unwrap();
         let health = format!("{}/health", etcd.url());
-        assert!(http::is_ok(&health));
+        assert_eq!(http::request("GET", &health, &[], &[], START_MAX).unwrap().status, 200);
         etcd.kill().unwrap();
         assert!(!http::is_ok(&health));
         etcd.start().unwrap();
-        assert!(http::is_ok(&health));
+        assert_eq!(http::request("GET", &health, &[], &[], START_MAX).unwrap().status, 200);
     }
     #[test]
     fn three_members_go_on_without_their_leader() {

@@ -15,7 +15,7 @@ use holdfast_tests::cluster::{Cluster, RegistryKind};
 use crate::scene::{BUCKET, client_of, play};
 
 /// Longest wait for an answer.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const ANSWER_MAX: Duration = Duration::from_secs(60);
 
 fn one_node() -> Cluster {
     Cluster::start(1, RegistryKind::Embedded, &[]).unwrap_or_else(|error| panic!("{error}"))

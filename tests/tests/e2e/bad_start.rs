@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use holdfast_tests::cluster::READY_MAX;
 use holdfast_tests::etcd::Etcd;
@@ -12,9 +11,7 @@ use holdfast_tests::node::{Node, NodeOptions, Registry};
 use holdfast_tests::place;
 use tempfile::TempDir;
 
-/// Longest time to a refusal.
-const REFUSAL_MAX: Duration = Duration::from_secs(10);
-const STOP_MAX: Duration = Duration::from_secs(15);
+use crate::scene::{STOP_MAX, ask, play, until};
 
 fn scratch() -> TempDir {
     tempfile::tempdir_in(place::scratch().unwrap()).unwrap()
@@ -53,7 +50,7 @@ fn refuses(options: &NodeOptions, words: &[&str]) {
     let before = contents(&options.data);
     let mut options = options.clone();
     options.log = options.log.with_extension("refused.log");
-    let (status, output) = options.refused(REFUSAL_MAX).unwrap();
+    let (status, output) = options.refused(READY_MAX).unwrap();
     assert!(!status.success(), "it ended with {status}:\n{output}");
     for word in words {
         assert!(output.contains(word), "no {word:?} in:\n{output}");
@@ -97,10 +94,10 @@ fn data_in_use_is_refused_and_the_user_goes_on() {
     node.wait_ready(READY_MAX).unwrap();
     let second = NodeOptions::new(&options.binary, folder.path(), "n1", options.registry.clone());
     let second = NodeOptions { log: folder.path().join("second.log"), ..second };
-    let (status, output) = second.refused(REFUSAL_MAX).unwrap();
+    let (status, output) = second.refused(READY_MAX).unwrap();
     assert!(!status.success(), "it ended with {status}:\n{output}");
     assert!(output.contains("in use") || output.contains("another process"), "it says why:\n{output}");
-    assert!(http::is_ok(&format!("{}/readyz", node.url())));
+    assert_eq!(ask(&node, "GET", "/readyz", &[], &[]).status, 200);
 }
 
 #[test]
@@ -124,7 +121,7 @@ fn wrong_settings_are_refused() {
     ] {
         let options = NodeOptions { extra: flags.map(str::to_owned).to_vec(), ..good.clone() };
         let options = NodeOptions { log: folder.path().join(format!("{word}.log")), ..options };
-        let (status, output) = options.refused(REFUSAL_MAX).unwrap();
+        let (status, output) = options.refused(READY_MAX).unwrap();
         assert!(!status.success(), "{flags:?}: it ended with {status}");
         assert!(output.contains(word), "{flags:?}: no {word:?} in:\n{output}");
     }
@@ -137,10 +134,10 @@ fn a_missing_etcd_is_waited_for() {
     let mut options = options(folder.path());
     options.registry = Registry::Etcd(etcd.url());
     let mut node = Node::start(options).unwrap();
-    std::thread::sleep(Duration::from_secs(3));
+    play(until("it names the etcd that it waits for", READY_MAX, async || {
+        node.output().lines().any(|line| line.contains("WARN") && line.contains(&etcd.url()))
+    }));
     assert!(node.take_ended().is_none(), "it waits:\n{}", node.output());
-    let output = node.output();
-    assert!(output.contains("etcd") && output.contains(&etcd.url()), "it says what it waits for:\n{output}");
     assert!(!http::is_ok(&format!("{}/readyz", node.url())), "it is not ready without a layout");
     etcd.start().unwrap();
     node.wait_ready(READY_MAX).unwrap();

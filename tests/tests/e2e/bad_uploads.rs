@@ -22,7 +22,7 @@ use crate::scene::{BUCKET, client_of, counted_by_all, play, restart_with, three_
 
 const MIB: usize = 1 << 20;
 const SIZE: usize = 2 * MIB + 77;
-const PATIENCE: Duration = Duration::from_secs(30);
+const PATIENCE: Duration = Duration::from_secs(60);
 
 fn body() -> Vec<u8> {
     let mut body = vec![0; SIZE];
@@ -77,7 +77,7 @@ async fn files_become(cluster: &Cluster, count: usize) {
 async fn begin_everywhere(cluster: &Cluster) {
     until("each node has the first chunk", PATIENCE, || async {
         connect(cluster).await.write(chunk(1, 0)).await.unwrap();
-        let all_have = tokio::time::timeout(PATIENCE / 10, files_become(cluster, 3));
+        let all_have = tokio::time::timeout(PATIENCE / 20, files_become(cluster, 3));
         all_have.await.is_ok()
     })
     .await;

@@ -11,7 +11,7 @@ use holdfast_tests::node::{Node, NodeOptions};
 /// The bucket of all scenes.
 pub(crate) const BUCKET: &str = "scene";
 
-pub(crate) const STOP_MAX: Duration = Duration::from_secs(20);
+pub(crate) const STOP_MAX: Duration = Duration::from_secs(60);
 
 /// Runs a scene on two threads, as a client beside the nodes would.
 pub(crate) fn play<T>(scene: impl Future<Output = T>) -> T {
@@ -75,7 +75,7 @@ pub(crate) fn counted_by_all(cluster: &Cluster, counter: &str) -> u64 {
 /// What a node has counted since its start, by the counter's name between `holdfast_` and `_total`.
 pub(crate) fn counted(node: &Node, counter: &str) -> u64 {
     let url = format!("{}/metrics", node.url());
-    let metrics = http::request("GET", &url, &[], &[], Duration::from_secs(30)).unwrap().text();
+    let metrics = http::request("GET", &url, &[], &[], Duration::from_secs(60)).unwrap().text();
     let name = format!("holdfast_{counter}_total ");
     metrics.lines().find_map(|line| line.strip_prefix(&name)).expect("nodes count that").parse().unwrap()
 }

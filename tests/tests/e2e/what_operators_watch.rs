@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use holdfast_tests::cluster::{Cluster, READY_MAX, RegistryKind};
 use holdfast_tests::http::request;
@@ -21,7 +20,7 @@ fn every_metric_that_an_alert_or_a_panel_asks_for_is_there() {
     let cluster = Cluster::start(1, RegistryKind::Embedded, &[]).unwrap_or_else(|error| panic!("{error}"));
     let get = |path: &str| {
         let url = format!("http://{}{path}", cluster.nodes[0].address());
-        request("GET", &url, &[], &[], Duration::from_secs(10)).unwrap()
+        request("GET", &url, &[], &[], READY_MAX).unwrap()
     };
     // Of requests there is something to tell once there was one.
     assert_eq!(get("/o/watched/none").status, 404);

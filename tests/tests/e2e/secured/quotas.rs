@@ -1,6 +1,6 @@
 //! Quotas neither refuse what fits nor let a user around them, and users and operators can see the usage.
 
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use futures_util::{StreamExt as _, stream};
@@ -216,7 +216,10 @@ fn puts_count_although_their_callers_hang_up() {
                 "PUT /o/b/{FOLDER}{number} HTTP/1.1\r\nauthorization: Bearer {token}\r\ncontent-length: 50000\r\n\r\n"
             );
             connection.write_all(&[head.as_bytes(), &[7; 50_000]].concat()).unwrap();
-            // Hang up at various points of the put.
+            // Hang up at various points of the put, the first time after its answer.
+            if number == 0 {
+                connection.read_exact(&mut [0]).unwrap();
+            }
             std::thread::sleep(std::time::Duration::from_micros(200 * (number % 20)));
         }
         until("no put is under way", PATIENCE, || async {

@@ -63,9 +63,14 @@ fn a_bad_token_is_refused_with_its_cause() {
             401
         );
 
-        let brief = with(json!({ "exp": now_s() + 4 }));
-        assert_eq!(bed.ask(&brief, "GET", LISTING, &[], b"").status, 200);
-        tokio::time::sleep(std::time::Duration::from_secs(4)).await;
+        // A token that the node has accepted, and so cached, expires too.
+        let accepted = [2, 8, 64].into_iter().find_map(|lifetime_s| {
+            let exp = now_s() + lifetime_s;
+            let token = with(json!({ "exp": exp }));
+            (bed.ask(&token, "GET", LISTING, &[], b"").status == 200).then_some((token, exp))
+        });
+        let (brief, exp) = accepted.expect("a token is valid until it expires");
+        tokio::time::sleep(std::time::Duration::from_secs(exp.saturating_sub(now_s()))).await;
         assert_refused(&bed, &brief, 401, "expired");
     });
 }
