@@ -12,15 +12,15 @@ const WORKERS: usize = 16;
 
 #[test]
 fn every_acknowledged_write_is_there_after_kill_of_all() {
-    let rounds = scale::rounds(3, 20);
+    let rounds = scale::rounds(2, 20);
     let mut cluster = three_nodes(RegistryKind::Embedded);
     play(async {
         let mut all = Vec::new();
         for round in 1..=rounds {
             let client = client_of(&cluster);
-            let load = Load::start(&client, WORKERS, &format!("round-{round}"));
+            let load = Load::with_pause(&client, WORKERS, &format!("round-{round}"), Duration::ZERO);
             // Not always at the same place of a commit or checkpoint.
-            tokio::time::sleep(Duration::from_millis(700 + u64::from(round) * 137 % 900)).await;
+            load.advance(scale::choose(300, 3_000) + u64::from(round) * 137 % 900).await;
             for node in &mut cluster.nodes {
                 node.kill().unwrap();
             }

@@ -1,5 +1,5 @@
 //! What Chromium puts the command line reads, and the other way round: the same bytes, content type and metadata, for
-//! 200 real files with odd names.
+//! up to 200 real files with odd names.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,23 +11,25 @@ use holdfast_tests::place;
 use serde_json::{Value, json};
 
 use crate::real_files::{RealFile, collect};
+use crate::scale;
 use crate::scene::three_nodes;
 
-const FILES: usize = 200;
 const BUCKET: &str = "files";
 
 #[test]
 fn two_hundred_real_files_both_ways() {
+    // Each of the 16 kinds of name goes both ways.
+    let files = scale::choose(32, 200);
     let cluster = three_nodes(RegistryKind::Embedded);
     let cli = Cli { binary: place::node_binary().unwrap(), endpoints: cluster.urls().join(",") };
     let folder = cluster.folder().join("files");
     fs::create_dir_all(&folder).unwrap();
     let mut from_browser = Vec::new();
     let mut from_cli = Vec::new();
-    for (number, file) in collect(FILES).into_iter().enumerate() {
+    for (number, file) in collect(files).into_iter().enumerate() {
         let path = folder.join(format!("{number}"));
         fs::write(&path, &file.body).unwrap();
-        if number % 2 == 0 { from_browser.push((file, path)) } else { from_cli.push((file, path)) }
+        if number < files / 2 { from_browser.push((file, path)) } else { from_cli.push((file, path)) }
     }
     for (file, path) in &from_cli {
         cli.put(file, path);
@@ -44,7 +46,7 @@ fn two_hundred_real_files_both_ways() {
         from_cli.iter().map(|(file, path)| json!({ "key": file.key, "path": got(path) })).collect();
     let job = json!({ "endpoints": cluster.urls(), "bucket": BUCKET, "put": puts, "get": gets });
     let infos = in_chromium(&folder.join("job.json"), &job);
-    assert_eq!(infos.len(), FILES);
+    assert_eq!(infos.len(), files);
 
     for ((file, path), info) in from_cli.iter().zip(&infos[from_browser.len()..]) {
         assert!(fs::read(got(path)).unwrap() == file.body, "{}: other bytes in Chromium", file.key);

@@ -95,12 +95,13 @@ fn a_file_that_is_rewritten_meanwhile_is_not_stored() {
     let cluster = with_objects(&["f"]);
     let path = cluster.folder().join("f");
     let file = File::create(&path).unwrap();
-    file.set_len(100 << 20).unwrap();
+    file.set_len(48 << 20).unwrap();
     for source in [path.to_str().unwrap(), "-"] {
         let mut put = command(&cluster, &["put", "b/f", source]);
         let mut put = put.stdin(File::open(&path).unwrap()).stderr(Stdio::piped()).spawn().unwrap();
         while put.try_wait().unwrap().is_none() {
             file.write_all_at(b"new", 0).unwrap();
+            std::thread::sleep(std::time::Duration::from_millis(1));
         }
         let output = put.wait_with_output().unwrap();
         assert!(

@@ -25,7 +25,7 @@ fn writers(urls: &[String]) -> Vec<Client> {
 #[test]
 fn one_of_eight_creators_wins_each_key() {
     let cluster = three_nodes(RegistryKind::Embedded);
-    let keys = scale::choose(1_000, 10_000);
+    let keys = scale::choose(100, 10_000);
     play(async {
         let writers = Arc::new(writers(&cluster.urls()));
         let mut groups = JoinSet::new();
@@ -73,7 +73,7 @@ async fn fight(writers: &[Client], key: &str) {
 #[test]
 fn counters_by_compare_and_swap_are_exact() {
     let cluster = three_nodes(RegistryKind::Embedded);
-    let steps = scale::choose(50_u64, 500);
+    let steps = scale::choose(12_u64, 500);
     play(async {
         let writers = writers(&cluster.urls());
         for counter in 0..COUNTERS {

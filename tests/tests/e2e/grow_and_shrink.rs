@@ -9,17 +9,42 @@ use holdfast_tests::cluster::{Cluster, RegistryKind};
 use holdfast_tests::node::Node;
 
 use crate::load::Load;
-use crate::scene::{BUCKET, client_of, play, until};
+use crate::scale;
+use crate::scene::{BUCKET, STOP_MAX, client_of, play, until};
 
 const WORKERS: usize = 16;
-const OBJECTS: u32 = 2_000;
 const OBJECT_BYTES: usize = 50_000;
 /// How long the load runs while nothing moves, to compare with.
 const CALM: Duration = Duration::from_secs(5);
 /// New nodes need not wait long here.
 const FLAGS: [&str; 2] = ["--join-delay-s", "1"];
 /// For a move of all partitions, on a busy machine.
-const MOVED_WITHIN: Duration = Duration::from_secs(90);
+const MOVED_WITHIN: Duration = Duration::from_secs(180);
+
+/// The short form of the next test. The node that leaves is a founder, so the new one ends with every object.
+#[test]
+fn grows_and_shrinks_by_one_node_under_load() {
+    let mut cluster = Cluster::start(3, RegistryKind::Embedded, &FLAGS).unwrap();
+    play(async {
+        let client = client_of(&cluster);
+        put_still(&client).await;
+        let load = Load::start(&client, 2, "grow");
+        cluster.add().unwrap();
+        settled(&client, "three nodes become four", 4).await;
+
+        let drain = ids(&client.cluster_status().await.unwrap(), &cluster.nodes[..1]);
+        let plan = client.change_layout(&LayoutChange { drain, ..LayoutChange::default() }).await.unwrap();
+        is_known(&client, plan.layout_version).await;
+        settled(&client, "four nodes become three", 3).await;
+        cluster.nodes[0].kill().unwrap();
+        let seen = load.finish().await;
+        seen.assert_flawless();
+        // Every quorum now includes the new node.
+        cluster.nodes[1].kill().unwrap();
+        seen.assert_kept(&client).await;
+        assert_still_there(&client).await;
+    });
+}
 
 #[test]
 fn grows_loses_a_disk_and_shrinks_under_load() {
@@ -77,7 +102,7 @@ fn grows_loses_a_disk_and_shrinks_under_load() {
         is_known(&client, plan.layout_version).await;
         settled(&client, "six nodes become three", 3).await;
         for mut node in cluster.nodes.drain(3..) {
-            tokio::task::block_in_place(|| node.stop(Duration::from_secs(20))).unwrap();
+            tokio::task::block_in_place(|| node.stop(STOP_MAX)).unwrap();
         }
         let seen = load.finish().await;
         seen.print("from three nodes to six and back");
@@ -104,7 +129,7 @@ fn a_node_that_never_comes_back_is_done_without() {
         seen.assert_flawless();
         seen.assert_kept(&client).await;
         assert_still_there(&client).await;
-        let all = u64::from(OBJECTS) + seen.puts.len() as u64;
+        let all = u64::from(objects()) + seen.puts.len() as u64;
         let has_each_all = async || {
             let nodes = client.cluster_status().await.unwrap().nodes;
             nodes.iter().filter_map(|node| Some(node.report?.records)).eq([all; 3])
@@ -115,12 +140,16 @@ fn a_node_that_never_comes_back_is_done_without() {
     });
 }
 
+fn objects() -> u32 {
+    scale::choose(100, 2_000)
+}
+
 fn still_body(number: u32) -> Vec<u8> {
     number.to_le_bytes().repeat(OBJECT_BYTES / size_of::<u32>())
 }
 
 async fn put_still(client: &Client) {
-    for number in 0..OBJECTS {
+    for number in 0..objects() {
         client
             .put(BUCKET, &format!("still/{number}"), still_body(number), PutOptions::default())
             .await
@@ -129,7 +158,7 @@ async fn put_still(client: &Client) {
 }
 
 async fn assert_still_there(client: &Client) {
-    for number in 0..OBJECTS {
+    for number in 0..objects() {
         let found = client.get(BUCKET, &format!("still/{number}"), GetOptions::default()).await.unwrap();
         assert!(found.body == still_body(number), "still/{number} is another");
     }

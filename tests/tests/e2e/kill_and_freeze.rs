@@ -1,9 +1,7 @@
 //! A node that dies or hangs costs no failed operation (bar: longest gap 300 ms and 500 ms).
 //!
-//! 16 workers go on through clients that know all three nodes, while one node after the other is killed, or frozen
+//! Workers go on through clients that know all three nodes, while one node after the other is killed, or frozen
 //! with its connections open.
-
-use std::time::Duration;
 
 use holdfast_tests::cluster::{Cluster, RegistryKind};
 
@@ -12,22 +10,25 @@ use crate::scale;
 use crate::scene::{client_of, play, three_nodes};
 
 const WORKERS: usize = 16;
-/// Before the fault, so that connections and leaderships are settled.
-const BEFORE: Duration = Duration::from_secs(2);
+
+/// Enough operations for each worker to use each of its keys, and so each node.
+async fn every_key(load: &Load) {
+    load.advance(scale::choose(64, 4_000)).await;
+}
 
 #[test]
 fn a_killed_node_fails_nothing() {
     let mut cluster = three_nodes(RegistryKind::Etcd);
     play(async {
-        for victim in 0..cluster.nodes.len() {
+        for victim in 0..scale::choose(1, cluster.nodes.len()) {
             let client = client_of(&cluster);
             let load = Load::start(&client, WORKERS, &format!("kill-{victim}"));
-            tokio::time::sleep(BEFORE).await;
+            every_key(&load).await;
             cluster.nodes[victim].kill().unwrap();
-            tokio::time::sleep(scale::seconds(4, 20)).await;
+            tokio::join!(every_key(&load), tokio::time::sleep(scale::seconds(0, 20)));
             cluster.nodes[victim].restart().unwrap();
             ready(&mut cluster);
-            tokio::time::sleep(BEFORE).await;
+            every_key(&load).await;
             let seen = load.finish().await;
             seen.print(&format!("node {} killed and restarted", victim + 1));
             seen.assert_flawless();
@@ -43,11 +44,11 @@ fn a_frozen_node_fails_nothing() {
         for victim in 0..scale::choose(1, cluster.nodes.len()) {
             let client = client_of(&cluster);
             let load = Load::start(&client, WORKERS, &format!("freeze-{victim}"));
-            tokio::time::sleep(BEFORE).await;
+            every_key(&load).await;
             cluster.nodes[victim].freeze().unwrap();
-            tokio::time::sleep(scale::seconds(12, 20)).await;
+            tokio::join!(every_key(&load), tokio::time::sleep(scale::seconds(0, 20)));
             cluster.nodes[victim].thaw().unwrap();
-            tokio::time::sleep(BEFORE).await;
+            every_key(&load).await;
             let seen = load.finish().await;
             seen.print(&format!("node {} frozen and thawed", victim + 1));
             seen.assert_flawless();

@@ -15,6 +15,7 @@ use holdfast_tests::place;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::large_objects::Noise;
+use crate::scale;
 use crate::scene::{counted_by_all, three_nodes};
 
 const MIB: u64 = 1 << 20;
@@ -34,13 +35,13 @@ pub(crate) fn done(cluster: &Cluster, arguments: &[&str]) -> String {
 
 #[test]
 fn a_transfer_that_was_killed_goes_on_where_it_was() {
-    const SIZE: u64 = 256 * MIB;
     /// Under way when it was killed, or sent twice by a slow machine.
     const AGAIN_MAX: u64 = 32 * MIB;
-    let cluster = three_nodes(RegistryKind::Embedded);
+    let (nodes, size) = scale::choose((1, 160 * MIB), (3, 256 * MIB));
+    let cluster = Cluster::start(nodes, RegistryKind::Embedded, &[]).unwrap();
     let (file, folder) = (cluster.folder().join("film.webm"), cluster.folder().join("back"));
-    let mut bytes = vec![0; SIZE as usize];
-    Noise::new(1, SIZE).fill(&mut bytes).unwrap();
+    let mut bytes = vec![0; size as usize];
+    Noise::new(1, size).fill(&mut bytes).unwrap();
     fs::write(&file, &bytes).unwrap();
     fs::create_dir(&folder).unwrap();
     let put = ["put", "films/one", file.to_str().unwrap()];
@@ -69,8 +70,8 @@ fn a_transfer_that_was_killed_goes_on_where_it_was() {
         ended_by(Signal::KILL, arguments, counter, between)
     };
     let files = || fs::read_dir(&folder).unwrap().count();
-    assert!(twice(&put, "object_bytes_in", &|| ()) <= SIZE + AGAIN_MAX);
-    assert!(twice(&get, "object_bytes_out", &|| ()) <= SIZE + AGAIN_MAX);
+    assert!(twice(&put, "object_bytes_in", &|| ()) <= size + AGAIN_MAX);
+    assert!(twice(&get, "object_bytes_out", &|| ()) <= size + AGAIN_MAX);
     assert!(fs::read(folder.join("one")).unwrap() == bytes);
 
     fs::remove_file(folder.join("one")).unwrap();
@@ -95,7 +96,7 @@ fn the_command_line_transfers_files_and_folders() {
     let folder = cluster.folder().join("files");
     let (file, back) = (folder.join("film.webm"), folder.join("back"));
     fs::create_dir_all(folder.join("many/deep")).unwrap();
-    let mut bytes = vec![0; 40 << 20];
+    let mut bytes = vec![0; scale::choose(4, 40) << 20];
     Noise::new(1, bytes.len() as u64).fill(&mut bytes).unwrap();
     fs::write(&file, &bytes).unwrap();
     let node = |arguments: &[&str]| -> Output { command(&cluster, arguments).output().unwrap() };

@@ -18,7 +18,7 @@ const KEY: &str = "film";
 #[test]
 fn streams_outlive_a_replica_and_a_get_goes_on_at_another_node() {
     let mut cluster = three_nodes(RegistryKind::Embedded);
-    let size = scale::choose(64, 1024) << 20;
+    let size = scale::choose(32, 1024) << 20;
     play(async {
         let info = put_while_a_replica_dies(&mut cluster, size).await;
         assert_eq!(info.hash, Noise::hash(1, size).as_bytes()[..]);

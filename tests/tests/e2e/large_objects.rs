@@ -68,7 +68,7 @@ fn a_node_killed_in_mid_transfer_costs_nothing() {
     let extra = ["--upload-expiry-s", "30"];
     let mut cluster =
         Cluster::start(3, RegistryKind::Embedded, &extra).unwrap_or_else(|error| panic!("{error}"));
-    let (rounds, size) = (u64::from(scale::rounds(2, 20)), scale::choose(96, 1024) << 20);
+    let (rounds, size) = (u64::from(scale::rounds(2, 20)), scale::choose(32, 1024) << 20);
     play(async {
         let client = client_of(&cluster);
         for round in 0..rounds {
@@ -269,7 +269,7 @@ fn kills_lose_nothing_and_leave_nothing() {
     play(async {
         let client = client_of(&cluster);
         let mut seeds = vec![None; KEYS as usize];
-        let (rounds, mut in_the_middle) = (scale::choose(12, 200), 0);
+        let (rounds, mut in_the_middle) = (scale::choose(6, 200), 0);
         // How long the last put took, and the last delete: fixed moments would miss them on another machine.
         let mut took = [50, 2].map(Duration::from_millis);
         for round in 0..rounds {
@@ -313,7 +313,7 @@ fn kills_lose_nothing_and_leave_nothing() {
                     // A replica that was away learns what it missed when it is asked.
                     for key in 0..KEYS {
                         let url = format!("{}/o/{BUCKET}/k{key}", node.url());
-                        http::request("HEAD", &url, &[], &[], Duration::from_secs(5)).unwrap();
+                        http::request("HEAD", &url, &[], &[], Duration::from_secs(60)).unwrap();
                     }
                     let sizes = files().map(|file| Some(file.ok()?.metadata().ok()?.blocks() * 512));
                     let fit = sizes

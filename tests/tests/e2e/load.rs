@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use holdfast::{Client, Code, GetOptions, PutOptions};
 use tokio::task::JoinSet;
 
-use crate::scene::BUCKET;
+use crate::scale;
+use crate::scene::{BUCKET, until};
 
 /// Keys of one worker.
 const KEYS: u64 = 8;
@@ -27,7 +28,9 @@ pub(crate) struct Load {
 
 struct Shared {
     started: Instant,
+    pause: Duration,
     stop: AtomicBool,
+    succeeded: AtomicU64,
     /// Microseconds since the start.
     last_success: AtomicU64,
     longest_gap: AtomicU64,
@@ -62,10 +65,19 @@ pub(crate) struct Puts {
 }
 
 impl Load {
-    /// Starts so many workers; `name` is part of their keys.
+    /// Starts so many workers; `name` is part of their keys. Below full scale there are at most four, and they pause, so that
+    /// other tests can share the cores.
     pub(crate) fn start(client: &Client, workers: usize, name: &str) -> Self {
+        let (workers, pause_ms) = scale::choose((workers.min(4), 100), (workers, 0));
+        Self::with_pause(client, workers, name, Duration::from_millis(pause_ms))
+    }
+
+    /// Starts so many workers, which wait for `pause` after each put and get.
+    pub(crate) fn with_pause(client: &Client, workers: usize, name: &str, pause: Duration) -> Self {
         let shared = Arc::new(Shared {
             started: Instant::now(),
+            pause,
+            succeeded: AtomicU64::new(0),
             stop: AtomicBool::new(false),
             last_success: AtomicU64::new(0),
             longest_gap: AtomicU64::new(0),
@@ -78,6 +90,13 @@ impl Load {
             set.spawn(async move { work(&client, &shared, &prefix).await });
         }
         Self { shared, workers: set }
+    }
+
+    /// Returns when so many more operations have succeeded.
+    pub(crate) async fn advance(&self, operations: u64) {
+        let succeeded = || self.shared.succeeded.load(Ordering::Relaxed);
+        let goal = succeeded() + operations;
+        until("the load makes progress", Duration::from_secs(120), async || succeeded() >= goal).await;
     }
 
     /// The time that 99 of 100 operations stayed below, since this was last asked.
@@ -188,6 +207,9 @@ async fn work(client: &Client, shared: &Shared, prefix: &str) -> Seen {
             }
             Err(error) => note(&mut seen, shared, begun, &key, Err(error)),
         }
+        if !shared.pause.is_zero() {
+            tokio::time::sleep(shared.pause).await;
+        }
     }
     seen
 }
@@ -196,6 +218,7 @@ fn note(seen: &mut Seen, shared: &Shared, begun: Instant, key: &str, result: Res
     match result {
         Ok(()) => {
             seen.succeeded += 1;
+            shared.succeeded.fetch_add(1, Ordering::Relaxed);
             let took = begun.elapsed();
             seen.slowest = seen.slowest.max(took);
             shared.took.lock().unwrap().push(took);

@@ -1,7 +1,7 @@
 //! The promises that only real processes can keep: nodes that are killed, frozen and restarted, an etcd that goes
 //! away, a browser that reads what the command line wrote. One file for each.
 //!
-//! `cargo xtask test e2e` runs them as every change must; `HOLDFAST_FULL=1` takes the durations, rounds and sizes of
+//! `cargo xtask test` runs their short forms; `HOLDFAST_FULL=1` takes the durations, rounds and sizes of
 //! the promises themselves. What they measure is printed, not asserted: the machine may be busy.
 
 #![allow(clippy::unwrap_used, reason = "all of this program is tests: a scene that cannot go on ends")]

@@ -5,6 +5,7 @@ use futures_util::{StreamExt as _, stream};
 use holdfast::{Code, Condition, GetOptions, PutOptions};
 use holdfast_tests::cluster::{Cluster, RegistryKind};
 
+use crate::scale;
 use crate::scene::{BUCKET, ask, client_of, one_node, play, three_nodes};
 
 fn requests(cluster: &Cluster) -> u64 {
@@ -16,11 +17,12 @@ fn requests(cluster: &Cluster) -> u64 {
 
 #[test]
 fn ten_thousand_calls_at_once_succeed_in_batches() {
+    let calls = scale::choose(2_000, 10_000);
     let cluster = three_nodes(RegistryKind::Embedded);
     play(async {
-        let (client, keys) =
-            (client_of(&cluster), (0..10_000).map(|at| format!("k{at}")).collect::<Vec<_>>());
-        let taken = client.put(BUCKET, "k5000", vec![7; 100_000], PutOptions::default()).await.unwrap();
+        let (client, keys) = (client_of(&cluster), (0..calls).map(|at| format!("k{at}")).collect::<Vec<_>>());
+        let taken =
+            client.put(BUCKET, &keys[calls / 2], vec![7; 100_000], PutOptions::default()).await.unwrap();
         let create = PutOptions { condition: Condition::IfAbsent, ..PutOptions::default() };
         let puts =
             join_all(keys.iter().map(|key| client.put(BUCKET, key, key.clone(), create.clone()))).await;
@@ -36,8 +38,8 @@ fn ten_thousand_calls_at_once_succeed_in_batches() {
         }
     });
     let requests = requests(&cluster);
-    println!("{requests} requests for 20,000 calls");
-    assert!(requests < 10_000);
+    println!("{requests} requests for {calls} puts and as many gets");
+    assert!(requests < calls as u64);
 }
 
 #[test]

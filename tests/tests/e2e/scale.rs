@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Full scale. `cargo xtask test --full` sets it.
+/// Full scale. `cargo xtask soak endurance` sets it.
 const FULL_VARIABLE: &str = "HOLDFAST_FULL";
 /// Overrides the number of rounds alone.
 const ROUNDS_VARIABLE: &str = "HOLDFAST_ROUNDS";

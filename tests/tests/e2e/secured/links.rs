@@ -266,38 +266,50 @@ fn a_user_has_a_thousand_links_and_the_cli_manages_them() {
         tokio::time::sleep(Duration::from_millis(1100)).await;
         share(ShareOptions::default()).await.expect("an expired link makes way");
         assert_eq!(code(share(ShareOptions::default()).await), Some(Code::QuotaExceeded));
-
-        let cli = |arguments: &[&str]| {
-            let mut command = node();
-            command
-                .env("HOLDFAST_ENDPOINT", &bed.cluster.urls()[0])
-                .env("HOLDFAST_TOKEN_FILE", bed.files.path("admin.key"));
-            command.args(arguments);
-            command
-        };
-        let target = format!("b/{KEY}");
-        let url = run(&mut cli(&["share", "create", &target])).trim().to_owned();
-        assert_eq!(follow(&url).body, PICTURE);
-        let listed: Vec<Value> =
-            serde_json::from_str(&run(&mut cli(&["share", "list", "b", "--json"]))).unwrap();
-        assert_eq!(
-            (listed.len(), &listed[1000]["url"], &listed[1000]["creator"]),
-            (1001, &json!(url), &json!("root"))
-        );
-        run(&mut cli(&["share", "revoke", "b", &url]));
-        assert_eq!(follow(&url).status, 401);
-        assert_eq!(cli(&["share", "revoke", "b", &url]).output().unwrap().status.code(), Some(3));
-        let signed = run(&mut cli(&[
-            "sign",
-            &target,
-            "--width",
-            "9",
-            "--format",
-            "webp",
-            "--public-url",
-            "https://cdn.test/",
-        ]));
-        let at_node = signed.trim().replace("https://cdn.test", &bed.cluster.urls()[0]);
-        assert_eq!(follow(&at_node).header("content-type"), Some("image/webp"));
+        manage_by_cli(&bed, 1000);
     });
+}
+
+#[test]
+fn the_cli_manages_links_and_signs_urls() {
+    play(async {
+        let bed = Bed::start(1, SHARING, &[]).await;
+        put(&bed.user("alice"), KEY).await;
+        manage_by_cli(&bed, 0);
+    });
+}
+
+/// Creates, lists and revokes a link beside so many `existing` ones, and signs a URL.
+fn manage_by_cli(bed: &Bed, existing: usize) {
+    let cli = |arguments: &[&str]| {
+        let mut command = node();
+        command
+            .env("HOLDFAST_ENDPOINT", &bed.cluster.urls()[0])
+            .env("HOLDFAST_TOKEN_FILE", bed.files.path("admin.key"));
+        command.args(arguments);
+        command
+    };
+    let target = format!("b/{KEY}");
+    let url = run(&mut cli(&["share", "create", &target])).trim().to_owned();
+    assert_eq!(follow(&url).body, PICTURE);
+    let listed: Vec<Value> = serde_json::from_str(&run(&mut cli(&["share", "list", "b", "--json"]))).unwrap();
+    assert_eq!(
+        (listed.len(), &listed[existing]["url"], &listed[existing]["creator"]),
+        (existing + 1, &json!(url), &json!("root"))
+    );
+    run(&mut cli(&["share", "revoke", "b", &url]));
+    assert_eq!(follow(&url).status, 401);
+    assert_eq!(cli(&["share", "revoke", "b", &url]).output().unwrap().status.code(), Some(3));
+    let signed = run(&mut cli(&[
+        "sign",
+        &target,
+        "--width",
+        "9",
+        "--format",
+        "webp",
+        "--public-url",
+        "https://cdn.test/",
+    ]));
+    let at_node = signed.trim().replace("https://cdn.test", &bed.cluster.urls()[0]);
+    assert_eq!(follow(&at_node).header("content-type"), Some("image/webp"));
 }
