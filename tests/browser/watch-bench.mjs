@@ -13,10 +13,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
 import { Store } from "../../client-wasm/js/dist/inline.js";
-import { launchChromium } from "./harness/browsers.mjs";
-import { startCluster } from "./harness/cluster.mjs";
-import { Scope } from "./harness/scope.mjs";
-import { within } from "./harness/wait.mjs";
+import { launchChromium } from "../harness/browsers.mjs";
+import { startCluster } from "../harness/cluster.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { within } from "../harness/wait.mjs";
 import { serve } from "./serve.mjs";
 
 const BUCKET = "bench";

@@ -9,8 +9,8 @@ import { basename, join } from "node:path";
 import { test } from "node:test";
 
 import { installLauncher } from "../../client-wasm/server/stage.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { playwright, serve } from "../browser/serve.mjs";
 import { ROOT, snippets } from "./markdown.mjs";
 import { openProject } from "./project.mjs";

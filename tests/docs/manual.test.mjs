@@ -7,8 +7,8 @@ import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { test } from "node:test";
 
-import { binary } from "../browser/harness/settings.mjs";
-import { untilServing } from "../browser/harness/wait.mjs";
+import { binary } from "../harness/settings.mjs";
+import { untilServing } from "../harness/wait.mjs";
 import { anchors, ROOT, read, relativeLinks, snippets } from "./markdown.mjs";
 import { openProject } from "./project.mjs";
 

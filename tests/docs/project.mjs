@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 
-import { freePort } from "../browser/harness/ports.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { untilServing, within } from "../browser/harness/wait.mjs";
+import { freePort } from "../harness/ports.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { untilServing, within } from "../harness/wait.mjs";
 import { ROOT } from "./markdown.mjs";
 
 const DOCUMENTED_PORTS = ["3000", "7070", "7071", "7170", "7171", "7270", "7271"];

@@ -9,10 +9,10 @@ import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { forEachNumber } from "../browser/harness/server.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { compare, get, overwrite, quantile, startMeasured } from "../operations/costs.mjs";
 import { ALLOW_LOOPBACK, Hook } from "./harness/hook.mjs";
 

@@ -6,10 +6,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Webhook } from "standardwebhooks";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { forEachNumber, startAll, startServers } from "../browser/harness/server.mjs";
-import { full } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber, startAll, startServers } from "../harness/server.mjs";
+import { full } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { ALLOW_LOOPBACK, Hook } from "./harness/hook.mjs";
 import { hang } from "./harness/receiver.mjs";
 

@@ -5,9 +5,9 @@ import { after, describe, test } from "node:test";
 
 import { Webhook } from "standardwebhooks";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { forEachNumber, Server } from "../browser/harness/server.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber, Server } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
 import { ALLOW_LOOPBACK, Hook } from "./harness/hook.mjs";
 import { accept, answerWith, hang, Receiver } from "./harness/receiver.mjs";
 

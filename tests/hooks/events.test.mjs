@@ -8,10 +8,10 @@ import { after, describe, test } from "node:test";
 import { Webhook } from "standardwebhooks";
 
 import { Store } from "../../client-wasm/js/dist/inline.js";
-import { createSecrets } from "../browser/harness/cluster.mjs";
-import { Issuer } from "../browser/harness/issuer.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { forEachNumber, MIB, startServers, USER_RULES } from "../browser/harness/server.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { Issuer } from "../harness/issuer.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber, MIB, startServers, USER_RULES } from "../harness/server.mjs";
 import { BEGIN, BODY, call, END } from "../limits/grpc.mjs";
 import { operationId } from "../limits/operation-id.mjs";
 import { encode } from "../limits/protobuf.mjs";

@@ -9,10 +9,10 @@ import { isDeepStrictEqual } from "node:util";
 import Database from "libsql";
 import { Webhook } from "standardwebhooks";
 
-import { Cli } from "../browser/harness/cli.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Cli } from "../harness/cli.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { ROOT, snippets } from "../docs/markdown.mjs";
 import { openProject } from "../docs/project.mjs";
 import { Hook } from "./harness/hook.mjs";

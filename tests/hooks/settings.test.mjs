@@ -5,10 +5,10 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { createSecrets } from "../browser/harness/cluster.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { assertFails, Server } from "../browser/harness/server.mjs";
-import { binary } from "../browser/harness/settings.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { assertFails, Server } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
 import { ALLOW_LOOPBACK, Hook } from "./harness/hook.mjs";
 import { Receiver } from "./harness/receiver.mjs";
 

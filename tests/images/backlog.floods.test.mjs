@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { bearer, BUCKET } from "../browser/harness/secured-node.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { bearer, BUCKET } from "../harness/secured-node.mjs";
 import { mib, residentOf } from "../limits/memory.mjs";
 import { noise } from "./pictures.mjs";
 import { bytesOf, startResizer } from "./resizer.mjs";

@@ -7,8 +7,8 @@ import { readFile } from "node:fs/promises";
 import { basename, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { BUCKET, SecuredNode } from "../browser/harness/secured-node.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { BUCKET, SecuredNode } from "../harness/secured-node.mjs";
 import { reference, sharp } from "./pictures.mjs";
 
 const [ROUNDS, RESIZES, GETS] = [5, 10, 4000];

@@ -6,8 +6,8 @@ import { readdir, readFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { BUCKET, SecuredNode } from "../browser/harness/secured-node.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { BUCKET, SecuredNode } from "../harness/secured-node.mjs";
 import { difference, reference, sharp } from "./pictures.mjs";
 
 const SIZE = { width: 200, height: 200, fit: "contain" };

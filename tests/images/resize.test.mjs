@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32 } from "node:zlib";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { bearer, PUBLIC_FOLDER } from "../browser/harness/secured-node.mjs";
-import { full } from "../browser/harness/settings.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { bearer, PUBLIC_FOLDER } from "../harness/secured-node.mjs";
+import { full } from "../harness/settings.mjs";
 import { difference, phonePhoto, reference, scene, sharp, varied } from "./pictures.mjs";
 import { bytesOf, startResizer } from "./resizer.mjs";
 

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 
-import { bearer, BUCKET, SecuredNode } from "../browser/harness/secured-node.mjs";
-import { binary } from "../browser/harness/settings.mjs";
+import { bearer, BUCKET, SecuredNode } from "../harness/secured-node.mjs";
+import { binary } from "../harness/settings.mjs";
 
 export async function startResizer(scope) {
   const node = await SecuredNode.start(scope, binary, { more: ["--image-workers=1", "--image-cache=16Mi"] });

@@ -10,7 +10,7 @@ import { after, test } from "node:test";
 
 import { platformPackage } from "../../client-wasm/server/src/binary.mjs";
 import { listen } from "../../client-wasm/server/src/local-store.mjs";
-import { binary } from "../browser/harness/settings.mjs";
+import { binary } from "../harness/settings.mjs";
 import { testLocalRules } from "./local-rules.mjs";
 import { assertNotices } from "./notices.mjs";
 import { installTarballs, NPX_SERVER, readBanner } from "./npm-packages.mjs";

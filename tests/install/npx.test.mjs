@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 
 import { installLauncher } from "../../client-wasm/server/stage.mjs";
-import { binary } from "../browser/harness/settings.mjs";
+import { binary } from "../harness/settings.mjs";
 import { NPX_SERVER } from "./npm-packages.mjs";
 import { Project, REPOSITORY } from "./project.mjs";
 import { OWN_FOLDER, rule, securedStore, send } from "./secured-store.mjs";

@@ -2,7 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 
-import { BUCKET, PUBLIC_FOLDER } from "../browser/harness/secured-node.mjs";
+import { BUCKET, PUBLIC_FOLDER } from "../harness/secured-node.mjs";
 import { noise } from "../images/pictures.mjs";
 import { call } from "./grpc.mjs";
 import { decode } from "./protobuf.mjs";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 
-import { BUCKET } from "../browser/harness/secured-node.mjs";
+import { BUCKET } from "../harness/secured-node.mjs";
 import { MIB } from "./accounts.mjs";
 import { BEGIN, BODY, call, END, STREAMED_BODY_BYTES } from "./grpc.mjs";
 import { decode, encode } from "./protobuf.mjs";

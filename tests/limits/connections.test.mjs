@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { BUCKET, PUBLIC_FOLDER, SecuredNode } from "../browser/harness/secured-node.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { BUCKET, PUBLIC_FOLDER, SecuredNode } from "../harness/secured-node.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { Bystander } from "./bystander.mjs";
 
 /** The default of `address-connections`. */

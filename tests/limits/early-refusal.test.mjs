@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { BUCKET, SecuredNode } from "../browser/harness/secured-node.mjs";
-import { binary } from "../browser/harness/settings.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { BUCKET, SecuredNode } from "../harness/secured-node.mjs";
+import { binary } from "../harness/settings.mjs";
 import { begin } from "../s3/harness/wire.mjs";
 import { wrongSignature } from "./s3-routes.mjs";
 

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 
-import { bearer } from "../browser/harness/secured-node.mjs";
-import { within } from "../browser/harness/wait.mjs";
+import { bearer } from "../harness/secured-node.mjs";
+import { within } from "../harness/wait.mjs";
 import { frame, unframe } from "./protobuf.mjs";
 
 export const GRPC_HEADERS = { "content-type": "application/grpc", te: "trailers" };

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { SecuredNode } from "../browser/harness/secured-node.mjs";
-import { binary, full } from "../browser/harness/settings.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { SecuredNode } from "../harness/secured-node.mjs";
+import { binary, full } from "../harness/settings.mjs";
 import { ACCOUNTS, MIB, prepareAccount } from "./accounts.mjs";
 import { Bystander } from "./bystander.mjs";
 import { budgetsOf, describe, mib, residentOf } from "./memory.mjs";

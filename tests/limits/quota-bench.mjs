@@ -9,10 +9,10 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
 import { Store } from "../../client-wasm/js/dist/inline.js";
-import { Cli } from "../browser/harness/cli.mjs";
-import { StorageNode } from "../browser/harness/cluster.mjs";
-import { Issuer } from "../browser/harness/issuer.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
+import { Cli } from "../harness/cli.mjs";
+import { StorageNode } from "../harness/cluster.mjs";
+import { Issuer } from "../harness/issuer.mjs";
+import { Scope } from "../harness/scope.mjs";
 
 const BUCKET = "bench";
 const FOLDER = "users/ann/";

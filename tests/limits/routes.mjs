@@ -11,7 +11,7 @@
 
 import { randomBytes } from "node:crypto";
 
-import { BUCKET, bearer } from "../browser/harness/secured-node.mjs";
+import { BUCKET, bearer } from "../harness/secured-node.mjs";
 import { MIB } from "./accounts.mjs";
 import { BODY, END, GRPC_HEADERS, STREAMED_BODY_BYTES } from "./grpc.mjs";
 import { operationId } from "./operation-id.mjs";

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { SecuredNode } from "../browser/harness/secured-node.mjs";
-import { binary } from "../browser/harness/settings.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { SecuredNode } from "../harness/secured-node.mjs";
+import { binary } from "../harness/settings.mjs";
 import { prepareAccount } from "./accounts.mjs";
 import { Http2Exchange } from "./exchanges.mjs";
 import { routesOf } from "./routes.mjs";

@@ -1,6 +1,6 @@
 // The S3 requests of a caller without a secret: unsigned and wrongly signed. routes.mjs describes the fields.
 
-import { BUCKET } from "../browser/harness/secured-node.mjs";
+import { BUCKET } from "../harness/secured-node.mjs";
 import { MIB } from "./accounts.mjs";
 
 const ALGORITHM = "AWS4-HMAC-SHA256";

@@ -9,12 +9,12 @@ import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { describe, test } from "node:test";
 
-import { createSecrets } from "../browser/harness/cluster.mjs";
-import { freePort } from "../browser/harness/ports.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { Server } from "../browser/harness/server.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { freePort } from "../harness/ports.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { Server } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 
 const problem = (kind, detail) => ({ type: `urn:ietf:params:acme:error:${kind}`, detail });
 

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { forEachNumber, startAll, startServers, stopAll } from "../browser/harness/server.mjs";
-import { full } from "../browser/harness/settings.mjs";
+import { forEachNumber, startAll, startServers, stopAll } from "../harness/server.mjs";
+import { full } from "../harness/settings.mjs";
 
 const OBJECTS = full ? 1000 : 100;
 

@@ -5,11 +5,11 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
 import { Store } from "../../client-wasm/js/dist/inline.js";
-import { createSecrets } from "../browser/harness/cluster.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { forEachNumber, MIB, Server, startServers } from "../browser/harness/server.mjs";
-import { binary, full } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber, MIB, Server, startServers } from "../harness/server.mjs";
+import { binary, full } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 
 const OBJECTS = full ? 100_000 : 15_000;
 const BATCH = 500;

@@ -6,15 +6,15 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statS
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { Cli } from "../browser/harness/cli.mjs";
-import { createSecrets } from "../browser/harness/cluster.mjs";
-import { Issuer } from "../browser/harness/issuer.mjs";
-import { Link } from "../browser/harness/link.mjs";
-import { freePort } from "../browser/harness/ports.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { assertFails, MIB, Server, USER_RULES } from "../browser/harness/server.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Cli } from "../harness/cli.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { Issuer } from "../harness/issuer.mjs";
+import { Link } from "../harness/link.mjs";
+import { freePort } from "../harness/ports.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { assertFails, MIB, Server, USER_RULES } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { Wire } from "../s3/harness/wire.mjs";
 
 const ODD_KEYS = ["a//b", "dir/", "n", "n/a", "x".repeat(300), "/lead", "..up", "ü ?#%+\"'\\", "CASE", "case"];

@@ -7,11 +7,11 @@ import { readFileSync } from "node:fs";
 import { Agent, request } from "node:http";
 import { text } from "node:stream/consumers";
 
-import { createSecrets, StorageNode } from "../browser/harness/cluster.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { forEachNumber, MIB, Server } from "../browser/harness/server.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { untilServing } from "../browser/harness/wait.mjs";
+import { createSecrets, StorageNode } from "../harness/cluster.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber, MIB, Server } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
+import { untilServing } from "../harness/wait.mjs";
 
 const SETS = { small: [20_000, 1024], large: [100, 4 * MIB] };
 const PAIRS = 15;

@@ -5,13 +5,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { Cli } from "../browser/harness/cli.mjs";
-import { createSecrets } from "../browser/harness/cluster.mjs";
-import { Issuer } from "../browser/harness/issuer.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { assertFails, Server, USER_RULES } from "../browser/harness/server.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Cli } from "../harness/cli.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { Issuer } from "../harness/issuer.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { assertFails, Server, USER_RULES } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 
 /** They print nothing but instructions, a log or a script. */
 const WITHOUT_DATA = ["init", "serve", "cluster wait", "bucket delete", "key revoke", "issuer set", "issuer delete", "share revoke", "hook delete", "hook enable", "hook disable", "completions"];

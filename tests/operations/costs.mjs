@@ -6,10 +6,10 @@ import { readdirSync, readFileSync } from "node:fs";
 import { Agent, request } from "node:http";
 import { text } from "node:stream/consumers";
 
-import { Cli } from "../browser/harness/cli.mjs";
-import { StorageNode } from "../browser/harness/cluster.mjs";
-import { forEachNumber } from "../browser/harness/server.mjs";
-import { untilServing } from "../browser/harness/wait.mjs";
+import { Cli } from "../harness/cli.mjs";
+import { StorageNode } from "../harness/cluster.mjs";
+import { forEachNumber } from "../harness/server.mjs";
+import { untilServing } from "../harness/wait.mjs";
 
 // Many short turns, so that a noisy machine slows both sides alike.
 export const PAIRS = 61;

@@ -5,10 +5,10 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { Issuer } from "../browser/harness/issuer.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { assertFails, MIB, Server, USER_RULES } from "../browser/harness/server.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Issuer } from "../harness/issuer.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { assertFails, MIB, Server, USER_RULES } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
 import { assertDeletesFreeSpace, assertDiskFull, startOnSmallDisk, tryPut } from "./full-node.mjs";
 import { enterMountNamespace, mountDisk, takeLastByte } from "./small-disk.mjs";
 

@@ -6,9 +6,9 @@ import { linkSync, mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } f
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { MIB, Server } from "../browser/harness/server.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { MIB, Server } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
 import { assertDeletesFreeSpace, fill, remove, RESERVE_BYTES, startOnSmallDisk, tryPut } from "./full-node.mjs";
 import { enterMountNamespace, mountDisk, takeLastInode } from "./small-disk.mjs";
 

@@ -5,10 +5,10 @@ import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { createSecrets } from "../browser/harness/cluster.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { Server, startAll, stopAll, USER_RULES } from "../browser/harness/server.mjs";
-import { binary } from "../browser/harness/settings.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { Server, startAll, stopAll, USER_RULES } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
 import { assertHasAll, startArchivedCluster, unarchive } from "./archives.mjs";
 
 test("a forgotten node that starts first does not undo the restore", async (t) => {

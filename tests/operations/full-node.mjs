@@ -5,10 +5,10 @@ import { randomBytes } from "node:crypto";
 import { statfsSync } from "node:fs";
 import { join } from "node:path";
 
-import { createSecrets } from "../browser/harness/cluster.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { forEachNumber, MIB, Server } from "../browser/harness/server.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber, MIB, Server } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
 import { mountDisk } from "./small-disk.mjs";
 
 export const RESERVE_BYTES = 32 * MIB;

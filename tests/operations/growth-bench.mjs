@@ -6,10 +6,10 @@ import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { forEachNumber } from "../browser/harness/server.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { compare, startMeasured } from "./costs.mjs";
 
 const DELETES = 50_000;

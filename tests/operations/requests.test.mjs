@@ -9,11 +9,11 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Store } from "../../client-wasm/js/dist/inline.js";
-import { createSecrets } from "../browser/harness/cluster.mjs";
-import { Issuer } from "../browser/harness/issuer.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { forEachNumber, Server, startServers, USER_RULES } from "../browser/harness/server.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { Issuer } from "../harness/issuer.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber, Server, startServers, USER_RULES } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
 import { decode, decodeAll } from "../limits/protobuf.mjs";
 import { send, Wire } from "../s3/harness/wire.mjs";
 

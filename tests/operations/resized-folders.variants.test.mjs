@@ -6,9 +6,9 @@ import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { Server, startAll, stopAll } from "../browser/harness/server.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { Server, startAll, stopAll } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
 import { startEtcd } from "../upgrade/etcd.mjs";
 import { assertHasAll, startArchivedCluster, unarchive } from "./archives.mjs";
 

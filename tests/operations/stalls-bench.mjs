@@ -5,7 +5,7 @@ import { closeSync, fdatasyncSync, ftruncateSync, openSync, readSync, unlinkSync
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Scope } from "../browser/harness/scope.mjs";
+import { Scope } from "../harness/scope.mjs";
 import { quantile } from "./costs.mjs";
 
 /** As in the fixed-rate run of `cargo xtask bench --many-keys`. */

@@ -1,9 +1,9 @@
 // Measures what versions cost, as ratios of the node's CPU time. With the variable BASELINE, the path of a binary without
 // versions, it also compares a bucket without them. Run it by hand: docs/performance.md has the results.
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { forEachNumber } from "../browser/harness/server.mjs";
-import { binary } from "../browser/harness/settings.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
 import { compare, get, OPERATIONS, overwrite, PAIRS, startMeasured } from "./costs.mjs";
 
 const putAndGet = (node, number) => overwrite("plain")(node, number).then(() => get("plain")(node, number));

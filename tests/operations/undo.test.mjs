@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { createSecrets } from "../browser/harness/cluster.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { assertFails, forEachNumber, MIB, Server, startAll, startServers, stopAll } from "../browser/harness/server.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { assertFails, forEachNumber, MIB, Server, startAll, startServers, stopAll } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
 
 const configure = async ({ cli }, config) => cli.run("bucket", "set", "b", await cli.file(config));
 const keysOf = async (server) => (await server.list("b")).map(({ key }) => key);

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { PutObjectCommand } from "@aws-sdk/client-s3";
 import { getSignedUrl } from "@aws-sdk/s3-request-presigner";
 
-import { launchChromium } from "../browser/harness/browsers.mjs";
+import { launchChromium } from "../harness/browsers.mjs";
 import { serve } from "../browser/serve.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { assertAbsent, assertBytes } from "./harness/objects.mjs";

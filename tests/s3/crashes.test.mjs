@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { watch } from "node:fs";
 import { test } from "node:test";
 
-import { until } from "../browser/harness/wait.mjs";
+import { until } from "../harness/wait.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { addPart, assertAbsent, assertBytes, MIB, multipartEtag, uploadParts } from "./harness/objects.mjs";
 

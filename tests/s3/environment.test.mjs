@@ -5,11 +5,11 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { Cli } from "../browser/harness/cli.mjs";
-import { freePort } from "../browser/harness/ports.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { until, untilServing, within } from "../browser/harness/wait.mjs";
+import { Cli } from "../harness/cli.mjs";
+import { freePort } from "../harness/ports.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until, untilServing, within } from "../harness/wait.mjs";
 import { answers } from "./harness/objects.mjs";
 import { postForm, send, Wire } from "./harness/wire.mjs";
 

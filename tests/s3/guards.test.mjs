@@ -4,9 +4,9 @@ import { test } from "node:test";
 
 import { createPresignedPost } from "@aws-sdk/s3-presigned-post";
 
-import { StorageNode } from "../browser/harness/cluster.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { StorageNode } from "../harness/cluster.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { until } from "../harness/wait.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { answers, assertAbsent, assertBytes, MIB } from "./harness/objects.mjs";
 import { begin, digest, postForm, send, Wire } from "./harness/wire.mjs";

@@ -9,11 +9,11 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { Store } from "../../client-wasm/js/dist/inline.js";
-import { Cli } from "../browser/harness/cli.mjs";
-import { startHaproxy } from "../browser/harness/haproxy.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Cli } from "../harness/cli.mjs";
+import { startHaproxy } from "../harness/haproxy.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { FOLDER } from "./harness/clients.mjs";
 import { Cluster, DOMAIN } from "./harness/cluster.mjs";
 import { answers, MIB } from "./harness/objects.mjs";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { until } from "../browser/harness/wait.mjs";
+import { until } from "../harness/wait.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { uploadParts } from "./harness/objects.mjs";
 import { assertVersions, putMarker, putVersion, versionIds } from "./harness/versions.mjs";

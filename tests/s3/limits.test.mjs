@@ -5,9 +5,9 @@ import { test } from "node:test";
 
 import { createPresignedPost } from "@aws-sdk/s3-presigned-post";
 
-import { startNginx } from "../browser/harness/nginx.mjs";
-import { freePort } from "../browser/harness/ports.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
+import { startNginx } from "../harness/nginx.mjs";
+import { freePort } from "../harness/ports.mjs";
+import { Scope } from "../harness/scope.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { addPart, answers, assertAbsent, MIB, uploadParts } from "./harness/objects.mjs";
 import { begin, postForm, send, Wire } from "./harness/wire.mjs";

@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { createPresignedPost } from "@aws-sdk/s3-presigned-post";
 
-import { until } from "../browser/harness/wait.mjs";
+import { until } from "../harness/wait.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { answers, assertBytes, uploadParts } from "./harness/objects.mjs";
 import { assertVersions, pathOf, putMarker, putVersion, versionOf } from "./harness/versions.mjs";

@@ -5,10 +5,10 @@ import { randomBytes } from "node:crypto";
 import { Readable } from "node:stream";
 import { test } from "node:test";
 
-import { startCaddy } from "../browser/harness/caddy.mjs";
-import { startNginx } from "../browser/harness/nginx.mjs";
-import { freePort } from "../browser/harness/ports.mjs";
-import { Scope } from "../browser/harness/scope.mjs";
+import { startCaddy } from "../harness/caddy.mjs";
+import { startNginx } from "../harness/nginx.mjs";
+import { freePort } from "../harness/ports.mjs";
+import { Scope } from "../harness/scope.mjs";
 import { caddyRecipe, recipe } from "../browser/proxy/configurations.mjs";
 import { Cluster, DOMAIN } from "./harness/cluster.mjs";
 import { answers, assertBytes, MIB, uploadParts } from "./harness/objects.mjs";

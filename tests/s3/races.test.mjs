@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { full } from "../browser/harness/settings.mjs";
+import { full } from "../harness/settings.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { answers, assertBytes, uploadParts } from "./harness/objects.mjs";
 

@@ -5,8 +5,8 @@ import { randomBytes } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { describe, test } from "node:test";
 
-import { binary } from "../browser/harness/settings.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { assertBytes, MIB, uploadParts } from "./harness/objects.mjs";
 

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 
-import { Issuer } from "../browser/harness/issuer.mjs";
-import { bearer } from "../browser/harness/secured-node.mjs";
-import { until } from "../browser/harness/wait.mjs";
+import { Issuer } from "../harness/issuer.mjs";
+import { bearer } from "../harness/secured-node.mjs";
+import { until } from "../harness/wait.mjs";
 import { BUCKET } from "./version.mjs";
 
 export const QUOTA_BYTES = 4 << 20;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { StorageNode } from "../browser/harness/cluster.mjs";
+import { StorageNode } from "../harness/cluster.mjs";
 import { startEtcd } from "./etcd.mjs";
 import { JOIN_DELAY_S } from "./feature-level.mjs";
 import { Load } from "./load.mjs";

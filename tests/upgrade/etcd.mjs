@@ -1,7 +1,7 @@
 // A real single-member etcd on loopback.
 
-import { freePort } from "../browser/harness/ports.mjs";
-import { untilServing } from "../browser/harness/wait.mjs";
+import { freePort } from "../harness/ports.mjs";
+import { untilServing } from "../harness/wait.mjs";
 
 /** Resolves to the client URL. */
 export async function startEtcd(scope) {

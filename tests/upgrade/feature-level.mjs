@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { until, within } from "../browser/harness/wait.mjs";
+import { until, within } from "../harness/wait.mjs";
 import { BUCKET } from "./version.mjs";
 
 const HEADERS = { "cache-control": "max-age=60", "content-disposition": 'attachment; filename="a.bin"' };

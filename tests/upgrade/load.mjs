@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { until } from "../browser/harness/wait.mjs";
+import { until } from "../harness/wait.mjs";
 import { BUCKET } from "./version.mjs";
 
 /** With the pause between steps, this also bounds the number of calls. */

@@ -3,9 +3,9 @@
 
 import { test } from "node:test";
 
-import { Scope } from "../browser/harness/scope.mjs";
-import { binary } from "../browser/harness/settings.mjs";
-import { within } from "../browser/harness/wait.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { binary } from "../harness/settings.mjs";
+import { within } from "../harness/wait.mjs";
 import { buildReleased, WORKING_TREE_PACKAGE } from "./build.mjs";
 import { installVersion } from "./version.mjs";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { randomBytes, randomUUID } from "node:crypto";
 
-import { bearer } from "../browser/harness/secured-node.mjs";
+import { bearer } from "../harness/secured-node.mjs";
 import { frame } from "../limits/protobuf.mjs";
 import { encodeRequest } from "../limits/schema.mjs";
 import { ask, QUOTA_BYTES } from "./access.mjs";

@@ -4,7 +4,7 @@ import { cp, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-import { Cli } from "../browser/harness/cli.mjs";
+import { Cli } from "../harness/cli.mjs";
 
 export const BUCKET = "upgrade";
 

@@ -8,8 +8,8 @@ import { after, before, describe, test } from "node:test";
 import type { Browser, Page } from "playwright-core";
 import sharp from "sharp";
 
-import { launchChromium } from "../../../tests/browser/harness/browsers.mjs";
-import { Scope } from "../../../tests/browser/harness/scope.mjs";
+import { launchChromium } from "../../../tests/harness/browsers.mjs";
+import { Scope } from "../../../tests/harness/scope.mjs";
 import { LocalStack } from "../dev/local-stack.js";
 import { ROOT } from "../dev/repository.js";
 import { addPhoto, button, card, deletePhoto, loaded, photoNames, screenshot, signInLocally, stateFolder } from "./browser.js";

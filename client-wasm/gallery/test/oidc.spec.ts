@@ -7,8 +7,8 @@ import { after, before, describe, test } from "node:test";
 
 import type { Browser, Page } from "playwright-core";
 
-import { launchChromium } from "../../../tests/browser/harness/browsers.mjs";
-import { Scope } from "../../../tests/browser/harness/scope.mjs";
+import { launchChromium } from "../../../tests/harness/browsers.mjs";
+import { Scope } from "../../../tests/harness/scope.mjs";
 import { OidcStack } from "../dev/oidc-stack.js";
 import { ROOT } from "../dev/repository.js";
 import { addPhoto, card, deletePhoto, loaded, photoNames, signIn, stateFolder } from "./browser.js";

@@ -6,8 +6,8 @@ import { after, before, describe, test } from "node:test";
 
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
 
-import { launchChromium } from "../../../tests/browser/harness/browsers.mjs";
-import { Scope } from "../../../tests/browser/harness/scope.mjs";
+import { launchChromium } from "../../../tests/harness/browsers.mjs";
+import { Scope } from "../../../tests/harness/scope.mjs";
 import { LocalStack } from "../dev/local-stack.js";
 import { addPhoto, button, card, loaded, photoNames, pickPhoto, screenshot, signInLocally, stateFolder } from "./browser.js";
 import { fillLibrary, visitLibrary } from "./large-library.js";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { build, preview } from "vite";
 
-import { Link } from "../../../tests/browser/harness/link.mjs";
+import { Link } from "../../../tests/harness/link.mjs";
 import { ROOT } from "../dev/repository.js";
 
 /** Unshaped until a direction's `bitsPerSecond` is set. Tokens bypass the link, like those of a real provider. */

@@ -2,11 +2,11 @@
 //
 // The package is loaded from dist/ by a plain <script type=module>, from an origin of its own, so that CORS is in play.
 
-import { launchChromium } from "../../../tests/browser/harness/browsers.mjs";
-import { startCluster } from "../../../tests/browser/harness/cluster.mjs";
-import { freePort } from "../../../tests/browser/harness/ports.mjs";
-import { describeScenarios } from "../../../tests/browser/harness/scenarios.mjs";
-import { binary } from "../../../tests/browser/harness/settings.mjs";
+import { launchChromium } from "../../../tests/harness/browsers.mjs";
+import { startCluster } from "../../../tests/harness/cluster.mjs";
+import { freePort } from "../../../tests/harness/ports.mjs";
+import { describeScenarios } from "../../../tests/harness/scenarios.mjs";
+import { binary } from "../../../tests/harness/settings.mjs";
 import { serve } from "../../../tests/browser/serve.mjs";
 
 const PAGE = `<!doctype html><meta charset="utf-8">

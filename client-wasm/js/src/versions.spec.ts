@@ -1,4 +1,4 @@
-/** What real nodes cannot easily be made to answer. tests/browser/undo.mjs uses real nodes. */
+/** What real nodes cannot easily be made to answer. tests/browser/undo uses real nodes. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,10 +1,10 @@
 // Three open nodes, a Chromium, and pages that reach the nodes through links.
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
-import { launchChromium } from "../harness/browsers.mjs";
-import { startCluster } from "../harness/cluster.mjs";
-import { Link } from "../harness/link.mjs";
-import { binary } from "../harness/settings.mjs";
+import { launchChromium } from "../../harness/browsers.mjs";
+import { startCluster } from "../../harness/cluster.mjs";
+import { Link } from "../../harness/link.mjs";
+import { binary } from "../../harness/settings.mjs";
 import { serve } from "../serve.mjs";
 
 /** Resolves to a function that gives one scenario its own bucket, links and browser context. */

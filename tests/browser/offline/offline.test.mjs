@@ -1,6 +1,6 @@
 // Pages wait while offline, report progress, and share connections between tabs.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { deploy } from "./deployment.mjs";
 import * as outages from "./outages.mjs";
 import * as progress from "./progress.mjs";

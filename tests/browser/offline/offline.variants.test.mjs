@@ -1,6 +1,6 @@
 // Further kinds of outages, and six tabs at once.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { deploy } from "./deployment.mjs";
 import * as outages from "./outages.mjs";
 import * as tabs from "./tabs.mjs";

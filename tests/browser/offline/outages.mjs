@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { REMOTE } from "../harness/browsers.mjs";
-import { full } from "../harness/settings.mjs";
-import { until } from "../harness/wait.mjs";
+import { REMOTE } from "../../harness/browsers.mjs";
+import { full } from "../../harness/settings.mjs";
+import { until } from "../../harness/wait.mjs";
 
 const OUTAGE_MS = full ? 60_000 : 3_000;
 

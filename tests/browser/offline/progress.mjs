@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { createHash, randomBytes } from "node:crypto";
 
-import { until } from "../harness/wait.mjs";
+import { until } from "../../harness/wait.mjs";
 
 const SLOW_BITS_PER_SECOND = 750_000;
 const OBJECTS = { large: randomBytes(3_000_000), small: randomBytes(900_000), tiny: randomBytes(10), empty: randomBytes(0) };

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 
-import { REMOTE } from "../harness/browsers.mjs";
-import { until } from "../harness/wait.mjs";
+import { REMOTE } from "../../harness/browsers.mjs";
+import { until } from "../../harness/wait.mjs";
 
 /** Opens tabs one after the other. Each watches a folder of its own, and is then hidden if `hide` is set. */
 async function watchingTabs({ open, links: [link] }, count, { host, hide }) {

@@ -6,7 +6,7 @@ import { parentPort, workerData } from "node:worker_threads";
 import { budgetFillers, endlessUnaryCalls, everyRoute, fullWindows, openStreams } from "../../limits/plans.mjs";
 import { routesOf } from "../../limits/routes.mjs";
 import { Wave } from "../../limits/wave.mjs";
-import { SecuredNode } from "../harness/secured-node.mjs";
+import { SecuredNode } from "../../harness/secured-node.mjs";
 
 /** Each wave stays this long after it has risen. With the duration, this also bounds their number. */
 const HOLD_MS = 500;

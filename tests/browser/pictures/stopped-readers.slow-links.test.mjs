@@ -7,11 +7,11 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { budgetsOf, describe } from "../../limits/memory.mjs";
-import { Link } from "../harness/link.mjs";
-import { Scope } from "../harness/scope.mjs";
-import { BUCKET, bearer, SecuredNode } from "../harness/secured-node.mjs";
-import { binary } from "../harness/settings.mjs";
-import { until } from "../harness/wait.mjs";
+import { Link } from "../../harness/link.mjs";
+import { Scope } from "../../harness/scope.mjs";
+import { BUCKET, bearer, SecuredNode } from "../../harness/secured-node.mjs";
+import { binary } from "../../harness/settings.mjs";
+import { until } from "../../harness/wait.mjs";
 
 const KEY = "users/ann/film.mp4";
 const PATH = `/o/${BUCKET}/${KEY}`;

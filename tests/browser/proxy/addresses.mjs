@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 
-import { Link } from "../harness/link.mjs";
+import { Link } from "../../harness/link.mjs";
 import { serve } from "../serve.mjs";
 import { proxyPass, recipe } from "./configurations.mjs";
 import { BUCKET, closedPort, deploy } from "./deployment.mjs";

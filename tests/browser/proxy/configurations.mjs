@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 
-import { APP_LOCATIONS } from "../harness/nginx.mjs";
-import { freePort } from "../harness/ports.mjs";
+import { APP_LOCATIONS } from "../../harness/nginx.mjs";
+import { freePort } from "../../harness/ports.mjs";
 
 const RECIPE = new URL("../../../docs/deploy/nginx.conf", import.meta.url);
 const CADDYFILE = new URL("../../../docs/deploy/Caddyfile", import.meta.url);

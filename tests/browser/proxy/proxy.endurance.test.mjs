@@ -1,6 +1,6 @@
 // Thousands of calls through nginx.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { shareBrowser } from "./deployment.mjs";
 import * as manyCalls from "./many-calls.mjs";
 

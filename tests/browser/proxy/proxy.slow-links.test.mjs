@@ -1,6 +1,6 @@
 // Albums cross a shaped link and nginx. The scenarios mostly wait, so several run at once.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { shareBrowser } from "./deployment.mjs";
 import * as slowLink from "./slow-link.mjs";
 

@@ -1,6 +1,6 @@
 // Chromium and the CLI behind a real nginx or Caddy.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import * as addresses from "./addresses.mjs";
 import * as authentication from "./authentication.mjs";
 import * as bodyLimits from "./body-limits.mjs";

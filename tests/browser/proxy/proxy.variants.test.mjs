@@ -1,6 +1,6 @@
 // Further proxy configurations, in front of three nodes.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import * as addresses from "./addresses.mjs";
 import * as authentication from "./authentication.mjs";
 import * as bodyLimits from "./body-limits.mjs";

@@ -6,7 +6,7 @@ import { get } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { gzipSync } from "node:zlib";
 
-import { startCaddy } from "../harness/caddy.mjs";
+import { startCaddy } from "../../harness/caddy.mjs";
 import { caddyRecipe, GZIP, proxyPass, recipe } from "./configurations.mjs";
 import { BUCKET, deploy } from "./deployment.mjs";
 import { assertSameBytes } from "./expectations.mjs";

@@ -5,7 +5,7 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { full } from "../harness/settings.mjs";
+import { full } from "../../harness/settings.mjs";
 import { grpcPass, proxyPass, recipe } from "./configurations.mjs";
 import { BUCKET, closedPort, deploy, sha256 } from "./deployment.mjs";
 import { assertMonotonicProgress, assertNoErrors, assertOverhead, assertSameBytes } from "./expectations.mjs";

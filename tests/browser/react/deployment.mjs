@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
-import { launchChromium } from "../harness/browsers.mjs";
-import { Link } from "../harness/link.mjs";
-import { describeScenarios } from "../harness/scenarios.mjs";
-import { BUCKET, SecuredNode } from "../harness/secured-node.mjs";
-import { binary } from "../harness/settings.mjs";
+import { launchChromium } from "../../harness/browsers.mjs";
+import { Link } from "../../harness/link.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
+import { BUCKET, SecuredNode } from "../../harness/secured-node.mjs";
+import { binary } from "../../harness/settings.mjs";
 import { serve } from "../serve.mjs";
 import { bundle, require } from "./bundle.mjs";
 

@@ -5,7 +5,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
-import { until } from "../harness/wait.mjs";
+import { until } from "../../harness/wait.mjs";
 import { bundle, require } from "./bundle.mjs";
 import { photo } from "./deployment.mjs";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { until } from "../harness/wait.mjs";
+import { until } from "../../harness/wait.mjs";
 
 /** Several chunks, so it takes more than one request. */
 export const FILM_BYTES = 8 << 20;

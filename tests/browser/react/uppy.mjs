@@ -5,8 +5,8 @@ import { randomBytes } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { OBJECT_BYTES_MAX } from "../harness/secured-node.mjs";
-import { until } from "../harness/wait.mjs";
+import { OBJECT_BYTES_MAX } from "../../harness/secured-node.mjs";
+import { until } from "../../harness/wait.mjs";
 import { photo } from "./deployment.mjs";
 import { drain, FILM_BYTES, SLOW_BITS_PER_SECOND } from "./uploads.mjs";
 

@@ -6,10 +6,10 @@ import { createServer, request } from "node:http";
 import { createRequire } from "node:module";
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
-import { launchChromium } from "../harness/browsers.mjs";
-import { createSecrets } from "../harness/cluster.mjs";
-import { Issuer } from "../harness/issuer.mjs";
-import { startServers } from "../harness/server.mjs";
+import { launchChromium } from "../../harness/browsers.mjs";
+import { createSecrets } from "../../harness/cluster.mjs";
+import { Issuer } from "../../harness/issuer.mjs";
+import { startServers } from "../../harness/server.mjs";
 import { serve } from "../serve.mjs";
 
 export const sharp = createRequire(new URL("../../../client-wasm/js/package.json", import.meta.url))("sharp");

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 
 import { Admin } from "../../../client-wasm/js/dist/admin.js";
-import { Issuer } from "../harness/issuer.mjs";
+import { Issuer } from "../../harness/issuer.mjs";
 import { assertRefused, edited, photo, pictureAt, statusOf } from "./deployment.mjs";
 
 export async function signedLinks({ cluster }) {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 
 import { bundlePage, gzipped, PAGE_BYTES_MAX } from "../../../client-wasm/js/page-size.mjs";
-import { until } from "../harness/wait.mjs";
+import { until } from "../../harness/wait.mjs";
 import { openPage } from "./deployment.mjs";
 
 /** Loads the bundle of `script`. `site.served` lists the files sent; while `site.isDown`, none is. */

@@ -1,6 +1,6 @@
 // Many cached thumbnails, and a video that outlasts its URLs.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { deploy } from "./deployment.mjs";
 import { thumbnails } from "./signers.mjs";
 import { expiredVideo } from "./video.mjs";

@@ -1,6 +1,6 @@
 // Signers, signed links, share links, videos and on-demand loading. The last scenario kills a node.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { deploy } from "./deployment.mjs";
 import * as links from "./links.mjs";
 import * as parts from "./parts.mjs";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { snippets } from "../../docs/markdown.mjs";
-import { until } from "../harness/wait.mjs";
+import { until } from "../../harness/wait.mjs";
 import { assertRefused, edited, openPage, photo, pictureAt, startBalancer, statusOf } from "./deployment.mjs";
 
 const HOUR_MS = 3_600_000;

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { until } from "../harness/wait.mjs";
+import { until } from "../../harness/wait.mjs";
 import { openPage, statusOf } from "./deployment.mjs";
 import { WIDTH, webm } from "./webm.mjs";
 

@@ -3,8 +3,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
-import { SecuredNode } from "../harness/secured-node.mjs";
-import { binary } from "../harness/settings.mjs";
+import { SecuredNode } from "../../harness/secured-node.mjs";
+import { binary } from "../../harness/settings.mjs";
 
 const BASIC = ["read", "list", "create", "replace", "delete"];
 const allow = [

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 
 import { Admin } from "../../../client-wasm/js/dist/admin.js";
 import { snippets } from "../../docs/markdown.mjs";
-import { launchChromium } from "../harness/browsers.mjs";
+import { launchChromium } from "../../harness/browsers.mjs";
 import { serve } from "../serve.mjs";
 import { all, contents } from "./deployment.mjs";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { until } from "../harness/wait.mjs";
+import { until } from "../../harness/wait.mjs";
 import { all, contents, DAY_MS, textOf } from "./deployment.mjs";
 
 export async function undelete({ scope, store, storeWith, folder }) {

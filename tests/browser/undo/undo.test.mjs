@@ -1,6 +1,6 @@
 // The package's calls for versions, the trash, locks and expiry.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { deploy } from "./deployment.mjs";
 import * as locks from "./locks.mjs";
 import * as manual from "./manual.mjs";

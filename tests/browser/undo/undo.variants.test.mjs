@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { all, deploy, moment } from "./deployment.mjs";
 
 describeScenarios("undo", deploy, { longRewind });

@@ -3,12 +3,12 @@
 import { fileURLToPath } from "node:url";
 
 import { Store } from "../../../client-wasm/js/dist/inline.js";
-import { launchChromium } from "../harness/browsers.mjs";
-import { createSecrets } from "../harness/cluster.mjs";
-import { Issuer } from "../harness/issuer.mjs";
-import { startNginx } from "../harness/nginx.mjs";
-import { freePort } from "../harness/ports.mjs";
-import { startServers } from "../harness/server.mjs";
+import { launchChromium } from "../../harness/browsers.mjs";
+import { createSecrets } from "../../harness/cluster.mjs";
+import { Issuer } from "../../harness/issuer.mjs";
+import { startNginx } from "../../harness/nginx.mjs";
+import { freePort } from "../../harness/ports.mjs";
+import { startServers } from "../../harness/server.mjs";
 import { proxyPass } from "../proxy/configurations.mjs";
 
 export const PACKAGE = new URL("../../../client-wasm/js/dist", import.meta.url);

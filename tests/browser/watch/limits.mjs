@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 
 import { Admin } from "../../../client-wasm/js/dist/admin.js";
 import { Store } from "../../../client-wasm/js/dist/inline.js";
-import { until } from "../harness/wait.mjs";
+import { until } from "../../harness/wait.mjs";
 
 const MIB = 1 << 20;
 const FOLDER = "users/ann/";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 
-import { until } from "../harness/wait.mjs";
+import { until } from "../../harness/wait.mjs";
 import { PACKAGE } from "./deployment.mjs";
 
 const range = (length) => Array.from({ length }, (_, index) => index);

@@ -1,6 +1,6 @@
 // A watcher that falls megabytes behind.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { deploy } from "./deployment.mjs";
 import * as listings from "./listings.mjs";
 

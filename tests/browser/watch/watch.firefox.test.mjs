@@ -1,7 +1,7 @@
 // The browser scenarios of watch.test.mjs in Firefox.
 
-import { launchFirefox } from "../harness/browsers.mjs";
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { launchFirefox } from "../../harness/browsers.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { deploy } from "./deployment.mjs";
 import * as everydayCalls from "./everyday-calls.mjs";
 import * as limits from "./limits.mjs";

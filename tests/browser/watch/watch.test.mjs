@@ -1,6 +1,6 @@
 // Watches, updates, changes of user and write limits, through nginx.
 
-import { describeScenarios } from "../harness/scenarios.mjs";
+import { describeScenarios } from "../../harness/scenarios.mjs";
 import { deploy } from "./deployment.mjs";
 import * as everydayCalls from "./everyday-calls.mjs";
 import * as limits from "./limits.mjs";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { until } from "../../browser/harness/wait.mjs";
+import { until } from "../../harness/wait.mjs";
 import { Receiver } from "./receiver.mjs";
 
 export const ALLOW_LOOPBACK = "--hook-hosts=127.0.0.1";

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { Scope } from "../../browser/harness/scope.mjs";
+import { Scope } from "../../harness/scope.mjs";
 import { quantile } from "../../operations/costs.mjs";
 import { garage, holdfast, minio, seaweedfs } from "./stores.mjs";
 

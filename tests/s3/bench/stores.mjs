@@ -9,10 +9,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { CreateBucketCommand, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
 
-import { Cli } from "../../browser/harness/cli.mjs";
-import { StorageNode } from "../../browser/harness/cluster.mjs";
-import { freePort } from "../../browser/harness/ports.mjs";
-import { until, untilServing } from "../../browser/harness/wait.mjs";
+import { Cli } from "../../harness/cli.mjs";
+import { StorageNode } from "../../harness/cluster.mjs";
+import { freePort } from "../../harness/ports.mjs";
+import { until, untilServing } from "../../harness/wait.mjs";
 
 const HOST = "127.0.0.1";
 const BUCKET = "bench";

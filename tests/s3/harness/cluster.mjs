@@ -5,10 +5,10 @@ import { join } from "node:path";
 
 import { S3 } from "@aws-sdk/client-s3";
 
-import { Cli } from "../../browser/harness/cli.mjs";
-import { createSecrets, StorageNode } from "../../browser/harness/cluster.mjs";
-import { Scope } from "../../browser/harness/scope.mjs";
-import { binary, full } from "../../browser/harness/settings.mjs";
+import { Cli } from "../../harness/cli.mjs";
+import { createSecrets, StorageNode } from "../../harness/cluster.mjs";
+import { Scope } from "../../harness/scope.mjs";
+import { binary, full } from "../../harness/settings.mjs";
 import { isolateClients } from "./clients.mjs";
 import { REGION, Wire } from "./wire.mjs";
 

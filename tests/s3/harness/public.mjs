@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 
-import { Cli } from "../../browser/harness/cli.mjs";
-import { binary } from "../../browser/harness/settings.mjs";
+import { Cli } from "../../harness/cli.mjs";
+import { binary } from "../../harness/settings.mjs";
 import { send } from "./wire.mjs";
 
 export const policyOf = (...Statement) => JSON.stringify({ Version: "2012-10-17", Statement });

@@ -10,7 +10,7 @@ import { untilServing } from "./wait.mjs";
 
 /** Debian installs it outside an ordinary user's PATH. */
 const BINARY = existsSync("/usr/sbin/haproxy") ? "/usr/sbin/haproxy" : "haproxy";
-const RECIPE = new URL("../../../docs/deploy/haproxy.cfg", import.meta.url);
+const RECIPE = new URL("../../docs/deploy/haproxy.cfg", import.meta.url);
 
 /**
  * Starts the recipe in front of three `nodes`, as the current user. `pem` is a certificate followed by its key, and `edit`

@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /** Absolute path of the `node` executable under test. */
-export const binary = resolve(process.env.HOLDFAST_NODE_BIN || fileURLToPath(new URL("../../../target/debug/node", import.meta.url)));
+export const binary = resolve(process.env.HOLDFAST_NODE_BIN || fileURLToPath(new URL("../../target/debug/node", import.meta.url)));
 
 /** Whether to use the large sizes and counts. */
 export const full = process.env.HOLDFAST_FULL === "1";

@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { delimiter, join } from "node:path";
 
-const require = createRequire(new URL("../../../client-wasm/js/package.json", import.meta.url));
+const require = createRequire(new URL("../../client-wasm/js/package.json", import.meta.url));
 
 /** Chromium maps it to loopback, but neither it nor the package can tell: a page from there is not a secure context. */
 export const REMOTE = "holdfast.test";
