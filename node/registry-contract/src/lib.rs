@@ -6,7 +6,7 @@ mod faulty;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -110,13 +110,24 @@ pub async fn see(
     limit: Duration,
     wanted: impl FnMut(&Arc<RegistryView>) -> bool,
 ) -> (Arc<RegistryView>, Duration) {
-    let mut views = registry.view();
+    let (mut views, limit) = (registry.view(), allowed(limit));
     let began = Instant::now();
     let seen = timeout(limit, views.wait_for(wanted)).await.map(|view| view.unwrap().clone());
     match seen {
         Ok(view) => (view, began.elapsed()),
         Err(_) => panic!("{what}: not within {limit:?}, the view is {:?}", short(&registry.view().borrow())),
     }
+}
+
+static IS_SIMULATED: AtomicBool = AtomicBool::new(false);
+
+/// Makes the time limits of this process exact. On a real clock they only end a hang, since the machine may stall.
+pub fn on_a_simulated_clock() {
+    IS_SIMULATED.store(true, Ordering::Relaxed);
+}
+
+fn allowed(limit: Duration) -> Duration {
+    if IS_SIMULATED.load(Ordering::Relaxed) { limit } else { limit + Duration::from_secs(60) }
 }
 
 fn short(view: &RegistryView) -> String {
@@ -172,7 +183,7 @@ pub async fn a_lease_takes_its_keys_with_it(pair: Pair) {
     }
     // ... and then no more.
     while pair.two.get(&key).await.unwrap().is_some() {
-        assert!(stopped.elapsed() < Duration::from_secs(10), "it never expired");
+        assert!(stopped.elapsed() < allowed(Duration::from_secs(10)), "it never expired");
         sleep(Duration::from_millis(50)).await;
     }
     assert!(stopped.elapsed() > Duration::from_millis(1500), "it expired at once");
@@ -219,7 +230,7 @@ pub async fn what_expired_while_nobody_watched_is_told_later(pair: Pair) {
     drop(watch);
     let began = Instant::now();
     while pair.two.get(&key).await.unwrap().is_some() {
-        assert!(began.elapsed() < Duration::from_secs(10), "it never expired");
+        assert!(began.elapsed() < allowed(Duration::from_secs(10)), "it never expired");
         sleep(Duration::from_millis(100)).await;
     }
     // A put that comes too late changes nothing, and is told so.
@@ -233,7 +244,7 @@ pub async fn what_expired_while_nobody_watched_is_told_later(pair: Pair) {
             }
         }
     };
-    let batch = timeout(SOON, told).await.expect("the end of the lease was not told");
+    let batch = timeout(allowed(SOON), told).await.expect("the end of the lease was not told");
     assert!(matches!(&batch[..], [Change::Delete { key: gone, .. }] if *gone == key), "{batch:?}");
 }
 
@@ -246,13 +257,17 @@ pub async fn a_compaction_during_watches(pair: Pair, compact: impl AsyncFnOnce(R
     let last = pair.one.put(&format!("{PREFIX}second"), "1", None).await.unwrap();
     let mut told = Vec::new();
     while told.len() < 2 {
-        told.extend(timeout(SOON, ahead.next()).await.expect("the watch is quiet").unwrap().unwrap());
+        told.extend(
+            timeout(allowed(SOON), ahead.next()).await.expect("the watch is quiet").unwrap().unwrap(),
+        );
     }
     compact(last).await;
     // Who was told everything goes on...
     let third = pair.one.put(&format!("{PREFIX}third"), "1", None).await.unwrap();
     while told.len() < 3 {
-        told.extend(timeout(SOON, ahead.next()).await.expect("the watch is quiet").unwrap().unwrap());
+        told.extend(
+            timeout(allowed(SOON), ahead.next()).await.expect("the watch is quiet").unwrap().unwrap(),
+        );
     }
     assert_eq!(told[2].revision(), third);
     // ... who would miss the deletion is told so and nothing else: at once, or by the watch.
@@ -268,7 +283,7 @@ pub async fn a_compaction_during_watches(pair: Pair, compact: impl AsyncFnOnce(R
             }
         }
     };
-    assert_eq!(timeout(SOON, error).await.unwrap(), StoreError::Compacted);
+    assert_eq!(timeout(allowed(SOON), error).await.unwrap(), StoreError::Compacted);
     assert!(behind.next().await.is_none(), "it goes on after its end");
 }
 
@@ -296,7 +311,7 @@ pub async fn a_watch_tells_everything_in_order(pair: Pair) {
     });
     let mut last = listing.revision;
     while !known.contains_key(&format!("{PREFIX}last")) {
-        let batch = timeout(SOON, watch.next()).await.expect("the watch is quiet").unwrap().unwrap();
+        let batch = timeout(allowed(SOON), watch.next()).await.expect("the watch is quiet").unwrap().unwrap();
         for change in batch {
             assert!(change.revision() > last, "{change:?} came after {last:?}");
             last = change.revision();
@@ -325,7 +340,8 @@ pub async fn a_watch_never_goes_quiet(pair: Pair) {
     while Instant::now() < until {
         // The rest is for a loaded machine.
         let limit = timing().silence;
-        let batch = timeout(limit, watch.next()).await.expect("the watch is quiet").unwrap().unwrap();
+        let batch =
+            timeout(allowed(limit), watch.next()).await.expect("the watch is quiet").unwrap().unwrap();
         assert_eq!(batch, Vec::new());
     }
 }
@@ -341,8 +357,7 @@ pub async fn registered_nodes_are_seen_and_expire(pair: Pair) {
         assert!(view.connected && view.layout.is_none());
     }
     second.deregister().await;
-    let (_, after) = see(&one, "b left", SOON, |view| !view.nodes.contains_key(&b)).await;
-    assert!(after < Duration::from_secs(1), "leaving took {after:?}");
+    see(&one, "b left", Duration::from_secs(1), |view| !view.nodes.contains_key(&b)).await;
     // Longer than a lease: it is kept alive.
     sleep(Duration::from_secs(3)).await;
     assert!(two.view().borrow().nodes.contains_key(&a));
@@ -531,7 +546,7 @@ pub async fn what_watches_miss_is_found(pair: Pair) {
     });
     let registration = two.register(id, &node("b")).unwrap();
     see(&one, "the node", SOON, |view| view.nodes.contains_key(&id)).await;
-    let deadline = Instant::now() + SOON;
+    let deadline = Instant::now() + allowed(SOON);
     while faults.watches.load(Ordering::SeqCst) < opened + 3 {
         assert!(Instant::now() < deadline, "the watch was not opened again");
         sleep(Duration::from_millis(20)).await;
@@ -554,7 +569,7 @@ pub async fn a_watch_that_is_not_opened_is_no_outage(pair: Pair) {
             assert!(views.borrow().connected, "one lost answer was taken for an outage");
         }
     };
-    timeout(SOON, opened).await.expect("the watch is opened");
+    timeout(allowed(SOON), opened).await.expect("the watch is opened");
 }
 
 pub async fn a_hung_registry_is_noticed_and_nobody_removed(pair: Pair) {

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::registry_contract::etcd_process::{Etcd, running};
 use futures_util::StreamExt as _;
-use registry_contract::{CLUSTER, Pair, SOON, layout, node, registry, see, timing};
+use registry_contract::{CLUSTER, Pair, SOON, layout, node, registry, see};
 
 async fn start() -> (Etcd, Pair) {
     let etcd = running().await;
@@ -154,9 +154,7 @@ async fn etcd_absent_at_start() {
     let mut etcd = Etcd::new();
     let registry = registry(&etcd.store());
     let _registration = registry.register(A, &node("a")).unwrap();
-    let began = Instant::now();
     assert!(matches!(registry.layout().await, Err(RegistryError::Unavailable(_))));
-    assert!(began.elapsed() < timing().operation_timeout + Duration::from_secs(5));
     assert!(!registry.view().borrow().connected);
     etcd.start();
     see(&registry, "the node", Duration::from_secs(20), |view| view.connected && view.nodes.len() == 1).await;

@@ -75,7 +75,7 @@ impl Etcd {
 
     /// Waits until it answers.
     pub(crate) async fn answers(&self, store: &Arc<dyn RegistryStore>) {
-        let deadline = Instant::now() + Duration::from_secs(20);
+        let deadline = Instant::now() + Duration::from_secs(60);
         while let Err(error) = store.list("/").await {
             assert!(Instant::now() < deadline, "etcd does not answer: {error}");
             sleep(Duration::from_millis(50)).await;

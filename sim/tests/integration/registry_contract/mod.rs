@@ -8,6 +8,7 @@ use registry_contract::{self as suite, Pair};
 use sim::{WorldOptions, scenario};
 
 fn registry_only() -> WorldOptions {
+    suite::on_a_simulated_clock();
     WorldOptions { nodes: 0, ..WorldOptions::default() }
 }
 
