@@ -12,6 +12,7 @@ mod explore;
 mod mutants;
 mod replay;
 mod speed;
+mod tools;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -43,6 +44,19 @@ enum Command {
     Mutants(mutants::Mutants),
     /// Measure simulated time per CPU second.
     Speed(speed::Speed),
+    /// Time the linearizability checker, and compare it with an exhaustive search.
+    CheckerSpeed {
+        /// Small histories to compare.
+        #[arg(default_value_t = 200_000)]
+        histories: u64,
+    },
+    /// Write the reports of four made-up runs.
+    SampleReports { folder: PathBuf },
+    /// Count the seeds that reached each coverage point.
+    Reach {
+        /// The file that HOLDFAST_SIM_REACH named during a test run.
+        file: PathBuf,
+    },
 }
 
 /// Runs the command line of this process.
@@ -54,6 +68,9 @@ pub fn main() -> ExitCode {
         Command::Shrink(shrink) => shrink.run(),
         Command::Mutants(mutants) => mutants.run(),
         Command::Speed(speed) => speed.run(),
+        Command::CheckerSpeed { histories } => tools::checker_speed(histories),
+        Command::SampleReports { folder } => tools::sample_reports(&folder),
+        Command::Reach { file } => tools::reach(&file),
     };
     match done {
         Ok(true) => ExitCode::SUCCESS,
