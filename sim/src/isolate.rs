@@ -46,6 +46,21 @@ const STACK_BYTES: usize = 64 << 20;
 /// The running simulation's trace, for the panic hook.
 static RUNNING: Mutex<Option<Trace>> = Mutex::new(None);
 
+/// Whether the tests run at full size, as in `cargo xtask soak seeds`.
+pub fn is_full() -> bool {
+    env::var_os("HOLDFAST_FULL").is_some_and(|value| value != "0")
+}
+
+/// Runs `body` with one seed: once, or [`twice`] at full size.
+pub fn scenario(test: &str, seed: u64, body: fn(u64, Trace)) {
+    let name = test_name(test);
+    if is_full() || is_child(&name) {
+        twice(test, seed, body);
+    } else if let Err(why) = run(&name, chosen_seed().unwrap_or(seed)) {
+        panic!("{why}");
+    }
+}
+
 /// Runs `body` with the seed in two processes and compares their traces. `test`: the test's path.
 pub fn twice(test: &str, seed: u64, body: fn(u64, Trace)) {
     compare(&test_name(test), seed, body);
@@ -247,8 +262,8 @@ fn fail_on_any_panic() {
     }));
 }
 
-/// A test in a world of its own: `scenario!(name, seed, options, |world| { … })`. It runs in two processes, whose
-/// traces must be equal.
+/// A test in a world of its own: `scenario!(name, seed, options, |world| { … })`. With `HOLDFAST_FULL=1` it
+/// runs in two processes, whose traces must be equal.
 #[macro_export]
 macro_rules! scenario {
     ($(#[$meta:meta])* $name:ident, $options:expr, |$world:ident| $body:block) => {
@@ -262,7 +277,7 @@ macro_rules! scenario {
                 $body
                 world.finish();
             }
-            $crate::isolate::twice(concat!(module_path!(), "::", stringify!($name)), 1, body);
+            $crate::isolate::scenario(concat!(module_path!(), "::", stringify!($name)), 1, body);
         }
     };
 }

@@ -17,6 +17,7 @@ use sim::{Mode, Random, isolate};
 
 /// Seeds of one `cargo test`, in each mode.
 const SEEDS_DIRECT: u64 = 288;
+const SEEDS_DIRECT_FULL: u64 = 1_000;
 const SEEDS_WIRE: u64 = 12;
 /// The first ones of each run in two processes, and their traces are compared.
 const COMPARED: u64 = 8;
@@ -32,9 +33,9 @@ fn farm() -> Farm {
 }
 
 /// The same seed gives the same trace in another process, and no seed fails.
-fn sweep(seeds: u64, mode: Mode, name: &str) {
+fn sweep(seeds: impl Iterator<Item = u64> + Send, mode: Mode, name: &str) {
     let times = |seed| if seed < COMPARED { 2 } else { 1 };
-    let jobs = (0..seeds).flat_map(|seed| std::iter::repeat_n(Job::Seed(seed, mode), times(seed)));
+    let jobs = seeds.flat_map(|seed| std::iter::repeat_n(Job::Seed(seed, mode), times(seed)));
     let mut sum = Sum::default();
     let adding = |job: &Job, outcome| {
         sum.add(job.seed(), outcome, true);
@@ -50,14 +51,28 @@ fn sweep(seeds: u64, mode: Mode, name: &str) {
     );
 }
 
-#[test]
-fn random_plans_in_direct_mode() {
-    sweep(SEEDS_DIRECT, Mode::Direct, "direct");
+/// One test for each share of the seeds, so that none comes near the timeout that ends a hang.
+macro_rules! shares {
+    ($($name:ident)*) => {
+        const SHARES: &[&str] = &[$(stringify!($name)),*];
+        $(#[test]
+        fn $name() {
+            let seeds = if isolate::is_full() { SEEDS_DIRECT_FULL } else { SEEDS_DIRECT };
+            let own = (0..seeds).zip(SHARES.iter().cycle()).filter(|(_, share)| **share == stringify!($name));
+            sweep(own.map(|(seed, _)| seed), Mode::Direct, "direct");
+        })*
+    };
+}
+
+mod random_plans_in_direct_mode {
+    use super::*;
+
+    shares!(a b c d e f g h i j k l);
 }
 
 #[test]
 fn random_plans_in_wire_mode() {
-    sweep(SEEDS_WIRE, Mode::Wire, "wire");
+    sweep(0..SEEDS_WIRE, Mode::Wire, "wire");
 }
 
 #[test]
