@@ -20,6 +20,9 @@ pub(super) struct Mutants {
     /// List the mutants without running them.
     #[arg(long)]
     list: bool,
+    /// Leave out the known survivors, and the held-out mutants, which only measure the simulator.
+    #[arg(long, conflicts_with_all = ["names", "list"])]
+    skip_survivors: bool,
     /// Maximum seeds per mutant.
     #[arg(long, default_value_t = 256)]
     seeds: u64,
@@ -48,7 +51,10 @@ impl Mutants {
             .parent()
             .ok_or("the sources are not in a Cargo workspace")?;
         let catalog = Catalog::read(root)?;
-        let chosen = catalog.chosen(&self.names)?;
+        let mut chosen = catalog.chosen(&self.names)?;
+        if self.skip_survivors {
+            chosen.retain(|mutant| !mutant.survives && mutant.area != "held-out");
+        }
         if self.list {
             catalog.all().iter().for_each(describe);
             return Ok(true);

@@ -66,6 +66,9 @@ pub struct Mutant {
     /// Why nothing that clients or operators can see depends on it. Such a mistake is not run unless it is asked for
     /// by its name.
     pub equivalent: Option<String>,
+    /// The random plans are known to miss it.
+    #[serde(default)]
+    pub survives: bool,
     /// The file of the list that it stands in, without `.toml`.
     #[serde(skip)]
     pub area: String,

@@ -92,6 +92,7 @@ impl Tree {
                 .args(offline.then_some("--offline"))
                 .arg("--target-dir")
                 .arg(&target)
+                .env("RUSTC_WORKSPACE_WRAPPER", "")
                 .current_dir(&tree)
                 .stderr(if offline { Stdio::null() } else { Stdio::inherit() });
             command.status().map_err(|error| TreeError::Io(PathBuf::from(&cargo), error))
@@ -288,6 +289,7 @@ mod tests {
             form,
             mode: crate::world::Mode::Direct,
             equivalent: None,
+            survives: false,
             act: None,
             area: String::new(),
         }
