@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+pub use holdfast_net::{BoxIo, Io};
 use http::{Request, Response};
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
@@ -19,13 +19,6 @@ use crate::error::Error;
 use crate::progress::{Noted, Progress};
 use crate::tasks;
 use crate::trust::Trust;
-
-/// A connection.
-pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
-
-/// A boxed connection.
-pub type BoxIo = Box<dyn Io>;
 
 /// Carries calls to one node: what a gRPC client is made over. Where nothing was sent, the error's source is a
 /// [`tonic::ConnectError`].
@@ -41,6 +34,13 @@ pub trait Connect: Send + Sync + 'static {
     /// `None`, as for all real networks: there is no such thing.
     fn channel(&self, _address: &str) -> Option<NodeChannel> {
         None
+    }
+}
+
+#[cfg(feature = "tcp")]
+impl Connect for crate::Tcp {
+    fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
+        Box::pin(async move { Ok(Box::new(Self::open(&address).await?) as BoxIo) })
     }
 }
 

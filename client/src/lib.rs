@@ -78,9 +78,6 @@ mod queue;
 mod scrub;
 mod shares;
 mod status;
-pub mod tasks;
-#[cfg(feature = "tcp")]
-mod tcp;
 mod topology;
 mod trust;
 mod update;
@@ -112,6 +109,9 @@ pub use holdfast_core::ids::{NodeId, OpId, UploadId};
 pub use holdfast_core::image::{Fit, ImageFormat, ImageOptions};
 pub use holdfast_core::term::Version;
 pub use holdfast_core::versions::{Retention, RetentionMode};
+#[cfg(feature = "tcp")]
+pub use holdfast_net::Tcp;
+pub use holdfast_net::tasks;
 pub use hooks::{Delivery, DeliveryState, Hook, HookAnswer, HookFilter, HookSet, HookStatus};
 pub use large::Reading;
 pub use layout::{LayoutChange, LayoutPlan, NodeShare};
@@ -123,8 +123,6 @@ pub use put::PutOptions;
 pub use scrub::{NodeScrub, Scrub, ScrubStage, ScrubStatus};
 pub use shares::{ShareLink, ShareOptions};
 pub use status::{ClusterStatus, NodeReport, NodeStatus, PartitionCounts};
-#[cfg(feature = "tcp")]
-pub use tcp::Tcp;
 pub use trust::Trust;
 pub use update::MetadataChange;
 pub use urls::{Signer, SignerOptions, UrlOptions};

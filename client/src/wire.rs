@@ -47,7 +47,7 @@ fn judge(status: &Status) -> (Answer, CoreError) {
     }
     let message = status.message().to_owned();
     if not_sent(status) {
-        if message.contains(crate::trust::TLS_REFUSED) {
+        if message.contains(holdfast_net::TLS_REFUSED) {
             return (Answer::Foreign, CoreError::owned(Code::Invalid, message));
         }
         return (Answer::NotSent, CoreError::owned(Code::Unavailable, message));

@@ -7,6 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use node_cli::quoted;
 use node_env::Ambient as _;
 use node_env::real::{RealAmbient, create_dir_durably};
 use rcgen::{
@@ -14,8 +15,7 @@ use rcgen::{
     KeyUsagePurpose,
 };
 
-use crate::cli::quoted;
-use crate::config::is_dns_name;
+use crate::config::{is_dns_name, random_secret};
 
 const DAY: Duration = Duration::from_secs(86_400);
 /// Apple's systems refuse a longer lifetime, also from a private CA.
@@ -87,7 +87,7 @@ impl Init {
             names.join(", "),
             folder.display()
         );
-        let program = crate::program::name();
+        let program = node_cli::program_name();
         println!("Start the node:\n  {program} serve --config {}\n", quoted(&path("node.toml")));
         println!(
             "Then, in another shell:\n  export {variables} HOLDFAST_TOKEN_FILE={}\n  {program} \
@@ -96,12 +96,6 @@ impl Init {
         );
         Ok(())
     }
-}
-
-pub(crate) fn random_secret() -> String {
-    let mut bytes = [0; 32];
-    RealAmbient.random(&mut bytes);
-    blake3::Hash::from_bytes(bytes).to_string()
 }
 
 fn secrets_file(admin_key: &str) -> String {

@@ -1,22 +1,52 @@
 //! Holdfast's node as a library: everything that the `node` binary does, with connector, listener, clock, randomness
 //! and disk as parameters, so that the simulator runs the same code.
 //!
-//! The parts are the crates beside this one (`ARCHITECTURE.md`). This crate wires them together and re-exports them.
+//! This crate joins the server, the client commands and the console. It is small, because every edit rebuilds it.
 
-mod claim;
-pub mod cli;
-pub mod config;
-pub mod engine;
 pub mod init;
-pub mod launch;
-pub mod logging;
-mod otlp;
 pub mod program;
-mod secured;
-pub mod serve;
 
-pub use node_cluster::{peer, registry, stored_layout};
-pub use node_env::{self as env, pace, pulse};
-pub use node_frontend::{http, metrics, page, service};
-pub use node_objects as objects;
-pub use node_storage::{store, uploads};
+pub use node_server::*;
+
+/// The files of the console, listed by `build.rs`.
+static CONSOLE: page::Files = include!(concat!(env!("OUT_DIR"), "/page_files.rs"));
+
+/// The client commands.
+pub mod cli {
+    pub use node_cli::{ClientCommand, ClusterCommand};
+
+    /// Runs a command. An error is printed on standard error, and sets the exit code.
+    pub async fn run(command: ClientCommand) -> std::process::ExitCode {
+        let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        for warning in crate::config::unknown_variables(variables, true) {
+            eprintln!("warning: {warning}");
+        }
+        node_cli::run(command).await
+    }
+}
+
+/// A node as a process.
+pub mod launch {
+    /// Runs a node with its console until SIGTERM or SIGINT. Errors are for people.
+    pub fn run_node(settings: &crate::config::Settings) -> Result<(), String> {
+        crate::page::install(crate::CONSOLE);
+        node_server::launch::run_node(settings)
+    }
+}
+
+/// A node in any environment.
+pub mod serve {
+    pub use node_server::serve::ServeError;
+
+    /// Serves, with the console, until `stop`. `capacity`: the bytes that the node offers.
+    pub async fn serve(
+        env: crate::env::Env,
+        registry_store: std::sync::Arc<dyn crate::registry::RegistryStore>,
+        settings: &crate::config::Settings,
+        capacity: u64,
+        stop: tokio_util::sync::CancellationToken,
+    ) -> Result<(), ServeError> {
+        crate::page::install(crate::CONSOLE);
+        node_server::serve::serve(env, registry_store, settings, capacity, stop).await
+    }
+}

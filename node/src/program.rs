@@ -2,15 +2,12 @@
 
 use std::io::Write as _;
 use std::process::ExitCode;
-use std::sync::OnceLock;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::cli::ClientCommand;
 use crate::config::{Settings, SettingsInput};
 use crate::launch::run_node;
-
-static NAME: OnceLock<&str> = OnceLock::new();
 
 /// Exit code for settings that cannot be used, as clap's for flags that it does not know.
 const WRONG_SETTINGS: u8 = 2;
@@ -38,14 +35,9 @@ enum Command {
     },
 }
 
-/// The program's name, for commands that the user is told to run.
-pub(crate) fn name() -> &'static str {
-    NAME.get().unwrap_or(&"holdfast")
-}
-
 /// Runs the program with the arguments of this process.
 pub fn main(name: &'static str) -> ExitCode {
-    let mut command = Arguments::command().name(*NAME.get_or_init(|| name));
+    let mut command = Arguments::command().name(*node_cli::PROGRAM_NAME.get_or_init(|| name));
     let arguments =
         Arguments::from_arg_matches(&command.get_matches_mut()).unwrap_or_else(|error| error.exit());
     match arguments.command {

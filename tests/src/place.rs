@@ -22,13 +22,15 @@ pub fn node_binary() -> io::Result<PathBuf> {
     Ok(built()?.join("node"))
 }
 
-/// The folder beside this program with the workspace's programs and examples, which cargo is asked to bring up to date.
+/// The folder with the workspace's programs and examples, which is beside this program. Cargo brings them up to date, unless
+/// the caller has built them and set `HOLDFAST_NODE_BIN`.
 pub fn built() -> io::Result<PathBuf> {
     let profile = profile_folder()?;
+    if env::var_os(NODE_BINARY_VARIABLE).is_some() {
+        return Ok(profile);
+    }
     let mut cargo = cargo();
-    // Just what its tests are built from. For one package alone cargo chooses other features, and compiles most crates
-    // anew.
-    cargo.args(["test", "--no-run", "--quiet", "--workspace"]);
+    cargo.args(["build", "--quiet", "--workspace", "--bin=node", "--bin=sim", "--examples"]);
     if profile.file_name().is_some_and(|name| name == "release") {
         cargo.arg("--release");
     }
@@ -72,16 +74,6 @@ pub fn chromium() -> io::Result<PathBuf> {
     })
 }
 
-/// The names that Firefox's packages give it.
-pub const FIREFOX_NAMES: [&str; 2] = ["firefox-esr", "firefox"];
-
-/// The installed Firefox. Errors say what to install.
-pub fn firefox() -> io::Result<PathBuf> {
-    FIREFOX_NAMES.iter().find_map(|name| on_path(name)).ok_or_else(|| {
-        io::Error::other("there is no Firefox: apt-get install --no-install-recommends firefox-esr")
-    })
-}
-
 /// Where a program of that name is found, as a shell would find it.
 pub fn on_path(program: &str) -> Option<PathBuf> {
     env::split_paths(&env::var_os("PATH")?).map(|folder| folder.join(program)).find(|path| path.is_file())
@@ -90,6 +82,27 @@ pub fn on_path(program: &str) -> Option<PathBuf> {
 /// The repository's root.
 pub fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("this package is a folder of the repository")
+}
+
+/// The repository's files whose path has this ending, except those that git ignores.
+pub fn sources_ending(ending: &str) -> io::Result<Vec<String>> {
+    let mut paths =
+        git_paths("ls-files", &["--cached", "--others", "--exclude-standard", &format!("*{ending}")])?;
+    paths.retain(|path| repository().join(path).is_file());
+    Ok(paths)
+}
+
+/// The paths that a git command lists, relative to the repository. Errors with git's message.
+pub fn git_paths(command: &str, arguments: &[&str]) -> io::Result<Vec<String>> {
+    let output =
+        Command::new("git").args([command, "-z"]).args(arguments).current_dir(repository()).output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(format!(
+            "git {command}: {}",
+            String::from_utf8_lossy(&output.stderr).trim()
+        )));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).split_terminator('\0').map(str::to_owned).collect())
 }
 
 /// `target/debug` or `target/release`: tests run from `deps` below it, programs from it.

@@ -17,7 +17,7 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-pub use holdfast::tasks;
+pub use holdfast_net::tasks;
 use http::{Request, Response};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::body::Body;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use holdfast::Trust;
+use holdfast_net::Roots;
 use http::header::{HOST, USER_AGENT};
 use http::{HeaderValue, Request, Response, Uri};
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -27,17 +27,17 @@ pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 #[derive(Clone)]
 pub struct Outbound {
     net: Arc<dyn Net>,
-    trust: Trust,
+    trust: Roots,
 }
 
 impl Outbound {
     /// Trusts the system's roots, and the certificates in the file `ca`.
     pub fn new(net: Arc<dyn Net>, ca: Option<&Path>) -> Result<Self, String> {
         let trust = match ca {
-            Some(ca) => Trust::ca(&read_pem(ca)?)
-                .map_err(|error| format!("outbound-ca {}: {}", ca.display(), error.message()))?
+            Some(ca) => Roots::ca(&read_pem(ca)?)
+                .map_err(|error| format!("outbound-ca {}: {error}", ca.display()))?
                 .and_system(),
-            None => Trust::system(),
+            None => Roots::system(),
         };
         Ok(Self { net, trust })
     }

@@ -3,7 +3,7 @@
 use std::io;
 
 use futures_util::future::BoxFuture;
-use holdfast::Tcp;
+use holdfast_net::Tcp;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
 

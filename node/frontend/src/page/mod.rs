@@ -1,5 +1,7 @@
 //! The console at `/`: static files, embedded when the binary is built.
 
+use std::sync::OnceLock;
+
 use bytes::Bytes;
 use http::header::{
     ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG,
@@ -12,7 +14,9 @@ use tonic::body::Body;
 use crate::http::negotiation::lists;
 
 /// Path from `/` and content, sorted by path.
-static FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/page_files.rs"));
+pub type Files = &'static [(&'static str, &'static [u8])];
+
+static FILES: OnceLock<Files> = OnceLock::new();
 
 /// The console's build compresses its files beforehand. Each coding with its file ending, the smaller first.
 const CODINGS: [(&str, &str); 2] = [("br", "br"), ("gzip", "gz")];
@@ -27,6 +31,11 @@ const PAGE_POLICY: HeaderValue = HeaderValue::from_static(
     "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; connect-src *; img-src * blob: data:; \
      media-src * blob:; object-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
 );
+
+/// Sets the console of this process, once. The binary's crate embeds it, so that an edit of the console rebuilds only that.
+pub fn install(files: Files) {
+    FILES.get_or_init(|| files);
+}
 
 /// Whether `path` is the page's. Browsers ask for the icon by themselves.
 pub(crate) fn has(path: &str) -> bool {
@@ -70,7 +79,8 @@ pub(crate) fn answer(path: &str, headers: &HeaderMap) -> Response<Body> {
 }
 
 fn file(path: &str) -> Option<&'static [u8]> {
-    FILES.binary_search_by(|(name, _)| (*name).cmp(path)).ok().map(|at| FILES[at].1)
+    let files = FILES.get()?;
+    files.binary_search_by(|(name, _)| (*name).cmp(path)).ok().map(|at| files[at].1)
 }
 
 fn content_type(name: &str) -> &'static str {
@@ -93,9 +103,9 @@ mod tests {
 
     #[test]
     fn the_root_always_answers() {
-        let response = answer("/", &HeaderMap::new());
-        let built = FILES.iter().any(|(name, _)| *name == "/index.html");
-        assert_eq!(response.status(), if built { StatusCode::OK } else { StatusCode::NOT_FOUND });
+        assert_eq!(answer("/", &HeaderMap::new()).status(), StatusCode::NOT_FOUND);
+        install(&[("/index.html", b"<p>")]);
+        assert_eq!(answer("/", &HeaderMap::new()).status(), StatusCode::OK);
         assert_eq!(answer("/no/such", &HeaderMap::new()).status(), StatusCode::NOT_FOUND);
     }
 }

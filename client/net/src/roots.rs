@@ -1,0 +1,72 @@
+//! The client's side of TLS.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+
+use holdfast_core::pem::without_byte_order_marks;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::TlsConnector;
+
+use crate::BoxIo;
+
+/// Starts the message of a handshake that a retry would not help.
+pub const TLS_REFUSED: &str = "TLS with ";
+
+/// A set of root certificates. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Roots {
+    given: Arc<RootCertStore>,
+    has_system_roots: bool,
+}
+
+impl Roots {
+    /// The operating system's roots, or those that `SSL_CERT_FILE` names. They are read at the first handshake.
+    pub fn system() -> Self {
+        Self { given: Arc::new(RootCertStore::empty()), has_system_roots: true }
+    }
+
+    /// Only the CA certificates in `pem`. Errors if there is none.
+    pub fn ca(pem: &[u8]) -> Result<Self, &'static str> {
+        let (mut roots, pem) = (RootCertStore::empty(), without_byte_order_marks(pem));
+        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).map_while(Result::ok));
+        if roots.is_empty() {
+            return Err("there is no CA certificate in PEM");
+        }
+        Ok(Self { given: Arc::new(roots), has_system_roots: false })
+    }
+
+    /// These and the system's.
+    #[must_use]
+    pub fn and_system(self) -> Self {
+        Self { has_system_roots: true, ..self }
+    }
+
+    /// Starts TLS with `host` on a connection, offering the protocol `alpn`.
+    pub async fn handshake(&self, io: BoxIo, host: &str, alpn: &[u8]) -> io::Result<BoxIo> {
+        static SYSTEM: OnceLock<Vec<CertificateDer<'static>>> = OnceLock::new();
+        let mut roots = RootCertStore::clone(&self.given);
+        if self.has_system_roots {
+            roots.add_parsable_certificates(
+                SYSTEM.get_or_init(|| rustls_native_certs::load_native_certs().certs).clone(),
+            );
+        }
+        let mut config =
+            ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+                .with_safe_default_protocol_versions()
+                .map_err(io::Error::other)?
+                .with_root_certificates(roots)
+                .with_no_client_auth();
+        config.alpn_protocols = vec![alpn.to_vec()];
+        let name =
+            ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;
+        match TlsConnector::from(Arc::new(config)).connect(name, io).await {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(io::Error::other(format!(
+                "{TLS_REFUSED}{host} failed: {error}. Check the URL, and the CA that is trusted"
+            ))),
+            Err(error) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! `node bucket`.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use holdfast::BucketChange;
+use holdfast_core::error::{Code, Error};
+use node_objects::parse_bucket_config;
+use serde_json::json;
+
+use super::{Connection, read_text};
+use crate::failure::Failure;
+use crate::output::{print, print_json, print_rows, report, time_text};
+
+/// The commands on buckets.
+#[derive(Subcommand, Clone, Debug)]
+pub enum BucketCommand {
+    /// Create a bucket; without a file, users may do nothing in it
+    Create {
+        #[command(flatten)]
+        bucket: Shown,
+        /// Settings and rules, in TOML or JSON
+        file: Option<PathBuf>,
+    },
+    /// Replace a bucket's settings and rules, creating it if needed, and print what changed
+    Set {
+        #[command(flatten)]
+        bucket: Shown,
+        /// Settings and rules, in TOML or JSON
+        file: PathBuf,
+    },
+    /// Print a bucket's settings and rules
+    Show(Shown),
+    /// List the buckets that were created or hold an object
+    #[command(alias = "ls")]
+    List(Listed),
+    /// Delete an empty bucket
+    #[command(alias = "rm")]
+    Delete(Named),
+}
+
+/// A command on one bucket, key or issuer.
+#[derive(Args, Clone, Debug)]
+pub struct Named {
+    /// Its name or id
+    pub(super) name: String,
+    #[command(flatten)]
+    pub(super) connection: Connection,
+}
+
+/// A command that lists.
+#[derive(Args, Clone, Debug)]
+pub struct Listed {
+    /// Print JSON
+    #[arg(long)]
+    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) connection: Connection,
+}
+
+/// A command that prints something of one bucket.
+#[derive(Args, Clone, Debug)]
+pub struct Shown {
+    /// Its name
+    name: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+impl BucketCommand {
+    pub(super) async fn run(&self) -> Result<(), Failure> {
+        match self {
+            Self::Create { bucket, file } => {
+                bucket.put(&file.as_deref().map(read_config).transpose()?.unwrap_or_default(), true).await
+            }
+            Self::Set { bucket, file } => bucket.put(&read_config(file)?, false).await,
+            Self::Delete(Named { name, connection }) => {
+                connection.client()?.delete_bucket(name).await.map_err(Failure::of_settings)
+            }
+            Self::Show(Shown { name, json, connection }) => {
+                match connection.client()?.buckets().await?.iter().find(|bucket| bucket.name == *name) {
+                    Some(bucket) if *json => print_json(&row(bucket)),
+                    Some(bucket) => print(bucket.config.as_bytes()),
+                    None => Err(Failure::of_settings(
+                        Error::new(Code::NotFound, "there is no such bucket").into(),
+                    )),
+                }
+            }
+            Self::List(Listed { json, connection }) => print_rows(
+                connection.client()?.buckets().await?.iter().map(row).collect(),
+                &["name", "created", "public_read", "rules", "acl", "object_acls"],
+                *json,
+            ),
+        }
+    }
+}
+
+impl Shown {
+    async fn put(&self, config: &str, create_only: bool) -> Result<(), Failure> {
+        let changed = self.connection.client()?.put_bucket(&self.name, config, create_only).await;
+        let BucketChange { changes, warnings, .. } = changed.map_err(Failure::of_settings)?;
+        if self.json {
+            report(&format!("{}\n", json!({ "changes": changes, "warnings": warnings })));
+        } else {
+            changes.iter().for_each(|change| report(&format!("{change}\n")));
+        }
+        warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+        Ok(())
+    }
+}
+
+fn row(bucket: &holdfast::Bucket) -> serde_json::Value {
+    let policy = parse_bucket_config(&bucket.config).ok();
+    json!({
+        "name": bucket.name,
+        "created": (bucket.created_unix_ms > 0).then(|| time_text(bucket.created_unix_ms)),
+        "public_read": policy.as_ref().map(|policy| policy.public_read),
+        "acl": policy.as_ref().map(|policy| policy.acl.name()),
+        "object_acls": policy.as_ref().map(|policy| policy.object_acls),
+        "rules": policy.map(|policy| policy.rules.len()),
+        "config": bucket.config,
+    })
+}
+
+/// Checked here too, so that an error names the file.
+pub(super) fn read_config(path: &Path) -> Result<String, Failure> {
+    let config = read_text(path)?;
+    parse_bucket_config(&config)
+        .map_err(|error| Failure::usage(format!("{}: {}", path.display(), error.message)))?;
+    Ok(config)
+}

@@ -1,0 +1,139 @@
+//! `node key`.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use holdfast::AccessKey;
+use holdfast_core::access::Verb;
+use holdfast_core::ids::BucketName;
+use serde_json::json;
+
+use super::bucket::Listed;
+use super::read_text;
+use crate::bucket::Named;
+use crate::failure::Failure;
+use crate::output::{print, print_json, print_rows, time_text};
+
+/// The commands on access keys.
+#[derive(Subcommand, Clone, Debug)]
+pub enum KeyCommand {
+    /// Create an access key and print its token, which is shown only once
+    Create {
+        #[command(flatten)]
+        key: Named,
+        /// data: objects. monitor: status and metrics. admin: everything
+        #[arg(long, default_value = "data", value_parser = ["data", "monitor", "admin"])]
+        role: String,
+        /// The only bucket of a data key [default: all]
+        #[arg(long, value_parser = BucketName::new)]
+        bucket: Option<BucketName>,
+        /// The only key prefix of a data key
+        #[arg(long)]
+        prefix: Option<String>,
+        /// What a data key may do: read, list, create, replace, delete, share, history, purge [default: the first five]
+        #[arg(long, value_delimiter = ',')]
+        verbs: Vec<Verb>,
+        /// Import S3 credentials that an app already has: their access key id
+        #[arg(long, value_name = "ID", requires = "secret_file")]
+        access_key_id: Option<String>,
+        /// The file with their secret access key, which may be /dev/stdin
+        #[arg(long, value_name = "FILE", requires = "access_key_id")]
+        secret_file: Option<PathBuf>,
+        /// Print the key's id and token as JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// List the access keys
+    #[command(alias = "ls")]
+    List(Listed),
+    /// Revoke an access key, and the URLs that it has signed
+    Revoke(Named),
+}
+
+impl KeyCommand {
+    pub(super) async fn run(&self) -> Result<(), Failure> {
+        match self {
+            Self::Create {
+                key: Named { name, connection },
+                role,
+                bucket,
+                prefix,
+                verbs,
+                access_key_id,
+                secret_file,
+                json,
+            } => {
+                let verbs = match verbs.is_empty() && role == "data" {
+                    true => holdfast::Verb::ALL.map(|verb| verb.name().to_owned()).into(),
+                    false => verbs.iter().map(|verb| verb.name().to_owned()).collect(),
+                };
+                let key = AccessKey {
+                    name: name.clone(),
+                    role: role.clone(),
+                    bucket: bucket.as_ref().map(ToString::to_string).unwrap_or_default(),
+                    prefix: prefix.clone().unwrap_or_default(),
+                    verbs,
+                    ..AccessKey::default()
+                };
+                let created = match access_key_id.as_ref().zip(secret_file.as_ref()) {
+                    Some((id, file)) => {
+                        connection.client()?.import_key(key, id, read_text(file)?.trim()).await?
+                    }
+                    None => connection.client()?.create_key(key).await?,
+                };
+                if *json {
+                    return print_json(&json!({ "id": created.id, "token": created.token }));
+                }
+                eprintln!("created key {}; its token is not shown again", created.id);
+                match access_key_id {
+                    Some(id) => eprintln!("for S3, keep using {id} and its secret"),
+                    None => eprintln!(
+                        "for S3, that id is the access key id and the token is the secret access key"
+                    ),
+                }
+                print(format!("{}\n", created.token).as_bytes())
+            }
+            Self::List(Listed { json, connection }) => print_rows(
+                connection.client()?.keys_with_s3_ids().await?.iter().map(row).collect(),
+                &["id", "name", "role", "bucket", "prefix", "verbs", "created", "access_key_id"],
+                *json,
+            ),
+            Self::Revoke(Named { name, connection }) => {
+                let client = connection.client()?;
+                let keys = client.keys_with_s3_ids().await?;
+                client.revoke_key(id_of(name, &keys)?).await.map_err(Failure::of_settings)
+            }
+        }
+    }
+}
+
+/// Names need not be unique, as during a rotation.
+fn id_of<'a>(name_or_id: &'a str, keys: &'a [(AccessKey, String)]) -> Result<&'a str, Failure> {
+    let named: Vec<_> = keys
+        .iter()
+        .filter(|(key, s3_id)| key.name == name_or_id || s3_id == name_or_id)
+        .map(|(key, _)| &*key.id)
+        .collect();
+    match named[..] {
+        _ if keys.iter().any(|(key, _)| key.id == name_or_id) => Ok(name_or_id),
+        [] => Ok(name_or_id),
+        [id] => Ok(id),
+        _ => Err(Failure::usage(format!(
+            "several keys have this name: give one of the ids {}",
+            named.join(", ")
+        ))),
+    }
+}
+
+fn row((key, s3_id): &(AccessKey, String)) -> serde_json::Value {
+    json!({
+        "id": key.id,
+        "access_key_id": s3_id,
+        "name": key.name,
+        "role": key.role,
+        "bucket": key.bucket,
+        "prefix": key.prefix,
+        "verbs": key.verbs,
+        "created": time_text(key.created_unix_ms),
+    })
+}

@@ -1,0 +1,279 @@
+//! `node cluster plan`, `apply`, `drain`, `undrain`, `lost`, `pause` and `resume`.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use clap::Args;
+use comfy_table::{Cell, CellAlignment, Table, presets};
+use holdfast::{Client, LayoutChange, LayoutPlan, NodeId};
+use indicatif::BinaryBytes;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::Connection;
+use super::failure::Failure;
+use super::output::{duration_text, print, print_json};
+
+/// The registry tells of a new layout within this time, or is not waited for.
+const IN_FORCE_WITHIN: Duration = Duration::from_secs(2);
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+/// Rebalance over the current nodes: new nodes join immediately.
+#[derive(Args, Clone, Debug)]
+pub struct Apply {
+    #[command(flatten)]
+    connection: Connection,
+    /// The new replication factor
+    #[arg(long, value_name = "REPLICAS", value_parser = clap::value_parser!(u8).range(1..))]
+    replication: Option<u8>,
+    /// Apply only if the layout still has this version
+    #[arg(long, value_name = "VERSION")]
+    layout: Option<u64>,
+    /// Allow more replicas to share a zone than before
+    #[arg(long)]
+    share_zones: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Drain nodes, or cancel a drain.
+#[derive(Args, Clone, Debug)]
+pub struct Drain {
+    #[command(flatten)]
+    connection: Connection,
+    /// Node ids, or unique prefixes of them
+    #[arg(required = true, value_name = "NODE")]
+    nodes: Vec<String>,
+    /// Only show what would move
+    #[arg(long)]
+    dry_run: bool,
+    /// Apply only if the layout still has this version
+    #[arg(long, value_name = "VERSION")]
+    layout: Option<u64>,
+    /// Allow more replicas to share a zone than before
+    #[arg(long)]
+    share_zones: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// What `lost` takes.
+#[derive(Args, Clone, Debug)]
+pub struct Lost {
+    #[command(flatten)]
+    connection: Connection,
+    /// Node ids, or unique prefixes of them
+    #[arg(required = true, value_name = "NODE")]
+    nodes: Vec<String>,
+    /// Accept the data loss; without this flag, only show what would be lost
+    #[arg(long)]
+    accept_loss: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Pause or resume rebalancing.
+#[derive(Args, Clone, Debug)]
+pub struct Pause {
+    #[command(flatten)]
+    connection: Connection,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+impl Pause {
+    pub(super) async fn run(&self, paused: bool) -> Result<(), Failure> {
+        let change = LayoutChange { paused: Some(paused), ..LayoutChange::default() };
+        let plan = changed(&self.connection.client()?, &change).await?;
+        if self.json {
+            return print_json(&plan_json(&plan));
+        }
+        let moving = plan.moving;
+        let text = match paused {
+            true => format!(
+                "rebalancing is paused until `holdfast cluster resume`: {moving} partitions are waiting\n"
+            ),
+            false => format!("{moving} partitions are moving; `holdfast cluster status` shows progress\n"),
+        };
+        print(text.as_bytes())
+    }
+}
+
+impl Apply {
+    pub(super) async fn run(&self, dry_run: bool) -> Result<(), Failure> {
+        let Self { replication, layout: layout_version, share_zones, .. } = *self;
+        let change =
+            LayoutChange { replication, layout_version, share_zones, dry_run, ..LayoutChange::default() };
+        show(&self.connection.client()?, &change, self.json).await
+    }
+}
+
+impl Drain {
+    pub(super) async fn run(&self, drain: bool) -> Result<(), Failure> {
+        let client = self.connection.client()?;
+        let nodes = named(&client, &self.nodes).await?;
+        let (drain, undrain) = if drain { (nodes, Vec::new()) } else { (Vec::new(), nodes) };
+        let Self { dry_run, layout: layout_version, share_zones, .. } = *self;
+        let change =
+            LayoutChange { drain, undrain, layout_version, share_zones, dry_run, ..LayoutChange::default() };
+        show(&client, &change, self.json).await
+    }
+}
+
+impl Lost {
+    pub(super) async fn run(&self) -> Result<(), Failure> {
+        let client = self.connection.client()?;
+        let lost = named(&client, &self.nodes).await?;
+        let change = LayoutChange { lost, dry_run: !self.accept_loss, ..LayoutChange::default() };
+        let plan = changed(&client, &change).await?;
+        if self.json { print_json(&plan_json(&plan)) } else { print(self.text(&plan).as_bytes()) }
+    }
+
+    fn text(&self, plan: &LayoutPlan) -> String {
+        let mut text = match (plan.outdated, plan.gone) {
+            (0, 0) => "no data is lost: the other nodes have a quorum of every partition\n".to_owned(),
+            (0, _) => String::new(),
+            (outdated, _) => format!(
+                "{outdated} partitions have lost their quorum: recent writes and deletes may be missing\n"
+            ),
+        };
+        if plan.gone > 0 {
+            text += &format!(
+                "{} partitions have no replica left: their objects are lost, except those already \
+                 copied by rebalancing\n",
+                plan.gone
+            );
+        }
+        if self.accept_loss {
+            text += "the remaining data is re-replicated once enough nodes are up, unless rebalancing is \
+             paused: `holdfast cluster status` shows progress. Never start the lost nodes with their \
+             old disks again\n";
+        } else {
+            let nodes = self.nodes.join(" ");
+            let program = crate::program_name();
+            writeln!(
+                text,
+                "nothing has changed yet. To proceed: {program} cluster lost {nodes} --accept-loss"
+            )
+            .expect("writing to a String cannot fail");
+        }
+        text
+    }
+}
+
+/// The nodes whose ids begin so, each one only.
+async fn named(client: &Client, beginnings: &[String]) -> Result<Vec<NodeId>, Failure> {
+    let known: Vec<NodeId> = client.cluster_status().await?.nodes.iter().map(|node| node.node_id).collect();
+    let one = |beginning: &String| {
+        let mut fitting = known.iter().filter(|id| id.to_string().starts_with(beginning.as_str()));
+        match (fitting.next(), fitting.next()) {
+            (Some(id), None) => Ok(*id),
+            (None, _) => Err(Failure::usage(format!(
+                "no node id begins with {beginning}: `holdfast cluster status` lists them"
+            ))),
+            (Some(_), Some(_)) => {
+                Err(Failure::usage(format!("several node ids begin with {beginning}: give a longer prefix")))
+            }
+        }
+    };
+    beginnings.iter().map(one).collect()
+}
+
+/// Once a node says that the change is in force, if the registry soon tells of it: who looks next shall find it.
+async fn changed(client: &Client, change: &LayoutChange) -> Result<LayoutPlan, Failure> {
+    let plan = client.change_layout(change).await?;
+    let is_in_force = async || {
+        client.cluster_status().await.is_ok_and(|status| status.layout_version >= plan.layout_version)
+    };
+    let begun = Instant::now();
+    while !change.dry_run && begun.elapsed() < IN_FORCE_WITHIN && !is_in_force().await {
+        sleep(LOOK_EVERY).await;
+    }
+    Ok(plan)
+}
+
+async fn show(client: &Client, change: &LayoutChange, json: bool) -> Result<(), Failure> {
+    let plan = changed(client, change).await?;
+    if json { print_json(&plan_json(&plan)) } else { print(plan_text(&plan, change).as_bytes()) }
+}
+
+fn plan_text(plan: &LayoutPlan, change: &LayoutChange) -> String {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING);
+    table.set_header(["NODE", "PARTITIONS NOW", "AFTER"]);
+    for node in &plan.nodes {
+        let number = |count: u32| Cell::new(count).set_alignment(CellAlignment::Right);
+        table.add_row([Cell::new(node.node_id), number(node.holds), number(node.will_hold)]);
+    }
+    let version = plan.layout_version;
+    let mut text = match (plan.moving, change.dry_run) {
+        (0, _) => format!("layout {version}: nothing moves\n"),
+        (moving, true) => format!(
+            "layout {version}: {moving} partitions would move, {} replicas would be created\n",
+            plan.copies
+        ),
+        (moving, false) => format!(
+            "layout {version}: {moving} partitions will move, {} replicas will be created; `holdfast \
+             cluster status` shows progress\n",
+            plan.copies
+        ),
+    };
+    text += &cost_text(plan);
+    for line in table.lines() {
+        writeln!(text, "{}", line.trim_end()).expect("writing to a String cannot fail");
+    }
+    if change.dry_run && plan.moving > 0 {
+        let ids = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
+        let command = match (&change.drain[..], &change.undrain[..], change.replication) {
+            ([], [], None) => "apply".to_owned(),
+            ([], [], Some(copies)) => format!("apply --replication {copies}"),
+            ([], nodes, _) => format!("undrain {}", ids(nodes)),
+            (nodes, ..) => format!("drain {}", ids(nodes)),
+        };
+        let program = crate::program_name();
+        let zones = if change.share_zones { " --share-zones" } else { "" };
+        writeln!(text, "to apply: {program} cluster {command}{zones} --layout {version}")
+            .expect("writing to a String cannot fail");
+    }
+    text
+}
+
+/// How much is to be copied, and how long that takes.
+fn cost_text(plan: &LayoutPlan) -> String {
+    if plan.copies == 0 {
+        return String::new();
+    }
+    let (idle, busy) = (duration_text(plan.time_idle), duration_text(plan.time_busy));
+    let mut text =
+        format!("{} in {} records to be copied: about {idle}", BinaryBytes(plan.bytes), plan.records);
+    if busy != idle {
+        text += &format!(", up to {busy} under client load");
+    }
+    if plan.copies_unmeasured > 0 {
+        text += &format!("; plus {} replicas of unknown size", plan.copies_unmeasured);
+    }
+    text + "\n"
+}
+
+fn plan_json(plan: &LayoutPlan) -> serde_json::Value {
+    let nodes = plan.nodes.iter().map(|node| {
+        json!({ "node_id": node.node_id.to_string(), "holds": node.holds, "will_hold": node.will_hold })
+    });
+    json!({
+        "layout_version": plan.layout_version,
+        "moving": plan.moving,
+        "copies": plan.copies,
+        "records": plan.records,
+        "bytes": plan.bytes,
+        "copies_unmeasured": plan.copies_unmeasured,
+        "idle_s": plan.time_idle.as_secs_f64().ceil(),
+        "busy_s": plan.time_busy.as_secs_f64().ceil(),
+        "nodes": nodes.collect::<Vec<_>>(),
+        "outdated": plan.outdated,
+        "gone": plan.gone,
+    })
+}

@@ -1,0 +1,106 @@
+//! `node sign`.
+
+use std::time::Duration;
+
+use holdfast::{Client, Fit, ImageFormat, UrlOptions, Verb, Version};
+use node_objects::ByteCount;
+
+use super::Connection;
+use crate::failure::Failure;
+use crate::output::{print, print_json};
+use crate::target::Target;
+
+/// `holdfast sign`.
+#[derive(clap::Args, Clone, Debug)]
+pub struct Sign {
+    /// The object
+    #[arg(value_name = "BUCKET/KEY")]
+    target: Target,
+    /// What the URL allows: read, create, replace, delete
+    #[arg(long, value_delimiter = ',', default_value = "read")]
+    verbs: Vec<Verb>,
+    /// How long the URL is valid, at most 7d
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
+    expires_in: Duration,
+    /// The largest upload, such as 10Mi
+    #[arg(long, value_name = "BYTES")]
+    max_size: Option<ByteCount>,
+    #[command(flatten)]
+    shown: Shown,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    addressed: Addressed,
+}
+
+/// What a URL shows of its object.
+#[derive(clap::Args, Clone, Debug)]
+pub(super) struct Shown {
+    /// The only version that it reads [default: whichever is current]
+    #[arg(long)]
+    version: Option<Version>,
+    /// It shows the picture resized to this width
+    #[arg(long, value_name = "PIXELS")]
+    width: Option<u32>,
+    /// It shows the picture resized to this height
+    #[arg(long, value_name = "PIXELS")]
+    height: Option<u32>,
+    /// With a width and a height: cover or contain [default: cover]
+    #[arg(long)]
+    fit: Option<Fit>,
+    /// Of a JPEG or WebP, 1 to 100 [default: 80]
+    #[arg(long)]
+    quality: Option<u8>,
+    /// jpeg, png, webp or auto [default: the picture's own]
+    #[arg(long)]
+    format: Option<ImageFormat>,
+}
+
+/// A connection for a command that prints URLs.
+#[derive(clap::Args, Clone, Debug)]
+pub(super) struct Addressed {
+    /// The address in the URLs, such as a load balancer's [default: the first endpoint]
+    #[arg(long, env = "HOLDFAST_PUBLIC_URL", value_name = "URL")]
+    public_url: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+impl Shown {
+    pub(super) fn options(&self) -> UrlOptions {
+        let mut url = UrlOptions::default();
+        (url.version, url.image.width, url.image.height) = (self.version, self.width, self.height);
+        (url.image.fit, url.image.quality, url.image.format) = (self.fit, self.quality, self.format);
+        url
+    }
+}
+
+impl Addressed {
+    pub(super) fn client(&self) -> Result<Client, Failure> {
+        let client = self.connection.client()?;
+        match self.public_url.as_deref().filter(|url| !url.is_empty()) {
+            Some(url) => Ok(client.with_public_url(url)?),
+            None => Ok(client),
+        }
+    }
+}
+
+impl Sign {
+    pub(super) async fn run(&self) -> Result<(), Failure> {
+        let options = holdfast::SignOptions {
+            verbs: self.verbs.clone(),
+            expires_in: Some(self.expires_in),
+            max_size: self.max_size.map(|count| count.0),
+        };
+        let url = self.shown.options();
+        let signed =
+            self.addressed.client()?.sign_url(self.target.bucket(), self.target.key(), options, url).await?;
+        if self.json {
+            return print_json(
+                &serde_json::json!({ "url": signed.url, "expires_unix_ms": signed.expires_unix_ms }),
+            );
+        }
+        print(format!("{}\n", signed.url).as_bytes())
+    }
+}

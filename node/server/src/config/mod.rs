@@ -1,0 +1,25 @@
+//! The settings of `node serve`: flags win over the environment, that over the file, that over the defaults.
+
+mod amount;
+mod check;
+mod images;
+mod input;
+mod root;
+mod seconds;
+mod security;
+mod telemetry;
+mod warnings;
+
+pub use amount::{ByteCount, Secret};
+pub use check::{ConfigError, EtcdSettings, RegistrySettings, Settings};
+pub use input::{LogFormat, SettingsInput};
+pub use node_objects::{HookHosts, ImageSettings};
+pub use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
+pub(crate) use security::access_warning;
+pub use security::{ClientTls, Secrets, Security};
+#[doc(hidden)]
+pub use security::{is_dns_name, random_secret};
+pub use telemetry::{Otlp, Telemetry};
+#[doc(hidden)]
+pub use warnings::unknown_variables;
+pub(crate) use warnings::warnings;

@@ -1,0 +1,18 @@
+//! A running node: wires the crates beside this one together (`ARCHITECTURE.md`) and re-exports them.
+//!
+//! The simulator depends on this crate. The `node` crate adds the command line and the console.
+
+mod claim;
+pub mod config;
+pub mod engine;
+pub mod launch;
+pub mod logging;
+mod otlp;
+mod secured;
+pub mod serve;
+
+pub use node_cluster::{peer, registry, stored_layout};
+pub use node_env::{self as env, pace, pulse};
+pub use node_frontend::{http, metrics, page, service};
+pub use node_objects as objects;
+pub use node_storage::{store, uploads};

@@ -1,0 +1,451 @@
+//! One node, from its opened environment to its stop: what `node serve` runs, and what the simulator runs too.
+//!
+//! Start: listen, open the store, follow the registry, claim the node id, start the engine, serve, register. Stop: the
+//! other way round.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::future::OptionFuture;
+use holdfast_core::error::Invalid;
+use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::sometimes;
+use node_cluster::check_restored;
+use node_env::Workers;
+use node_frontend::health;
+use node_objects::{AdminApi, ObjectApi};
+use prometheus_client::metrics::info::Info;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::claim::{Claim, check_level, check_predecessor, keep_gate};
+use crate::config::{ClientTls, Settings};
+use crate::engine::{Engine, EngineParts};
+use crate::env::{Env, Listener, tasks};
+use crate::http::{ClientPort, StoreCheck, serve_connections};
+use crate::metrics::Metrics;
+use crate::otlp::Exporter;
+use crate::peer::{Holder, PeerHandler as _, serve_peers};
+use crate::registry::{NodeEntry, Registration, Registry, RegistryStore, RegistryTiming};
+use crate::secured::Secured;
+use crate::store::{OpenError, Store, StoreOptions};
+
+/// A node that does not stop because it was asked to waits this long at most for what is in flight.
+const FAILED_GRACE_MAX: Duration = Duration::from_secs(1);
+/// The registry may take this long to forget the node.
+const DEREGISTER_MAX: Duration = Duration::from_secs(1);
+/// After the leaderships were given up, peers have this long to hear of it before their connections end.
+const HANDOVER: Duration = Duration::from_millis(100);
+/// A stop waits this long for what peers have asked.
+const PEERS_STOP_MAX: Duration = Duration::from_secs(1);
+/// Bytes that new objects leave free on a disk that is not small: the log, its checkpoint, and as much again.
+const RESERVE_BYTES: u64 = 512 << 20;
+/// Records are mended no sooner after they were the last time.
+const MENDS_EVERY: Duration = Duration::from_secs(600);
+/// A stop waits this long for the store to write what it still has in memory.
+const CLOSE_MAX: Duration = Duration::from_secs(20);
+
+/// Why a node does not start, or stops by itself.
+#[derive(Debug, thiserror::Error)]
+pub enum ServeError {
+    /// A port cannot be listened on.
+    #[error("cannot listen on {address}: {error}. Is another node running? Choose another with --{setting}")]
+    Listen {
+        /// What was asked for.
+        address: String,
+        /// The setting to change.
+        setting: &'static str,
+        /// The system's word.
+        error: io::Error,
+    },
+    /// The data folder cannot be used.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// The layout kept in the data folder cannot be read.
+    #[error("the layout stored in the data folder cannot be read: {0}")]
+    Layout(io::Error),
+    /// A setting is refused by the registry's rules.
+    #[error("{0}")]
+    Registry(Invalid),
+    /// The registry and the data folder are of two clusters.
+    #[error(
+        "the registry holds another cluster named {0:?}, not the one this data folder belongs to: \
+         check --etcd and --cluster. If that cluster was restored from backups, restore this folder too, \
+         and create the file accept-stale in it. To join that cluster instead, and only if this node's objects \
+         are not needed, start with an empty --data-dir"
+    )]
+    OtherCluster(String),
+    /// Another process holds this node's id, the cluster needs newer software, or a certificate is unusable.
+    #[error("{0}")]
+    Refused(String),
+    /// The disk failed while the node ran.
+    #[error("the store has failed, so this node stops: {0}. Restart it; replace the disk if it fails again")]
+    StoreFailed(String),
+}
+
+/// Serves until `stop`, then hands over and ends. `capacity`: the bytes that the node offers.
+pub fn serve(
+    env: Env,
+    registry_store: Arc<dyn RegistryStore>,
+    settings: &Settings,
+    capacity: u64,
+    stop: CancellationToken,
+) -> BoxFuture<'_, Result<(), ServeError>> {
+    // The box makes this crate compile the node. Its callers would each compile an `async fn`.
+    Box::pin(async move {
+        let accept_loss = Arc::new(AtomicBool::new(settings.accept_loss));
+        let mut lives = Lives { mends: false, damage: Arc::default(), accept_loss };
+        while let Ended::Damaged =
+            serve_once(&env, registry_store.clone(), settings, capacity, &stop, &lives).await?
+        {
+            if stop.is_cancelled() {
+                return Ok(());
+            }
+            sometimes!("a node starts again to mend damaged records");
+            tracing::warn!("restarting to repair corrupt records");
+            lives.mends = true;
+        }
+        Ok(())
+    })
+}
+
+/// Why a node does not serve any more.
+enum Ended {
+    Stopped,
+    /// Records are damaged: a new start can mend them.
+    Damaged,
+}
+
+/// What a start of the store in the same process knows of those before it.
+struct Lives {
+    /// Whether damaged records are mended first of all.
+    mends: bool,
+    /// Counts what is found of damage.
+    damage: Arc<AtomicU64>,
+    /// See [`EngineParts::accept_loss`].
+    accept_loss: Arc<AtomicBool>,
+}
+
+async fn serve_once(
+    env: &Env,
+    registry_store: Arc<dyn RegistryStore>,
+    settings: &Settings,
+    capacity: u64,
+    stop: &CancellationToken,
+    lives: &Lives,
+) -> Result<Ended, ServeError> {
+    let started_unix_ms = env.ambient.unix_ms();
+    if !settings.fsync {
+        tracing::warn!("--no-fsync: a power failure can lose acknowledged writes. For experiments only");
+    }
+    let secured = Secured::new(env, settings).map_err(ServeError::Refused)?;
+    let peer_env = &secured.peer_env.clone();
+    let predecessor = check_predecessor(peer_env, &settings.cluster).await;
+    let clients = listen(env, &settings.client_listen, "client-listen").await?;
+    let peers = listen(peer_env, &settings.peer_listen, "peer-listen").await?;
+    let addresses = addresses(settings, &*clients, &*peers)?;
+
+    let store = Store::open(env, store_options(settings, capacity, lives)).await?;
+    if store.is_damaged() {
+        // It has failed because of that, and says so again.
+        drop(store.close().await);
+        return Ok(Ended::Damaged);
+    }
+    let me = store.node_id();
+    let timing = RegistryTiming { lease_ttl: settings.lease_ttl, ..RegistryTiming::default() };
+    let registry =
+        Registry::start(registry_store, &settings.cluster, timing).map_err(ServeError::Registry)?;
+    let holder = Holder {
+        peer_address: addresses.peer_address.clone(),
+        client_url: addresses.client_url.clone(),
+        ..Holder::default()
+    };
+    // Only now: a port or a folder that is in use is the better explanation.
+    let mut claim = match async {
+        predecessor?;
+        check_level(peer_env).await?;
+        tokio::select! {
+            biased;
+            checked = check_restored(peer_env, &registry, me) => checked?,
+            () = async { stop.cancelled().await; sleep(DEREGISTER_MAX).await } => return Err("stopped before the registry could be reached".to_owned()),
+        }
+        Claim::begin(peer_env, &registry, (&settings.cluster, me), holder).await
+    }
+    .await
+    {
+        Ok(claim) => claim,
+        Err(reason) => {
+            drop(store.close().await);
+            return Err(ServeError::Refused(reason));
+        }
+    };
+    let parts = EngineParts {
+        env: peer_env.clone(),
+        cluster: settings.cluster.clone(),
+        store: store.clone(),
+        registry: registry.clone(),
+        bootstrap_nodes: usize::from(settings.bootstrap_nodes),
+        replication: settings.replication,
+        upload_expiry: settings.upload_expiry,
+        copy_rate: settings.copy_rate,
+        tombstone_expiry: settings.tombstone_expiry,
+        scrub_every: settings.scrub_every,
+        accept_loss: Arc::clone(&lives.accept_loss),
+        patience: settings.patience,
+    };
+    let export =
+        |otlp| Exporter::new(otlp, secured.outbound.clone(), env.ambient.clone(), (&settings.cluster, me));
+    let (tracer, mut exporter) = settings.telemetry.otlp.as_ref().map(export).unzip();
+    let engine = Engine::start_behind(parts, claim.gate.clone(), tracer).map_err(ServeError::Layout)?;
+
+    let entry = NodeEntry {
+        client_url: addresses.client_url,
+        peer_address: addresses.peer_address,
+        zone: settings.zone.clone().unwrap_or_else(|| me.to_string()),
+        capacity: capacity.max(1),
+        software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        started_unix_ms,
+        full: store.is_full(),
+        features: FeatureLevel::SUPPORTED,
+        is_encrypted: settings.security.is_volume_encrypted,
+    };
+    let running = Running::start(env, clients, peers, &engine, &store, settings, secured);
+    exporter.iter().for_each(|exporter| exporter.register(&running.metrics));
+    entry.encode().map_err(ServeError::Registry)?;
+    tracing::info!(
+        node = %me,
+        clients = entry.client_url,
+        peers = entry.peer_address,
+        zone = entry.zone,
+        "serving"
+    );
+    let (gate, mut registration) = (claim.gate.clone(), None);
+    let registered = async {
+        claim.confirm().await.map_err(ServeError::Refused)?;
+        let registration = registration.insert(registry.register(me, &entry).map_err(ServeError::Registry)?);
+        tokio::join!(tell_room(registration, entry, &store), claim.renew());
+        Ok(())
+    };
+    let ended = tokio::select! {
+        Some(()) = OptionFuture::from(exporter.as_mut().map(Exporter::run)) => Ok(()),
+        ended = running.until(stop, &store) => ended,
+        () = engine.until_astray() => Err(ServeError::OtherCluster(settings.cluster.clone())),
+        reason = gate.refused.wait() => Err(ServeError::Refused(reason.clone())),
+        ended = registered => ended,
+        () = keep_gate(env, &gate) => Ok(()),
+    };
+    tracing::info!("stopping");
+    let grace = if ended.is_err() { settings.stop_grace.min(FAILED_GRACE_MAX) } else { settings.stop_grace };
+    running.stop(registration, &engine, &store, grace).await;
+    match &ended {
+        Ok(()) => claim.end().await,
+        Err(ServeError::Refused(_)) => claim.withdraw().await,
+        Err(_) => {}
+    }
+    tokio::join!(close(&store), OptionFuture::from(exporter.as_mut().map(Exporter::flush)));
+    tracing::info!("stopped");
+    if ended.is_err() && store.is_damaged() { Ok(Ended::Damaged) } else { ended.map(|()| Ended::Stopped) }
+}
+
+fn store_options(settings: &Settings, capacity: u64, lives: &Lives) -> StoreOptions {
+    let mut options = StoreOptions::new(&settings.cluster);
+    options.fsync = settings.fsync;
+    options.checkpoint_log_bytes = settings.checkpoint_log;
+    options.checkpoint_quiet = settings.checkpoint_quiet;
+    options.reserve_bytes = settings.reserve.unwrap_or(RESERVE_BYTES.min(capacity / 5));
+    options.mend = lives.mends;
+    options.accept_secrets_change = settings.security.accept_secrets_change;
+    options.digest_key =
+        settings.security.secrets.as_ref().map(|secrets| secrets.digest_key()).unwrap_or_default();
+    // A disk that damages what was just written would keep its node busy with that alone.
+    options.mend_after = Some(if lives.mends { MENDS_EVERY } else { Duration::ZERO });
+    options.accept_unreadable = lives.accept_loss.load(Ordering::Relaxed);
+    options.integrity_errors = Arc::clone(&lives.damage);
+    options
+}
+
+/// Tells the other nodes when there is no room for new objects here, and when there is again. Never returns.
+async fn tell_room(registration: &Registration, mut entry: NodeEntry, store: &Store) {
+    let mut room = store.room();
+    loop {
+        let full = store.is_full();
+        if full != entry.full {
+            entry.full = full;
+            registration.update(&entry).expect("it was registered with the same texts");
+        }
+        if room.changed().await.is_err() {
+            return std::future::pending().await;
+        }
+    }
+}
+
+async fn listen(env: &Env, address: &str, setting: &'static str) -> Result<Box<dyn Listener>, ServeError> {
+    let listening = env.net.listen(address.to_owned()).await;
+    listening.map_err(|error| ServeError::Listen { address: address.to_owned(), setting, error })
+}
+
+/// What others are told.
+struct Addresses {
+    client_url: String,
+    peer_address: String,
+}
+
+fn addresses(
+    settings: &Settings,
+    clients: &dyn Listener,
+    peers: &dyn Listener,
+) -> Result<Addresses, ServeError> {
+    let bound = |listener: &dyn Listener, address: &String, setting| {
+        listener.local_address().map_err(|error| ServeError::Listen {
+            address: address.clone(),
+            setting,
+            error,
+        })
+    };
+    let client_address = bound(clients, &settings.client_listen, "client-listen")?;
+    let client_url = match (&settings.client_advertise, &settings.security.client_tls) {
+        (Some(url), _) => url.clone(),
+        (None, None) => format!("http://{client_address}"),
+        (None, Some(ClientTls::Files(_))) => format!("https://{client_address}"),
+        (None, Some(ClientTls::Acme(acme))) => format!("https://{}", acme.domain),
+    };
+    let peer_address = match &settings.peer_advertise {
+        Some(address) => address.clone(),
+        None => bound(peers, &settings.peer_listen, "peer-listen")?,
+    };
+    Ok(Addresses { client_url, peer_address })
+}
+
+/// The tasks of a running node.
+struct Running {
+    clients: JoinHandle<()>,
+    peers: JoinHandle<()>,
+
+    stop_clients: CancellationToken,
+    stop_peers: CancellationToken,
+    metrics: Metrics,
+    _workers: Workers,
+}
+
+impl Running {
+    fn start(
+        env: &Env,
+        clients: Box<dyn Listener>,
+        peers: Box<dyn Listener>,
+        engine: &Engine,
+        store: &Store,
+        settings: &Settings,
+        secured: Secured,
+    ) -> Self {
+        let mut workers = Workers::default();
+        let (stop_clients, stop_peers) = (CancellationToken::new(), CancellationToken::new());
+        let metrics = Metrics::new();
+        metrics.register_store(store.clone());
+        let info = Info::new([("id", store.node_id().to_string())]);
+        metrics.register(|registry| registry.register("node", "This node's id", info));
+        let help = "Received chunks that did not match their hash";
+        metrics.register(|registry| registry.register("wrong_chunks", help, engine.wrong_chunks()));
+        let help = "Pages of listings that this node has merged, for clients and for itself";
+        metrics.register(|registry| registry.register("listed_pages", help, engine.listed_pages()));
+        metrics.register(|registry| registry.register_collector(Box::new(secured.expiry())));
+        let extra = health::services(engine.readiness(), stop_clients.clone());
+        let checked = store.clone();
+        let store_check: StoreCheck = Arc::new(move || match checked.failed() {
+            None => Ok(()),
+            Some(why) => Err(crate::store::StoreError::Failed(why.to_owned()).into()),
+        });
+        let api = ObjectApi::new(engine.clone(), env.ambient.clone(), Some(&secured.access));
+        let api = Arc::new(api.with_images(settings.images, env.blocking));
+        let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)));
+        workers.spawn(api.multipart().sweeper(settings.upload_expiry));
+        workers.spawn(api.shares().sweeper());
+        workers.spawn(api.expiry_worker());
+        workers.spawn(api.hook_worker());
+        if !settings.security.buckets.is_empty() {
+            workers.spawn(admin.clone().bucket_creator(settings.security.buckets.clone()));
+        }
+        let (stopping, watches) = (stop_clients.clone(), api.watches().clone());
+        workers.spawn(async move {
+            stopping.cancelled().await;
+            watches.stop();
+        });
+        let options = (settings.security.trusted_proxies.clone(), settings.security.s3.clone());
+        let port =
+            ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra, options);
+        port.observe(settings.telemetry.requests, engine.tracer().cloned());
+        let clients = secured.client_port(&port, clients, settings);
+        secured.renewal.into_iter().for_each(|worker| workers.spawn(worker));
+        let calls = port.clone();
+        env.net.offer(
+            &settings.client_listen,
+            Arc::new(move |request| {
+                let answer = calls.answer(request);
+                Box::pin(async move { answer.await.unwrap_or_else(|never| match never {}) })
+            }),
+        );
+        let clients = tasks::spawn(serve_connections(
+            clients,
+            port,
+            metrics.clone(),
+            env.net.clients_max(),
+            stop_clients.clone(),
+            settings.stop_grace,
+        ));
+        let peers =
+            tasks::spawn(serve_peers(peers, engine.identity(), Arc::new(engine.clone()), stop_peers.clone()));
+        Self { clients, peers, stop_clients, stop_peers, metrics, _workers: workers }
+    }
+
+    /// Until somebody asks for a stop, or the store fails.
+    async fn until(&self, stop: &CancellationToken, store: &Store) -> Result<(), ServeError> {
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => Ok(()),
+            why = store.until_failed() => {
+                sometimes!("a node stops because its store has failed");
+                tracing::error!(why, "the store has failed");
+                Err(ServeError::StoreFailed(why.to_owned()))
+            }
+        }
+    }
+
+    /// Nobody new, finish what is in flight, hand over.
+    async fn stop(self, registration: Option<Registration>, engine: &Engine, store: &Store, grace: Duration) {
+        self.stop_clients.cancel();
+        let clients = self.clients.abort_handle();
+        let over = async {
+            tokio::select! {
+                () = sleep(grace.max(DEREGISTER_MAX) + HANDOVER) => {}
+                // Also where that comes now: little of what is in flight can be answered, and the node is needed again.
+                _ = store.until_failed() => sleep(FAILED_GRACE_MAX).await,
+            }
+        };
+        // They keep to the settings' grace by themselves, which may be longer. The registry may be away: its own
+        // deadline is no reason to keep the node up.
+        tokio::select! {
+            _ = async { tokio::join!(self.clients, OptionFuture::from(registration.map(Registration::deregister))) } => {}
+            () = over => clients.abort(),
+        }
+        engine.leave();
+        sleep(HANDOVER).await;
+        self.stop_peers.cancel();
+        let abort = self.peers.abort_handle();
+        if timeout(PEERS_STOP_MAX, self.peers).await.is_err() {
+            abort.abort();
+        }
+    }
+}
+
+async fn close(store: &Store) {
+    // One that is to be mended is opened again at once.
+    let patience = if store.is_damaged() { Duration::MAX } else { CLOSE_MAX };
+    match timeout(patience, store.close()).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => tracing::error!(%error, "the store was not closed cleanly"),
+        Err(_) => tracing::error!("closing the store timed out: data in its log is safe"),
+    }
+}

@@ -1,0 +1,41 @@
+//! Stored digests follow the key that the store is opened with.
+
+use crate::crash_disk::{SimDisk, env, new_disk};
+use crate::store_fixture::{accept, ballot, name, options, stored};
+use holdfast_core::register::{Digest, DigestKey};
+use node_env::Blocking;
+use node_storage::store::{OpenError, Store, StoreOptions};
+
+fn with_key(key: Option<u8>) -> StoreOptions {
+    StoreOptions { digest_key: DigestKey(key.map(|byte| [byte; 32])), ..options() }
+}
+
+async fn digest_after_write(disk: &SimDisk, key: Option<u8>, seq: u64) -> Digest {
+    let options = StoreOptions { accept_secrets_change: true, ..with_key(key) };
+    let store = Store::open(&env(disk, 1, Blocking::InPlace), options).await.unwrap();
+    stored(&store, accept("k", ballot(1, seq))).await;
+    let digest = store.digest(name("k").partition());
+    store.close().await.unwrap();
+    digest
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_key_gives_the_digests_of_a_store_that_always_had_it() {
+    let disk = new_disk(1);
+    for (seq, key) in (1..).zip([None, Some(1), Some(1), Some(2), None]) {
+        let digest = digest_after_write(&disk, key, seq).await;
+        assert_eq!(digest, digest_after_write(&new_disk(2), key, seq).await, "{key:?}");
+        assert_ne!(digest, digest_after_write(&new_disk(3), Some(9), seq).await, "{key:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_secured_folder_opens_only_with_its_key() {
+    let disk = new_disk(1);
+    let open = async |key| Store::open(&env(&disk, 1, Blocking::InPlace), with_key(key)).await;
+    open(None).await.unwrap().close().await.unwrap();
+    open(Some(1)).await.unwrap().close().await.unwrap();
+    assert!(matches!(open(None).await, Err(OpenError::NoSecrets)));
+    assert!(matches!(open(Some(2)).await, Err(OpenError::OtherSecrets)));
+    open(Some(1)).await.unwrap().close().await.unwrap();
+}
