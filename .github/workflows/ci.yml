@@ -1,4 +1,4 @@
-# Runs all checks and tests, as `.ci/run` does on any Debian machine.
+# Runs the gate, as `.ci/run` does on any Debian machine.
 name: CI
 
 on:
@@ -37,8 +37,5 @@ jobs:
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
-      - name: Install nextest, which applies the timeouts and test groups of .config/nextest.toml
-        run: cargo install --locked --version 0.9.143 cargo-nextest
-      - name: Run all checks and tests
-        # Firefox refuses to run as root in a home folder that another user owns.
+      - name: Run the gate
         run: HOME=/root .ci/run

@@ -1,4 +1,4 @@
-# Upgrades a cluster from each release to this commit, under load. It needs three release builds, too slow for every push.
+# Upgrades a cluster from each release to this commit, under load. It builds each release, which is too slow for every push.
 name: Upgrade
 
 on:
@@ -34,8 +34,6 @@ jobs:
       - name: Let git read a checkout that another user owns
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - name: Install Rust
-        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target wasm32-unknown-unknown
-      - name: Install etcd and the other prerequisites
-        run: xtask/prerequisites test --install
+        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - name: Upgrade from each release
-        run: node tests/upgrade/run.mjs --full
+        run: HOLDFAST_FULL=1 cargo xtask soak upgrades

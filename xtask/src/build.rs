@@ -1,7 +1,9 @@
 //! Builds what the demo, the tests and the bench run.
 
+use std::collections::BTreeSet;
+use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use crate::{page, workspace};
 
@@ -24,10 +26,31 @@ pub(crate) fn node() -> Result<PathBuf, String> {
 
 /// The node that the tests run; its binary.
 pub(crate) fn debug_node() -> Result<PathBuf, String> {
-    // Cargo chooses features by the selected packages, and counts their dev-dependencies only if it builds an example or a
-    // test. With both as for the tests, they compile none of these crates again.
-    run(&mut workspace::cargo(["build", "--workspace", "--bin", "node", "--example", "first_steps"]))?;
+    // The whole workspace has the features of the tests, which then reuse this build.
+    run(&mut workspace::cargo(["build", "--workspace", "--bin", "node"]))?;
     Ok(workspace::target()?.join("debug/node"))
+}
+
+/// Runs a cargo build, and errors on any warning. Cargo replays those of fresh crates, whereas `-D warnings` would
+/// make a second build of each.
+pub(crate) fn without_warnings(cargo: &mut Command) -> Result<(), String> {
+    let described = describe(cargo);
+    let failed = |error| format!("{described}: {error}");
+    let mut child = cargo.arg("--message-format=json").stdout(Stdio::piped()).spawn().map_err(failed)?;
+    let mut diagnostics = BTreeSet::new();
+    for line in BufReader::new(child.stdout.take().expect("it is piped")).lines().map_while(Result::ok) {
+        let event: serde_json::Value = serde_json::from_str(&line).unwrap_or_default();
+        if let Some(text) = event["message"]["rendered"].as_str()
+            && diagnostics.insert(text.to_owned())
+        {
+            eprint!("{text}");
+        }
+    }
+    match (child.wait().map_err(failed)?, diagnostics.len()) {
+        (status, _) if !status.success() => Err(format!("{described} ended with {status}")),
+        (_, 0) => Ok(()),
+        (_, warnings) => Err(format!("warnings of rustc and clippy: {warnings}")),
+    }
 }
 
 /// Runs a command to its end. Errors name it and its status.

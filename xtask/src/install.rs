@@ -3,16 +3,35 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use holdfast_tests::place::{on_path, repository};
+use holdfast_tests::place::{on_path, repository, sources_ending};
 
 use crate::build::run;
+use crate::wasm::{install_npm, unless_fresh};
 
 /// The target of the browser client's core.
 const WASM_TARGET: &str = "wasm32-unknown-unknown";
 
 /// Installs what is missing if this runs as root. Otherwise an error says what to install.
 pub(crate) fn for_tests() -> Result<(), String> {
-    prerequisites(if is_root() { &["test", "--install"] } else { &["test"] })
+    prerequisites(if is_root() { &["test", "--install"] } else { &["test"] })?;
+    for lock in sources_ending("/package-lock.json").map_err(|error| error.to_string())? {
+        install_npm(&repository().join(lock).with_file_name(""))?;
+    }
+    let [pins, packages] =
+        ["requirements.txt", ".python"].map(|name| repository().join("tests/s3").join(name));
+    unless_fresh(&packages.join("bin"), std::slice::from_ref(&pins), || {
+        let mut pip = Command::new("python3");
+        run(pip
+            .args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"])
+            .arg(&packages)
+            .arg("-r")
+            .arg(&pins))
+    })
+}
+
+/// The same for the further programs of `soak`.
+pub(crate) fn for_soak() -> Result<(), String> {
+    prerequisites(if is_root() { &["soak", "--install"] } else { &["soak"] })
 }
 
 /// Rust's wasm target (rustup adds it), a C compiler and Node.js (an error says what to do).

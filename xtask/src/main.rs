@@ -1,15 +1,19 @@
-//! The repository's commands: `cargo xtask demo`, `test`, `bench`, `build`.
+//! The repository's commands: `cargo xtask demo`, `check`, `test`, `soak`, `bench`, `build`.
 //!
-//! Each builds what it needs, says what it does, and names the command to repeat a step that failed.
+//! Each builds what it needs, and says what it does.
 
-mod background;
 mod bench;
 mod build;
+#[cfg(test)]
+mod build_graph;
+mod check;
 mod demo;
 mod dist;
 mod install;
+mod junit;
 mod page;
 mod simulator;
+mod soak;
 mod steps;
 mod test;
 mod wasm;
@@ -31,8 +35,18 @@ struct Arguments {
 enum Task {
     /// Build what is missing, start a cluster on this machine and print the page's address
     Demo(demo::DemoArguments),
-    /// Run every check and test, also on a real etcd and in a real headless Chromium
+    /// Lint and test what has changed
+    Check(check::CheckArguments),
+    /// The gate: lints, types, and every feature through each of its clients
     Test(test::TestArguments),
+    /// Run the tests that are too slow for the gate
+    Soak {
+        /// Only these parts
+        parts: Vec<soak::Part>,
+        /// Only the tests whose name contains this
+        #[arg(long, value_name = "TEXT")]
+        only: Option<String>,
+    },
     /// Measure this machine's nodes, and the machine's own limits in the same run
     Bench(bench::BenchArguments),
     /// Build the simulator for long runs, with profile-guided optimization
@@ -51,6 +65,8 @@ fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Task::Demo(arguments) => demo::demo(&arguments),
         Task::Test(arguments) => test::test(&arguments),
+        Task::Check(arguments) => check::check(&arguments),
+        Task::Soak { parts, only } => soak::soak(&parts, only.as_deref()),
         Task::Bench(arguments) => bench::bench(&arguments),
         Task::Simulator(arguments) => simulator::simulator(&arguments).map(|binary| {
             println!("For example: {} explore --seeds 0..100000", binary.display());

@@ -1,219 +1,93 @@
-//! A run of named steps: headings, timings, counted tests, and a summary that says how to repeat what failed.
+//! A run of named steps, and its summary: where the time went, and what failed.
 
-use std::io::{BufRead, BufReader, IsTerminal, Read, Write};
-use std::ops::AddAssign;
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// Tests that a step ran.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Counts {
-    /// Tests that passed.
-    pub(crate) passed: u64,
-    /// Tests that failed.
-    pub(crate) failed: u64,
-}
+use crate::junit::Case;
 
-impl AddAssign for Counts {
-    fn add_assign(&mut self, other: Self) {
-        self.passed += other.passed;
-        self.failed += other.failed;
-    }
-}
+const SLOWEST_SHOWN: usize = 10;
 
-#[derive(Debug)]
-enum Outcome {
-    Passed,
-    Failed(String),
-    Skipped(String),
-}
-
-#[derive(Debug)]
 struct Step {
-    name: &'static str,
-    outcome: Outcome,
-    took: Duration,
-    counts: Counts,
+    name: String,
+    result: Result<(), String>,
+    seconds: f64,
+    cpu_seconds: f64,
+    tests: usize,
 }
 
 /// The steps so far.
-#[derive(Debug)]
+#[derive(Default)]
 pub(crate) struct Steps {
-    total: usize,
-    started: Instant,
     done: Vec<Step>,
+    cases: Vec<Case>,
 }
 
 impl Steps {
-    /// A run of `total` steps.
-    pub(crate) fn new(total: usize) -> Self {
-        Self { total, started: Instant::now(), done: Vec::new() }
-    }
-
-    /// Runs one step; whether it succeeded.
+    /// Runs one step, which adds its tests to the list. Returns whether it passed.
     pub(crate) fn run(
         &mut self,
-        name: &'static str,
-        what: &str,
-        work: impl FnOnce() -> Result<Counts, String>,
+        step: &impl clap::ValueEnum,
+        work: impl FnOnce(&mut Vec<Case>) -> Result<(), String>,
     ) -> bool {
-        println!("\n== {}/{} {name}: {what}", self.done.len() + 1, self.total);
-        // A step's own output must not overtake its heading.
-        let _ = std::io::stdout().flush();
-        let started = Instant::now();
-        let (outcome, counts) = match work() {
-            Ok(counts) => (Outcome::Passed, counts),
-            Err(message) => (Outcome::Failed(message), Counts::default()),
-        };
-        let took = started.elapsed();
-        let passed = matches!(outcome, Outcome::Passed);
-        if let Outcome::Failed(message) = &outcome {
-            println!("-- {name} FAILED after {}: {message}", seconds(took));
-        } else {
-            println!("-- {name} passed in {}", seconds(took));
-        }
-        self.done.push(Step { name, outcome, took, counts });
+        let step = step.to_possible_value().expect("no step is hidden");
+        let name = step.get_name().to_owned();
+        println!("\n== {name}: {}", step.get_help().expect("each step has a doc comment"));
+        let (started, cpu_before, tests_before) = (Instant::now(), cpu_seconds(), self.cases.len());
+        let result = work(&mut self.cases);
+        let passed = result.as_ref().inspect_err(|error| println!("-- {name} FAILED: {error}")).is_ok();
+        self.done.push(Step {
+            name,
+            result,
+            seconds: started.elapsed().as_secs_f64(),
+            cpu_seconds: cpu_seconds() - cpu_before,
+            tests: self.cases.len() - tests_before,
+        });
         passed
     }
 
-    /// Notes a step that was not run, and why.
-    pub(crate) fn skip(&mut self, name: &'static str, why: &str) {
-        println!("\n== {}/{} {name}: not run, {why}", self.done.len() + 1, self.total);
-        let outcome = Outcome::Skipped(why.to_owned());
-        self.done.push(Step { name, outcome, took: Duration::ZERO, counts: Counts::default() });
-    }
-
     /// Prints the summary. Errors with the failed steps.
-    pub(crate) fn finish(self) -> Result<(), String> {
-        println!("\n== Summary");
-        let mut total = Counts::default();
-        let mut failed = Vec::new();
-        for step in &self.done {
-            let tests = match step.counts {
-                Counts { passed: 0, failed: 0 } => String::new(),
-                counts => format!("  {} tests passed", counts.passed),
-            };
-            let outcome = match &step.outcome {
-                Outcome::Passed => "ok".to_owned(),
-                Outcome::Skipped(why) => format!("not run: {why}"),
-                Outcome::Failed(message) => {
-                    failed.push(step.name);
-                    format!("FAILED: {message}\n{:24}repeat it: cargo xtask test {}", "", step.name)
-                }
-            };
-            println!("  {:<12}{:>8}  {outcome}{tests}", step.name, seconds(step.took));
-            total += step.counts;
+    pub(crate) fn finish(mut self) -> Result<(), String> {
+        self.cases.sort_by(|a, b| b.seconds.total_cmp(&a.seconds));
+        if !self.cases.is_empty() {
+            println!("\n== Slowest tests");
         }
-        println!("{} tests passed in {}", total.passed, seconds(self.started.elapsed()));
+        for case in self.cases.iter().take(SLOWEST_SHOWN) {
+            println!("{:>7.1} s  {}", case.seconds, case.name);
+        }
+        println!("\n== Summary\n{:<12}{:>9}{:>9}{:>7}", "step", "wall s", "CPU s", "tests");
+        for Step { name, result, seconds, cpu_seconds, tests } in &self.done {
+            let outcome =
+                result.as_ref().map_or_else(|error| format!("FAILED: {error}"), |()| "ok".to_owned());
+            println!("{name:<12}{seconds:>9.0}{cpu_seconds:>9.0}{tests:>7}  {outcome}");
+        }
+        let total = |of: fn(&Step) -> f64| self.done.iter().map(of).sum::<f64>();
+        println!(
+            "{:<12}{:>9.0}{:>9.0}\n",
+            "total",
+            total(|step| step.seconds),
+            total(|step| step.cpu_seconds)
+        );
+        let (passed, failed): (Vec<_>, Vec<_>) = self.cases.iter().partition(|case| case.passed);
+        for case in &failed {
+            println!("FAILED {}", case.name);
+        }
+        if !self.cases.is_empty() {
+            println!("{} passed, {} failed", passed.len(), failed.len());
+        }
+        let failed: Vec<_> =
+            self.done.iter().filter(|step| step.result.is_err()).map(|step| &*step.name).collect();
         if failed.is_empty() { Ok(()) } else { Err(format!("failed: {}", failed.join(", "))) }
     }
 }
 
-/// Runs a test command with its output shown, and counts what it reports. Errors when it fails, or reports no test.
-pub(crate) fn run_tests(command: &mut Command) -> Result<Counts, String> {
-    let described = crate::build::describe(command);
-    if std::io::stdout().is_terminal() {
-        command.env("CARGO_TERM_COLOR", "always");
-    }
-    let mut child = command
-        .env("CARGO_TERM_PROGRESS_WHEN", "never")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .map_err(|error| format!("cannot start {described}: {error}"))?;
-    let errors = child.stderr.take().expect("it was asked for");
-    let reader = std::thread::spawn(move || show(errors, std::io::stderr()));
-    let mut counts = show(child.stdout.take().expect("it was asked for"), std::io::stdout());
-    counts += reader.join().expect("the reader does not panic");
-    let status = child.wait().map_err(|error| format!("{described}: {error}"))?;
-    if !status.success() {
-        return Err(format!("{described} ended with {status}, {} tests failed", counts.failed));
-    }
-    if counts.passed == 0 {
-        return Err(format!("{described} reported no test"));
-    }
-    Ok(counts)
-}
-
-fn show(from: impl Read, mut to: impl Write) -> Counts {
-    let mut counts = Counts::default();
-    let mut line = Vec::new();
-    let mut from = BufReader::new(from);
-    while from.read_until(b'\n', &mut line).is_ok_and(|bytes| bytes > 0) {
-        // Whoever closed our output does not want to see it: the tests go on.
-        let _ = to.write_all(&line);
-        let _ = to.flush();
-        counts += counts_in(&String::from_utf8_lossy(&line));
-        line.clear();
-    }
-    counts
-}
-
-/// What one line of cargo test, cargo nextest or Node's test runner says of tests that ran.
-fn counts_in(line: &str) -> Counts {
-    let plain = without_colours(line);
-    let words: Vec<&str> =
-        plain.split([' ', '\t', ',', ';']).map(str::trim).filter(|word| !word.is_empty()).collect();
-    let before = |name: &str| {
-        words.windows(2).find(|pair| pair[1] == name).and_then(|pair| pair[0].parse().ok()).unwrap_or(0)
-    };
-    match words.as_slice() {
-        // nextest shows, indented, what the test's own runner said: its summary counts that test too.
-        ["test", "result:", ..] if plain.starts_with(' ') => Counts::default(),
-        ["test", "result:", ..] | ["Summary", "[", ..] => {
-            Counts { passed: before("passed"), failed: before("failed") }
+/// The busy time of the whole machine, since `getrusage` misses the processes that browsers orphan. NaN without `/proc`.
+fn cpu_seconds() -> f64 {
+    const TICKS_PER_SECOND: f64 = 100.0;
+    let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
+    let ticks: Vec<f64> = stat.split_whitespace().skip(1).map_while(|word| word.parse().ok()).collect();
+    match ticks[..] {
+        [user, nice, system, _idle, _iowait, irq, softirq, ..] => {
+            (user + nice + system + irq + softirq) / TICKS_PER_SECOND
         }
-        ["\u{2139}" | "#", "pass", number] => Counts { passed: number.parse().unwrap_or(0), failed: 0 },
-        ["\u{2139}" | "#", "fail", number] => Counts { passed: 0, failed: number.parse().unwrap_or(0) },
-        _ => Counts::default(),
-    }
-}
-
-fn without_colours(line: &str) -> String {
-    let mut plain = String::new();
-    let mut characters = line.trim_end().chars();
-    while let Some(character) = characters.next() {
-        if character == '\u{1b}' {
-            // An escape sequence ends with a letter.
-            characters.by_ref().find(char::is_ascii_alphabetic);
-        } else {
-            plain.push(character);
-        }
-    }
-    plain
-}
-
-fn seconds(duration: Duration) -> String {
-    format!("{:.1} s", duration.as_secs_f64())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{Counts, counts_in};
-
-    #[test]
-    fn reads_what_the_test_runners_print() {
-        for (line, passed, failed) in [
-            (
-                "test result: ok. 5 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.1s",
-                5,
-                0,
-            ),
-            ("test result: FAILED. 5 passed; 2 failed; 0 ignored", 5, 2),
-            ("     Summary [   0.123s] 12 tests run: 11 passed, 1 failed, 0 skipped\n", 11, 1),
-            (
-                "\u{1b}[32;1m     Summary\u{1b}[0m [  10.123s] \u{1b}[1m7\u{1b}[0m tests run: \u{1b}[1m7\u{1b}[0m \
-              \u{1b}[32;1mpassed\u{1b}[0m, \u{1b}[1m0\u{1b}[0m skipped",
-                7,
-                0,
-            ),
-            ("    test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured; 19 filtered out", 0, 0),
-            ("# pass 31", 31, 0),
-            ("\u{2139} fail 2", 0, 2),
-            ("all of it passed", 0, 0),
-        ] {
-            assert_eq!(counts_in(line), Counts { passed, failed }, "{line}");
-        }
+        _ => f64::NAN,
     }
 }

@@ -1,226 +1,196 @@
-//! `cargo xtask test`: every check and test, in the order in which a mistake shows soonest.
+//! `cargo xtask test`: the gate. `check` and `soak` run its steps on other selections of tests.
 
-use std::path::PathBuf;
 use std::process::Command;
 
 use clap::{Args, ValueEnum};
-use holdfast_tests::place::{self, NODE_BINARY_VARIABLE};
+use holdfast_tests::place::NODE_BINARY_VARIABLE;
 
-use crate::background::Background;
-use crate::build;
-use crate::install;
-use crate::steps::{Counts, Steps, run_tests};
+use crate::build::{self, run};
+use crate::junit::{self, Case};
+use crate::steps::Steps;
 use crate::workspace::{cargo, repository, target};
+use crate::{check, install, soak};
 
 /// What `cargo xtask test` takes.
 #[derive(Args)]
 pub(crate) struct TestArguments {
     /// Only these steps (each still needs what the steps before it have built)
     #[arg(value_enum)]
-    steps: Vec<Name>,
-    /// The end-to-end tests with the full durations and rounds of their promises: those of large objects alone take 25 minutes
-    #[arg(long)]
+    steps: Vec<Step>,
+    /// Only the tests of the `suites` step whose name contains this
+    #[arg(long, value_name = "TEXT")]
+    only: Option<String>,
+    /// Then run `cargo xtask soak endurance`
+    #[arg(long, hide = true)]
     full: bool,
-    /// For the edit loop: formatting, lints, and the tests that take no more than a few seconds
-    #[arg(long, conflicts_with_all = ["steps", "full"])]
+    /// The same as `cargo xtask check`
+    #[arg(long, hide = true, conflicts_with_all = ["steps", "only", "full"])]
     quick: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-enum Name {
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
+pub(crate) enum Step {
+    /// Programs and packages that the tests need
     Install,
+    /// rustfmt and Biome
     Format,
-    Page,
-    Clippy,
-    Docs,
-    Crates,
-    Doctests,
-    Typescript,
-    Node,
-    E2e,
+    /// Licences, bans and sources of the dependencies
     Deny,
+    /// Tests of these commands
+    Xtask,
+    /// Builds the wasm core, the npm package and the console
+    Page,
+    /// Type-checks the npm package, the console and the gallery
+    Types,
+    /// Unit tests of the npm package
+    Typescript,
+    /// Builds the crates and their tests, with clippy's lints
+    #[value(aliases = ["clippy", "node"])]
+    Build,
+    /// The Rust client's rustdoc, and the doctests
+    #[value(alias = "doctests")]
+    Docs,
+    /// Tests of the crates, the simulator, and real nodes with their clients
+    #[value(aliases = ["crates", "e2e"])]
+    Suites,
 }
 
-const ALL: [Name; 11] = [
-    Name::Install,
-    Name::Format,
-    Name::Page,
-    Name::Clippy,
-    Name::Docs,
-    Name::Crates,
-    Name::Doctests,
-    Name::Typescript,
-    Name::Node,
-    Name::E2e,
-    Name::Deny,
-];
+/// The Rust tests and script suites to build and run.
+pub(crate) struct Selection {
+    /// Empty for the whole workspace.
+    pub(crate) packages: Vec<String>,
+    /// A nextest filterset.
+    pub(crate) filter: String,
+}
 
-const LINTS: [Name; 2] = [Name::Clippy, Name::Docs];
-const QUICK: [Name; 3] = [Name::Format, Name::Clippy, Name::Crates];
-
-/// Runs the steps and sums up. A failed step does not stop the later ones, except those that need its result.
 pub(crate) fn test(arguments: &TestArguments) -> Result<(), String> {
-    let steps = if arguments.quick { &QUICK[..] } else { &arguments.steps };
-    // Nobody watches a run in CI, so its length counts for more than an early error.
-    let overlaps = steps.is_empty() && std::env::var_os("CI").is_some();
-    let chosen = |name| (steps.is_empty() || steps.contains(&name)) && !(overlaps && LINTS.contains(&name));
-    let names: Vec<Name> = ALL.into_iter().filter(|&name| chosen(name)).collect();
-    let mut steps = Steps::new(names.len() + usize::from(overlaps));
-    let mut lints = None;
-    let mut broken: Option<&str> = None;
-    for name in names {
-        if let Some(cause) = broken.filter(|_| name == Name::E2e) {
-            steps.skip(label(name), &format!("{cause} failed"));
-            continue;
-        }
-        if name == Name::Deny && !install::is_there("cargo-deny") {
-            steps.skip(label(name), "cargo-deny is not installed: cargo install --locked cargo-deny");
-            continue;
-        }
-        // After the page is built, which the node embeds.
-        if overlaps && name == Name::Crates {
-            lints = Some(Background::start(&LINTS.map(label), &target()?.join("lints")));
-        }
-        let passed = steps.run(label(name), about(name), || work(name, arguments));
-        // Better now than after half an hour of building.
-        if !passed && name == Name::Install {
-            break;
-        }
-        if !passed && matches!(name, Name::Page | Name::Node) {
-            broken = Some(label(name));
-        }
+    if arguments.quick {
+        return check::check(&check::CheckArguments::default());
     }
-    if let Some(lints) = lints {
-        steps.run("clippy docs", "clippy and rustdoc, which ran in the background", || {
-            lints.and_then(Background::finish).map(|()| Counts::default()).map_err(|error| error.to_string())
-        });
-    }
-    steps.finish()
-}
-
-fn label(name: Name) -> &'static str {
-    match name {
-        Name::Install => "install",
-        Name::Format => "format",
-        Name::Page => "page",
-        Name::Clippy => "clippy",
-        Name::Docs => "docs",
-        Name::Crates => "crates",
-        Name::Doctests => "doctests",
-        Name::Typescript => "typescript",
-        Name::Node => "node",
-        Name::E2e => "e2e",
-        Name::Deny => "deny",
-    }
-}
-
-fn about(name: Name) -> &'static str {
-    match name {
-        Name::Install => "what the tests need on this machine",
-        Name::Format => "rustfmt",
-        Name::Page => "the wasm core, the npm package and the console are built",
-        Name::Clippy => "lints of all crates, warnings are errors",
-        Name::Docs => "rustdoc, warnings are errors",
-        Name::Crates => "tests of all crates, the simulator among them",
-        Name::Doctests => "examples in the documentation",
-        Name::Typescript => "lints, types and tests of the npm package and the console",
-        Name::Node => "the node that the end-to-end tests run",
-        Name::E2e => "real node processes, real etcd, real headless browsers",
-        Name::Deny => "licences, bans and sources of the dependencies",
-    }
-}
-
-fn work(name: Name, arguments: &TestArguments) -> Result<Counts, String> {
-    let package = repository().join("client-wasm/js");
-    let npm = |script: &str| {
-        let mut command = Command::new("npm");
-        command.args(["run", "--silent", script]).current_dir(&package);
-        command
+    let chosen = match (&arguments.steps[..], &arguments.only) {
+        ([], None) => Step::value_variants(),
+        ([], Some(_)) => &[Step::Install, Step::Page, Step::Build, Step::Suites],
+        (steps, Some(_)) if !steps.contains(&Step::Suites) => {
+            return Err("--only needs the step `suites`".to_owned());
+        }
+        (steps, _) => steps,
     };
-    let done = |result: Result<(), String>| result.map(|()| Counts::default());
-    match name {
-        Name::Install => done(install::for_tests()),
-        Name::Format => done(build::run(&mut cargo(["fmt", "--all", "--check"]))),
-        Name::Page => done(build::page()),
-        Name::Clippy => done(clippy()),
-        Name::Docs => {
-            let mut docs = cargo(["doc", "--quiet", "--workspace", "--no-deps", "--document-private-items"]);
-            // With examples cargo chooses the features of the clippy step, and reuses what that has checked.
-            docs.args(["--lib", "--bins", "--examples"]);
-            done(build::run(docs.env("RUSTDOCFLAGS", "-D warnings")))
+    let mut steps = Steps::default();
+    Selection::named(arguments.only.as_deref()).run(chosen, &mut steps);
+    steps.finish()?;
+    if arguments.full { soak::soak(&[soak::Part::Endurance], None) } else { Ok(()) }
+}
+
+impl Selection {
+    /// The tests whose name contains `text`, or all.
+    pub(crate) fn named(text: Option<&str>) -> Self {
+        Self {
+            packages: Vec::new(),
+            filter: text.map_or("all()".to_owned(), |text| format!("test(~{text})")),
         }
-        Name::Crates => run_tests(&mut rust_tests(if arguments.quick { "quick" } else { "crates" })),
-        // There need not be any example: only a failure counts.
-        Name::Doctests => done(build::run(&mut cargo(["test", "--quiet", "--workspace", "--doc"]))),
-        Name::Typescript => {
-            build::run(&mut npm("check"))?;
-            run_tests(&mut npm("test"))
-        }
-        Name::Node => done(node_binary().map(|binary| println!("{}", binary.display()))),
-        Name::E2e => {
-            let mut tests = rust_tests("e2e");
-            if arguments.full {
-                tests.env("HOLDFAST_FULL", "1");
-            }
-            run_tests(tests.env(NODE_BINARY_VARIABLE, node_binary()?))
-        }
-        // Not the advisories: they need the network, and a new one fails a commit that passed yesterday.
-        Name::Deny => done(build::run(&mut cargo([
-            "deny",
-            "--workspace",
-            "check",
-            "--hide-inclusion-graph",
-            "bans",
-            "licenses",
-            "sources",
-        ]))),
     }
-}
 
-fn clippy() -> Result<(), String> {
-    build::run(&mut cargo(["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"]))?;
-    let wasm = [
-        "clippy",
-        "--package",
-        "holdfast-wasm",
-        "--target",
-        "wasm32-unknown-unknown",
-        "--",
-        "-D",
-        "warnings",
-    ];
-    build::run(&mut cargo(wasm))
-}
+    /// Runs steps of the gate. Stops, and returns false, when one fails whose output the later ones need.
+    pub(crate) fn run(&self, chosen: &[Step], steps: &mut Steps) -> bool {
+        Step::value_variants().iter().filter(|step| chosen.contains(step)).all(|step| {
+            steps.run(step, |cases| self.perform(*step, cases))
+                || !matches!(step, Step::Install | Step::Page | Step::Build)
+        })
+    }
 
-/// Runs a profile of `.config/nextest.toml`, or its nearest equivalent where nextest is not installed.
-fn rust_tests(profile: &str) -> Command {
-    let mut command = cargo([]);
-    if install::is_there("cargo-nextest") {
-        // Most tests wait for timers and processes. The configuration gives the others more slots.
+    /// Runs the selected tests that also match `filter`, under a profile of `.config/nextest.toml`.
+    pub(crate) fn run_tests(
+        &self,
+        profile: &str,
+        filter: &str,
+        variables: &[(&str, &str)],
+        cases: &mut Vec<Case>,
+    ) -> Result<(), String> {
+        let mut command = self.cargo(["nextest", "run", "--tests", "--profile", profile]);
+        command.arg(format!("--filterset=({}) and ({filter})", self.filter));
+        if std::env::var_os(NODE_BINARY_VARIABLE).is_none() {
+            command.env(NODE_BINARY_VARIABLE, target()?.join("debug/node"));
+        }
+        // Most tests wait for timers and processes, so two share a core.
         let slots = 2 * std::thread::available_parallelism().map_or(1, usize::from);
-        // Always the whole workspace: for a part of it cargo chooses other features, and compiles most crates anew.
-        command.args([
-            "nextest",
-            "run",
-            "--workspace",
-            "--no-fail-fast",
-            "--profile",
-            profile,
-            "--test-threads",
-            &slots.to_string(),
-        ]);
-    } else {
-        command.args(["test", "--workspace", "--no-fail-fast"]).args(match profile {
-            "quick" => &["--lib"][..],
-            "e2e" => &["--test", "e2e", "--", "--test-threads", "1", "--nocapture"],
-            _ => &["--lib", "--bins", "--test", "integration"],
-        });
+        command
+            .arg(format!("--test-threads={slots}"))
+            .env("RUST_BACKTRACE", "1")
+            .envs(variables.iter().copied());
+        nextest(&mut command, profile, cases)
     }
-    command.env("RUST_BACKTRACE", "1");
-    command
+
+    fn perform(&self, step: Step, cases: &mut Vec<Case>) -> Result<(), String> {
+        match step {
+            Step::Install => install::for_tests(),
+            Step::Format => {
+                let mut biome = Command::new(repository().join("client-wasm/js/node_modules/.bin/biome"));
+                biome.args(["lint", "--error-on-warnings"]).current_dir(repository());
+                run(&mut cargo(["fmt", "--all", "--check"])).and(run(&mut biome))
+            }
+            // Not the advisories: they need the network, and a new one fails a commit that passed yesterday.
+            Step::Deny => run(cargo(["deny", "--workspace", "--log-level=error", "check"])
+                .args(["bans", "licenses", "sources"])),
+            Step::Xtask => {
+                build::without_warnings(&mut cargo([
+                    "build",
+                    "--profile=xtask",
+                    "-p=xtask",
+                    "--all-targets",
+                ]))?;
+                nextest(&mut cargo(["nextest", "run", "--cargo-profile=xtask", "-p=xtask"]), "default", cases)
+            }
+            Step::Page => {
+                build::page()?;
+                let mut clippy = cargo(["clippy", "-p=holdfast-wasm", "--profile=wasm"]);
+                build::without_warnings(clippy.arg("--target=wasm32-unknown-unknown"))
+            }
+            Step::Types => ["client-wasm/js", "client-wasm/gallery"].into_iter().try_for_each(|folder| {
+                run(Command::new("npm")
+                    .args(["run", "--silent", "check"])
+                    .current_dir(repository().join(folder)))
+            }),
+            Step::Typescript => package_tests(cases),
+            Step::Build => self.build(),
+            Step::Docs => {
+                let mut docs = cargo(["doc", "--quiet", "--no-deps", "-p=holdfast", "-p=uniform-features"]);
+                run(docs.env("RUSTDOCFLAGS", "-D warnings"))?;
+                run(&mut self.cargo(["test", "--quiet", "--doc"]))
+            }
+            Step::Suites => self.run_tests("default", &soak::gate_filter(), &[], cases),
+        }
+    }
+
+    fn build(&self) -> Result<(), String> {
+        let mut command = self.cargo(["build", "--keep-going", "--tests"]);
+        if self.packages.is_empty() {
+            command.args(["--bin=holdfast", "--examples", "--bench=*"]);
+        } else if self.packages.iter().any(|name| name == check::END_TO_END) {
+            build::without_warnings(&mut cargo(["build", "--workspace", "--bin=node", "--examples"]))?;
+        }
+        build::without_warnings(&mut command)
+    }
+
+    fn cargo<const N: usize>(&self, arguments: [&str; N]) -> Command {
+        let mut command = cargo(arguments);
+        if self.packages.is_empty() {
+            // It has its own step, in the profile in which it is already built.
+            command.args(["--workspace", "--exclude=xtask"]);
+        }
+        command.args(self.packages.iter().map(|name| format!("--package={name}")));
+        command
+    }
 }
 
-/// The one that the tests of the crates were built with. A release build would compile all crates once more.
-fn node_binary() -> Result<PathBuf, String> {
-    place::node_binary().map_err(|error| error.to_string())
+fn nextest(command: &mut Command, profile: &str, cases: &mut Vec<Case>) -> Result<(), String> {
+    // nextest's store does not follow CARGO_TARGET_DIR.
+    junit::run(command, &repository().join(format!("target/nextest/{profile}/junit.xml")), cases)
+}
+
+fn package_tests(cases: &mut Vec<Case>) -> Result<(), String> {
+    let (package, report) = (repository().join("client-wasm/js"), target()?.join("typescript-junit.xml"));
+    run(Command::new("node").args(["build.mjs", "--tests"]).current_dir(&package))?;
+    let script = r#"node --test --test-timeout=300000 --test-concurrency=4 --test-reporter=dot --test-reporter-destination=stdout \
+        --test-reporter=junit --test-reporter-destination="$0" dist-test/*.mjs"#;
+    junit::run(Command::new("sh").args(["-c", script]).arg(&report).current_dir(package), &report, cases)
 }

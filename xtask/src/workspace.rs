@@ -5,6 +5,7 @@ use std::process::Command;
 
 use holdfast_tests::place;
 pub(crate) use holdfast_tests::place::repository;
+use serde_json::Value;
 
 /// A call of the cargo that runs this, in the repository.
 pub(crate) fn cargo<const N: usize>(arguments: [&str; N]) -> Command {
@@ -25,11 +26,39 @@ pub(crate) fn host() -> Result<String, String> {
 
 /// The build folder, wherever cargo's configuration has put it.
 pub(crate) fn target() -> Result<PathBuf, String> {
+    Ok(metadata()?["target_directory"].as_str().ok_or("`cargo metadata` names no target folder")?.into())
+}
+
+/// A member of the workspace.
+pub(crate) struct Package {
+    pub(crate) name: String,
+    pub(crate) folder: PathBuf,
+    pub(crate) has_tests: bool,
+    #[cfg(test)]
+    pub(crate) has_unit_tests: bool,
+}
+
+pub(crate) fn packages() -> Result<Vec<Package>, String> {
+    let package = |package: &Value| {
+        let tested: Vec<_> =
+            package["targets"].as_array()?.iter().filter(|target| target["test"] == true).collect();
+        Some(Package {
+            name: package["name"].as_str()?.to_owned(),
+            folder: Path::new(package["manifest_path"].as_str()?).parent()?.to_owned(),
+            has_tests: !tested.is_empty(),
+            #[cfg(test)]
+            has_unit_tests: tested.iter().any(|target| target["kind"][0] != "test"),
+        })
+    };
+    let packages =
+        metadata()?["packages"].as_array().and_then(|packages| packages.iter().map(package).collect());
+    packages.ok_or_else(|| "`cargo metadata` lists no packages".to_owned())
+}
+
+fn metadata() -> Result<Value, String> {
     let output = cargo(["metadata", "--no-deps", "--format-version", "1"])
         .output()
         .map_err(|error| format!("cannot run cargo: {error}"))?;
-    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)
-        .map_err(|error| format!("`cargo metadata` answered something else: {error}"))?;
-    let folder = metadata["target_directory"].as_str().ok_or("`cargo metadata` names no target folder")?;
-    Ok(Path::new(folder).to_owned())
+    serde_json::from_slice(&output.stdout)
+        .map_err(|error| format!("`cargo metadata` answered something else: {error}"))
 }

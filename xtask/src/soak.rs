@@ -1,0 +1,134 @@
+//! `cargo xtask soak`: the tests that are too slow for the gate. The gate runs every test that no part claims.
+
+use std::process::Command;
+
+use clap::ValueEnum;
+
+use crate::build::run;
+use crate::install;
+use crate::junit::Case;
+use crate::steps::Steps;
+use crate::test::{Selection, Step};
+use crate::workspace::{cargo, repository, target};
+
+/// Makes tests use their full sizes, durations and numbers of seeds.
+const FULL: (&str, &str) = ("HOLDFAST_FULL", "1");
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub(crate) enum Part {
+    /// Further paths through features that the gate covers once
+    Variants,
+    /// The npm package and live listings in Firefox
+    Firefox,
+    /// Browsers and the CLI on shaped links
+    SlowLinks,
+    /// One account floods a node while another works
+    Floods,
+    /// The model checks of `core` and the crash sweeps of the store, at full size
+    Models,
+    /// The simulator: 1,000 random plans, and every scenario twice to compare the traces
+    Seeds,
+    /// Long waits, and the gate's end-to-end tests at full size
+    Endurance,
+    /// Rolling upgrades from each release, which it builds
+    Upgrades,
+    /// Builds the packages, installs each, and follows the guides
+    Installs,
+    /// The simulator kills the catalogued mutants
+    Mutants,
+    /// rustdoc of all crates, with private items
+    Rustdoc,
+    /// The gate in a new Debian root that has only what the README names (needs root)
+    FreshRoot,
+}
+
+/// Rust tests that only `soak` runs, by the start of their names. A script suite names its part: `NAME.PART.test.mjs`.
+const RUST_TESTS: &[(Part, &str)] = &[
+    (Part::Endurance, "grow_and_shrink::a_node_that_never_comes_back_is_done_without"),
+    (Part::Endurance, "grow_and_shrink::grows_loses_a_disk_and_shrinks_under_load"),
+    (Part::Endurance, "large_in_browser::four_gibibytes_pass_through_little_memory"),
+    (Part::Endurance, "secured::links::a_user_has_a_thousand_links_and_the_cli_manages_them"),
+    (Part::Endurance, "secured::quotas::listing_and_reading_do_not_keep_the_file_of_a_deleted_object"),
+    (
+        Part::Endurance,
+        "secured::quotas::rewriting_an_object_near_the_limit_is_never_refused_and_lists_nothing",
+    ),
+    (Part::Floods, "secured::tokens::tokens_with_large_claims_leave_little_in_memory"),
+    (Part::Variants, "etcd_setup::an_exceeded_quota_shows_until_the_runbook_is_followed"),
+    (Part::Variants, "etcd_setup::slow_dns_and_a_user_that_etcd_does_not_ask_for"),
+    (Part::Variants, "large_objects::a_copy_survives_each_of_its_nodes"),
+    (Part::Variants, "operators_commands::another_zone_or_capacity_is_planned_and_refused_as_any_change_is"),
+    (Part::Variants, "operators_commands::what_cannot_be_is_refused_before_anything_changes"),
+];
+
+/// Runs `parts`, or all, one after the other. `only` selects tests by name.
+pub(crate) fn soak(parts: &[Part], only: Option<&str>) -> Result<(), String> {
+    let parts = if parts.is_empty() { Part::value_variants() } else { parts };
+    if only.is_some()
+        && parts.iter().any(|part| matches!(part, Part::Mutants | Part::Rustdoc | Part::FreshRoot))
+    {
+        return Err("--only needs named parts, other than mutants, rustdoc and fresh-root".to_owned());
+    }
+    install::for_soak()?;
+    let (selection, mut steps) = (Selection::named(only), Steps::default());
+    if parts == [Part::FreshRoot] || selection.run(&[Step::Install, Step::Page, Step::Build], &mut steps) {
+        for part in parts {
+            steps.run(part, |cases| part.run(&selection, only.is_none(), cases));
+        }
+    }
+    steps.finish()
+}
+
+/// The nextest filterset of the gate.
+pub(crate) fn gate_filter() -> String {
+    let claimed: Vec<_> = Part::value_variants().iter().map(|part| part.filter()).collect();
+    format!("not ({})", claimed.join(" + "))
+}
+
+/// Whether a file is a script suite of a part.
+pub(crate) fn claims(file: &str) -> bool {
+    let part = file.strip_suffix(".test.mjs").and_then(|stem| stem.rsplit_once('.'));
+    part.is_some_and(|(_, part)| Part::from_str(part, false).is_ok())
+}
+
+impl Part {
+    fn run(self, selection: &Selection, is_whole: bool, cases: &mut Vec<Case>) -> Result<(), String> {
+        let own = self.filter();
+        let mut tests = |filter: &str, variables: &[_]| selection.run_tests("soak", filter, variables, cases);
+        match self {
+            // The feature is off in the gate, as in the released binary.
+            Self::Variants if is_whole => {
+                tests(&own, &[]).and(run(&mut cargo(["nextest", "run", "-p=holdfast", "--features=etcd"])))
+            }
+            Self::Variants | Self::Firefox | Self::SlowLinks | Self::Floods | Self::Upgrades => {
+                tests(&own, &[])
+            }
+            Self::Models => {
+                tests(&format!("{own} + package(holdfast-core) + package(node-storage)"), &[FULL])
+            }
+            Self::Seeds => tests(&format!("{own} + package(sim)"), &[FULL]),
+            Self::Endurance => {
+                tests(&format!("{own} + (package(holdfast-tests) and {})", gate_filter()), &[FULL])
+            }
+            Self::Installs if is_whole => tests(&own, &[]).and(run(&mut cargo(["xtask", "dist", "--check"]))),
+            Self::Installs => tests(&own, &[]),
+            Self::Mutants => {
+                run(Command::new(target()?.join("debug/sim")).args(["mutants", "--skip-survivors"]))
+            }
+            Self::Rustdoc => {
+                let mut docs = cargo(["doc", "--workspace", "--no-deps", "--document-private-items"]);
+                run(docs.env("RUSTDOCFLAGS", "-D warnings"))
+            }
+            Self::FreshRoot => run(&mut Command::new(repository().join("xtask/fresh-root"))),
+        }
+    }
+
+    fn filter(self) -> String {
+        if matches!(self, Self::Mutants | Self::Rustdoc | Self::FreshRoot) {
+            return "none()".to_owned();
+        }
+        let part = self.to_possible_value().expect("no part is hidden");
+        let rust = RUST_TESTS.iter().filter(|(part, _)| *part == self).map(|(_, name)| format!("|^{name}"));
+        format!(r"test(/\.{}\.test\.mjs${}/)", part.get_name(), rust.collect::<String>())
+    }
+}
