@@ -47,7 +47,7 @@ fn each_fault_at_each_operation_is_answered_right_or_named() {
         let mut tally = Tally::default();
         for (number, steps) in WORKLOADS.iter().enumerate() {
             for files in FileKind::EACH {
-                for nth in 0.. {
+                for nth in (0..).step_by(crate::sized(4, 1)) {
                     let seed = number as u64 * 1000 + nth;
                     let disk = new_disk(seed);
                     disk.set_fault(fault, Some(Strike::nth(nth, files)));
