@@ -4,7 +4,7 @@
 //   cargo run -p sim -- sample-reports target/failure-report
 //   node sim/report-check/run.mjs --pages target/failure-report [--shots folder] [--chromium path]
 //
-// `cargo xtask test e2e` does both. playwright-core is the npm package's: `npm ci` in client-wasm/js.
+// `cargo xtask test --only failure_report` does both. playwright-core is the npm package's: `npm ci` in client-wasm/js.
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { createRequire } from "node:module";

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use holdfast_tests::place::git_paths;
 
+use crate::soak;
 use crate::steps::Steps;
 use crate::test::{Selection, Step};
 use crate::workspace::{Package, packages, repository};
@@ -18,12 +19,17 @@ pub(crate) const END_TO_END: &str = "holdfast-tests";
 /// The end-to-end tests of code that has few of its own: the start of a path, and parts of test names. The first row counts.
 const SUITES: &[(&str, &[&str])] = &[
     ("client-wasm/gallery/", &["client-wasm/gallery/test/"]),
+    ("client-wasm/js/src/next", &["tests/browser/react/"]),
+    ("client-wasm/js/src/react", &["tests/browser/react/"]),
+    ("client-wasm/js/src/uppy", &["tests/browser/react/"]),
     ("client-wasm/js/", &["client-wasm/js/"]),
     ("client-wasm/page/", &["client-wasm/page/test/"]),
     ("client-wasm/server/", &["tests/install/"]),
     ("docs/deploy/", &["tests/deploy", "tests/browser/proxy/"]),
     ("node/backup/", &["tests/operations/backup"]),
-    ("node/cli/", &["command_line::", "tests/operations/commands"]),
+    ("node/cli/src/backup", &["tests/operations/backup"]),
+    ("node/cli/src/restore", &["tests/operations/backup"]),
+    ("node/cli/", &["command_line::", "changing_objects::", "tests/operations/commands"]),
     ("node/frontend/src/http/s3/", &["tests/s3/"]),
     ("node/frontend/", &["http_conventions::", "every_rpc::", "bad_input::"]),
     ("node/images/", &["tests/images/"]),
@@ -34,7 +40,19 @@ const SUITES: &[(&str, &[&str])] = &[
     ("node/replication/", &["create_and_swap_races::", "kill_and_freeze::", "large_by_streams::"]),
     ("node/server/", &["bad_start::", "settings_and_signals::"]),
     ("node/tls/", &["secured::tls::", "tests/operations/acme"]),
+    ("proto/proto/", &["every_rpc::", "secured::matrix::"]),
+    ("sim/report-check/", &["failure_report::"]),
+    ("tests/browser/exchange", &["browser_and_cli::"]),
+    ("tests/browser/large", &["large_in_browser::"]),
     ("tests/released/", &["released_data::"]),
+];
+
+/// Crates that the integration tests of `node` cover, and the modules that do.
+const TESTED_IN_NODE: [(&str, &str); 4] = [
+    ("node-cluster", "registry_contract"),
+    ("node-frontend", "service_port"),
+    ("node-replication", "engine_cluster|large_objects"),
+    ("node-server", "engine_cluster|service_process"),
 ];
 
 /// Crates whose tests are in another crate.
@@ -81,7 +99,9 @@ fn changed(arguments: &CheckArguments) -> std::io::Result<Vec<String>> {
         files.extend(git_paths("ls-files", &["--others", "--exclude-standard"])?);
     }
     for path in &arguments.paths {
-        let path = std::path::absolute(path)?;
+        let path = path
+            .canonicalize()
+            .map_err(|error| std::io::Error::other(format!("{}: {error}", path.display())))?;
         files.extend(git_paths(
             "ls-files",
             &["-co", "--exclude-standard", "--error-unmatch", &path.to_string_lossy()],
@@ -97,10 +117,16 @@ fn plan(files: &[String]) -> Result<(Vec<Step>, Selection), String> {
     for file in files {
         plan.add(file, &packages, &suites);
     }
-    // The seed sweeps alone take minutes.
     let tests = plan.crates.iter().map(|name| format!("package({name})"));
-    let tests: Vec<_> = tests.chain(plan.suites.iter().map(|name| format!("test(~{name})"))).collect();
-    let filter = format!("({}) - test(~seeds::random_plans)", tests.join(" + "));
+    let mut tests: Vec<_> = tests.chain(plan.suites.iter().map(|name| format!("test(~{name})"))).collect();
+    for (name, modules) in TESTED_IN_NODE {
+        if plan.crates.contains(name) {
+            plan.crates.insert("node".to_owned());
+            tests.push(format!("(package(node) and test(/^({modules})::/))"));
+        }
+    }
+    // The seed sweeps alone take minutes.
+    let filter = format!("({}) - test(/^seeds::/)", tests.join(" + "));
     if !tests.is_empty() {
         plan.steps.extend([Step::Build, Step::Suites]);
     }
@@ -126,10 +152,18 @@ impl Plan {
         if file.ends_with(".md") {
             return self.add_suites(&["tests/docs/", "architecture::"]);
         }
-        if file.ends_with("Cargo.toml") || starts(&["Cargo.lock", "deny.toml"]) {
+        if file.ends_with("Cargo.toml") || starts(&["Cargo.lock", "deny.toml", ".config/"]) {
             self.steps.extend([Step::Deny, Step::Xtask]);
         }
-        if starts(&["Cargo.", ".cargo/", "clippy.toml", "tests/tests/", "tests/src/"]) {
+        if starts(&[
+            "Cargo.",
+            ".cargo/",
+            "clippy.toml",
+            "xtask/rustc",
+            "sim/report-check/",
+            "tests/tests/",
+            "tests/src/",
+        ]) {
             self.steps.extend([Step::Page, Step::Build]);
             self.builds_all = true;
         }
@@ -147,11 +181,11 @@ impl Plan {
             self.steps.extend([Step::Page, Step::Types]);
         }
 
-        let in_gate = || scripts.iter().filter(|script| !crate::soak::claims(script));
+        let in_gate = || scripts.iter().filter(|script| soak::part_of(script).is_none());
         if in_gate().any(|script| script == file) {
             self.add_suites(&[file]);
-        } else if crate::soak::claims(file) {
-            println!("{file} runs in `cargo xtask soak`");
+        } else if let Some(part) = soak::part_of(file) {
+            println!("{file} runs in `cargo xtask soak {part}`");
         } else if let Some((_, suites)) = SUITES.iter().find(|(prefix, _)| file.starts_with(prefix)) {
             self.add_suites(suites);
         } else if starts(&["tests/tests/", "tests/src/"]) {
@@ -169,9 +203,11 @@ impl Plan {
             let folder = Path::new(file).ancestors().find(has_suites).unwrap_or(Path::new("tests"));
             if in_gate().any(|script| Path::new(script).starts_with(folder)) {
                 self.add_suites(&[&format!("{}/", folder.display())]);
+            } else {
+                println!("{file} is tested only by a part of `cargo xtask soak`");
             }
         }
-        if !is_web && !starts(&["tests/"]) {
+        if !is_web && !starts(&["tests/", "sim/report-check/"]) {
             self.add_crate(file, packages);
         }
     }

@@ -24,7 +24,7 @@ pub(crate) enum Part {
     SlowLinks,
     /// One account floods a node while another works
     Floods,
-    /// The model checks of `core` and the crash sweeps of the store, at full size
+    /// The largest model checks of `core`, and the store's crash sweeps at full size
     Models,
     /// The simulator: 1,000 random plans, and every scenario twice to compare the traces
     Seeds,
@@ -60,7 +60,6 @@ const RUST_TESTS: &[(Part, &str)] = &[
     (Part::Variants, "etcd_setup::an_exceeded_quota_shows_until_the_runbook_is_followed"),
     (Part::Variants, "etcd_setup::slow_dns_and_a_user_that_etcd_does_not_ask_for"),
     (Part::Variants, "large_objects::a_copy_survives_each_of_its_nodes"),
-    (Part::Variants, "operators_commands::another_zone_or_capacity_is_planned_and_refused_as_any_change_is"),
     (Part::Variants, "operators_commands::what_cannot_be_is_refused_before_anything_changes"),
 ];
 
@@ -72,7 +71,9 @@ pub(crate) fn soak(parts: &[Part], only: Option<&str>) -> Result<(), String> {
     {
         return Err("--only needs named parts, other than mutants, rustdoc and fresh-root".to_owned());
     }
-    install::for_soak()?;
+    if parts.iter().any(|part| matches!(part, Part::Firefox | Part::FreshRoot)) {
+        install::for_soak()?;
+    }
     let (selection, mut steps) = (Selection::named(only), Steps::default());
     if parts == [Part::FreshRoot] || selection.run(&[Step::Install, Step::Page, Step::Build], &mut steps) {
         for part in parts {
@@ -88,10 +89,10 @@ pub(crate) fn gate_filter() -> String {
     format!("not ({})", claimed.join(" + "))
 }
 
-/// Whether a file is a script suite of a part.
-pub(crate) fn claims(file: &str) -> bool {
-    let part = file.strip_suffix(".test.mjs").and_then(|stem| stem.rsplit_once('.'));
-    part.is_some_and(|(_, part)| Part::from_str(part, false).is_ok())
+/// The name of the part that runs this file, if it is such a script suite.
+pub(crate) fn part_of(file: &str) -> Option<&str> {
+    let (_, part) = file.strip_suffix(".test.mjs")?.rsplit_once('.')?;
+    Part::from_str(part, false).is_ok().then_some(part)
 }
 
 impl Part {
@@ -106,9 +107,7 @@ impl Part {
             Self::Variants | Self::Firefox | Self::SlowLinks | Self::Floods | Self::Upgrades => {
                 tests(&own, &[])
             }
-            Self::Models => {
-                tests(&format!("{own} + package(holdfast-core) + package(node-storage)"), &[FULL])
-            }
+            Self::Models => tests(&format!("{own} + package(node-storage)"), &[FULL]),
             Self::Seeds => tests(&format!("{own} + package(sim)"), &[FULL]),
             Self::Endurance => {
                 tests(&format!("{own} + (package(holdfast-tests) and {})", gate_filter()), &[FULL])

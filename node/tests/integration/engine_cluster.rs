@@ -273,6 +273,7 @@ async fn a_node_without_room_gets_tombstones_and_rests() {
     let is_gone =
         |key| store.read(&name(key), false).unwrap().is_some_and(|(_, held)| held.object().is_none());
     crate::engines::until("tombstones come", || (0..100).all(is_gone)).await;
+    crate::engines::until("a record is refused", || store.stats().disk_full > 0).await;
     sleep(Duration::from_secs(5)).await;
     let refused = store.stats().disk_full;
     assert!((1..=200).contains(&refused), "{refused} records were fetched in vain");

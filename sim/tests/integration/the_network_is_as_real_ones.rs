@@ -61,14 +61,12 @@ fn connecting_into_a_cut_hangs_and_then_times_out(world: &mut World) {
 fn connecting_to_nobody_is_refused(world: &mut World) {
     world.run_for(S);
     world.kill("n0");
-    world.call("c0", |client| refused(client.net(), "n0:7070".to_owned()));
+    world.call("c0", async |client| timeout(S, refused(client.net(), "n0:7070".to_owned())).await.unwrap());
 }
 
 async fn refused(net: Arc<dyn Net>, address: String) {
-    let began = Instant::now();
     let error = net.connect(address).await.err().unwrap();
     assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
-    assert!(began.elapsed() < S);
 }
 
 async fn puts(client: SimClient, count: usize) {

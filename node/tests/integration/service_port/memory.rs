@@ -44,6 +44,7 @@ pub(crate) const OVERTAKEN_KEY: &str = "overtaken";
 #[derive(Clone, Default)]
 pub(crate) struct Memory {
     pub(crate) topology: Option<v1::TopologyResponse>,
+    pub(crate) slow_get_began: Arc<tokio::sync::Notify>,
     busy_since: Arc<OnceLock<Instant>>,
     objects: Arc<Mutex<(u64, BTreeMap<ObjectName, Record>)>>,
     uploads: Arc<Mutex<BTreeMap<UploadId, BTreeMap<u64, Bytes>>>>,
@@ -205,6 +206,7 @@ impl Operations for Memory {
             return Err(Error::new(code, "as asked: é"));
         }
         if name.key.as_str() == SLOW_KEY {
+            self.slow_get_began.notify_one();
             tokio::time::sleep(SLOW).await;
         }
         let objects = self.objects.lock().unwrap();

@@ -12,11 +12,11 @@ use crate::service_port::memory::SLOW_KEY;
 
 #[tokio::test]
 async fn requests_in_flight_are_finished() {
-    let bed = Bed::start().await;
+    let bed = Bed::with_grace(PATIENCE).await;
     let idle = TcpStream::connect(&bed.address).await.unwrap();
     let slow = request("GET", &format!("/o/b/{SLOW_KEY}")).body(Full::default()).unwrap();
     let (answer, ()) = tokio::join!(bed.http(slow), async {
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        bed.memory.slow_get_began.notified().await;
         bed.stop.cancel();
     });
     assert_eq!(answer.status(), 404);

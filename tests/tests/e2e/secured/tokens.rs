@@ -67,7 +67,9 @@ fn a_bad_token_is_refused_with_its_cause() {
         let accepted = [2, 8, 64].into_iter().find_map(|lifetime_s| {
             let exp = now_s() + lifetime_s;
             let token = with(json!({ "exp": exp }));
-            (bed.ask(&token, "GET", LISTING, &[], b"").status == 200).then_some((token, exp))
+            let answer = bed.ask(&token, "GET", LISTING, &[], b"");
+            assert!(answer.status == 200 || now_s() >= exp, "refused before it expired: {}", answer.text());
+            (answer.status == 200).then_some((token, exp))
         });
         let (brief, exp) = accepted.expect("a token is valid until it expires");
         tokio::time::sleep(std::time::Duration::from_secs(exp.saturating_sub(now_s()))).await;
