@@ -23,6 +23,9 @@ use node::peer::PeerHandler as _;
 use node::uploads::LargeBody;
 use tokio::time::Instant;
 
+/// Long enough to finish an upload on a busy machine.
+const EXPIRY: Duration = Duration::from_secs(8);
+
 struct Film {
     name: ObjectName,
     bytes: Bytes,
@@ -138,7 +141,7 @@ async fn they_come_and_go_through_every_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_no_record_names_goes() {
-    let cluster = cluster_with(3, Periods { upload_expiry: Duration::from_secs(3), ..LONG }).await;
+    let cluster = cluster_with(3, Periods { upload_expiry: EXPIRY, ..LONG }).await;
     let engine = &cluster.members[0].engine;
     let film = Film::new("one", 2);
     for (op, upload) in [(1000, UploadId(1)), (1001, UploadId(2))] {
@@ -188,7 +191,7 @@ async fn a_chunk_that_is_damaged_between_nodes_is_counted_and_fetched_again() {
     let whole = fs::read(&path).unwrap();
     [b, c].iter().for_each(|member| member.garbles.store(true, Ordering::Relaxed));
     fs::remove_file(&path).unwrap();
-    let read = a.engine.read_chunk(&body, 1, Instant::now() + Duration::from_secs(2)).await;
+    let read = a.engine.read_chunk(&body, 1, soon()).await;
     assert_eq!(read.map(drop).unwrap_err().code, Code::Unavailable);
     assert!(a.engine.wrong_chunks().get() >= 2);
     c.garbles.store(false, Ordering::Relaxed);
@@ -210,7 +213,7 @@ async fn what_is_missing_everywhere_is_told_until_it_is_back() {
     paths.iter().for_each(|path| fs::remove_file(path).unwrap());
     let record = cluster.members[0].engine.get(film.name.clone(), soon()).await.unwrap();
     let body = LargeBody::of(&film.name, record.object().unwrap()).unwrap();
-    let read = cluster.members[0].engine.read_chunk(&body, 1, Instant::now() + Duration::from_secs(1)).await;
+    let read = cluster.members[0].engine.read_chunk(&body, 1, soon()).await;
     assert_eq!(read.map(drop).unwrap_err().code, Code::Integrity, "it was neither replaced nor deleted");
     // The news takes a moment to go round; from then on it must stay.
     let deadline = soon();
@@ -288,7 +291,7 @@ async fn uploads_whose_clients_have_vanished_soon_make_room_for_others() {
 /// start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_upload_is_one_object() {
-    let cluster = cluster_with(3, Periods { upload_expiry: Duration::from_secs(1), ..LONG }).await;
+    let cluster = cluster_with(3, Periods { upload_expiry: EXPIRY, ..LONG }).await;
     let engine = &cluster.members[0].engine;
     let (film, other) =
         (Film::new("one", 2), Film { name: ObjectName::new("films", "two").unwrap(), ..Film::new("one", 2) });
@@ -314,7 +317,7 @@ async fn one_upload_is_one_object() {
         );
     }
     // Longer than what nobody names is kept.
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    tokio::time::sleep(EXPIRY * 3).await;
     film.is_everywhere(&cluster).await;
     for member in &cluster.members {
         assert_eq!(member.uploads(), [upload.to_string()]);

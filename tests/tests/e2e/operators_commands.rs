@@ -42,9 +42,11 @@ impl Operator {
     }
 
     /// Until `status --watch` has printed a line with these words.
-    fn watch_for(&self, words: &str) {
+    fn watch_for(&self, words: &str, after_command: &str) {
         let mut watch = self.command("status --watch").stdout(Stdio::piped()).spawn().unwrap();
-        let (lines, began) = (BufReader::new(watch.stdout.take().unwrap()).lines(), Instant::now());
+        let (mut lines, began) = (BufReader::new(watch.stdout.take().unwrap()).lines(), Instant::now());
+        lines.next().unwrap().unwrap();
+        self.run(after_command).unwrap();
         let is_said =
             lines.take_while(|_| began.elapsed() < PATIENCE).any(|line| line.unwrap().contains(words));
         watch.kill().unwrap();
@@ -134,8 +136,7 @@ fn a_plan_tells_what_is_copied_then() {
     operator.run(&operator.planned(&format!("drain {first} --dry-run"))).unwrap();
     operator.until_status("1024 are paused until `holdfast cluster resume`", 1);
     assert_eq!(counted(&cluster.nodes[3], "copied_bytes"), 0);
-    operator.run("resume").unwrap();
-    operator.watch_for("s left");
+    operator.watch_for("s left", "resume");
     operator.until_status("drained: can be stopped", 1);
     assert_eq!(counted(&cluster.nodes[3], "copied_bytes"), BODY_BYTES);
     operator.until_status(" 0 B ", 1);

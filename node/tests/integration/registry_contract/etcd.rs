@@ -140,7 +140,7 @@ async fn etcd_stopped_for_some_seconds() {
     let stopped = Instant::now();
     let (_, took) = see(&registry, "the outage", Duration::from_secs(6), |view| !view.connected).await;
     println!("a stopped etcd was noticed after {took:?}");
-    sleep(Duration::from_secs(6).saturating_sub(stopped.elapsed())).await;
+    tokio::time::sleep_until(stopped + registry_contract::timing().lease_ttl + Duration::from_secs(2)).await;
     etcd.signal("CONT");
     let (_, took) = see(&registry, "the end of the outage", SOON, |view| view.connected).await;
     println!("connected {took:?} after etcd went on");
