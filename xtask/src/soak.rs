@@ -44,7 +44,6 @@ pub(crate) enum Part {
 
 /// Rust tests that only `soak` runs, by the start of their names. A script suite names its part: `NAME.PART.test.mjs`.
 const RUST_TESTS: &[(Part, &str)] = &[
-    (Part::Endurance, "grow_and_shrink::a_node_that_never_comes_back_is_done_without"),
     (Part::Endurance, "grow_and_shrink::grows_loses_a_disk_and_shrinks_under_load"),
     (Part::Endurance, "large_in_browser::four_gibibytes_pass_through_little_memory"),
     (Part::Endurance, "secured::links::a_user_has_a_thousand_links_and_the_cli_manages_them"),

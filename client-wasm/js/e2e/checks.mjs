@@ -221,11 +221,6 @@ export const checks = {
     if (!(error instanceof holdfast.NetworkError) || !error.retryable || !error.hint) throw new Error(`put: ${error}`);
   },
 
-  ...conventions,
-  ...flow,
-};
-
-export const endurance = {
   "a worker that is forbidden, or whose script is missing": async ({ endpoints, run }) => {
     const Real = Worker;
     const broken = {
@@ -245,6 +240,11 @@ export const endurance = {
     }
   },
 
+  ...conventions,
+  ...flow,
+};
+
+export const endurance = {
   "a <video> seeks in a large object": async ({ endpoints, run }) => {
     // Sound alone, which needs no encoder: a WAV file of 8 bits at 8 kHz, nearly an hour of it.
     const [rate, seconds] = [8_000, 3_200];

@@ -27,6 +27,10 @@ export const scenarios = {
     await assertPlainHttp(url);
   },
 
+  async "cli-recipe"(test) {
+    await assertRoundTrip((await deploy(test, { proxy: recipe("grpc") })).cli());
+  },
+
   async "caddy-recipe"(test) {
     const options = { start: startCaddy, proxy: caddyRecipe, prefix: "/storage", isCluster: true };
     const { link, nodes, cli, openApp, assertStored } = await deploy(test, options);
@@ -49,10 +53,6 @@ export const variants = {
     for (const { probe, without } of PROBES) {
       assert.deepEqual([probe.name, await probe(`${url}/storage/o/${BUCKET}`)], [probe.name, without]);
     }
-  },
-
-  async "cli-recipe"(test) {
-    await assertRoundTrip((await deploy(test, { proxy: recipe("grpc") })).cli());
   },
 };
 
