@@ -198,8 +198,18 @@ export class Holdfast<M extends Meta = Meta, B extends Body = HoldfastBody> exte
 // Uppy's own plugins are default exports.
 export default Holdfast;
 
-/** `meta.name` has the user's edits. `relativePath` ends with the original name, and may begin with a slash. */
-function keyOf<M extends Meta, B extends Body>({ meta }: UppyFile<M, B>): string {
-  const path = (meta.relativePath ?? "").replace(/^\/+/, "");
-  return path.slice(0, path.lastIndexOf("/") + 1) + meta.name;
+/** `relativePath` ends with the original name, and may begin with a slash. */
+function keyOf<M extends Meta, B extends Body>(file: UppyFile<M, B>): string {
+  const path = (file.meta.relativePath ?? "").replace(/^\/+/, "");
+  return path.slice(0, path.lastIndexOf("/") + 1) + nameOf(file);
+}
+
+/** `onBeforeFileAdded` may change `name` or `meta.name`, and the Dashboard edits `meta.name`, which wins if both have changed. */
+function nameOf<M extends Meta, B extends Body>({ id, name, meta, data }: UppyFile<M, B>): string {
+  // A Blob has no name, and editors replace `data`. The id keeps the original name in lower case, as Uppy's `generateFileID` encodes it.
+  const isInId = (text: string): boolean => {
+    const [lower, others] = [String(text).toLowerCase(), /[^a-z\d]/g];
+    return id.includes(["", lower.replace(others, "/"), ...(lower.match(others) ?? []).map((other) => other.charCodeAt(0).toString(32)), ""].join("-"));
+  };
+  return meta.name === (data as Partial<File>).name || (isInId(meta.name) && !isInId(name)) ? name : meta.name;
 }
