@@ -1,6 +1,7 @@
 /** The entry `holdfast/next`: loaders for Next.js's `<Image>`, whose `src` is then a key. It imports nothing of Next.js. */
 
 import { objectUrl } from "./endpoints.js";
+import { needsOriginal } from "./picture-formats.js";
 import type { UrlOptions } from "./types.js";
 import type { Signer } from "./url-types.js";
 
@@ -10,8 +11,6 @@ const IMAGE_SIZES = [64, 128, 200, 256, 400, 640, 800, 1200, 1600, 2048];
 const PIXELS_MAX = 4_096;
 /** The application's own files, and other sites' pictures. */
 const NO_KEY = /^(\/|https?:\/\/)/;
-/** Nodes resize no SVG. */
-const VECTOR = /\.svg$/i;
 
 /** Assignable to `ImageLoader` of `next/image`. */
 export type ImageLoader = (props: { readonly src: string; readonly width: number; readonly quality?: number | undefined }) => string;
@@ -25,10 +24,12 @@ export interface PublicLoaderOptions {
   readonly sizes?: readonly number[] | undefined;
   /** Pins the object's version, so that the picture is cached without revalidation. */
   readonly version?: string | undefined;
+  /** The object's type. An AVIF or SVG is shown as it is. Default: judged by the key's extension. */
+  readonly contentType?: string | undefined;
 }
 
 /** Options of {@link signerLoader}. */
-export interface SignerLoaderOptions extends Pick<UrlOptions, "version" | "format"> {
+export interface SignerLoaderOptions extends Pick<UrlOptions, "version" | "format">, Pick<PublicLoaderOptions, "contentType"> {
   /** Width divided by height. Crops the centre of the picture to it. */
   readonly aspectRatio?: number | undefined;
 }
@@ -37,7 +38,7 @@ export interface SignerLoaderOptions extends Pick<UrlOptions, "version" | "forma
  * For a bucket that anybody may read. Anonymous callers get only its `image_sizes` at the default quality, so the width is
  * rounded up to one of them, and `quality` is ignored. A `src` that begins with `/` or is a URL stays as it is.
  */
-export function publicLoader({ url, bucket, sizes = IMAGE_SIZES, version }: PublicLoaderOptions): ImageLoader {
+export function publicLoader({ url, bucket, sizes = IMAGE_SIZES, version, contentType }: PublicLoaderOptions): ImageLoader {
   if (!/^(\/|https?:\/\/[^/])[^\s?#]*$/.test(String(url))) {
     throw new TypeError(`publicLoader: url must be an http:// or https:// address without a query, not ${JSON.stringify(url)}`);
   }
@@ -53,7 +54,7 @@ export function publicLoader({ url, bucket, sizes = IMAGE_SIZES, version }: Publ
       return src;
     }
     const query = new URLSearchParams(version === undefined ? {} : { version });
-    if (!VECTOR.test(src)) {
+    if (!needsOriginal(src, contentType)) {
       query.set("width", String(ascending.find((size) => size >= width) ?? ascending.at(-1)));
       query.set("format", "auto");
     }
@@ -63,7 +64,7 @@ export function publicLoader({ url, bucket, sizes = IMAGE_SIZES, version }: Publ
 
 /** For private pictures, at any width and quality. Call it in each render, so that it has the renewed signer. */
 export function signerLoader(signer: Pick<Signer, "url">, options: SignerLoaderOptions = {}): ImageLoader {
-  const { version = null, format = "auto", aspectRatio } = options;
+  const { version = null, format = "auto", aspectRatio, contentType } = options;
   if (typeof signer?.url !== "function") {
     throw new TypeError("signerLoader needs a signer: render the <Image> once useSigner has one");
   }
@@ -71,7 +72,7 @@ export function signerLoader(signer: Pick<Signer, "url">, options: SignerLoaderO
     throw new TypeError(`signerLoader: aspectRatio must be a positive number, not ${aspectRatio}`);
   }
   return ({ src, width: wanted, quality }) => {
-    if (VECTOR.test(src)) {
+    if (needsOriginal(src, contentType)) {
       return signer.url(src, { version });
     }
     const width = Math.max(1, Math.floor(Math.min(wanted, PIXELS_MAX, PIXELS_MAX * (aspectRatio ?? 1))));

@@ -3,6 +3,7 @@
 import { useCallback, useMemo } from "react";
 
 import type { StoreError } from "../errors.js";
+import { needsOriginal } from "../picture-formats.js";
 import type { BaseStore } from "../store.js";
 import type { ImageOptions, ObjectRef, Signer } from "../url-types.js";
 import { NO_SIGNER, SignerSource } from "./signer-source.js";
@@ -30,22 +31,23 @@ export function usePicture(store: BaseStore, object: ObjectRef | null | undefine
   const key = typeof object === "string" ? object : object?.key;
   const folder = key === undefined ? undefined : prefix ?? key.slice(0, key.lastIndexOf("/") + 1);
   const { signer, error } = useSigner(store, folder, { expiresIn, window });
+  const isOriginal = needsOriginal(key ?? "", (object as { contentType?: string } | null | undefined)?.contentType);
   // Callers pass new literals on every render, and each URL costs a MAC.
-  const request = JSON.stringify([key, typeof object === "object" && object?.version, widths, image]);
+  const request = JSON.stringify([key, typeof object === "object" && object?.version, widths, image, isOriginal]);
   // biome-ignore lint/correctness/useExhaustiveDependencies: `request` stands for the object and the options.
   return useMemo(() => {
     if (signer === undefined || object === null || object === undefined) {
       return { src: undefined, srcSet: undefined, error };
     }
     try {
-      return { ...urlsOf(signer, object, widths, image), error };
+      return { ...(isOriginal ? urlsOf(signer, object) : urlsOf(signer, object, widths, image)), error };
     } catch (invalid) {
       return { src: undefined, srcSet: undefined, error: invalid as StoreError };
     }
   }, [signer, error, request]);
 }
 
-function urlsOf(signer: Signer, object: ObjectRef, widths: readonly number[] | undefined, image: ImageOptions): Omit<PictureState, "error"> {
+function urlsOf(signer: Signer, object: ObjectRef, widths?: readonly number[], image: ImageOptions = {}): Omit<PictureState, "error"> {
   if (widths === undefined) {
     return { src: signer.url(object, image), srcSet: undefined };
   }
