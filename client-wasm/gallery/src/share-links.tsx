@@ -25,9 +25,9 @@ export function ShareLinks({ library: { store, folder }, photo }: { library: Lib
     };
   }, [run, store, folder, key]);
 
-  // With the version, a link never opens a later photo of the same name.
-  const create = ({ key, version }: ObjectInfo) => run(async () => {
-    const link = await store.shares.create(key, { version, ...(expiresIn && { expiresIn }) });
+  // A link to the object is pinned, so it never opens a later photo of the same name.
+  const create = (object: ObjectInfo) => run(async () => {
+    const link = await store.shares.create(object, { ...(expiresIn && { expiresIn }) });
     setLinks((others = []) => [link, ...others]);
   });
   const revoke = (id: string) => run(async () => {

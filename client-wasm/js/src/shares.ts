@@ -6,8 +6,8 @@ import type { Limits } from "./limits.js";
 import type { ObjectUrls } from "./object-urls.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { run } from "./run.js";
-import { parametersOf, queryOf } from "./url-query.js";
-import type { ShareLink, ShareOptions } from "./url-types.js";
+import { parametersOf, queryOf, resolved } from "./url-query.js";
+import type { ObjectRef, ShareLink, ShareOptions } from "./url-types.js";
 import { text } from "./words.js";
 
 /** The nodes' limit: ten years. */
@@ -15,12 +15,15 @@ const EXPIRES_DAYS_MAX = 3_653;
 /** Delays hedging: of two requests that revoke one link, the second finds none. */
 const REVOKE_WORK_MS = 1_500;
 
-export async function createShare(client: Client, urls: ObjectUrls, key: string, options: ShareOptions, limits: Limits): Promise<ShareLink> {
-  const { expiresIn } = options;
-  const { version, ...image } = parametersOf({ ...options, version: options.version ?? null });
+export async function createShare(client: Client, urls: ObjectUrls, object: ObjectRef, options: ShareOptions, limits: Limits): Promise<ShareLink> {
+  const { expiresIn, version: given, ...rest } = options;
+  const [key, wanted] = resolved(object, given == null ? rest : { ...rest, version: given });
+  const { version, ...image } = parametersOf(wanted);
   const fields: Field[] = [
-    [1, crypto.getRandomValues(new Uint8Array(16))], [2, urls.bucket], [3, text(key, "the key")],
+    [1, crypto.getRandomValues(new Uint8Array(16))], [2, urls.bucket], [3, key],
     [4, version], [5, expiresIn === undefined ? 0 : secondsOf(expiresIn, "expiresIn", EXPIRES_DAYS_MAX)], [6, queryOf(image)],
+    // An older node ignores `pin`, and binds the link to the version.
+    [7, Number(typeof object === "object")],
   ];
   return linkOf(urls, await call(client, urls.bucket, key, "Create", fields, limits));
 }
@@ -53,6 +56,7 @@ function linkOf(urls: ObjectUrls, share: Message): ShareLink {
     id: share.text(1),
     key,
     version: version || undefined,
+    pinned: share.number(9) === 1,
     // A token covers the version. An open cluster gives none.
     url: urls.of(key, [queryOf(token === "" ? { version } : { token }), share.text(8)]),
     creator: share.text(5) || undefined,

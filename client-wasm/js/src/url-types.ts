@@ -56,8 +56,10 @@ export interface ShareLink {
   /** For `revoke`. It is not secret. */
   readonly id: string;
   readonly key: string;
-  /** Undefined: the link reads the key's current object. */
+  /** The only version that it reads. Undefined: it is pinned, or follows the key. */
   readonly version: string | undefined;
+  /** It reads the key only while that has the bytes that were shared. */
+  readonly pinned: boolean;
   readonly url: string;
   /** `user:ISSUER:SUBJECT`, `key:ID` or `root`. Undefined on an open cluster. */
   readonly creator: string | undefined;
@@ -68,7 +70,7 @@ export interface ShareLink {
 
 /** Options of `shares.create`. With image options the link reads only that variant. */
 export interface ShareOptions extends CallOptions, ImageOptions {
-  /** A version or ETag: the link reads only that. Default: whichever is current. */
+  /** A version or ETag: a key's link reads only that. With an object, it replaces the object's own version. */
   readonly version?: string | null | undefined;
   /** From one second to ten years. Default: until it is revoked. */
   readonly expiresIn?: Duration | undefined;
@@ -76,8 +78,11 @@ export interface ShareOptions extends CallOptions, ImageOptions {
 
 /** The share links of a bucket. */
 export interface Shares {
-  /** Needs the verbs `read` and `share` on the key. Rejects with `NotFoundError` if there is no such object or version. */
-  create(key: string, options?: ShareOptions): Promise<ShareLink>;
+  /**
+   * An object's link is pinned to its bytes. A key's link reads whatever is stored there later, even another user's file.
+   * Needs the verbs `read` and `share` on the key. Rejects with `NotFoundError` if there is no such object or version.
+   */
+  create(object: ObjectRef, options?: ShareOptions): Promise<ShareLink>;
   /** The caller's own links to keys that begin with `prefix`, newest first. An admin key gets everybody's. */
   list(prefix?: string, options?: CallOptions): Promise<ShareLink[]>;
   /** False if there was no such link, perhaps because an earlier attempt of this call revoked it. */

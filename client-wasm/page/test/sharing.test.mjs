@@ -83,7 +83,7 @@ test("sharing on a secured node", async (t) => {
     await tab.click("Sign out");
   });
 
-  await tab.step("a user creates and copies links, for one version or for any", async () => {
+  await tab.step("a user creates and copies links, for the content or for the name", async () => {
     await store.shares.create(KEY);
     await new Store({ endpoints: node.url, bucket: "photos", token: jwt("ann") }).shares.create(`${KEY}.old`);
     await page.goto(`${url}#/files/photos?prefix=users/ann/`);
@@ -91,25 +91,28 @@ test("sharing on a secured node", async (t) => {
     await tab.file("a.txt").click();
     await tab.click("Share");
     await tab.sees("No share links yet");
+    const follows = tab.field("Also later files of this name");
+    assert.equal(await follows.isChecked(), false);
+    await follows.check();
     await tab.click("Create link");
     await tab.click("Copy");
     await tab.sees("Copied");
     made.lasting = await page.evaluate(() => navigator.clipboard.readText());
     await tab.field("Expires").selectOption("In 30 days");
-    await tab.field("This version only").check();
+    await follows.uncheck();
     await tab.click("Create link");
-    made.pinned = await links.filter({ hasText: /Expires.*this version only/ }).getByLabel("Link").inputValue();
+    made.pinned = await links.filter({ hasText: /Expires.*shared content only/ }).getByLabel("Link").inputValue();
     await tab.review("share-links");
     assert.equal(await tab.field("Permanent link").count(), 0);
     assert.deepEqual([await read(made.lasting), await read(made.pinned)], ["first", "first"]);
     await store.put(KEY, "second");
     assert.deepEqual([await read(made.lasting), await read(made.pinned)], ["second", "refused"]);
-    const expires = (await store.shares.list(KEY)).find(({ version }) => version)?.expires;
+    const expires = (await store.shares.list(KEY)).find(({ pinned }) => pinned)?.expires;
     assert.equal(Math.round((Number(expires) - Date.now()) / 86_400_000), 30);
   });
 
   await tab.step("revoking a link leaves the others", async () => {
-    const revoke = links.filter({ hasText: "Expires " }).filter({ hasText: "this version" }).getByText("Revoke");
+    const revoke = links.filter({ hasText: "Expires " }).filter({ hasText: "shared content" }).getByText("Revoke");
     await revoke.click();
     await tab.press("Escape");
     await revoke.click();

@@ -12,7 +12,8 @@ import { Issuer } from "../../harness/issuer.mjs";
 import { startServers } from "../../harness/server.mjs";
 import { serve } from "../serve.mjs";
 
-export const sharp = createRequire(new URL("../../../client-wasm/js/package.json", import.meta.url))("sharp");
+export const require = createRequire(new URL("../../../client-wasm/js/package.json", import.meta.url));
+export const sharp = require("sharp");
 
 export async function deploy(scope) {
   const [secrets, issuer] = [await createSecrets(scope), new Issuer()];
@@ -22,6 +23,7 @@ export async function deploy(scope) {
   const browser = await launchChromium(scope);
   const { buckets } = new Store({ bucket: "photos", endpoints, token: adminKey });
   await buckets.create("photos", { allow: [{ prefix: "users/{sub}/", verbs: ["read", "list", "create", "replace", "delete", "share"] }] });
+  await buckets.create("team", { trash: "1d", allow: [{ prefix: "", verbs: ["read", "list", "create", "replace", "delete", "share", "history"] }] });
   await buckets.create("public", { publicRead: true, imageSizes: [100, "60x30"] });
   /** The options of a Store for this user. */
   const optionsOf = (user) => ({ bucket: "photos", endpoints, token: issuer.token(user) });

@@ -3,8 +3,10 @@
 import { describeScenarios } from "../../harness/scenarios.mjs";
 import { deploy } from "./deployment.mjs";
 import * as links from "./links.mjs";
+import { originals } from "./originals.mjs";
 import * as parts from "./parts.mjs";
+import * as pinned from "./pinned.mjs";
 import * as signers from "./signers.mjs";
 import { killedNode } from "./video.mjs";
 
-describeScenarios("signers", deploy, { ...signers, ...links, ...parts, killedNode });
+describeScenarios("signers", deploy, { ...signers, ...links, ...pinned, originals, ...parts, killedNode });

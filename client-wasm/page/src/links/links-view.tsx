@@ -14,7 +14,7 @@ import { PrefixSearch } from "../ui/prefix-search.js";
 import { Empty, Loaded, Notice } from "../ui/states.js";
 import { OPEN_CLUSTER } from "./open-cluster.js";
 import { RevokeDialog } from "./revoke-dialog.js";
-import { useLinks } from "./use-links.js";
+import { reachOf, useLinks } from "./use-links.js";
 
 const ROWS_MAX = 200;
 const SUBTITLE = "A share link opens one file until it expires or is revoked.";
@@ -91,10 +91,10 @@ function LinkTable({ links, onRevoke }: { links: ShareLink[]; onRevoke(link: Sha
       rows={links}
       keyOf={({ id }) => id}
       columns={{
-        file: ({ key, version }) => (
+        file: (link) => (
           <>
-            <strong>{key}</strong>
-            <small>{version ? "One version only" : "Current version"}</small>
+            <strong>{link.key}</strong>
+            <small>{reachOf(link)}</small>
           </>
         ),
         creator: ({ creator, created }) => (

@@ -9,7 +9,7 @@ import { codeOf } from "../ui/errors.js";
 import { formatDate, formatNumber } from "../ui/format.js";
 import { ErrorNotice, Loaded } from "../ui/states.js";
 import { RevokeDialog } from "./revoke-dialog.js";
-import { useLinks } from "./use-links.js";
+import { reachOf, useLinks } from "./use-links.js";
 
 const LIFETIMES = { Never: "", "In 1 hour": "1h", "In 1 day": "1d", "In 7 days": "7d", "In 30 days": "30d", "In 1 year": "365d" };
 type Lifetime = keyof typeof LIFETIMES;
@@ -17,13 +17,13 @@ const LINKS_MAX = 50;
 
 export function ObjectLinks({ store, info }: { store: Store; info: ObjectInfo }) {
   const [lifetime, setLifetime] = useState<Lifetime>("Never");
-  const [isPinned, setPinned] = useState(false);
+  const [follows, setFollows] = useState(false);
   const [revoking, setRevoking] = useState<ShareLink>();
   const query = useLinks(store, info.key);
   const create = useMutation({
     mutationFn: async () => {
       const expiresIn = LIFETIMES[lifetime];
-      await store.shares.create(info.key, { ...(expiresIn && { expiresIn }), ...(isPinned && { version: info.version }) });
+      await store.shares.create(follows ? info.key : info, { ...(expiresIn && { expiresIn }) });
       await query.refetch();
     },
   });
@@ -32,7 +32,7 @@ export function ObjectLinks({ store, info }: { store: Store; info: ObjectInfo })
       <Form onSubmit={() => create.mutate()}>
         <Select label="Expires" value={lifetime} options={Object.keys(LIFETIMES) as Lifetime[]} onValue={setLifetime} />
         <div className="row wrap spread">
-          <Checkbox label="This version only" checked={isPinned} onValue={setPinned} />
+          <Checkbox label="Also later files of this name" checked={follows} onValue={setFollows} />
           <Button type="submit" tone="primary" icon={Plus} busy={create.isPending}>
             Create link
           </Button>
@@ -64,7 +64,7 @@ function LinkList({ links, info, onRevoke }: { links: ShareLink[]; info: ObjectI
             <div className="row">
               <small className="grow">
                 {link.expires ? `Expires ${formatDate(link.expires)}` : "Never expires"}
-                {link.version && (link.version === info.version ? ", this version only" : ", for a replaced version")}
+                {`, ${link.version && link.version !== info.version ? "for a replaced version" : reachOf(link).toLowerCase()}`}
                 <br />
                 By {link.creator}, {formatDate(link.created)}
               </small>

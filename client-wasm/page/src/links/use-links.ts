@@ -13,3 +13,7 @@ export function useLinks(store: Store, prefix: string) {
 function newestFirst(a: ShareLink, b: ShareLink): number {
   return b.created.getTime() - a.created.getTime();
 }
+
+export function reachOf({ pinned, version }: ShareLink): string {
+  return pinned ? "Shared content only" : version ? "One version only" : "Any file of this name";
+}
