@@ -19,7 +19,7 @@ const GUIDE = "docs/browser-app.md";
 const PACKAGE = join(ROOT, "client-wasm/js");
 const require = createRequire(join(PACKAGE, "package.json"));
 
-test("the guide's page uploads a file and links to it", async (t) => {
+test("the guide's page uploads a file, links to it, and keeps a second of its name", async (t) => {
   const project = await openProject(t, binary);
   await project.startNode();
   const [html, script] = snippets(GUIDE, "Write the page", ["html", "js"]);
@@ -29,6 +29,8 @@ test("the guide's page uploads a file and links to it", async (t) => {
   const response = await fetch(await page.getByRole("link", { name: "my cat.png" }).getAttribute("href"));
   assert(buffer.equals(Buffer.from(await response.arrayBuffer())));
   assert.equal(await page.getAttribute("progress", "value"), "1");
+  await page.setInputFiles("input", { name: "my cat.png", mimeType: "image/png", buffer: randomBytes(10) });
+  await page.getByRole("link", { name: "my cat.png" }).nth(1).waitFor();
 });
 
 test("the guide's gallery shows, shares and hides a photo", async (t) => {
@@ -73,7 +75,9 @@ async function operateGallery(page) {
 
   await page.goto(`${page.url()}?user=bob`);
   await page.setInputFiles("input", { name: "dog.jpg", mimeType: "image/jpeg", buffer });
-  assert.equal(await page.getByRole("img").getAttribute("alt"), "users/bob/dog.jpg");
+  assert.match(await page.getByRole("img").getAttribute("alt"), /^users\/bob\/.*dog\.jpg$/);
+  await page.setInputFiles("input", { name: "dog.jpg", mimeType: "image/jpeg", buffer });
+  await page.getByRole("img").nth(1).waitFor();
 }
 
 /** Bundles `scripts`, of which the first is the entry, and opens the page in Chromium. */

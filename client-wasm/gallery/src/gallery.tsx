@@ -5,7 +5,7 @@ import { CloudOff, Link, ListPlus, LogOut, Plus, X } from "lucide-react";
 import { lazy, Suspense, useCallback, useEffect, useRef, useState } from "react";
 
 import { closeModal, IconButton, Modal, Problem } from "./controls.js";
-import { type Library, PHOTO_TYPES } from "./library.js";
+import { type Library, newKey, PHOTO_TYPES } from "./library.js";
 import { Thumbnail } from "./picture.js";
 import { ShareLinks } from "./share-links.js";
 import { nameOf, sizeText } from "./text.js";
@@ -88,12 +88,12 @@ function Usage({ library }: { library: Library }) {
 }
 
 /** A file picker, and drops anywhere on the page. */
-function AddPhotos({ library: { store, folder } }: { library: Library }) {
-  const { upload } = useUploads(store);
+function AddPhotos({ library }: { library: Library }) {
+  const { upload } = useUploads(library.store);
   const picker = useRef<HTMLInputElement>(null);
   const add = useCallback((files: FileList | null | undefined) => {
-    for (const file of files ?? []) void upload(folder + file.name, file, { ifNoneMatch: "*" });
-  }, [upload, folder]);
+    for (const file of files ?? []) void newKey(library, file.name, file.size).then((key) => void upload(key, file, { ifNoneMatch: "*" }));
+  }, [upload, library]);
 
   useEffect(() => {
     const listening = new AbortController();

@@ -23,6 +23,13 @@ export function openLibrary(user: string, auth: Auth): Library {
   return { user, store, folder: `users/${user.replace(/[%/]/g, encodeURIComponent)}/` };
 }
 
+/** Phones give many photos the same name, so each gets a folder. An interrupted upload resumes only under its earlier key. */
+export async function newKey({ store, folder }: Library, name: string, size: number | null): Promise<string> {
+  // This fails without a token, which the upload then reports.
+  const interrupted = await store.unfinished().catch(() => []);
+  return interrupted.find(({ key, file }) => key.endsWith(`/${name}`) && file.size === size)?.key ?? `${folder}${crypto.randomUUID()}/${name}`;
+}
+
 /** A link outlives its object, and would count towards the user's limit. */
 export async function deletePhoto({ store }: Library, { key }: ObjectInfo): Promise<void> {
   const links = (await store.shares.list(key)).filter((link) => link.key === key);

@@ -24,7 +24,7 @@ export function errorText(error: unknown): string {
 
 /** The refusals that `rules.toml` and `ifNoneMatch` can cause, in a user's words. */
 export function refusalText(error: unknown, file: File | undefined): string {
-  if (error instanceof ConditionFailedError) return "You already have a photo of this name.";
+  if (error instanceof ConditionFailedError) return "You already have this photo.";
   if (error instanceof TooLargeError) return "This file is too large.";
   if (error instanceof QuotaExceededError) return "Your storage is full. Delete some photos first.";
   if (error instanceof ForbiddenError && !PHOTO_TYPES.includes(file?.type ?? "")) return "This file's type is not JPEG, PNG, WebP or GIF.";

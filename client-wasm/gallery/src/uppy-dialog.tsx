@@ -8,12 +8,12 @@ import { useEffect } from "react";
 import "@uppy/core/css/style.min.css";
 import "@uppy/dashboard/css/style.min.css";
 
-import { type Library, PHOTO_TYPES } from "./library.js";
+import { type Library, newKey, PHOTO_TYPES } from "./library.js";
 
-export default function UppyDialog({ library: { store, folder }, onClose }: { library: Library; onClose(): void }) {
+export default function UppyDialog({ library, onClose }: { library: Library; onClose(): void }) {
   useEffect(() => {
     const uppy = new Uppy<Meta, HoldfastBody>({ restrictions: { allowedFileTypes: PHOTO_TYPES } })
-      .use(Holdfast, { store, prefix: folder })
+      .use(Holdfast, { store: library.store, key: ({ meta, size }) => newKey(library, meta.name, size) })
       .use(Dashboard, {
         theme: "auto",
         metaFields: [{ id: "name", name: "Name" }],
@@ -30,6 +30,6 @@ export default function UppyDialog({ library: { store, folder }, onClose }: { li
       void uppy.getPlugin("Dashboard")?.closeModal({ manualClose: false });
       uppy.destroy();
     };
-  }, [store, folder, onClose]);
+  }, [library, onClose]);
   return null;
 }

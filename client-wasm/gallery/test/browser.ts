@@ -65,6 +65,11 @@ export function loaded(image: Locator): Promise<string> {
   }));
 }
 
+/** A displayed photo's key, which has a random part. */
+export async function keyOf(page: Page, name: string): Promise<string> {
+  return decodeURIComponent(new URL(await loaded(card(page, name).locator("img"))).pathname.replace("/o/gallery/", ""));
+}
+
 /** The displayed photos, in their order. */
 export function photoNames(page: Page): Promise<string[]> {
   return page.locator("#photos span").allTextContents();

@@ -93,7 +93,7 @@ describe("gallery with local rules", { timeout: 240_000 }, () => {
     assert.equal(await status(lasting), 401);
   });
 
-  test("refused uploads show their reason, and a file that is no picture gets a placeholder", async () => {
+  test("refused uploads show their reason, a repeated name keeps both files, and a file that is no picture gets a placeholder", async () => {
     const buffer = Buffer.from("<h1>hello</h1>");
     await page.setInputFiles("#pick", [
       { name: "notes.txt", mimeType: "text/plain", buffer },
@@ -102,7 +102,7 @@ describe("gallery with local rules", { timeout: 240_000 }, () => {
     ]);
     const reason = (name: string): Promise<string> => page.locator(".uploads li", { hasText: name }).getByRole("alert").innerText();
     assert.match(await reason("notes.txt"), /not JPEG/);
-    assert.match(await reason("hills.jpg"), /already have/);
+    await card(page, "hills.jpg").nth(1).waitFor();
     await card(page, "page.jpg").getByLabel("No preview").waitFor();
     await screenshot(page, "errors");
     await button(page, "Dismiss errors").click();

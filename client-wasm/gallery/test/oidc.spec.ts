@@ -11,7 +11,7 @@ import { launchChromium } from "../../../tests/harness/browsers.mjs";
 import { Scope } from "../../../tests/harness/scope.mjs";
 import { OidcStack } from "../dev/oidc-stack.js";
 import { ROOT } from "../dev/repository.js";
-import { addPhoto, card, deletePhoto, loaded, photoNames, signIn, stateFolder } from "./browser.js";
+import { addPhoto, card, deletePhoto, keyOf, loaded, photoNames, signIn, stateFolder } from "./browser.js";
 
 describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
   const hosts = new Set<string>();
@@ -56,7 +56,7 @@ describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
   });
 
   test("a signed URL opens without sign-in, and an altered one does not", async () => {
-    const link = await alice.evaluate(() => testing.store().signedUrl("users/alice/large.jpg"));
+    const link = await alice.evaluate((key) => testing.store().signedUrl(key), await keyOf(alice, "large.jpg"));
     const status = (url: string, method = "GET"): Promise<number> =>
       visitor.evaluate(async (request) => (await fetch(request.url, request)).status, { url, method });
     const at = link.length - 10;
@@ -70,16 +70,15 @@ describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
 
   test("neither another user nor an anonymous caller can read, list, overwrite, delete or share a file", async () => {
     for (const [page, owner, expected] of [[bob, "alice", "forbidden"], [alice, "bob", "forbidden"], [bob, "alice", "unauthenticated"]] as const) {
-      const codes = await page.evaluate(({ prefix, anonymous }) => {
+      const codes = await page.evaluate(({ prefix, key, anonymous }) => {
         const store = testing.store(anonymous ? { token: undefined } : {});
-        const key = `${prefix}hills.jpg`;
         const list = (start: string): Promise<unknown> => store.list(start)[Symbol.asyncIterator]().next();
         return Promise.all([
           store.get(key), store.head(key), list(prefix), list(""), store.put(key, testing.file(10)), store.put(key, testing.file(2 << 20)),
           store.delete(key), store.signedUrl(key), store.signer(prefix), store.shares.create(key),
           store.cluster(), store.buckets.list(), store.buckets.configure("gallery", { publicRead: true }),
         ].map(testing.codeOf));
-      }, { prefix: `users/${owner}/`, anonymous: expected === "unauthenticated" });
+      }, { prefix: `users/${owner}/`, key: await keyOf({ alice, bob }[owner], "hills.jpg"), anonymous: expected === "unauthenticated" });
       assert.deepEqual(codes, Array(13).fill(expected));
     }
   });
