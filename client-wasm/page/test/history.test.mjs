@@ -245,7 +245,7 @@ test("history on a secured node", async (t) => {
     await tab.click("Sign out");
   });
 
-  await tab.step("an owner, who may not list the trash, sees a file's history and can undo a delete", async () => {
+  await tab.step("an owner can undo a delete, and sees a file's history and only their own trash", async () => {
     const own = { prefix: "", owner: true, verbs: /** @type {const} */ (["read", "create", "delete", "history"]) };
     await admin.setIssuer({ url: ISSUER, audience: "app", secret: SECRET });
     await store.buckets.create("team", { trash: "30d", allow: [{ prefix: "", verbs: ["list"] }, own] });
@@ -254,12 +254,20 @@ test("history on a secured node", async (t) => {
     await tab.signIn(jwt("ann"));
     await tab.file("mine.txt").click();
     await tab.click("Delete file");
-    await tab.sees("does not show whether this bucket has a trash");
+    await tab.sees("This can be undone");
     await tab.confirm("Delete");
     await tab.click("Undo");
     await tab.sees("Undone: 1 file put back");
     await tab.file("mine.txt").click();
     await tab.click("History");
     await hasVersions(1);
+
+    for (const user of ["ann", "bob"]) {
+      const team = new Store({ endpoints: node.url, bucket: "team", token: jwt(user) });
+      await team.delete((await team.put(`${user}.txt`, "x")).key);
+    }
+    await page.goto(`${url}#/trash/team`);
+    await page.getByRole("button", { name: "Undelete ann.txt" }).waitFor();
+    assert.equal(await page.getByText("bob.txt").count(), 0);
   });
 });

@@ -1,4 +1,4 @@
-/** A file's versions. Under `owner = true`, a user may see these although the trash is denied. */
+/** A file's versions. Under `owner = true`, an older node shows these although it denies the trash. */
 
 import type { ObjectInfo, Store } from "holdfast";
 import { Loaded } from "../ui/states.js";

@@ -10,7 +10,7 @@ import { Empty, Loaded } from "../ui/states.js";
 import { EnableTrash } from "./enable-trash.js";
 import { firstItems } from "./first-items.js";
 
-/** `denied`: the user lacks `history`, or has it only for their own files. `unsupported`: the cluster is older than versions. */
+/** `denied`: the user lacks `history`, or an older node refuses an owner. `unsupported`: the cluster is older than versions. */
 export type Versioning = "enabled" | "suspended" | "off" | "denied" | "unsupported";
 
 /** Only administrators can read a bucket's settings, so this asks the trash. It is never cached: dialogs make promises by it. */
@@ -71,7 +71,7 @@ export function NoVersions({ bucket, versioning }: { bucket: string; versioning:
       return (
         <Empty icon={Lock} title="No access to old versions">
           <p>
-            Deleted and replaced files need the permission <code>history</code>. A folder's trash needs it for all owners' files.
+            Deleted and replaced files need the permission <code>history</code>.
           </p>
         </Empty>
       );
