@@ -30,7 +30,7 @@ if (process.argv.includes("--tests")) {
   const minify = { minify: true, legalComments: "none" };
   await build({ ...common, ...minify, entryPoints: ["src/index.ts", "src/admin.ts", "src/hash-worker.ts"], outdir: "dist" });
   await build({ ...common, ...minify, entryPoints: ["src/inline.ts"], outdir: "dist", splitting: true });
-  await build({ ...common, ...minify, entryPoints: ["src/workerd.ts"], outdir: "dist", external: ["./core_bg.wasm"] });
+  await build({ ...common, ...minify, entryPoints: ["src/workerd.ts", "src/edge-light.ts"], outdir: "dist", external: ["./core_bg.wasm", "./core_bg.wasm?module"] });
   await buildOnDemand(minify);
   await buildIntegrations(minify);
   writeDeclarations();
