@@ -4,10 +4,26 @@
 export type Signals = readonly (AbortSignal | undefined)[];
 
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
+/** By a child signal: makes it follow its parent, until the returned function is called. */
+const links = new WeakMap<AbortSignal, () => () => void>();
+
+/**
+ * Makes `parent` abort `child`. A server drops a child per request without notice, so the parent refers to it only while
+ * {@link onAbort} listens to it. Read its state through {@link synced}.
+ */
+export function link(child: AbortController, parent: AbortSignal): void {
+  links.set(child.signal, () => onAbort(parent, () => child.abort(parent.reason)));
+}
+
+/** The signal, aborted if its parent is. */
+export function synced(signal: AbortSignal): AbortSignal {
+  links.get(signal)?.()();
+  return signal;
+}
 
 /** Calls `action` on abort, at once if the signal is already aborted. Returns the function that stops listening. */
 export function onAbort(signal: AbortSignal | undefined, action: () => void): () => void {
-  if (signal?.aborted === true) {
+  if (signal !== undefined && synced(signal).aborted) {
     action();
   }
   if (signal === undefined || signal.aborted) {
@@ -19,7 +35,9 @@ export function onAbort(signal: AbortSignal | undefined, action: () => void): ()
     signal.addEventListener("abort", dispatch);
   }
   actions.add(action);
+  const unlink = links.get(signal)?.();
   return () => {
+    unlink?.();
     if (actions.delete(action) && actions.size === 0) {
       signal.removeEventListener("abort", dispatch);
     }

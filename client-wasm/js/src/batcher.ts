@@ -7,7 +7,7 @@ import { Batch, type BatchItem, type BatchKind } from "./batch.js";
 import type { Client } from "./client.js";
 import { type Limits, now } from "./limits.js";
 
-/** Calls of one user for one node, with the same timeout. */
+/** Calls with one token for one node, with the same timeout. */
 interface Group<T> {
   readonly name: string;
   /** The batch that still takes calls. */
@@ -32,7 +32,7 @@ export class Batcher<T> {
   /** Carries out one valid call. The core must be loaded, and the caller identified. */
   submit(item: BatchItem<T>, limits: Limits): Promise<T> {
     const { bucket, key } = item.operation;
-    const name = `${limits.timeoutMs} ${limits.caller?.user} ${this.#client.handle.use((core) => core.leaderUrl(bucket, key))}`;
+    const name = `${limits.timeoutMs} ${limits.caller?.batchGroup} ${this.#client.handle.use((core) => core.leaderUrl(bucket, key))}`;
     const group = this.#groups.get(name) ?? { name, open: undefined, timer: undefined, queued: 0 };
     this.#groups.set(name, group);
     if (group.open?.fits(item) === false) {

@@ -47,7 +47,7 @@ const CALLS: Readonly<Record<string, (store: Store) => Promise<unknown>>> = {
 async function signedIn(context: TestContext, isAsync = false) {
   const bed = await TestBed.start(context, 1);
   const session: { token: string | undefined } = { token: jwt("ann") };
-  return { bed, session, store: await bed.warmStore({ token: isAsync ? async () => session.token : () => session.token }) };
+  return { bed, session, store: await bed.warmStore({ singleUser: true, token: isAsync ? async () => session.token : () => session.token }) };
 }
 
 async function assertAllFail(store: Store, code: string, between: () => unknown = () => undefined): Promise<void> {

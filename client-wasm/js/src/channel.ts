@@ -40,8 +40,11 @@ export class Channel {
   readonly #transport: Transport;
   readonly #headers: StoreOptions["headers"];
   readonly #usesTokens: boolean;
+  /** A view without a token must not fall back on the credentials of its store. */
+  readonly #isView: boolean;
 
-  constructor(handle: CoreHandle, transport: Transport, headers: StoreOptions["headers"], usesTokens: boolean) {
+  constructor(handle: CoreHandle, transport: Transport, headers: StoreOptions["headers"], usesTokens: boolean, isView = false) {
+    this.#isView = isView;
     this.#handle = handle;
     this.#transport = transport;
     this.#headers = headers;
@@ -102,7 +105,8 @@ export class Channel {
   async #callerHeaders(): Promise<Record<string, string>> {
     const given = this.#headers;
     try {
-      return Object.fromEntries(new Headers(typeof given === "function" ? await given() : given));
+      const headers = [...new Headers(typeof given === "function" ? await given() : given)];
+      return Object.fromEntries(headers.filter(([name]) => !this.#isView || name !== "authorization"));
     } catch (cause) {
       // The cause may quote a credential, so it stays out of the message.
       throw new Refusal("invalid", "the Store's headers option threw, or gave an invalid header: see the cause", { cause });

@@ -1,5 +1,6 @@
 /** What all calls of one store share: the core, the channel, the topology and the queue. */
 
+import { link, onAbort, synced } from "./abort.js";
 import { SharedBuffers } from "./buffers.js";
 import { Caller } from "./caller.js";
 import { Channel } from "./channel.js";
@@ -11,11 +12,12 @@ import { errorOf } from "./errors.js";
 import { FlowQueue } from "./flow-queue.js";
 import type { Hasher } from "./hasher.js";
 import { type Limits, signalsOf, throwIfEnded, waitDeadline, within } from "./limits.js";
-import { Tokens } from "./tokens.js";
+import { isBrowser } from "./runtime.js";
+import { type Credential, Tokens } from "./tokens.js";
 import type { Transport } from "./transport.js";
 import type { StoreOptions } from "./types.js";
 
-/** One per store. */
+/** One per store, and one per view of `withToken`, which takes from its parent everything that belongs to no user. */
 export class Client {
   readonly handle: CoreHandle;
   readonly hasher: Hasher;
@@ -26,32 +28,47 @@ export class Client {
   readonly queue: FlowQueue;
   /** Undefined without the `token` option. */
   readonly tokens: Tokens | undefined;
-  readonly uploadBuffers = new SharedBuffers();
+  /** Calls may have different users' credentials, so they share no token, batch or stream. */
+  readonly isolatesCalls: boolean;
+  readonly parent: Client | undefined;
+  readonly uploadBuffers: SharedBuffers;
   readonly #closing = new AbortController();
-  /** Aborted by {@link close}, with the error for the calls. */
-  readonly closed = this.#closing.signal;
   readonly #delaying = new Set<Promise<unknown>>();
   readonly #source: CoreSource;
   #isLoaded = false;
 
-  constructor(source: CoreSource, handle: CoreHandle, hasher: Hasher, transport: Transport, { headers, token }: Partial<StoreOptions> = {}) {
+  constructor(source: CoreSource, handle: CoreHandle, hasher: Hasher, transport: Transport, options: Partial<StoreOptions> = {}, parent?: Client) {
+    const { headers, token, singleUser } = options;
+    this.isolatesCalls = (typeof token === "function" || typeof headers === "function") && (singleUser ?? isBrowser()) !== true;
+    this.parent = parent;
+    if (parent !== undefined) {
+      link(this.#closing, parent.closed);
+      // Keeps the link for the React hooks, which listen to the signal directly.
+      onAbort(isBrowser() ? this.closed : undefined, () => undefined);
+    }
+    this.uploadBuffers = parent?.uploadBuffers ?? new SharedBuffers();
     this.#source = source;
     this.handle = handle;
     this.hasher = hasher;
-    this.monitor = new ConnectionMonitor(transport, {
+    this.monitor = parent?.monitor ?? new ConnectionMonitor(transport, {
       urls: () => [...handle.endpoints, ...(handle.endpointsOnly ? [] : this.discovery.advertised)],
       probe: (url, signal) => this.discovery.probe(url, signal),
     }, this.closed);
     this.connection = this.monitor.connection;
-    this.channel = new Channel(handle, this.monitor, headers, token !== undefined);
+    this.channel = new Channel(handle, this.monitor, headers, token !== undefined, parent !== undefined);
     this.tokens = token === undefined ? undefined : new Tokens(token, this.closed);
-    this.discovery = new Discovery(handle, this.channel, this.closed, this.monitor);
-    this.queue = new FlowQueue(handle, this.monitor);
+    this.discovery = parent?.discovery ?? new Discovery(handle, this.channel, this.closed, this.monitor, this.isolatesCalls);
+    this.queue = parent?.queue ?? new FlowQueue(handle, this.monitor);
   }
 
-  /** For a call that the current user makes now. */
-  newCaller(): Caller {
-    return new Caller(this.tokens, this.closed);
+  /** Aborted by {@link close}, also the parent's, with the error for the calls. */
+  get closed(): AbortSignal {
+    return synced(this.#closing.signal);
+  }
+
+  /** For a call that the current user makes now, or the holder of `first`. */
+  newCaller(first?: Credential): Caller {
+    return new Caller(this.isolatesCalls ? this.tokens?.fork() : this.tokens, this.closed, first, this.isolatesCalls);
   }
 
   /** Loads the core, if it comes in time. */
@@ -72,7 +89,7 @@ export class Client {
   delayClose<T>(work: Promise<T>): Promise<T> {
     const settled: Promise<unknown> = work.catch(() => undefined).then(() => this.#delaying.delete(settled));
     this.#delaying.add(settled);
-    return work;
+    return this.parent?.delayClose(work) ?? work;
   }
 
   /** Fails all calls at once, and resolves when they have cleaned up. */

@@ -27,7 +27,7 @@ test("calls outlast every stall limit while the browser is offline, whether they
   const bed = await TestBed.start(context);
   const link = network(context, bed);
   const token = (): string => (link.onLine ? "t" : assert.fail("the token function needs the network"));
-  const [store, cold] = [await bed.warmStore({ token }), bed.store()];
+  const [store, cold] = [await bed.warmStore({ token, singleUser: true }), bed.store()];
   const begin = (name: string): Promise<unknown>[] => [
     store.head("k"), store.get("k"), store.delete(`${name}-gone`), cold.delete(`${name}-cold`),
     store.put(`${name}-large`, new Uint8Array(3 << 20)), ...times(3, (at) => store.put(`${name}${at}`, "x")),

@@ -15,15 +15,22 @@ export const REFRESH_TIMEOUT_MS = 3_000;
 /** Until the first topology, the interval between requests doubles from the first value to the second. */
 const ASK_INTERVAL_MS = [50, 500] as const;
 
+/** An endpoint's permanent refusal of a topology request. */
+interface Refused {
+  readonly url: string;
+  readonly refusal: Refusal;
+}
+
 /** One per store. */
 export class Discovery {
   readonly #handle: CoreHandle;
   readonly #channel: Channel;
   readonly #closed: AbortSignal;
   readonly #monitor: ConnectionMonitor;
-  readonly #waiting = new Set<{ resolve(): void; reject(error: StoreError): void }>();
+  readonly #isolatesCalls: boolean;
+  readonly #waiting = new Set<(refused?: Refused) => void>();
   /** Endpoints that failed while calls were waiting, each with its permanent refusal, if it gave one. */
-  readonly #failed = new Map<string, Refusal | undefined>();
+  readonly #failed = new Map<string, Refused | undefined>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** Why the last node that answered gave no topology. */
   #fault: Fault | undefined;
@@ -32,7 +39,8 @@ export class Discovery {
   /** The latest TopologyResponse. */
   #topology: Uint8Array = new Uint8Array();
 
-  constructor(handle: CoreHandle, channel: Channel, closed: AbortSignal, monitor: ConnectionMonitor) {
+  constructor(handle: CoreHandle, channel: Channel, closed: AbortSignal, monitor: ConnectionMonitor, isolatesCalls: boolean) {
+    this.#isolatesCalls = isolatesCalls;
     this.#monitor = monitor;
     this.#closed = closed;
     this.#handle = handle;
@@ -82,15 +90,28 @@ export class Discovery {
     if (this.isReady) {
       return;
     }
-    const waiter = { resolve: (): void => undefined, reject: (_: StoreError): void => undefined };
-    const arrived = new Promise<void>((resolve, reject) => Object.assign(waiter, { resolve, reject }));
+    let waiter = (_?: Refused): void => undefined;
+    const arrived = new Promise<Refused | undefined>((resolve) => {
+      waiter = resolve;
+    });
+    const deadline = waitDeadline(limits);
+    const inTime = <T>(work: Promise<T>): Promise<T> => within(deadline, signalsOf(limits), work, () => this.#unreachable());
     if (this.#waiting.add(waiter).size === 1) {
       this.#failed.clear();
       this.#poll(ASK_INTERVAL_MS[0]);
     }
     try {
-      await within(waitDeadline(limits), signalsOf(limits), arrived, () => this.#unreachable());
-      return;
+      const shared = await inTime(arrived);
+      // The refused request may have carried another user's headers.
+      const own = shared && this.#isolatesCalls ? await inTime(this.#ownRefusal(shared.url)) : shared;
+      if (own !== undefined) {
+        throw own.refusal.toError(own.url, 0);
+      }
+      if (shared !== undefined) {
+        // A timer keeps the async context that started it, and with it the refused user's headers.
+        clearTimeout(this.#timer);
+        this.#poll(ASK_INTERVAL_MS[0]);
+      }
     } catch (error) {
       if (!this.#monitor.excuses(error, limits)) {
         throw error;
@@ -102,6 +123,10 @@ export class Discovery {
       }
     }
     return this.ready(limits);
+  }
+
+  #ownRefusal(url: string): Promise<Refused | undefined> {
+    return this.probe(url, AbortSignal.timeout(REFRESH_TIMEOUT_MS)).then(() => undefined, (error: unknown) => refusedBy(url, error));
   }
 
   #poll(intervalMs: number): void {
@@ -133,7 +158,7 @@ export class Discovery {
       message = "message" in reply ? reply.message : message;
     } catch (error) {
       this.#problem = error;
-      this.#failed.set(url, error instanceof Refusal && error.code !== "overloaded" ? error : undefined);
+      this.#failed.set(url, refusedBy(url, error));
     }
     try {
       this.#handle.use((core) => core.onRefresh(node, this.#handle.fill(core, message), now(), Date.now()));
@@ -148,13 +173,17 @@ export class Discovery {
   #wake(): void {
     const { isReady } = this;
     const allFailed = this.#failed.size >= new Set(this.#handle.endpoints).size;
-    const [url = "", refusal] = [...this.#failed].find(([, each]) => each !== undefined) ?? [];
-    for (const { resolve, reject } of this.#waiting) {
+    const refused = [...this.#failed.values()].find(Boolean);
+    for (const wake of this.#waiting) {
       if (isReady) {
-        resolve();
-      } else if (allFailed && refusal !== undefined) {
-        reject(refusal.toError(url, 0));
+        wake();
+      } else if (allFailed && refused !== undefined) {
+        wake(refused);
       }
     }
   }
+}
+
+function refusedBy(url: string, error: unknown): Refused | undefined {
+  return error instanceof Refusal && error.code !== "overloaded" ? { url, refusal: error } : undefined;
 }

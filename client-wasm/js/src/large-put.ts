@@ -153,7 +153,7 @@ class LargeUpload {
   /** Rejects before the first chunk if the put would fail now. Returns the chunks that an earlier try has brought. */
   async check(): Promise<ReadonlySet<number>> {
     const { head } = this.#large;
-    this.#held.onResumed();
+    await this.#held.onResumed(this.#limits());
     const there = this.#isNamed ? await patiently(this.#limits(), (limits) => this.#held.chunks(limits)) : new Set<number>();
     // Chunks that are there count towards the quota already, so checking the whole size would charge them twice.
     if (there.size > 0 || !await this.#held.checkPut(head, this.#pieces.size ?? 0, this.#limits())) {

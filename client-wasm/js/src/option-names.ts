@@ -14,7 +14,7 @@ const PURGE = ["bypassGovernance", ...CALL];
 const URL_OPTIONS = ["version", "download", "width", "height", "fit", "quality", "format"];
 
 const KNOWN = {
-  Store: ["bucket", "endpoints", "endpointsOnly", "publicUrl", "headers", "token", "timeout", "fetch"],
+  Store: ["bucket", "endpoints", "endpointsOnly", "publicUrl", "headers", "token", "singleUser", "timeout", "fetch"],
   put: [...OBJECT, "onProgress", ...CALL],
   "putMany item": ["key", "body", ...OBJECT],
   get: GET,

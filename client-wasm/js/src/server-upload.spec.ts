@@ -61,6 +61,23 @@ test("a chunk that arrives after the Abort is given up too", async (context) => 
   assert.deepEqual([bed.seen.filter(({ method }) => method === "Chunks/Write").length, bed.cluster.uploads.size], [1, 0]);
 });
 
+test("only its own user's put of the same file stops the second Abort", async (context) => {
+  for (const [token, aborts] of [["hfk_ann_2", 1], ["hfk_bob_1", 2]] as const) {
+    const bed = await TestBed.start(context, 1);
+    const [store, file] = [await bed.warmStore({ token: "hfk_ann_1" }), film()];
+    const release = bed.hold("Write");
+    const put = store.put("k", file);
+    await until(() => bed.requests.some(({ method }) => method === "Write"));
+    put.abort();
+    await assert.rejects(put, { name: "AbortError" });
+    await until(() => bed.seen.some(({ method }) => method === "Chunks/Abort"));
+    release();
+    await store.withToken(token).put("k", file);
+    await store.close();
+    assert.equal(bed.requests.filter(({ method }) => method === "Abort").length, aborts);
+  }
+});
+
 test("close keeps a file's chunks for resuming, and aborts an upload that cannot resume", async (context) => {
   for (const [body, uploads] of [[film(), 1], [LARGE, 0]] as const) {
     const bed = await TestBed.start(context, 1);

@@ -1,5 +1,6 @@
 /** One chunked upload as the nodes hold it: whether they would accept it, which chunks they have, and giving it up. */
 
+import { callingUser } from "./authorized-call.js";
 import type { Client } from "./client.js";
 import { holds } from "./conditions.js";
 import { Method } from "./core-host.js";
@@ -24,7 +25,7 @@ const CLEAN_UP_MS = 5_000;
 /** A cancelled chunk can still arrive from network buffers. The queue keeps about a second of traffic in flight. */
 const STRAGGLER_MS = 2_000;
 
-/** By upload id in hex: the give-up that may still repeat its Abort. */
+/** By user and upload id: the give-up that may still repeat its Abort. */
 const givenUp = new Map<string, symbol>();
 
 /** Nodes keep each user's ids apart. */
@@ -105,8 +106,8 @@ export class ServerUpload {
   }
 
   /** A put takes this id up again. */
-  onResumed(): void {
-    givenUp.delete(hexOf(this.#id));
+  async onResumed(limits: Limits): Promise<void> {
+    givenUp.delete(this.#nameFor(await callingUser(limits)));
   }
 
   /**
@@ -114,7 +115,7 @@ export class ServerUpload {
    * in flight, and a late one would start the upload again, so the Abort is repeated in the background.
    */
   async giveUp({ timeoutMs, caller }: Limits, hasStragglers: boolean): Promise<void> {
-    const [name, mine] = [hexOf(this.#id), Symbol()];
+    const [name, mine] = [this.#nameFor(caller?.user), Symbol()];
     const abortDetached = (): Promise<void> => this.abort(limitsOf(CLEAN_UP_MS, { caller: caller?.detached() }));
     givenUp.set(name, mine);
     const aborted = this.abort(limitsOf(timeoutMs, { caller })).catch((error: unknown) =>
@@ -126,6 +127,10 @@ export class ServerUpload {
       }
     }).finally(() => givenUp.get(name) === mine && givenUp.delete(name)));
     return aborted;
+  }
+
+  #nameFor(user: string | undefined): string {
+    return `${user} ${hexOf(this.#id)}`;
   }
 
   #about<T>(method: "List" | "Abort", read: Operation<T>["read"], limits: Limits): Promise<T> {

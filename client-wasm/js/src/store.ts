@@ -1,6 +1,6 @@
 /** The store: what applications use. */
 
-import type { Buckets, PrefixUsage, SignedUrlOptions } from "./access-types.js";
+import type { Buckets, PrefixUsage, SignedUrlOptions, TokenSource } from "./access-types.js";
 import { bucketsOf } from "./buckets.js";
 import { Buffers } from "./buffers.js";
 import { Caller } from "./caller.js";
@@ -40,7 +40,7 @@ import type { ObjectRef, Shares, Signer, SignerOptions } from "./url-types.js";
 import type { Trash, Versions } from "./version-types.js";
 import { versionsOf } from "./versions.js";
 import type { Watches } from "./watch.js";
-import type { Watch, WatchOptions } from "./watch-types.js";
+import { UNLISTED, type Watch, type WatchOptions } from "./watch-types.js";
 import { record, text } from "./words.js";
 
 const UNPROXIED = Symbol("unproxied");
@@ -68,22 +68,26 @@ export class BaseStore {
   readonly #reader: Reader;
   /** As they were at construction. */
   readonly #options: StoreOptions;
+  readonly #newView: (token: TokenSource | undefined) => BaseStore;
   #watches: Watches | undefined;
   readonly #timeoutMs: number | undefined;
   /** In a public method `this` may be a Proxy, as under Vue's `ref()`, and a Proxy has no private fields. */
   private readonly [UNPROXIED] = (): BaseStore => this;
 
   /** @internal */
-  constructor(options: StoreOptions, source: CoreSource, parts: PartSources, hasher = new Hasher()) {
+  constructor(options: StoreOptions, source: CoreSource, parts: PartSources, hasher = new Hasher(), parent?: Client) {
     warnOfUnknown("Store", options);
-    const handle = new CoreHandle(endpointsOf(options.endpoints), options.endpointsOnly);
+    const handle = parent?.handle ?? new CoreHandle(endpointsOf(options.endpoints), options.endpointsOnly);
     this.bucket = text(options.bucket, "the bucket");
     this.#timeoutMs = options.timeout ?? undefined;
-    this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options);
+    this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options, parent);
+    // By name, because a spread would lose inherited options.
+    this.#options = captured("Store", options);
+    // A view is an instance of the entry's class, whose constructor takes no parent.
+    this.#newView = (token) => Reflect.construct(BaseStore, [{ ...this.#options, token }, source, parts, hasher, this.#client], new.target);
     this.connection = this.#client.connection;
     const identity = { closed: this.#client.closed, tokens: typeof options.token === "function" ? this.#client.tokens : undefined };
     this.identity = () => identity;
-    this.#options = { ...options };
     this.#parts = new PartLoader(this.#client, parts);
     this.buckets = bucketsOf(this.#client, this.#parts, (given) => this.#limits(given));
     this.#urls = new ObjectUrls(handle.endpoints, this.bucket, options.publicUrl);
@@ -91,6 +95,14 @@ export class BaseStore {
     this.#writer = new Writer(this.#client, this.#parts, this.bucket, COALESCED_PUTS);
     this.#reader = new Reader(this.#client, this.bucket, COALESCED_GETS);
     ({ versions: this.versions, trash: this.trash } = versionsOf(this.#client, this.#parts, this.bucket, this.#reader, (given) => this.#limits(given)));
+  }
+
+  /**
+   * A view of this store for one user, such as a server makes for each request. Without a token it is anonymous. It shares
+   * the topology and the queue, but no token, batch or stream. Closing it is optional, and ends only its own calls.
+   */
+  withToken(token: TokenSource | null | undefined): this {
+    return this[UNPROXIED]().#newView(token ?? undefined) as this;
   }
 
   /**
@@ -288,7 +300,7 @@ export class BaseStore {
     const open = (): Watch | undefined => {
       const part = store.#parts.loaded("watch");
       store.#watches ??= part && new part.Watches(store.#client, store.#options);
-      return store.#watches?.watch(scope, signal);
+      return store.#watches?.watch(scope, signal, UNLISTED in options);
     };
     return open() ?? deferredWatch(store.#parts, store.#client.closed, signal, open);
   }

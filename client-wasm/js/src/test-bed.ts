@@ -37,25 +37,27 @@ export class TestBed {
     return new TestBed(cluster);
   }
 
+  /** Stores that are given this same function may share streams. */
+  readonly fetch: typeof fetch = async (input, init) => {
+    const url = String(input);
+    const request: Intercepted = {
+      url,
+      method: url.slice(url.lastIndexOf("/") + 1),
+      bytes: init?.body instanceof Blob ? init.body.size : 0,
+      body: init?.body instanceof Blob ? init.body : new Blob([]),
+      headers: new Headers(init?.headers),
+      signal: init?.signal ?? undefined,
+      forward: (to = url) => fetch(to, init),
+    };
+    if (request.method !== "Topology") {
+      this.requests.push(request);
+    }
+    return this.intercept(request);
+  };
+
   /** A store that has sent nothing yet. */
   store(options: Partial<StoreOptions> = {}): Store {
-    const send: typeof fetch = async (input, init) => {
-      const url = String(input);
-      const request: Intercepted = {
-        url,
-        method: url.slice(url.lastIndexOf("/") + 1),
-        bytes: init?.body instanceof Blob ? init.body.size : 0,
-        body: init?.body instanceof Blob ? init.body : new Blob([]),
-        headers: new Headers(init?.headers),
-        signal: init?.signal ?? undefined,
-        forward: (to = url) => fetch(to, init),
-      };
-      if (request.method !== "Topology") {
-        this.requests.push(request);
-      }
-      return this.intercept(request);
-    };
-    return new Store({ bucket: "b", endpoints: this.cluster.urls, fetch: send, ...options });
+    return new Store({ bucket: "b", endpoints: this.cluster.urls, fetch: (input, init) => this.fetch(input, init), ...options });
   }
 
   /** A store that knows the topology, and has stored "old" under the key "k". */

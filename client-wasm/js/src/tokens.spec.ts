@@ -119,7 +119,7 @@ test("a refused token puts no item of a batch in doubt", async (context) => {
 
 test("items that are refused as anonymous ask for a token", async (context) => {
   const bed = await TestBed.start(context, 1);
-  const store = await bed.warmStore({ token: ({ refresh }) => (refresh ? "t" : undefined) });
+  const store = await bed.warmStore({ singleUser: true, token: ({ refresh }) => (refresh ? "t" : undefined) });
   bed.intercept = ({ method, headers, forward }) =>
     (headers.has("authorization") ? forward() : method === "Put" ? refusal(DENIALS[0]) : itemRefusals(times(3, () => DENIALS[0])));
   assert.deepEqual(codesOf(await store.putMany(ITEMS)), ["ok", "ok", "ok"]);

@@ -22,10 +22,10 @@ export interface Credential {
   readonly obtainedAt: number;
 }
 
-/** One per store. Concurrent requests share one call of an async function. */
+/** One per store or, on a server, per call. Concurrent requests share one call of an async function. */
 export class Tokens {
   /** Told of every credential, before its caller is. */
-  readonly listeners = new Set<(credential: Credential) => void>();
+  readonly listeners: Set<(credential: Credential) => void>;
   readonly #source: TokenSource;
   readonly #closed: AbortSignal | undefined;
   #epoch = 0;
@@ -36,9 +36,15 @@ export class Tokens {
   #parsed: Pick<Credential, "token" | "user"> = { token: undefined, user: ANONYMOUS };
 
   /** Once `closed` is aborted, the function is neither called nor waited for. */
-  constructor(source: TokenSource, closed?: AbortSignal) {
+  constructor(source: TokenSource, closed?: AbortSignal, listeners: Tokens["listeners"] = new Set()) {
+    this.listeners = listeners;
     this.#source = source;
     this.#closed = closed;
+  }
+
+  /** Has the same function and listeners, but shares no token or refresh. */
+  fork(): Tokens {
+    return new Tokens(this.#source, this.#closed, this.listeners);
   }
 
   /** The user of the last token that was obtained. */

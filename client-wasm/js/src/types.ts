@@ -28,6 +28,11 @@ export interface StoreOptions {
    * call never continues with another user's token.
    */
   readonly token?: TokenSource | undefined;
+  /**
+   * Whether the `token` and `headers` functions serve one user at a time, so that concurrent calls may share tokens, refreshes,
+   * batches and streams. Default: true only in pages and their workers. Never set it on a store that serves several users.
+   */
+  readonly singleUser?: boolean | undefined;
   /** The default of {@link CallOptions.timeout}. */
   readonly timeout?: number;
   /** Instead of the platform's. Uploads then progress by whole chunks. The buffers of its answers are taken over. */

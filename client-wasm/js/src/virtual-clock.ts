@@ -3,6 +3,7 @@
  * then jumps to the next timer, so a wait is free and the machine's speed changes no result. It does not wait for real I/O.
  */
 
+import { AsyncResource } from "node:async_hooks";
 import { beforeEach } from "node:test";
 
 /** Turns of the event loop before each jump, for code that yields with `setImmediate`. */
@@ -58,7 +59,7 @@ export function pendingTimers(): number {
 function schedule(action: () => void, ms: number, repeats: boolean) {
   // As in Node.js, a delay that is out of range becomes 1 ms.
   const delayMs = ms >= 1 && ms < 2 ** 31 ? Math.ceil(ms) : 1;
-  const timer: Timer = { atMs: nowMs + delayMs, isReferenced: true, everyMs: repeats ? delayMs : undefined, action };
+  const timer: Timer = { atMs: nowMs + delayMs, isReferenced: true, everyMs: repeats ? delayMs : undefined, action: AsyncResource.bind(action) };
   timers.add(timer);
   if (!isRunning) {
     isRunning = true;

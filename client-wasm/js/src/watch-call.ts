@@ -29,7 +29,7 @@ export class WatchCall {
   /** How long the first listings took, in ms. */
   listingMs = 0;
   readonly #began = now();
-  readonly #unlisted = new Set<WatchView>();
+  readonly #incomplete = new Set<WatchView>();
   #isSeated = true;
   readonly #client: Client;
   readonly #controller: AbortController;
@@ -75,7 +75,7 @@ export class WatchCall {
     };
     const onMessage = (bytes: Uint8Array, requestId: string | undefined): void => {
       signal.throwIfAborted();
-      this.#onMessage(bytes, url, requestId);
+      this.#onMessage(bytes, url, token, requestId);
     };
     onReply();
     const request = { url, path: "holdfast.v1.Watch/Watch", parts: [encode(scopes)], signal, onReply, onMessage };
@@ -88,15 +88,15 @@ export class WatchCall {
     try {
       const scope = this.#client.handle.use((core) => core.listRequest(...view.scope, "", 0));
       this.views.push(view);
-      this.#unlisted.add(view);
-      return [[1, scope]];
+      this.#incomplete.add(view);
+      return view.isUnlisted ? [[1, scope], [2, this.views.length - 1]] : [[1, scope]];
     } catch (error) {
       view.onFailed(error as StoreError);
       return [];
     }
   }
 
-  #onMessage(bytes: Uint8Array, endpoint: string, requestId: string | undefined): void {
+  #onMessage(bytes: Uint8Array, endpoint: string, token: string | undefined, requestId: string | undefined): void {
     const { handle, discovery } = this.#client;
     // Failover needs the other nodes' addresses. Refreshing them on heartbeats would be most of an idle page's traffic.
     if (!this.isOpen || !discovery.isReady) {
@@ -131,20 +131,21 @@ export class WatchCall {
       const [listing, listed] = [message.number(2) === 1, message.number(3) === 1];
       view.onMessage({ listing, listed, objects: objects.map(infoOf), prefixes, absent: message.texts(5) });
       if (listed) {
+        view.token = token;
         this.#onListed(view);
       }
     }
   }
 
   #onListed(view: WatchView): void {
-    if (this.#unlisted.delete(view)) {
+    if (this.#incomplete.delete(view)) {
       this.listingMs = now() - this.#began;
       this.#restIfDue();
     }
   }
 
   #restIfDue(): void {
-    if (!this.#isSeated && this.isOpen && this.#unlisted.size === 0) {
+    if (!this.#isSeated && this.isOpen && this.#incomplete.size === 0) {
       this.#controller.abort(REST);
     }
   }

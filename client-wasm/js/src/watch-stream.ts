@@ -1,7 +1,7 @@
 /** Keeps one request open for one user's changing set of views: reconnects, refreshes the token, and decides which errors are final. */
 
 import { unless } from "./abort.js";
-import { Caller } from "./caller.js";
+import type { Caller } from "./caller.js";
 import { requestIdOfRejection } from "./channel.js";
 import type { Client } from "./client.js";
 import { errorOf, type Fault, StoreError } from "./errors.js";
@@ -25,8 +25,8 @@ const NO_CREDENTIAL: Credential = { token: undefined, user: ANONYMOUS, epoch: -1
 
 /** Holds no timer, listener or request once all its views have failed or lost their listeners. */
 export class WatchStream {
-  /** By scope. Call {@link onListenersChanged} after adding one. */
-  readonly views = new Map<string, WatchView>();
+  /** Call {@link onListenersChanged} after adding one. */
+  readonly views = new Set<WatchView>();
   readonly client: Client;
   readonly #caller: Caller;
   readonly #nodes: WatchNodes;
@@ -46,19 +46,19 @@ export class WatchStream {
   /** Without a `credential`, it belongs to the user of its first token. */
   constructor(client: Client, credential: Credential | undefined, onEmpty: () => void) {
     this.client = client;
-    this.#caller = new Caller(client.tokens, client.closed, credential ?? NO_CREDENTIAL);
+    this.#caller = client.newCaller(credential ?? NO_CREDENTIAL);
     this.#nodes = new WatchNodes(client);
     this.#onEmpty = onEmpty;
   }
 
-  /** Whether the holder of this credential may see the stream's listings. */
+  /** Whether the holder of this credential may add a view, which replaces the request by one with the current token. */
   belongsTo({ user, token }: Credential = NO_CREDENTIAL): boolean {
     return user === this.#caller.user && (user !== UNNAMED || token === this.#caller.latest?.token);
   }
 
-  /** A new watch has obtained this credential. A request with another token is replaced, or ends if it is another user's. */
-  onCredential({ token }: Credential): void {
-    if (token !== this.#caller.latest?.token) {
+  /** A new watch has obtained this credential. Another user's stream ends, and one that is not open tries the new token. */
+  onCredential(credential: Credential): void {
+    if (credential.token !== this.#caller.latest?.token && !(this.belongsTo(credential) && this.#call?.isOpen)) {
       this.#controller?.abort(REOPEN);
     }
   }
@@ -66,9 +66,9 @@ export class WatchStream {
   /** Deferred, so that one React commit causes at most one request, and resubscribing under StrictMode causes none. */
   onListenersChanged(): void {
     queueMicrotask(() => {
-      for (const [name, view] of this.views) {
+      for (const view of this.views) {
         if (view.listeners.size === 0) {
-          this.views.delete(name);
+          this.views.delete(view);
           this.#call?.drop(view);
         }
       }
@@ -85,7 +85,7 @@ export class WatchStream {
   }
 
   #active(): WatchView[] {
-    return this.client.closed.aborted ? [] : [...this.views.values()].filter((view) => view.failure === undefined);
+    return this.client.closed.aborted ? [] : [...this.views].filter((view) => view.failure === undefined);
   }
 
   async #run(): Promise<void> {
@@ -165,7 +165,7 @@ export class WatchStream {
 
   #onError(error: StoreError, wasOpen: boolean, credential: Credential | undefined): number {
     if (error.code === "user-changed") {
-      for (const view of this.views.values()) {
+      for (const view of this.views) {
         view.clear();
         view.onFailed(error);
       }

@@ -44,13 +44,16 @@ export class WatchSubscription {
   }
 
   #start(): void {
-    const { client: { closed, tokens }, scope, hasChangingUser } = this.#source;
+    const { client: { closed, tokens, isolatesCalls }, scope, hasChangingUser } = this.#source;
     const waiting = new WatchView(scope);
     this.#enter(waiting, () => undefined);
+    const join = (credential: Credential | undefined): unknown => waiting.listeners.size > 0 && this.#join(credential);
     if (closed.aborted) {
       waiting.onFailed(closed.reason);
+    } else if (isolatesCalls && tokens !== undefined) {
+      tokens.fork().current().then(join, (error) => waiting.onFailed(error));
     } else if (hasChangingUser) {
-      void tokens?.next().catch(() => undefined).then((credential) => waiting.listeners.size > 0 && this.#join(credential));
+      void tokens?.next().catch(() => undefined).then(join);
     } else {
       this.#join(undefined);
     }

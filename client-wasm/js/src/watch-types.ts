@@ -3,6 +3,9 @@
 import type { StoreError } from "./errors.js";
 import type { ListPage, ObjectInfo } from "./types.js";
 
+/** @internal As a key of the options: the listing stays empty, and every change gives a new snapshot. `holdfast/react` is another bundle. */
+export const UNLISTED = Symbol.for("holdfast.unlisted");
+
 /** Options of a watch. */
 export interface WatchOptions {
   /** Keys that contain it after the prefix are rolled up. */

@@ -22,6 +22,10 @@ export interface ScopeMessage extends ListPage {
 /** Notifies its listeners after messages and errors, whether or not the snapshot has changed. */
 export class WatchView {
   readonly scope: Scope;
+  /** It keeps no entries, and only reports that something may have changed. */
+  readonly isUnlisted: boolean;
+  /** The token that it was last listed with, or else its first watcher's. Only holders of the same token may share it. */
+  token: string | undefined;
   readonly listeners = new Set<() => void>();
   snapshot = LOADING;
   /** The final error. A retry clears it, but the snapshot keeps it until there is news: a render may cause the retry. */
@@ -33,8 +37,10 @@ export class WatchView {
   #publishedAt = -Infinity;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(scope: Scope) {
+  constructor(scope: Scope, isUnlisted = false, token?: string) {
     this.scope = scope;
+    this.isUnlisted = isUnlisted;
+    this.token = token;
   }
 
   /** Adds and notifies a listener, and clears a failure. */
@@ -59,8 +65,10 @@ export class WatchView {
         list.endListing();
       }
     };
-    apply(this.#objects, objects);
-    apply(this.#prefixes, prefixes);
+    if (!this.isUnlisted) {
+      apply(this.#objects, objects);
+      apply(this.#prefixes, prefixes);
+    }
     const unfinished = this.#status === "error" ? "loading" : this.#status;
     this.#update(listed ? "live" : unfinished, undefined);
   }
@@ -99,7 +107,7 @@ export class WatchView {
     this.#timer = undefined;
     const [old, status, error] = [this.snapshot, this.#status, this.#error];
     const [objects, prefixes] = [this.#objects.entries(), this.#prefixes.entries()];
-    if (status !== old.status || error !== old.error || objects !== old.objects || prefixes !== old.prefixes) {
+    if (this.isUnlisted || status !== old.status || error !== old.error || objects !== old.objects || prefixes !== old.prefixes) {
       // An application's in-place sort would corrupt the listing for every watcher.
       this.snapshot = Object.freeze({ status, objects: Object.freeze(objects), prefixes: Object.freeze(prefixes), error });
     }

@@ -7,6 +7,7 @@ import { CONTENT_TYPE, frame } from "./grpc-web.js";
 import type { Watch } from "./inline.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { type Intercepted, TestBed, times, until } from "./test-bed.js";
+import { UNLISTED } from "./watch-types.js";
 
 const [LISTING, LISTED]: [Field, Field] = [[2, 1], [3, 1]];
 const present = (...prefixes: string[]): Field => [4, encode(prefixes.map((prefix) => [2, prefix]))];
@@ -112,7 +113,7 @@ test("equal scopes are shared, and the 65th gets another stream", async (context
   assert.deepEqual([(await stream(0)).prefixes.length, (await stream(1)).prefixes.length].sort(), [1, 64]);
 });
 
-test("a new scope reopens the stream, and a dropped one only once it wastes traffic", async (context) => {
+test("a new scope reopens a stream without entries, and a dropped one only once it wastes traffic", async (context) => {
   const { bed, stream, follow } = await start(context);
   const store = bed.store();
   const unsubscribe = store.watch("a").subscribe(() => undefined);
@@ -124,6 +125,49 @@ test("a new scope reopens the stream, and a dropped one only once it wastes traf
   assert.deepEqual([first.signal?.aborted, second.signal?.aborted, second.prefixes], [true, false, ["a", "b"]]);
   await second.send(present(...times(17, () => "a".repeat(1_000))));
   assert.deepEqual((await stream(2)).prefixes, ["b"]);
+});
+
+for (const [link, expected] of [["many connections", ["0", "1", "2", "3"]], ["six connections", ["0", "0,1", "2", "2,3"]]] as const) {
+  test(`a new listing resends as little as ${link} allow`, async (context) => {
+    const { bed, stream, follow } = await start(context);
+    const store = bed.store();
+    Object.assign(globalThis, { XMLHttpRequest: link === "six connections" ? class {} : undefined });
+    context.after(() => Reflect.deleteProperty(globalThis, "XMLHttpRequest"));
+    for (const [at, entries] of [1, 200, 150, 1].entries()) {
+      const watch = follow(store.watch(String(at)));
+      const { send, prefixes } = await stream(at);
+      assert.equal(prefixes.join(), expected[at]);
+      await send([1, prefixes.length - 1], LISTING, LISTED, present(...times(entries, String).sort()));
+      await reaches(watch, "live");
+    }
+  });
+}
+
+test("an unlisted watch asks for no listing, and reports every change", async (context) => {
+  const { bed, stream, follow } = await start(context);
+  const [store, options] = [bed.store(), { delimiter: "", [UNLISTED]: true }];
+  follow(store.watch("a"));
+  const [watch, served] = [follow(store.watch("a", options)), await stream(0)];
+  assert.deepEqual([served.prefixes, (await messageOf(served)).number(2)], [["a", "a"], 1]);
+  for (const fields of [[LISTING, LISTED, present("from an old node")], [[5, "never sent"]], [LISTING, LISTED]] satisfies Field[][]) {
+    const before = watch.getSnapshot();
+    await served.send([1, 1], ...fields);
+    await until(() => watch.getSnapshot() !== before);
+    assert.deepEqual([watch.getSnapshot().status, watch.getSnapshot().prefixes], ["live", []]);
+  }
+});
+
+test("in a page, only an identical token shares a listing, and another one does not resend it", async (context) => {
+  const { bed, stream, follow } = await start(context, ({ headers }) => (headers.get("authorization")?.endsWith("wrong") ? refusal("unauthenticated") : undefined));
+  let token = "hfk_ann_right";
+  const store = bed.store({ singleUser: true, token: () => token });
+  follow(store.watch());
+  const { send, signal } = await stream(0);
+  await send(LISTING, LISTED, present("secret"));
+  await reaches(follow(store.watch()), "live");
+  token = "hfk_ann_wrong";
+  await assert.rejects(store.watch()[Symbol.asyncIterator]().next(), { code: "unauthenticated" });
+  assert.equal(signal?.aborted, false);
 });
 
 test("a denied or invalid scope fails alone, and a new subscription retries", async (context) => {
@@ -152,10 +196,7 @@ test("old nodes and a refused token are final, after one refresh", async (contex
 
 test("closing a store fails its watches, and another store's shared watch goes on", async (context) => {
   const { bed, stream, follow } = await start(context);
-  const fetch: typeof globalThis.fetch = async (url, init) => bed.intercept({
-    url: String(url), method: String(url).replace(/.*\//, ""), bytes: 0, body: init?.body as Blob, headers: new Headers(init?.headers),
-    signal: init?.signal ?? undefined, forward: () => globalThis.fetch(url, init),
-  });
+  const { fetch } = bed;
   const [closing, staying] = [bed.store({ fetch }), bed.store({ fetch })];
   const [ended, kept] = [follow(closing.watch()), follow(staying.watch())];
   const first = await stream(0);

@@ -1,21 +1,22 @@
-/** `store.watch`: a lazy handle on a shared view. All stores that connect in the same way share each user's streams. */
+/** `store.watch`: a lazy handle on a shared view. Stores that connect in the same way share each user's streams, unless they isolate calls. */
 
 import { onAbort } from "./abort.js";
 import type { Client } from "./client.js";
+import { hasFewConnections } from "./http-version.js";
 import type { Scope } from "./list.js";
 import { difference } from "./sorted-list.js";
 import type { Credential } from "./tokens.js";
 import type { ListPage, StoreOptions } from "./types.js";
+import { streamToExtend } from "./watch-placement.js";
 import { WatchStream } from "./watch-stream.js";
 import { type WatchSource, WatchSubscription } from "./watch-subscription.js";
 import type { Watch, WatchChange, WatchUpdate } from "./watch-types.js";
 import { LOADING, WatchView } from "./watch-view.js";
 
-/** A node's limit for one request. */
-const SCOPES_MAX = 64;
-
-/** The streams that have subscribers, each with the identity of its connection. */
+/** The shareable streams that have subscribers, each with the identity of its connection. */
 const streams = new Map<WatchStream, readonly unknown[]>();
+
+type Joined = ReturnType<WatchSource["join"]>;
 
 interface Subscribed {
   readonly subscription: WatchSubscription;
@@ -33,14 +34,13 @@ export class Watches {
   }
 
   /** Has no side effects. The result has no private fields, so it works through a Proxy. */
-  watch(scope: Scope, signal: AbortSignal | undefined): Watch {
-    const name = JSON.stringify(scope);
+  watch(scope: Scope, signal: AbortSignal | undefined, isUnlisted: boolean): Watch {
     const identity = this.#identity();
     const source: WatchSource = {
       client: this.#client,
       scope,
       hasChangingUser: typeof this.#options.token === "function",
-      join: (credential) => this.#join(identity, scope, credential),
+      join: (credential) => this.#join(identity, scope, isUnlisted, credential),
     };
     const subscriptions = new Set<WatchSubscription>();
     const subscribe = (listener: () => void): Subscribed => {
@@ -58,7 +58,7 @@ export class Watches {
       // Without a subscription, the user is known only if the token is fixed.
       const shared = source.hasChangingUser || source.client.closed.aborted ? [] : streamsOf(identity);
       const own = Array.from(subscriptions, ({ view }) => view).filter(({ snapshot }) => snapshot !== LOADING);
-      return own.at(-1) ?? shared.find(({ views }) => views.has(name))?.views.get(name);
+      return own.at(-1) ?? viewsOf(shared, scope, isUnlisted)[0]?.view;
     };
     let latest = LOADING;
     return {
@@ -94,27 +94,32 @@ export class Watches {
     const { token, headers, fetch } = this.#options;
     const fixed: object = Object(headers);
     const values = JSON.stringify([endpoints, endpointsOnly, Symbol.iterator in fixed ? [...fixed as Headers] : fixed]);
-    return [values, token, fetch, typeof headers === "function" && headers];
+    return [values, token, fetch, typeof headers === "function" && headers, this.#client.isolatesCalls, this.#client.parent && this.#client];
   }
 
-  #join(identity: readonly unknown[], scope: Scope, credential: Credential | undefined): ReturnType<WatchSource["join"]> {
-    const [name, alike] = [JSON.stringify(scope), streamsOf(identity)];
-    const own = alike.filter((stream) => typeof this.#options.token !== "function" || stream.belongsTo(credential));
+  #join(identity: readonly unknown[], scope: Scope, isUnlisted: boolean, credential: Credential | undefined): Joined {
+    const [isFixed, alike] = [typeof this.#options.token !== "function", streamsOf(identity)];
+    const own = alike.filter((stream) => isFixed || stream.belongsTo(credential));
     if (credential !== undefined) {
       for (const stream of alike) {
         stream.onCredential(credential);
       }
     }
-    const stream = own.find(({ views }) => views.has(name)) ?? own.find(({ views }) => views.size < SCOPES_MAX)
-      ?? this.#newStream(identity, credential);
-    const view = stream.views.get(name) ?? new WatchView(scope);
-    stream.views.set(name, view);
+    const shared = viewsOf(own, scope, isUnlisted).find(({ view }) => isFixed || view.token === credential?.token);
+    if (shared !== undefined) {
+      return shared;
+    }
+    const stream = streamToExtend(own, this.#client.handle.endpoints.some(hasFewConnections)) ?? this.#newStream(identity, credential);
+    const view = new WatchView(scope, isUnlisted, credential?.token);
+    stream.views.add(view);
     return { stream, view };
   }
 
   #newStream(identity: readonly unknown[], credential: Credential | undefined): WatchStream {
     const stream: WatchStream = new WatchStream(this.#client, credential, () => streams.delete(stream));
-    streams.set(stream, identity);
+    if (!this.#client.isolatesCalls) {
+      streams.set(stream, identity);
+    }
     return stream;
   }
 }
@@ -124,6 +129,11 @@ function streamsOf(identity: readonly unknown[]): WatchStream[] {
   return [...streams]
     .filter(([{ client }, other]) => !client.closed.aborted && other.every((part, at) => part === identity[at]))
     .map(([stream]) => stream);
+}
+
+function viewsOf(among: readonly WatchStream[], scope: Scope, isUnlisted: boolean): Joined[] {
+  return among.flatMap((stream) => Array.from(stream.views, (view) => ({ stream, view })))
+    .filter(({ view }) => view.isUnlisted === isUnlisted && view.scope.every((part, at) => part === scope[at]));
 }
 
 /** Compares snapshots when the consumer asks, so a slow one holds one old listing and no queue. */

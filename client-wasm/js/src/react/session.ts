@@ -32,6 +32,7 @@ export class Session {
   readonly listeners = new Set<() => void>();
   /** Undefined if the token is fixed. */
   readonly #tokens: Tokens | undefined;
+  readonly #listener: (credential: Credential) => void;
   /** Undefined before the first token. */
   #user: string | undefined;
   #hasFailed = false;
@@ -41,7 +42,7 @@ export class Session {
 
   constructor(tokens: Tokens | undefined, closed: AbortSignal) {
     this.#tokens = tokens;
-    tokens?.listeners.add((credential) => this.#onCredential(tokens, credential));
+    this.#listener = (credential) => tokens && this.#onCredential(tokens, credential);
     closed.addEventListener("abort", () => this.#replace(new UserData()), { once: true });
   }
 
@@ -52,7 +53,7 @@ export class Session {
   /** Asks the token function, once for all callers of one tick. False if it fails. */
   async identify(): Promise<boolean> {
     try {
-      await this.#tokens?.next();
+      await this.#followed()?.next();
     } catch {
       this.#hasFailed = true;
       return false;
@@ -63,7 +64,7 @@ export class Session {
 
   /** The data of the user to whom a call of the store belongs if it is made now: the last one, if the token function fails. */
   async ofCallMadeNow(): Promise<UserData> {
-    const credential = await this.#tokens?.current().catch(() => undefined);
+    const credential = await this.#followed()?.current().catch(() => undefined);
     const hasLeft = credential !== undefined && credential.user !== ANONYMOUS && holderOf(credential) !== this.#user;
     return hasLeft ? new UserData() : this.data;
   }
@@ -90,6 +91,12 @@ export class Session {
         this.onRender();
       }
     }, RECHECK_INTERVAL_MS);
+  }
+
+  /** Only effects and events get here, so a render on a server does not follow the users of other requests. */
+  #followed(): Tokens | undefined {
+    this.#tokens?.listeners.add(this.#listener);
+    return this.#tokens;
   }
 
   #onCredential(tokens: Tokens, credential: Credential): void {

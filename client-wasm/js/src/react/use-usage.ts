@@ -5,6 +5,7 @@ import { useCallback } from "react";
 import type { PrefixUsage } from "../access-types.js";
 import type { StoreError } from "../errors.js";
 import type { BaseStore } from "../store.js";
+import { UNLISTED } from "../watch-types.js";
 import { retryLater } from "./retry.js";
 import { endWith, SharedSource } from "./source.js";
 import type { UsageState, UseUsageOptions } from "./types.js";
@@ -52,7 +53,8 @@ class UsageSource extends SharedSource<UsageState> {
     });
     endWith(signal, this.#uploads.onEnded((key) => key.startsWith(this.#prefix) && this.#refreshSoon()));
     if (this.#isWatching) {
-      const watch = this.#store.watch(this.#prefix, { signal });
+      const options = { signal, [UNLISTED]: true };
+      const watch = this.#store.watch(this.#prefix, options);
       watch.subscribe(() => watch.getSnapshot().status === "live" && this.#refreshSoon());
     }
     this.publish({ usage: this.getSnapshot().usage, error: undefined, refresh: this.#refresh });
