@@ -27,7 +27,11 @@ export const scenarios = {
     assert.deepEqual(await page.evaluate(() => [document.images[0].naturalWidth, document.images[0].naturalHeight]), [200, 200]);
     await screenshot("react-album");
 
-    await admin.delete(`${ann.folder}teal #1.jpg`);
+    await page.setInputFiles("input", files.slice(0, 1));
+    await page.getByText("7 photos").waitFor();
+    const { objects } = await admin.listPage(ann.folder);
+    await admin.deleteMany(objects.map(({ key }) => key).filter((key) => key.endsWith("teal #1.jpg")));
+    await picturesLoaded(page, 5);
     await page.getByText("5 photos").waitFor();
     const sources = () => page.evaluate(() => [...document.images].map(({ srcset }) => srcset));
     const before = await sources();
