@@ -264,12 +264,9 @@ impl<'p> Run<'p> {
         if can_plan { self.succeed_within(Phase::Liveness, SETTLED_WITHIN, &although) } else { Ok(()) }
     }
 
-    /// Where access is enforced or there are versions or hooks, writes also need the settings, whose partition may be a secret.
+    /// Writes also need the settings, whose partition may be a secret.
     fn voters(&self) -> Option<Vec<Vec<String>>> {
-        match self.plan.enforced || self.actors.need_settings() {
-            true => self.world.voters_of(&Vec::from_iter(Partition::all())),
-            false => self.world.voters(&keys(self.plan.keys)),
-        }
+        self.world.voters_of(&Vec::from_iter(Partition::all()))
     }
 
     /// The smallest set of nodes, as the seed chooses, that has the majorities that every key needs. A disk that has

@@ -350,8 +350,8 @@ impl ObjectApi {
         put: StreamedPut,
         replaced: &[Attribute],
     ) -> Result<Record, Error> {
-        let reach = self.authorizer.reach(context, &put.name, Verb::Read).await?;
         self.check(context, &put.name, &[Verb::Replace]).await?;
+        let reach = self.authorizer.reach(context, &put.name, Verb::Read).await?;
         self.check_op_id(context, &put.name, put.op).await?;
         self.copier.replace_head(put, replaced, &reach, context).await
     }
@@ -516,6 +516,7 @@ impl ObjectApi {
 
     /// The copier checks the size, type and quota once it has read the source.
     async fn check_copy(&self, context: &RequestContext, copy: &CopyObject) -> Result<Reach, Error> {
+        self.authorizer.settings_for_write(context, &copy.to.bucket).await?;
         let read = self.authorizer.reach(context, &copy.from, Verb::Read).await?;
         self.check(context, &copy.to, WRITES).await?;
         if copy.from.bucket != copy.to.bucket {

@@ -73,7 +73,12 @@ impl Actors {
 
     /// Before the first fault.
     pub(crate) fn prepare(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
-        if self.cold.is_empty() && self.uploads.is_none() && self.users.is_none() && !self.need_settings() {
+        if self.cold.is_empty()
+            && self.uploads.is_none()
+            && self.users.is_none()
+            && self.undo.is_none()
+            && self.webhooks.is_none()
+        {
             return Ok(());
         }
         let this = self.clone();
@@ -122,11 +127,6 @@ impl Actors {
                 this.violation.lock().get_or_insert(Failure::of_oracle(oracle, sentence));
             }
         });
-    }
-
-    /// Whether writes wait for the settings on an open cluster too.
-    pub(crate) fn need_settings(&self) -> bool {
-        self.undo.is_some() || self.webhooks.is_some()
     }
 
     /// Starts the receiver of webhooks, if this new process of a client is to run it.

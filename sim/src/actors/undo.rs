@@ -1,6 +1,5 @@
 //! Callers who write, delete, restore, rewind, lock and purge the versions of a few keys, while expiry runs.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -34,18 +33,6 @@ const KEYS: [(&str, &str); 4] = [(LOCKED, "doc"), (LOCKED, "doc/2"), (LOCKED, "s
 const SKEW: Duration = Duration::from_secs(2);
 /// Clocks may have been set back, and stray copies wait for a sweep.
 const CLEAN_WITHIN: Duration = Duration::from_secs(250);
-
-const BLIND_WRITE: &str = "an open node takes a write without knowing the settings";
-
-thread_local! {
-    /// Such a write to a key without a numbered version is not versioned: see `docs/undo.md`.
-    static WROTE_BLIND: Cell<bool> = const { Cell::new(false) };
-}
-
-/// A node has reached a coverage point.
-pub(super) fn on_point(sentence: &str) {
-    WROTE_BLIND.set(WROTE_BLIND.get() || sentence == BLIND_WRITE);
-}
 
 type Name = (&'static str, &'static str);
 
@@ -216,10 +203,8 @@ impl Undo {
             _ => Duration::MAX,
         };
         if let Ok(listed) = &listed {
-            let (call, fate) = (
-                Span { began, ended: now() },
-                Fate { stays_for, may_be_null: bucket == FLIPPED || WROTE_BLIND.get() },
-            );
+            let (call, fate) =
+                (Span { began, ended: now() }, Fate { stays_for, may_be_null: bucket == FLIPPED });
             self.stack(name, |stack| stack.check(listed, call, fate))
                 .map_err(|(oracle, why)| (oracle, format!("{bucket}/{key}: {why}")))?;
         }

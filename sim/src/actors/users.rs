@@ -48,15 +48,9 @@ thread_local! {
 
 /// A node has reached a coverage point.
 pub(crate) fn on_point(sentence: &str) {
-    super::undo::on_point(sentence);
     if sentence == REFRESH_FAILED {
         OUTAGES.with_borrow_mut(|times| times.push(hooks::now()));
     }
-}
-
-/// Whether some node has ever failed to refresh the settings.
-pub(super) fn has_had_outage() -> bool {
-    OUTAGES.with_borrow(|times| !times.is_empty())
 }
 
 /// Whether some node may have checked a call against old settings, because it could not refresh them.
@@ -297,7 +291,11 @@ impl Users {
                 format!("the values {a} and {b} of {name} were each seen after the other"),
             ));
         }
-        let wrong = model.calls.iter().find(|call| !model.explains(call) && !is_in_outage(call.span))?;
+        let has_written = |call: &Call| call.is_served && ["put", "slow put", "delete"].contains(&call.what);
+        let wrong = model
+            .calls
+            .iter()
+            .find(|call| !model.explains(call) && (has_written(call) || !is_in_outage(call.span)))?;
         let Call { caller, owner, what, span, is_served } = wrong;
         let verdict = if *is_served { "served without a grant" } else { "denied despite its grant" };
         Some(Failure::of_oracle(

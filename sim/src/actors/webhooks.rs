@@ -95,11 +95,6 @@ impl Webhooks {
             for write in
                 oracles.writes_in(bucket).into_iter().filter(|it| only.is_none_or(|only| only == it.kind))
             {
-                // A node that cannot read the settings uses its copy, which may be older than the hooks.
-                if !write.has_event && super::users::has_had_outage() {
-                    fire("hook-not-known-yet", 1);
-                    continue;
-                }
                 let Ballot { term, seq } = write.ballot;
                 let sequence =
                     format!("{:016x}{:016x}{:032x}{seq:016x}", term.config.0, term.round, term.node.0);

@@ -19,8 +19,6 @@ pub(crate) struct Write {
     pub(crate) kind: &'static str,
     /// Of the object that it wrote or removed.
     pub(crate) hash: [u8; 32],
-    /// Whether it was proposed with an event.
-    pub(crate) has_event: bool,
 }
 
 impl Oracles {
@@ -67,13 +65,7 @@ fn writes(name: &ObjectName, key: &Key) -> Vec<Write> {
                 }
                 (Some(_), Some(new)) => ("replaced", new),
             };
-        Some(Write {
-            name: name.clone(),
-            ballot,
-            kind,
-            hash: object.hash,
-            has_event: record.outbox.iter().any(|event| event.ballot == ballot),
-        })
+        Some(Write { name: name.clone(), ballot, kind, hash: object.hash })
     };
     lineage.into_iter().filter_map(write).collect()
 }

@@ -14,7 +14,7 @@ use crate::access::data_key::DataKey;
 use crate::access::issuer::{KeyCache, StoredIssuer};
 use crate::access::jwt::{Verified, claims_bytes, verify_jwt};
 use crate::access::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken};
-use crate::access::settings::Snapshot;
+use crate::access::settings::{Document, Snapshot};
 use crate::access::settings_store::SettingsStore;
 use crate::access::{AccessOptions, invalid, unauthenticated};
 use crate::admission::limiter::Admission;
@@ -140,14 +140,17 @@ impl Authenticator {
                 Some(id) => {
                     let _admission = admit(None).await?;
                     let (rights, found) = Box::pin(self.shares.find(&name.bucket, id)).await?;
-                    Identity { share: Some(Box::new(found)), ..unexpired(rights, "share link", now)? }
+                    Identity {
+                        share: Some(Box::new(found)),
+                        ..unexpired(rights, &self.data_key, "share link", now)?
+                    }
                 }
                 None => {
                     let rights = LinkToken::verify_granted(token, &self.data_key, name, view);
-                    unexpired(rights.ok_or(ALTERED)?, SIGNED_URL, now)?
+                    unexpired(rights.ok_or(ALTERED)?, &self.data_key, SIGNED_URL, now)?
                 }
             };
-            return self.check_authority(&identity, &settings).map(|()| Arc::new(identity));
+            return self.check_authority(&identity, &settings.document).map(|()| Arc::new(identity));
         }
         let known = match settings.verified.get(hash.as_bytes()) {
             Some((identity, until)) if now < until => return Ok(identity),
@@ -156,15 +159,19 @@ impl Authenticator {
         let (identity, expires) = if token.starts_with(KEY_PREFIX) {
             (self.access_key(token, &settings)?, u64::MAX)
         } else if token.starts_with(LINK_PREFIX) {
-            let identity =
-                unexpired(LinkToken::verify(token, &self.data_key).ok_or(ALTERED)?, SIGNED_URL, now)?;
+            let identity = unexpired(
+                LinkToken::verify(token, &self.data_key).ok_or(ALTERED)?,
+                &self.data_key,
+                SIGNED_URL,
+                now,
+            )?;
             let expires = identity.expires_unix_ms;
             (identity, expires)
         } else {
             let _admission = admit(known).await?;
             timed(Stage::Auth, "issuer keys", Box::pin(self.user(token, &settings, now))).await?
         };
-        self.check_authority(&identity, &settings)?;
+        self.check_authority(&identity, &settings.document)?;
         let identity = Arc::new(Identity { expires_unix_ms: expires, ..identity });
         settings.verified.insert(hash.into(), (identity.clone(), expires.min(now + VERIFIED_FOR_MS)));
         Ok(identity)
@@ -198,15 +205,14 @@ impl Authenticator {
     }
 
     /// Errors if the key or issuer that vouches for `identity` is gone.
-    pub(crate) fn check_authority(&self, identity: &Identity, settings: &Snapshot) -> Result<(), Error> {
+    pub(crate) fn check_authority(&self, identity: &Identity, document: &Document) -> Result<(), Error> {
         let stands = match identity.authority.split_once(':') {
-            Some(("key", id)) => settings.document.keys.contains_key(id),
-            Some(("issuer", _)) => settings
-                .document
+            Some(("key", id)) => document.keys.contains_key(id),
+            Some(("issuer", _)) => document
                 .issuers
                 .iter()
                 .any(|(name, issuer)| self.issuer_authority(name, issuer) == identity.authority),
-            Some(("issuer-name", name)) => settings.document.issuers.contains_key(name),
+            Some(("issuer-name", name)) => document.issuers.contains_key(name),
             None => identity.authority == "root",
             _ => self.roots.iter().any(|(_, root)| root.authority == identity.authority),
         };
@@ -270,9 +276,9 @@ impl Authenticator {
     }
 }
 
-fn unexpired(rights: LinkToken, kind: &str, now: u64) -> Result<Identity, Error> {
+fn unexpired(rights: LinkToken, key: &DataKey, kind: &str, now: u64) -> Result<Identity, Error> {
     if rights.expires_unix_ms <= now {
         return Err(unauthenticated(format!("the {kind} has expired")));
     }
-    rights.into_identity(kind)
+    rights.into_identity(key, kind)
 }

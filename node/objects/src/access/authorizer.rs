@@ -130,7 +130,6 @@ impl Authorizer {
             writer.clone(),
             options.and_then(|options| options.data_key.clone()),
             is_enforced,
-            options.is_some_and(|options| !options.hook_hosts.is_empty()),
         ));
         Self {
             is_enforced,
@@ -251,6 +250,9 @@ impl Authorizer {
         verbs: &[Verb],
     ) -> Result<Permit, Error> {
         note_key(bucket, key);
+        if !matches!(verbs[0], Verb::Read | Verb::List | Verb::History) {
+            self.confirm_settings(context, bucket).await?;
+        }
         let settings = self.settings_for(&context.principal, bucket).await?;
         let action = Action {
             bucket: bucket.as_str(),
@@ -393,7 +395,7 @@ impl Authorizer {
             if self.follows_settings { self.settings.current().await? } else { self.settings.last_known() };
         // A revocation also ends a transfer that is under way.
         if let (Some(authenticator), Some(identity)) = (&self.authenticator, &principal.identity) {
-            authenticator.check_authority(identity, &settings)?;
+            authenticator.check_authority(identity, &settings.document)?;
             if let Some(share) = &identity.share {
                 Box::pin(authenticator.shares.confirm(share)).await?;
             }
@@ -401,17 +403,19 @@ impl Authorizer {
         Ok(settings)
     }
 
-    /// As [`Self::settings_for`]. An open node is as strict about their age as one that enforces them.
+    /// As [`Self::settings_for`]. They include every change that was answered before.
     pub(crate) async fn settings_for_write(
         &self,
         context: &RequestContext,
         bucket: &BucketName,
     ) -> Result<Arc<Snapshot>, Error> {
-        if self.follows_settings && !self.is_enforced {
-            check_not_reserved(bucket)?;
-            self.settings.for_write(context.deadline).await?;
-        }
+        self.confirm_settings(context, bucket).await?;
         self.settings_for(&context.principal, bucket).await
+    }
+
+    async fn confirm_settings(&self, context: &RequestContext, bucket: &BucketName) -> Result<(), Error> {
+        check_not_reserved(bucket)?;
+        if self.follows_settings { self.settings.for_write(context.deadline).await } else { Ok(()) }
     }
 
     fn refuse(&self, context: &RequestContext, action: &Action<'_>, denial: Denial) -> Error {

@@ -319,9 +319,18 @@ impl SettingsEditor<'_> {
         change: &(dyn Fn(&mut Document) -> Result<(), Error> + Sync),
     ) -> Result<(), Error> {
         let (principal, name) = (self.context.principal.clone(), name.to_owned());
+        // The cache that admitted the caller may be older than the revocation of its key.
+        let change = |document: &mut Document| {
+            if let (Some(authenticator), Some(identity)) =
+                (&self.authorizer.authenticator, &self.context.principal.identity)
+            {
+                authenticator.check_authority(identity, document)?;
+            }
+            change(document)
+        };
         self.authorizer
             .settings
-            .update(request, self.context.deadline, change, move || principal.log_action(action, &name))
+            .update(request, self.context.deadline, &change, move || principal.log_action(action, &name))
             .await
     }
 

@@ -15,7 +15,7 @@ use holdfast_core::term::Version;
 use node_env::tasks;
 use node_env::trail::{Stage, carried, timed};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::access::data_key::DataKey;
 use crate::access::invalid;
@@ -30,10 +30,10 @@ pub(crate) use holdfast_core::ids::SYSTEM_BUCKET;
 const REFRESH_AFTER: Duration = Duration::from_millis(500);
 /// A request waits for the refresh of an older one, and a change is answered after this time.
 pub(crate) const FRESH_FOR: Duration = Duration::from_secs(1);
-/// While the register is unavailable, a node that enforces access uses its snapshot for this long.
+/// While the register is unavailable, a node that enforces access serves reads from its snapshot for this long.
 const STALE_MAX: Duration = Duration::from_secs(300);
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// A node that does not enforce access stays available without the settings.
+/// A node that does not enforce access serves reads without the settings.
 const OPEN_WAIT_MAX: Duration = Duration::from_millis(100);
 /// Changes that are remembered, to recognize their retries.
 const REQUESTS_MAX: usize = 256;
@@ -43,8 +43,7 @@ pub(crate) struct SettingsStore {
     writer: Writer,
     data_key: Option<DataKey>,
     is_enforced: bool,
-    /// Whether the node is set up for webhooks.
-    expects_hooks: bool,
+
     name: ObjectName,
     cached: watch::Sender<Cached>,
     /// Of the cached snapshot.
@@ -67,12 +66,7 @@ fn is_within(at: Option<Instant>, age: Duration) -> bool {
 }
 
 impl SettingsStore {
-    pub(crate) fn new(
-        writer: Writer,
-        data_key: Option<DataKey>,
-        is_enforced: bool,
-        expects_hooks: bool,
-    ) -> Self {
+    pub(crate) fn new(writer: Writer, data_key: Option<DataKey>, is_enforced: bool) -> Self {
         // Anybody could write settings while the cluster was open: a secured one starts with a register of its own.
         let key = data_key.as_ref().map_or(SETTINGS_KEY.to_owned(), |key| {
             format!("{SETTINGS_KEY}-{}", &key.mac("holdfast settings name", b"").to_hex()[..16])
@@ -82,7 +76,6 @@ impl SettingsStore {
             writer,
             data_key,
             is_enforced,
-            expects_hooks,
             name: ObjectName::new(SYSTEM_BUCKET, &key).expect("both are plain"),
             cached: watch::Sender::new(Cached { snapshot, read_at: None, refreshing: None, failed_at: None }),
             version: watch::Sender::default(),
@@ -134,8 +127,8 @@ impl SettingsStore {
         Ok(cached.snapshot.clone())
     }
 
-    /// Refreshes an open node's cache before a write, which destroys what it replaces unless the settings say otherwise. If
-    /// they cannot be read, the write goes on only while they are recent, or no bucket is known to keep versions or have hooks.
+    /// Errors with `Unavailable` unless the cache has every change that was answered before this call. A write destroys what it
+    /// replaces unless the settings say otherwise, so it never goes by an older copy.
     pub(crate) async fn for_write(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
         let is_fresh = is_within(self.cached.borrow().read_at, FRESH_FOR);
         // Boxed, or every write would carry its state.
@@ -145,29 +138,21 @@ impl SettingsStore {
     async fn refresh_for_write(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
         let arrived = Instant::now();
         let is_fresh = |cached: &Cached| cached.read_at.is_some_and(|at| at + FRESH_FOR > arrived);
-        let Some(versions) = self.writer.backend.extensions().versions() else { return Ok(()) };
+
         let mut cached = self.cached.subscribe();
         let refreshed = async {
-            while !is_fresh(&cached.borrow()) && !is_within(cached.borrow().failed_at, READ_TIMEOUT) {
+            while !is_fresh(&cached.borrow_and_update()) {
+                self.writer.backend.ready()?;
                 self.refresh_soon();
-                let began = cached.borrow().refreshing;
-                drop(
-                    cached.wait_for(|cached| cached.refreshing.is_none() || cached.refreshing != began).await,
-                );
+                drop(timeout(OPEN_WAIT_MAX, cached.changed()).await);
             }
+            Ok(())
         };
-        let until = arrived + READ_TIMEOUT.min(deadline.saturating_duration_since(arrived) / 4);
-        drop(timed(Stage::Auth, "access settings", timeout_at(until, refreshed)).await);
-        let Cached { snapshot, read_at, .. } = self.cached.borrow().clone();
-        let needs_them = match read_at {
-            _ if is_within(read_at, STALE_MAX) => return Ok(()),
-            _ if self.expects_hooks || !snapshot.document.hooks.is_empty() => true,
-            Some(_) => snapshot.policies().any(|(_, policy)| policy.undo.has_versions()),
-            None => versions.holds_copies().await,
-        };
-        let refusal = "the bucket settings cannot be read, and may ask for versions or webhooks: check `holdfast cluster status`";
-        sometimes!(!needs_them, "an open node takes a write without knowing the settings");
-        if needs_them { Err(Error::new(Code::Unavailable, refusal)) } else { Ok(()) }
+        timed(Stage::Auth, "access settings", timeout_at(deadline, refreshed)).await.unwrap_or_else(|_| {
+            sometimes!("a write is refused because the settings cannot be read");
+            let refusal = "no quorum confirms the bucket settings, so nothing was written: check `holdfast cluster status`";
+            Err(Error::new(Code::Unavailable, refusal))
+        })
     }
 
     /// Tells when this node has read other settings.
@@ -210,7 +195,7 @@ impl SettingsStore {
                 }
                 Err(error) => {
                     sometimes!("the cached access settings cannot be refreshed");
-                    if cached.failed_at.is_none() && this.is_enforced {
+                    if cached.failed_at.is_none() && (this.is_enforced || !error.code.is_transient()) {
                         tracing::warn!(%error, "the access settings cannot be read");
                     }
                     (cached.refreshing, cached.failed_at) = (None, Some(Instant::now()));

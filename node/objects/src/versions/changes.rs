@@ -97,8 +97,8 @@ impl VersionApi<'_> {
     /// Brings a deleted key's newest object back, with its id and time.
     pub async fn undelete(&self, operation: &Operation) -> Result<Record, Error> {
         let (name, reader, deadline) = (&operation.name, &self.reader()?, self.context.deadline);
-        let reach = &self.reach(name, Verb::History).await?;
         self.begin(operation, &[Verb::Create]).await?;
+        let reach = &self.reach(name, Verb::History).await?;
         let undelete = || async {
             let nothing = || {
                 Error::new(
