@@ -5,8 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use holdfast_core::access::View;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::record::{Object, Record};
-use http::header::{CACHE_CONTROL, ETAG, EXPIRES, IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED};
-use http::{HeaderMap, HeaderValue};
+use http::header::{CACHE_CONTROL, ETAG, EXPIRES, IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED, VARY};
+use http::{HeaderMap, HeaderValue, Response};
 use node_objects::{ObjectApi, RequestContext, VERSION_GONE};
 
 use super::conditional::{Tags, is_modified, is_modified_since};
@@ -86,6 +86,21 @@ impl Caching {
     }
 }
 
+/// The last step of every response. Caches may store only an object that was read, which has an entity tag.
+pub(super) fn finish<B>(response: &mut Response<B>, is_read: bool) {
+    let is_served = is_read && response.status().as_u16() < 400;
+    let headers = response.headers_mut();
+    if !(is_served && headers.contains_key(ETAG)) {
+        headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+    }
+    // nginx before 1.23 reads only the last line.
+    if headers.get_all(VARY).iter().nth(1).is_some() {
+        let names =
+            Vec::from_iter(headers.get_all(VARY).iter().filter_map(|line| line.to_str().ok())).join(", ");
+        headers.insert(VARY, ascii(names));
+    }
+}
+
 /// What [`make_private`] has written, with a lifetime of at most `max_s`. `Expires` and heuristics could give a longer one.
 fn capped(cache_control: &str, max_s: u64) -> String {
     let age = |directive: &str| {
@@ -127,7 +142,7 @@ pub(super) fn make_private(headers: &mut HeaderMap) {
         Some(given) => private_form(&given.to_ascii_lowercase()),
     };
     headers.insert(CACHE_CONTROL, private);
-    headers.insert(http::header::VARY, HeaderValue::from_static("authorization"));
+    headers.insert(VARY, HeaderValue::from_static("authorization"));
     // A link in the object must not pass its signed URL on.
     headers.insert(http::header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
 }

@@ -51,7 +51,7 @@ use super::route::{Route, Rpc, route};
 use super::s3::{S3Options, S3Port};
 use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
 use super::view::read_of;
-use super::{error_page, grpc, listing, probes, read, reply, write};
+use super::{caching, error_page, grpc, listing, probes, read, reply, write};
 use crate::hook_metrics::HookCollector;
 use crate::http::caller::{TrustedProxies, token_of};
 use crate::http::framing::discard;
@@ -210,13 +210,15 @@ impl<O> ClientPort<O> {
 
     /// Answers one request.
     pub fn answer(&self, request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
+        let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         if self.sorter.parts.s3.takes(&request) {
             let parts = self.sorter.parts.clone();
             let sender = parts.proxies.sender(&request);
             let mut observed = parts.log.begin(&request, sender.address());
             return Box::pin(async move {
                 let id = observed.name_for_s3();
-                let response = observed.trail.around(pin!(parts.s3.answer(request, sender, id))).await;
+                let mut response = observed.trail.around(pin!(parts.s3.answer(request, sender, id))).await;
+                caching::finish(&mut response, is_read);
                 let is_streamed = is_streamed(&response);
                 Ok(observed.answer(response, is_streamed))
             });
@@ -231,6 +233,7 @@ impl<O> ClientPort<O> {
         let mut cors = self.cors.clone();
         Box::pin(async move {
             let mut response = cors.call(request).await?;
+            caching::finish(&mut response, is_read);
             response.headers_mut().insert(TIMING_ALLOW_ORIGIN, HeaderValue::from_static("*"));
             Ok(response)
         })
@@ -266,6 +269,7 @@ fn cors_layer() -> CorsLayer {
         .allow_headers(AllowHeaders::mirror_request())
         .expose_headers(ExposeHeaders::list(exposed))
         .max_age(PREFLIGHT_MAX_AGE)
+        .vary([ORIGIN])
 }
 
 struct Parts {
