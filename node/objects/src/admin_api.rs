@@ -85,7 +85,7 @@ impl AdminApi {
         context: &RequestContext,
         with_places: bool,
     ) -> Result<v1::StatusResponse, Error> {
-        self.check(context, &Caller::Monitor)?;
+        self.check_monitor(context)?;
         Ok(v1::StatusResponse {
             access_warning: self.warning.clone(),
             ..self.writer.backend.status(with_places).await
@@ -94,7 +94,7 @@ impl AdminApi {
 
     /// The usage of each bucket, as far as it is known within a moment.
     pub async fn bucket_usage(&self, context: &RequestContext) -> Result<Vec<BucketUsage>, Error> {
-        self.check(context, &Caller::Monitor)?;
+        self.check_monitor(context)?;
         Ok(self.bucket_totals.latest().await)
     }
 
@@ -104,7 +104,7 @@ impl AdminApi {
         context: &RequestContext,
         request: v1::ListUploadsRequest,
     ) -> Result<v1::ListUploadsResponse, Error> {
-        self.check(context, &Caller::Admin)?;
+        self.authorizer.check_admin(context)?;
         self.uploads.list(request, context.deadline).await
     }
 
@@ -114,7 +114,7 @@ impl AdminApi {
         context: &RequestContext,
         upload: v1::UnfinishedUpload,
     ) -> Result<(), Error> {
-        self.check(context, &Caller::Admin)?;
+        self.authorizer.check_admin(context)?;
         self.uploads.abort(&upload, context.deadline).await?;
         context
             .principal
@@ -128,7 +128,7 @@ impl AdminApi {
         context: &RequestContext,
         request: v1::ExpireRequest,
     ) -> Result<v1::ExpireResponse, Error> {
-        self.check(context, &Caller::Admin)?;
+        self.authorizer.check_admin(context)?;
         if !request.dry_run && request.page_token.is_empty() {
             context.principal.log_action("expire", &request.bucket);
         }
@@ -137,7 +137,7 @@ impl AdminApi {
 
     /// Starts the scrub with this id, or reports its progress.
     pub async fn scrub(&self, context: &RequestContext, id: u64) -> Result<v1::ScrubResponse, Error> {
-        self.check(context, &Caller::Admin)?;
+        self.authorizer.check_admin(context)?;
         if self.last_scrub.swap(id, Ordering::Relaxed) != id {
             context.principal.log_action("scrub", &id.to_string());
         }
@@ -150,13 +150,20 @@ impl AdminApi {
         context: &RequestContext,
         change: v1::ChangeLayoutRequest,
     ) -> Result<v1::ChangeLayoutResponse, Error> {
-        self.check(context, &Caller::Admin)?;
+        self.authorizer.check_admin(context)?;
         if !change.dry_run {
             context
                 .principal
                 .log_action("change layout", &format!("{change:?}").chars().take(1000).collect::<String>());
         }
         self.writer.backend.change_layout(change).await
+    }
+
+    /// As [`SettingsEditor::list_buckets`]. Any page may list those of an open cluster, as it may their objects.
+    pub async fn list_buckets(&self, context: &RequestContext) -> Result<v1::ListBucketsResponse, Error> {
+        let mut context = context.clone();
+        context.principal.origin = None;
+        self.settings(&context)?.list_buckets().await
     }
 
     /// The calls on buckets, keys and issuers. They need an admin key as soon as the node has secrets, also while access
@@ -171,7 +178,11 @@ impl AdminApi {
         })
     }
 
-    fn check(&self, context: &RequestContext, role: &Caller) -> Result<(), Error> {
-        if self.authorizer.is_enforced { self.authorizer.check_role(context, role) } else { Ok(()) }
+    fn check_monitor(&self, context: &RequestContext) -> Result<(), Error> {
+        if self.authorizer.is_enforced {
+            self.authorizer.check_role(context, &Caller::Monitor)
+        } else {
+            Ok(())
+        }
     }
 }

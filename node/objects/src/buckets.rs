@@ -96,6 +96,7 @@ impl<'a> Buckets<'a> {
 
     /// Creates a bucket unless it exists. A caller who may create objects in it may do so, as with a native put.
     pub async fn create(&self, bucket: &BucketName, region: &str) -> Result<(), Error> {
+        self.authorizer.check_page(&self.context.principal)?;
         self.authorizer.check(self.context, bucket, self.own_prefix(), &[Verb::Create]).await?;
         self.add_record(bucket, region, "").await
     }
@@ -113,6 +114,7 @@ impl<'a> Buckets<'a> {
 
     /// Deletes a bucket. Errors with `ConditionFailed` unless it is empty. Only an administrator may drop settings.
     pub async fn delete(&self, bucket: &BucketName) -> Result<(), Error> {
+        self.authorizer.check_page(&self.context.principal)?;
         self.authorizer.check(self.context, bucket, "", &[Verb::Delete]).await?;
         if self.editor.has_objects(bucket).await? {
             return Err(Error::new(Code::ConditionFailed(None), "the bucket is not empty"));

@@ -35,6 +35,7 @@ pub use access::data_key::DataKey;
 pub use access::editor::SettingsEditor;
 #[cfg(fuzzing)]
 pub use access::fuzz;
+pub use access::pages::AdminOrigins;
 pub use access::public_config::PublicEdit;
 pub use access::undo_config::{UndoEdit, YEAR_MS};
 pub use access::{AccessOptions, Fetch, UserLimits};

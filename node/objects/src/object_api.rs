@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
-use holdfast_core::access::{Caller, Verb, View};
+use holdfast_core::access::{Verb, View};
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
@@ -160,9 +160,7 @@ impl ObjectApi {
     /// Lets an administrator's request see and set attributes, as a backup must. An older node would leave them out
     /// silently, so this needs feature level 3.
     pub fn allow_attributes(&self, principal: &mut Principal) -> Result<(), Error> {
-        if self.authorizer.is_enforced {
-            self.authorizer.check_role(&RequestContext::new(principal.clone()), &Caller::Admin)?;
-        }
+        self.authorizer.check_admin(&RequestContext::new(principal.clone()))?;
         self.backend.ready()?;
         if self.backend.extensions().feature_level() < FeatureLevel::USAGE {
             return Err(Error::new(

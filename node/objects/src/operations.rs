@@ -41,6 +41,11 @@ pub trait Extensions: Send + Sync {
         true
     }
 
+    /// Whether some node advertises a URL of this origin, and so serves the console there.
+    fn advertises(&self, _origin: &str) -> bool {
+        false
+    }
+
     /// The usage counters. `None`: there are none, and prefixes are counted by listing them.
     fn usage(&self) -> Option<Arc<UsageReader>> {
         None

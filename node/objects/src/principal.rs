@@ -22,6 +22,8 @@ pub struct Principal {
     pub(crate) identity: Option<Arc<Identity>>,
     pub(crate) address: Option<IpAddr>,
     pub(crate) origin: Option<Arc<str>>,
+    /// The browser says that the page is of the origin that it calls.
+    pub(crate) is_same_origin: bool,
     pub(crate) transit: Transit,
     /// See [`crate::ObjectApi::allow_attributes`].
     pub(crate) has_attributes: bool,
@@ -88,6 +90,11 @@ impl Principal {
     /// A caller without credentials, at this address, from a page of this origin.
     pub fn anonymous(address: Option<IpAddr>, origin: Option<&str>) -> Self {
         Self { address, origin: origin.map(Arc::from), ..Self::default() }
+    }
+
+    /// The same, for a request that has `Sec-Fetch-Site: same-origin` or not.
+    pub fn same_origin(self, is_same_origin: bool) -> Self {
+        Self { is_same_origin, ..self }
     }
 
     /// The same, for a request that may wait for its shares.

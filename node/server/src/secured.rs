@@ -61,6 +61,7 @@ impl Secured {
             fetch: Arc::new(move |url| Box::pin(issuers.clone().get(url))),
             post: post(Poster::new(outbound.clone()), env.ambient.clone()),
             hook_hosts: security.hook_hosts.clone(),
+            admin_origins: security.admin_origins.clone(),
         };
         Ok(Self { peer_env, access, renewal, outbound, certificates })
     }

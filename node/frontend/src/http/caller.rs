@@ -57,6 +57,7 @@ impl TrustedProxies {
             address,
             request.headers().get(ORIGIN).map(|origin| origin.to_str().unwrap_or("null")),
         )
+        .same_origin(request.headers().get("sec-fetch-site").is_some_and(|site| site == "same-origin"))
         .in_transit(transit_of(request))
     }
 

@@ -32,6 +32,13 @@ macro_rules! serve {
                 answer(self.api.create_signer(&context, request).await)
             }
 
+            async fn list_buckets(
+                &self,
+                request: Request<v1::ListBucketsRequest>,
+            ) -> Result<Response<v1::ListBucketsResponse>, Status> {
+                answer(self.admin.list_buckets(&open(request)?.1).await)
+            }
+
             $(async fn $rpc(&self, request: Request<$request>) -> Result<Response<$response>, Status> {
                 let ($($message,)? .., context) = open(request)?;
                 answer(async { self.admin.settings(&context)?.$rpc($($message)?).await }.await)
@@ -41,7 +48,6 @@ macro_rules! serve {
 }
 
 serve! {
-    list_buckets(): v1::ListBucketsRequest => v1::ListBucketsResponse;
     put_bucket(message): v1::PutBucketRequest => v1::Changed;
     delete_bucket(message): v1::DeleteByName => v1::Changed;
     create_key(message): v1::CreateKeyRequest => v1::CreateKeyResponse;

@@ -57,28 +57,12 @@ impl<O: 'static> v1::cluster_server::Cluster for ClusterService<O> {
         &self,
         request: Request<v1::ChangeLayoutRequest>,
     ) -> Result<Response<v1::ChangeLayoutResponse>, Status> {
-        refuse_pages(&request)?;
         let changed = self.admin.change_layout(&context_of(request.extensions()), request.into_inner()).await;
         changed.map(Response::new).map_err(|error| to_status(&error))
     }
 
     async fn scrub(&self, request: Request<v1::ScrubRequest>) -> Result<Response<v1::ScrubResponse>, Status> {
-        refuse_pages(&request)?;
         let told = self.admin.scrub(&context_of(request.extensions()), request.get_ref().id).await;
         told.map(Response::new).map_err(|error| to_status(&error))
     }
-}
-
-/// On an open cluster, any site that an operator visits could otherwise drain a node. Browsers send `Sec-Fetch-Site`
-/// only over HTTPS and to localhost, so DNS rebinding cannot pass for the console.
-fn refuse_pages<T>(request: &Request<T>) -> Result<(), Status> {
-    let headers = request.metadata();
-    let is_foreign = headers.contains_key("origin")
-        && headers.get("sec-fetch-site").is_none_or(|site| site != "same-origin");
-    if is_foreign && !context_of(request.extensions()).principal.is_authenticated() {
-        return Err(Status::permission_denied(
-            "a web page may not administer the cluster without an admin key: use `holdfast cluster`",
-        ));
-    }
-    Ok(())
 }

@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::access::authenticator::Authenticator;
+use crate::access::pages::{AdminOrigins, FOREIGN_PAGE, foreign_page};
 use crate::access::reach::Reach;
 use crate::access::settings::Snapshot;
 use crate::access::settings_store::{SYSTEM_BUCKET, SettingsStore};
@@ -118,6 +119,8 @@ pub(crate) struct Authorizer {
     pub(crate) authenticator: Option<Authenticator>,
     /// Off for a bare backend, which is then never asked for settings on behalf of an object.
     follows_settings: bool,
+    admin_origins: AdminOrigins,
+    foreign_page: Caller,
     pub(crate) quotas: Quotas,
     log_rate: Mutex<TokenBucket>,
     started: Instant,
@@ -139,6 +142,8 @@ impl Authorizer {
             }),
             settings,
             follows_settings: options.is_some(),
+            admin_origins: options.map(|options| options.admin_origins.clone()).unwrap_or_default(),
+            foreign_page: foreign_page(),
             quotas: Quotas::new(writer.backend.clone()),
             log_rate: Mutex::default(),
             started: Instant::now(),
@@ -368,8 +373,26 @@ impl Authorizer {
         if self.is_enforced || self.authenticator.is_some() {
             self.check_role(context, &Caller::Admin)
         } else {
-            Ok(())
+            self.check_page(&context.principal)
         }
+    }
+
+    /// Errors unless the caller is an administrator, or access is open to it.
+    pub(crate) fn check_admin(&self, context: &RequestContext) -> Result<(), Error> {
+        if self.is_enforced {
+            self.check_role(context, &Caller::Admin)
+        } else {
+            self.check_page(&context.principal)
+        }
+    }
+
+    /// Errors if access is open, and the caller is a page of another site.
+    pub(crate) fn check_page(&self, principal: &Principal) -> Result<(), Error> {
+        if self.is_foreign_page(principal) { Err(self.logged(principal, FOREIGN_PAGE)) } else { Ok(()) }
+    }
+
+    fn is_foreign_page(&self, principal: &Principal) -> bool {
+        !self.is_enforced && self.admin_origins.is_foreign(principal, self.backend.extensions())
     }
 
     /// Logs a refusal.
@@ -381,8 +404,14 @@ impl Authorizer {
         error
     }
 
-    pub(crate) fn caller<'a>(&self, context: &'a RequestContext) -> &'a Caller {
-        if self.is_enforced { context.principal.caller() } else { &Caller::Admin }
+    pub(crate) fn caller<'a>(&'a self, context: &'a RequestContext) -> &'a Caller {
+        if self.is_enforced {
+            context.principal.caller()
+        } else if self.is_foreign_page(&context.principal) {
+            &self.foreign_page
+        } else {
+            &Caller::Admin
+        }
     }
 
     pub(crate) async fn settings_for(

@@ -218,7 +218,7 @@ impl<'de, T: FromStr<Err: fmt::Display>> Deserialize<'de> for Parsed<T> {
 }
 
 /// As browsers send it: lower case, without a path or a default port.
-struct Origin(String);
+pub(super) struct Origin(pub(super) String);
 
 impl FromStr for Origin {
     type Err = String;

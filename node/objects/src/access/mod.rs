@@ -15,6 +15,7 @@ pub(crate) mod issuer;
 pub(crate) mod jwt;
 pub(crate) mod link;
 pub(crate) mod open_uploads;
+pub(crate) mod pages;
 pub(crate) mod public_config;
 pub(crate) mod reach;
 pub(crate) mod settings;
@@ -64,6 +65,8 @@ pub struct AccessOptions {
     pub post: Post,
     /// Where those may be.
     pub hook_hosts: HookHosts,
+    /// The pages that may administer the cluster while that needs no key.
+    pub admin_origins: pages::AdminOrigins,
 }
 
 /// What one user, or one anonymous address, may use of one node. Access keys have no limits.

@@ -187,6 +187,7 @@ impl<'a> VersionApi<'a> {
         if self.is_admin() {
             return Ok(());
         }
+        self.authorizer.check_page(&self.context.principal)?;
         let refusal = Error::owned(Code::Forbidden, format!("{what} needs an admin key"));
         Err(self.authorizer.logged(&self.context.principal, refusal))
     }

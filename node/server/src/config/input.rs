@@ -307,6 +307,16 @@ pub struct SettingsInput {
     )]
     pub hook_hosts: Option<Vec<String>>,
 
+    /// Origins of web pages, beside the console, that may administer an open cluster [default: none]
+    #[arg(
+        long,
+        env = "HOLDFAST_ADMIN_ORIGINS",
+        value_name = "ORIGIN,…",
+        value_delimiter = ',',
+        help_heading = "Security"
+    )]
+    pub admin_origins: Option<Vec<String>>,
+
     /// Operations per second of one user or anonymous address on this node [default: 500]
     #[arg(long, env = "HOLDFAST_USER_RATE", value_name = "COUNT", help_heading = "Security")]
     pub user_rate: Option<u32>,
@@ -415,6 +425,7 @@ impl SettingsInput {
             acme_contact: self.acme_contact.or(other.acme_contact),
             outbound_ca: self.outbound_ca.or(other.outbound_ca),
             hook_hosts: self.hook_hosts.or(other.hook_hosts),
+            admin_origins: self.admin_origins.or(other.admin_origins),
             user_rate: self.user_rate.or(other.user_rate),
             user_requests: self.user_requests.or(other.user_requests),
             user_uploads: self.user_uploads.or(other.user_uploads),

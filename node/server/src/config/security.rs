@@ -9,7 +9,7 @@ use holdfast_core::register::DigestKey;
 use node_env::Ambient as _;
 use node_env::real::RealAmbient;
 use node_frontend::http::{S3Options, TrustedProxies};
-use node_objects::{Credentials, DataKey, HookHosts, InitialBucket, UserLimits};
+use node_objects::{AdminOrigins, Credentials, DataKey, HookHosts, InitialBucket, UserLimits};
 use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
 use serde::Deserialize;
 
@@ -38,6 +38,8 @@ pub struct Security {
     pub outbound_ca: Option<PathBuf>,
     /// Where webhooks may go.
     pub hook_hosts: HookHosts,
+    /// The pages that may administer an open cluster.
+    pub admin_origins: AdminOrigins,
     /// Applied while access is enforced.
     pub limits: UserLimits,
     /// Connections of one address, while access is enforced.
@@ -135,6 +137,8 @@ impl Security {
             is_volume_encrypted: input.encrypted_volume.unwrap_or(false),
             buckets: super::root::buckets(input)?,
             outbound_ca: input.outbound_ca.clone(),
+            admin_origins: AdminOrigins::parse(input.admin_origins.as_deref().unwrap_or_default())
+                .map_err(wrong)?,
             hook_hosts: HookHosts::parse(input.hook_hosts.as_deref().unwrap_or_default()).map_err(wrong)?,
             limits,
             address_connections: in_range("address-connections", input.address_connections, 256, 1..=8192)?,

@@ -88,6 +88,16 @@ impl Extensions for Engine {
         Partition::all().all(|partition| view.quorum(partition).is_majority(is_up))
     }
 
+    fn advertises(&self, origin: &str) -> bool {
+        let origins = [origin, &origin.replace("//localhost:", "//127.0.0.1:")];
+        let is_of = |url: &str, origin: &str| {
+            url.strip_prefix(origin).is_some_and(|path| path.is_empty() || path.starts_with('/'))
+        };
+        self.cluster.view().is_some_and(|view| {
+            view.nodes.values().any(|node| origins.iter().any(|origin| is_of(&node.client_url, origin)))
+        })
+    }
+
     fn usage(&self) -> Option<Arc<UsageReader>> {
         (self.feature_level() >= FeatureLevel::USAGE).then(|| self.replication.usage.clone())
     }
