@@ -27,6 +27,7 @@ use crate::access::authorizer::{Authorizer, Intent};
 use crate::access::credentials::S3Key;
 use crate::access::open_uploads::OpenUploads;
 use crate::access::reach::Reach;
+use crate::access::redact::redact;
 use crate::admission::Budgets;
 use crate::admission::limiter::{Admission, Limiter};
 use crate::buckets::Buckets;
@@ -261,7 +262,15 @@ impl ObjectApi {
     /// One page of a listing. Its whole prefix must be granted: a filtered page's token would reveal other keys.
     pub async fn list(&self, context: &RequestContext, query: Query) -> Result<Listing, Error> {
         self.authorizer.check(context, query.bucket(), query.prefix(), &[Verb::List]).await?;
-        self.backend.list(query, context.deadline).await
+        let bucket = query.bucket().clone();
+        let mut listing = self.backend.list(query, context.deadline).await?;
+        redact(
+            &self.authorizer,
+            &context.principal,
+            &bucket,
+            listing.objects.iter_mut().map(|(key, _, object)| (&*key, object)),
+        );
+        Ok(listing)
     }
 
     /// Writes an object, from its body or from an upload. Answers the new record's head.
@@ -319,7 +328,7 @@ impl ObjectApi {
             (put.name.clone(), put.head.content_type.clone(), put.op.filter(|_| put.retry));
         let intent =
             Intent { name: &name, condition: put.condition, size: 0, content_type: Some(&content_type) };
-        self.authorizer.check_write(context, intent, None).await?;
+        self.authorizer.check_write(&context.renewed(), intent, None).await?;
         self.check_op_id(&context.renewed(), &name, put.op).await?;
         self.authorizer.record_owner(&context.principal, &mut put.head.headers);
         let admit = |size, growth| async move {

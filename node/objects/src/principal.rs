@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use holdfast_core::access::Caller;
 use holdfast_core::admission::Account;
-use holdfast_core::attribute::take_attributes;
+use holdfast_core::attribute::{Attribute, take_attributes};
 use holdfast_core::ids::UploadId;
 use holdfast_core::image::ImageOptions;
+use holdfast_core::record::Object;
 
 use crate::access::AUDIT;
 use crate::access::jwt::claims_bytes;
@@ -157,6 +158,11 @@ impl Principal {
 
     pub(crate) fn owner(&self) -> Option<&str> {
         self.identity.as_ref()?.owner.as_deref()
+    }
+
+    /// An object without an owner is nobody's.
+    pub(crate) fn owns(&self, object: &Object) -> bool {
+        self.owner().is_some_and(|owner| Attribute::OWNER.of(&object.headers) == Some(owner))
     }
 
     /// Names it in events.

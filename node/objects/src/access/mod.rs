@@ -18,6 +18,7 @@ pub(crate) mod open_uploads;
 pub(crate) mod pages;
 pub(crate) mod public_config;
 pub(crate) mod reach;
+pub(crate) mod redact;
 pub(crate) mod settings;
 pub(crate) mod settings_level;
 pub(crate) mod settings_store;

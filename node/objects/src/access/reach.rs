@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use holdfast_core::access::{Verb, pin};
-use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
@@ -65,9 +64,7 @@ impl Reach {
     }
 
     pub(crate) fn covers_object(&self, object: &Object) -> bool {
-        self.own.as_ref().is_none_or(|own| {
-            own.principal.owner().is_some_and(|owner| Attribute::OWNER.of(&object.headers) == Some(owner))
-        })
+        self.own.as_ref().is_none_or(|own| own.principal.owns(object))
     }
 
     /// Errors unless it covers the record.

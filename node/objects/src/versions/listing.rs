@@ -15,6 +15,7 @@ use super::reader::{Deleted, Found, Key, Reader};
 use super::{VersionApi, version_info};
 use crate::access::invalid;
 use crate::access::reach::Reach;
+use crate::access::redact::redact;
 use crate::page_token::{decode_page_token, encode_page_token};
 use crate::request::list_query;
 
@@ -132,7 +133,7 @@ impl VersionApi<'_> {
         self.api.admit_batch(self.context, keys.len())?;
         let policy = &settings.policy(&bucket).undo;
         let entry = |key: Key| async move {
-            let Deleted { entry, since_unix_ms, newer } = match reader.deleted(&key, deadline).await {
+            let Deleted { mut entry, since_unix_ms, newer } = match reader.deleted(&key, deadline).await {
                 Ok(Some(deleted)) => deleted,
                 Err(error) if error.code != Code::Integrity => return Err(error),
                 _ => return Ok(None),
@@ -143,6 +144,7 @@ impl VersionApi<'_> {
                 entry.lock(),
             );
             let due = due.filter(|_| lock.legal_hold != Some(true));
+            self.redact(&key, &mut entry);
             Ok(Some(v1::list_trash_response::Entry {
                 deleted_unix_ms: since_unix_ms,
                 expires_unix_ms: due
@@ -186,6 +188,10 @@ impl VersionApi<'_> {
         Ok(page)
     }
 
+    fn redact(&self, Key { name, .. }: &Key, entry: &mut Entry) {
+        redact(self.authorizer, &self.context.principal, &name.bucket, [(&name.key, &mut entry.object)]);
+    }
+
     pub(super) async fn check_listing(&self, query: &Query) -> Result<(), Error> {
         for verb in [Verb::List, Verb::History] {
             self.authorizer.check(self.context, query.bucket(), query.prefix(), &[verb]).await?;
@@ -210,7 +216,8 @@ impl VersionApi<'_> {
         let reads = stream::iter(wanted).map(|(at, number)| async move {
             let key = &keys[at].0;
             let entry = match reader.entry(key, number, false, self.context.deadline).await? {
-                Found::Entry(entry) if entry.is_marker() || reach.covers_object(&entry.object) => {
+                Found::Entry(mut entry) if entry.is_marker() || reach.covers_object(&entry.object) => {
+                    self.redact(key, &mut entry);
                     Some(Entry { is_current: number == key.current.number, ..*entry })
                 }
                 Found::Lost => None,

@@ -41,7 +41,7 @@ impl Watches {
     pub(crate) fn new(writer: Writer, authorizer: Arc<Authorizer>, budget: Budget) -> Self {
         Self {
             budget,
-            reader: Reader::new(writer.backend.clone()),
+            reader: Reader::new(authorizer.clone()),
             writer,
             authorizer,
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),

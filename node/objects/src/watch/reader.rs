@@ -8,14 +8,16 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::limit::Limit;
 use holdfast_core::listing::{Listing, Query};
+use holdfast_core::record::State;
 use holdfast_core::watch::Entry;
 use holdfast_proto::v1::{ListResponse, ObjectInfo, WatchResponse};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use crate::access::authorizer::Authorizer;
+use crate::access::redact::redact;
 use crate::context::DEADLINE_DEFAULT;
 use crate::info::{info_for, infos_for};
-use crate::operations::Backend;
 use crate::principal::Principal;
 
 /// Heads and pages that a node reads at a time for all watches, and entries for one.
@@ -24,7 +26,7 @@ const PAGES_MAX: usize = 8;
 const ENTRIES_OF_ONE_MAX: Limit = Limit::new("watch reads", 16, 1);
 
 pub(super) struct Reader {
-    backend: Arc<dyn Backend>,
+    authorizer: Arc<Authorizer>,
     heads: Semaphore,
     pages: Semaphore,
 }
@@ -36,8 +38,8 @@ enum Found {
 }
 
 impl Reader {
-    pub(super) fn new(backend: Arc<dyn Backend>) -> Self {
-        Self { backend, heads: Semaphore::new(HEADS_MAX), pages: Semaphore::new(PAGES_MAX) }
+    pub(super) fn new(authorizer: Arc<Authorizer>) -> Self {
+        Self { authorizer, heads: Semaphore::new(HEADS_MAX), pages: Semaphore::new(PAGES_MAX) }
     }
 
     /// One page of a listing. Sets `next` to the one after it.
@@ -47,7 +49,13 @@ impl Reader {
         query: &Query,
         next: &mut Option<Query>,
     ) -> Result<WatchResponse, Error> {
-        let Listing { objects, prefixes, next_after } = self.list(query).await?;
+        let Listing { mut objects, prefixes, next_after } = self.list(query).await?;
+        redact(
+            &self.authorizer,
+            principal,
+            query.bucket(),
+            objects.iter_mut().map(|(key, _, object)| (&*key, object)),
+        );
         *next = next_after.map(|after| query.continued(after));
         let present =
             ListResponse { objects: infos_for(principal, objects), prefixes, ..ListResponse::default() };
@@ -80,6 +88,7 @@ impl Reader {
             Entry::Key(key) => {
                 let _turn = self.heads.acquire().await;
                 match self
+                    .authorizer
                     .backend
                     .head(
                         ObjectName { bucket: bucket.clone(), key: key.clone() },
@@ -87,7 +96,12 @@ impl Reader {
                     )
                     .await
                 {
-                    Ok(record) => Ok(Found::Object(info_for(principal, &key, &record)?)),
+                    Ok(mut record) => {
+                        if let State::Object(object) = &mut record.state {
+                            redact(&self.authorizer, principal, bucket, [(&key, object)]);
+                        }
+                        Ok(Found::Object(info_for(principal, &key, &record)?))
+                    }
                     Err(error) if error.code == Code::NotFound => Ok(Found::Nothing(key.to_string())),
                     Err(error) => Err(error),
                 }
@@ -107,6 +121,6 @@ impl Reader {
 
     async fn list(&self, query: &Query) -> Result<Listing, Error> {
         let _turn = self.pages.acquire().await;
-        self.backend.list(query.clone(), Instant::now() + DEADLINE_DEFAULT).await
+        self.authorizer.backend.list(query.clone(), Instant::now() + DEADLINE_DEFAULT).await
     }
 }
