@@ -4,8 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use holdfast_core::error::Error;
 use holdfast_core::events::HookId;
 use holdfast_core::ids::BucketName;
@@ -77,9 +75,7 @@ impl Export {
             .chain(imported)
             .filter(|secret| !secret.is_empty())
         {
-            let plain = std::mem::take(secret).into_bytes();
-            *secret =
-                BASE64_STANDARD.encode(data_key.map(|key| key.seal(plain, ambient)).unwrap_or_default());
+            *secret = data_key.map(|key| key.seal_text(std::mem::take(secret), ambient)).unwrap_or_default();
         }
         Self {
             exported_unix_ms: ambient.unix_ms(),
@@ -202,7 +198,7 @@ impl Export {
                 return Err("another key of the cluster has its access key id");
             }
             s3.secret =
-                unsealed(&s3.secret, data_key).ok_or("its secret is corrupt: import the key again")?;
+                data_key.unseal_text(&s3.secret).ok_or("its secret is corrupt: import the key again")?;
         }
         Ok(document.keys.insert(id.to_owned(), key).is_none())
     }
@@ -216,7 +212,8 @@ impl Export {
     ) -> Outcome {
         let (data_key, mut issuer) = (data_key.ok_or(OPEN)?, issuer.clone());
         if !issuer.secret.is_empty() {
-            issuer.secret = unsealed(&issuer.secret, data_key)
+            issuer.secret = data_key
+                .unseal_text(&issuer.secret)
                 .ok_or("its shared secret needs the backup's data key: run `holdfast issuer set`")?;
         }
         match document.issuers.get(name) {
@@ -268,10 +265,6 @@ pub(crate) fn remember_removal(Document { removed, .. }: &mut Document, name: St
     {
         removed.remove(&oldest.clone());
     }
-}
-
-fn unsealed(secret: &str, data_key: &DataKey) -> Option<String> {
-    String::from_utf8(data_key.unseal(&BASE64_STANDARD.decode(secret).ok()?)?).ok()
 }
 
 fn id_of(data_key: Option<&DataKey>) -> String {

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use node_env::Ambient;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
@@ -21,9 +23,21 @@ impl DataKey {
     }
 
     /// The nonce, then the ciphertext with its tag.
-    pub(crate) fn seal(&self, mut text: Vec<u8>, ambient: &dyn Ambient) -> Vec<u8> {
+    pub(crate) fn seal(&self, text: Vec<u8>, ambient: &dyn Ambient) -> Vec<u8> {
         let mut nonce = [0; NONCE_LEN];
         ambient.random(&mut nonce);
+        self.seal_with(nonce, text)
+    }
+
+    /// The same with a nonce that follows from the text, so that equal texts give equal results.
+    pub(crate) fn seal_repeatably(&self, text: Vec<u8>) -> Vec<u8> {
+        self.seal_with(
+            *self.mac("holdfast nonce", &text).as_bytes().first_chunk().expect("a hash is longer"),
+            text,
+        )
+    }
+
+    fn seal_with(&self, nonce: [u8; NONCE_LEN], mut text: Vec<u8>) -> Vec<u8> {
         self.cipher()
             .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut text)
             .expect("settings are far below the cipher's limit");
@@ -39,6 +53,20 @@ impl DataKey {
                 .ok()?
                 .to_vec(),
         )
+    }
+
+    /// [`Self::seal`], in base64.
+    pub(crate) fn seal_text(&self, text: String, ambient: &dyn Ambient) -> String {
+        BASE64_STANDARD.encode(self.seal(text.into_bytes(), ambient))
+    }
+
+    pub(crate) fn unseal_text(&self, sealed: &str) -> Option<String> {
+        String::from_utf8(self.unseal(&BASE64_STANDARD.decode(sealed).ok()?)?).ok()
+    }
+
+    /// A key that unseals nothing of this one's.
+    pub(crate) fn derived(&self, purpose: &'static str) -> Self {
+        Self(blake3::derive_key(purpose, &self.0))
     }
 
     fn cipher(&self) -> LessSafeKey {

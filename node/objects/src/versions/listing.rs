@@ -124,8 +124,30 @@ impl VersionApi<'_> {
     /// Answers `Versions.ListTrash`.
     pub async fn list_trash(&self, request: v1::ListRequest) -> Result<v1::ListTrashResponse, Error> {
         let v1::ListRequest { bucket, prefix, delimiter, page_token, page_size } = request;
-        let query = list_query(&bucket, &prefix, &delimiter, &page_token, page_size)?;
-        self.check_listing(&query).await?;
+        let (asked, principal) =
+            (list_query(&bucket, &prefix, &delimiter, "", page_size)?, &self.context.principal);
+        let is_own_only = self
+            .authorizer
+            .permit(self.context, asked.bucket(), &prefix, &[Verb::History])
+            .await?
+            .is_own_only;
+        // Folders and page tokens would name other users' files, so the former are found here and the latter sealed.
+        let seal = self
+            .authorizer
+            .authenticator
+            .as_ref()
+            .filter(|_| is_own_only)
+            .map(|it| it.data_key.derived("holdfast page token"));
+        let (delimiter, page_token) = match &seal {
+            Some(seal) if !page_token.is_empty() => (
+                "",
+                seal.unseal_text(&page_token)
+                    .ok_or_else(|| invalid("the page token is not of this listing"))?,
+            ),
+            Some(_) => ("", page_token),
+            None => self.check_listing(&asked).await.map(|()| (&*delimiter, page_token))?,
+        };
+        let query = list_query(&bucket, &prefix, delimiter, &page_token, page_size)?;
         let (reader, deadline) = (&self.reader()?, self.context.deadline);
         let settings = self.authorizer.settings_for(&self.context.principal, query.bucket()).await?;
         let (began, (keys, mut listing)) =
@@ -134,7 +156,7 @@ impl VersionApi<'_> {
         let policy = &settings.policy(&bucket).undo;
         let entry = |key: Key| async move {
             let Deleted { mut entry, since_unix_ms, newer } = match reader.deleted(&key, deadline).await {
-                Ok(Some(deleted)) => deleted,
+                Ok(Some(deleted)) if !is_own_only || principal.owns(&deleted.entry.object) => deleted,
                 Err(error) if error.code != Code::Integrity => return Err(error),
                 _ => return Ok(None),
             };
@@ -155,14 +177,25 @@ impl VersionApi<'_> {
         let names = Vec::from_iter(keys.iter().map(|key| key.name.key.to_string()));
         let in_time =
             keys.into_iter().enumerate().take_while(|(at, _)| *at == 0 || began.elapsed() < PAGE_TIME);
-        let entries: Vec<_> =
+        let mut entries: Vec<_> =
             stream::iter(in_time).map(|(_, key)| entry(key)).buffered(READS).boxed().try_collect().await?;
         if entries.len() < names.len() {
             let last = &names[entries.len() - 1];
             listing.prefixes.retain(|prefix| prefix < last);
             listing.next_after = Some(last.clone());
         }
-        let next = listing.next_after.map(|after| encode_page_token(&bucket, &prefix, &delimiter, &after));
+        for (name, entry) in names.iter().zip(&mut entries) {
+            if let Some(folder) = asked.common_prefix(name).filter(|_| entry.take().is_some()) {
+                listing.prefixes.push(folder.to_owned());
+                listing.next_after =
+                    listing.next_after.map(|after| after.max(format!("{folder}{}", char::MAX)));
+            }
+        }
+        listing.prefixes.dedup();
+        let next = listing.next_after.map(|after| encode_page_token(&bucket, &prefix, delimiter, &after));
+        let next = next.map(|token| {
+            seal.iter().fold(token, |token, seal| seal.seal_text(token, &*self.api.writer.ambient))
+        });
         Ok(v1::ListTrashResponse {
             entries: entries.into_iter().flatten().collect(),
             prefixes: listing.prefixes,
