@@ -62,12 +62,6 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
         return Err(Denial::Origin);
     }
     let is_in_scope = match caller {
-        Caller::Admin => true,
-        Caller::Key { bucket, prefix, verbs } => {
-            bucket.as_ref().is_none_or(|bucket| bucket == action.bucket)
-                && action.key.starts_with(prefix)
-                && verbs.contains(&action.verb)
-        }
         Caller::Link(link) => {
             let is_its_object = link.bucket == action.bucket && link.key == action.key;
             if !is_its_object || action.verb == Verb::List || !link.verbs.contains(&action.verb) {
@@ -76,7 +70,7 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
             Limits { max_size: link.max_size, ..Limits::default() }.check(action)?;
             link.rules.is_none()
         }
-        Caller::Anonymous | Caller::User { .. } | Caller::Monitor => false,
+        _ => caller.has_in_scope(action.bucket, action.key, action.verb),
     };
     let is_public =
         policy.public_read && action.verb == Verb::Read || policy.acl.verbs().contains(&action.verb);
@@ -158,6 +152,21 @@ pub fn pin(condition: Condition, own: Option<Version>) -> Condition {
         _ if !condition.holds(own) => Condition::IfVersion(Version(Ballot::ZERO)),
         Some(version) => Condition::IfVersion(version),
         None => Condition::IfAbsent,
+    }
+}
+
+impl Caller {
+    /// Whether it is an access key that needs no rule for this.
+    pub fn has_in_scope(&self, bucket: &str, key: &str, verb: Verb) -> bool {
+        match self {
+            Self::Admin => true,
+            Self::Key { bucket: own, prefix, verbs } => {
+                own.as_ref().is_none_or(|own| own == bucket)
+                    && key.starts_with(prefix)
+                    && verbs.contains(&verb)
+            }
+            Self::Anonymous | Self::User { .. } | Self::Link(_) | Self::Monitor => false,
+        }
     }
 }
 

@@ -71,6 +71,11 @@ impl<'a> Buckets<'a> {
         self.authorizer.check(self.context, bucket, self.own_prefix(), &Verb::ALL).await
     }
 
+    /// Whether the caller's key has one of `verbs` without a public rule: on `key`, or else anywhere in the bucket.
+    pub fn is_in_scope(&self, bucket: &BucketName, key: Option<&str>, verbs: &[Verb]) -> bool {
+        self.authorizer.is_in_scope(self.context, bucket, key.unwrap_or(self.own_prefix()), verbs)
+    }
+
     /// Whether the bucket exists. Tell only a caller who has passed another check on it.
     pub async fn exists(&self, bucket: &BucketName) -> Result<bool, Error> {
         Ok(self.has_record(bucket).await? || self.editor.has_objects(bucket).await?)
@@ -257,8 +262,8 @@ impl<'a> Buckets<'a> {
         if !self.exists(bucket).await? {
             let config = if has_lock { UndoEdit::Lock(None).applied_to("")? } else { String::new() };
             self.add_record(bucket, region, &PublicEdit::Acl(acl).applied_to(&config)?).await?;
-            tokio::time::sleep(FRESH_FOR).await;
         }
+        tokio::time::sleep(FRESH_FOR).await;
         let conflict = match self.settings(bucket).await? {
             found if has_lock && !found.undo.has_lock => "the bucket exists without Object Lock",
             found if found.acl != acl => "the bucket exists with another ACL",

@@ -197,6 +197,17 @@ impl Authorizer {
             .is_ok_and(|permit| !permit.is_own_only))
     }
 
+    /// Whether the caller's key has one of `verbs` here by itself. What only a public rule allows it, it does anonymously.
+    pub(crate) fn is_in_scope(
+        &self,
+        context: &RequestContext,
+        bucket: &BucketName,
+        key: &str,
+        verbs: &[Verb],
+    ) -> bool {
+        verbs.iter().any(|verb| self.caller(context).has_in_scope(bucket.as_str(), key, *verb))
+    }
+
     /// Whether a public ACL on the object would let the caller read it, and the rules may not.
     pub(crate) async fn depends_on_acl(
         &self,

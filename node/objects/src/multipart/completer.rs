@@ -18,7 +18,7 @@ use super::ledger::{Ledger, MultipartUpload, Slot, State, no_such_upload, soon};
 use super::part_reader::PartReader;
 use crate::access::authorizer::WritePermit;
 use crate::local_copy::LocalCopy;
-use crate::request::{Put, new_object, new_upload};
+use crate::request::{Head, Put, new_object, new_upload};
 use crate::stream_writer::{StreamWriter, seal_timeout};
 use crate::versions::numbered_id;
 use crate::writer::WritePolicy;
@@ -36,6 +36,8 @@ pub(super) struct Completer<'a> {
     /// The caller's condition, as its rights restrict it.
     pub(super) condition: Condition,
     pub(super) policy: &'a WritePolicy,
+    /// The upload's, with the caller as its owner.
+    pub(super) head: &'a Head,
 }
 
 impl Completer<'_> {
@@ -134,7 +136,7 @@ impl Completer<'_> {
     }
 
     async fn assemble(&self, upload: &MultipartUpload, copy: UploadId) -> Result<NewObject, Error> {
-        let mut head = upload.head().clone();
+        let mut head = self.head.clone();
         head.headers.extend(self.completion.attributes.clone());
         let backend = &*self.ledger.writer.backend;
         let parts = PartReader { backend, slot: self.slot, parts: &self.completion.parts };

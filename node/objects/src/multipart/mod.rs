@@ -174,6 +174,8 @@ impl Multipart {
             self.before_refusal(upload).await?;
         }
         let permit = permit?;
+        let mut head = upload.head().clone();
+        self.authorizer.record_owner(&context.principal, &mut head.headers);
         let completer = Completer {
             ledger: &self.ledger,
             streams: &self.streams,
@@ -182,6 +184,7 @@ impl Multipart {
             size,
             condition: permit.condition,
             policy: &permit.policy,
+            head: &head,
         };
         let id = completer.run().await.map_err(permit.name_cause())?;
         if permit.has_quota() {
@@ -223,8 +226,7 @@ impl Multipart {
         prefix: &str,
         visit: &mut (dyn FnMut(OpenUpload) + Send),
     ) -> Result<(), Error> {
-        self.check_has_key(context)?;
-        self.authorizer.check(context, bucket, prefix, &[Verb::List]).await?;
+        self.check_key(context, bucket, prefix, &[Verb::List]).await?;
         let uploads = self
             .ledger
             .open_uploads(bucket)
@@ -247,17 +249,23 @@ impl Multipart {
     }
 
     async fn check(&self, context: &RequestContext, name: &ObjectName) -> Result<(), Error> {
-        self.check_has_key(context)?;
-        self.authorizer.check(context, &name.bucket, name.key.as_str(), &[Verb::Create, Verb::Replace]).await
+        self.check_key(context, &name.bucket, name.key.as_str(), &[Verb::Create, Verb::Replace]).await
     }
 
     /// Parts count towards no user limit, so they are not for the public.
-    fn check_has_key(&self, context: &RequestContext) -> Result<(), Error> {
-        match self.authorizer.account(&context.principal) {
-            None => Ok(()),
-            Some(_) => Err(self.authorizer.logged(
+    async fn check_key(
+        &self,
+        context: &RequestContext,
+        bucket: &BucketName,
+        key: &str,
+        verbs: &[Verb],
+    ) -> Result<(), Error> {
+        self.authorizer.check(context, bucket, key, verbs).await?;
+        match self.authorizer.is_in_scope(context, bucket, key, verbs) {
+            true => Ok(()),
+            false => Err(self.authorizer.logged(
                 &context.principal,
-                Error::new(Code::Forbidden, "multipart uploads need an access key"),
+                Error::new(Code::Forbidden, "multipart uploads need an access key for this object"),
             )),
         }
     }

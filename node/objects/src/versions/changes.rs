@@ -201,7 +201,7 @@ impl VersionApi<'_> {
         let reach = &self.reach(name, Verb::Replace).await?;
         self.begin(operation, &[Verb::Replace]).await?;
         if edit.retention.is_some() || edit.legal_hold.is_some() {
-            self.check_lock(name, edit.retention.flatten()).await?;
+            self.check_lock(name, &[Verb::Replace], edit.retention.flatten()).await?;
         }
         if edit.bypasses_governance {
             self.check_admin("bypassing governance retention")?;

@@ -106,7 +106,7 @@ impl<'a> VersionApi<'a> {
 
     /// Gives the head of a new object this lock.
     pub async fn lock_new(&self, name: &ObjectName, head: &mut Head, lock: Lock) -> Result<(), Error> {
-        self.check_lock(name, lock.retention).await?;
+        self.check_lock(name, &[Verb::Create, Verb::Replace], lock.retention).await?;
         lock.set(&mut head.headers);
         Ok(())
     }
@@ -137,10 +137,17 @@ impl<'a> VersionApi<'a> {
     }
 
     /// A lock can take the operator's disks for years, so users and anonymous callers get only the bucket's default.
-    async fn check_lock(&self, name: &ObjectName, retention: Option<Retention>) -> Result<(), Error> {
-        if !matches!(self.authorizer.caller(self.context), Caller::Admin | Caller::Key { .. }) {
-            let refusal =
-                Error::new(Code::Forbidden, "setting a retention or a legal hold needs an access key");
+    async fn check_lock(
+        &self,
+        name: &ObjectName,
+        verbs: &[Verb],
+        retention: Option<Retention>,
+    ) -> Result<(), Error> {
+        if !self.authorizer.is_in_scope(self.context, &name.bucket, name.key.as_str(), verbs) {
+            let refusal = Error::new(
+                Code::Forbidden,
+                "setting a retention or a legal hold needs an access key for this object",
+            );
             return Err(self.authorizer.logged(&self.context.principal, refusal));
         }
         if !self

@@ -1,6 +1,6 @@
 //! The canned ACLs, also when they are spelled out as grants. A bucket's is its setting `acl`, and an object's an attribute.
 
-use holdfast_core::access::Acl;
+use holdfast_core::access::{Acl, Verb};
 use holdfast_core::attribute::Attribute;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::versions::Edit;
@@ -33,6 +33,7 @@ pub(super) async fn put_bucket_acl(call: &Call, input: PutBucketAclInput) -> S3R
 
 pub(super) async fn get_object_acl(call: &Call, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
     let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
+    call.check_key_for(&name, Verb::Read)?;
     let id = call.version(&name.bucket, input.version_id.as_deref()).await?;
     let is_public = call.head_version(&name, id).await?.is_public()
         && call.buckets().exposure(&name).await.or_s3()?.has_acls;
@@ -45,6 +46,7 @@ pub(super) async fn put_object_acl(call: &Call, input: PutObjectAclInput) -> S3R
         return Err(s3_error!(AccessDenied, "changing an ACL needs a signed request"));
     }
     let name = call.writable(&input.bucket, &input.key).await?;
+    call.check_key_for(&name, Verb::Replace)?;
     let (id, acl) = (
         call.version(&name.bucket, input.version_id.as_deref()).await?,
         asked(call, input.access_control_policy)?,
@@ -105,11 +107,12 @@ async fn is_stored(call: &Call, name: &ObjectName, acl: Acl) -> S3Result<bool> {
         ));
     }
     // A rule for an anonymous inbox must not let anybody publish files.
-    if !call.is_signed && exposure.of_bucket != Acl::PublicReadWrite {
-        return exposure
-            .is_public
-            .then_some(false)
-            .ok_or_else(|| s3_error!(AccessDenied, "a public ACL needs a signed request"));
+    if !(call.is_signed && call.has_key_for(name, &[Verb::Create, Verb::Replace]))
+        && exposure.of_bucket != Acl::PublicReadWrite
+    {
+        return exposure.is_public.then_some(false).ok_or_else(|| {
+            s3_error!(AccessDenied, "a public ACL needs a signed request, by a key for this object")
+        });
     }
     Ok(exposure.has_acls)
 }

@@ -1,6 +1,6 @@
 //! Calls on buckets.
 
-use holdfast_core::access::{Acl, BucketPolicy};
+use holdfast_core::access::{Acl, BucketPolicy, Verb};
 use holdfast_core::error::Code;
 use holdfast_core::ids::BucketName;
 use s3s::dto::*;
@@ -123,7 +123,7 @@ pub(super) fn owner() -> Owner {
 
 /// A stored document on a bucket, for a caller with a key to it.
 pub(super) async fn attribute(call: &Call, bucket: &str, name: &str) -> S3Result<Option<String>> {
-    if !call.is_signed {
+    if !call.is_signed || !call.buckets().is_in_scope(&BucketName::new(bucket).or_s3()?, None, &Verb::ALL) {
         return Err(s3_error!(AccessDenied, "reading a bucket's configuration needs a signed request"));
     }
     call.buckets().attribute(&call.bucket(bucket).await?, name).await.or_s3()

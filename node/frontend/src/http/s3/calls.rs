@@ -183,6 +183,23 @@ impl Call {
         self.api().buckets(&self.context)
     }
 
+    /// Whether the caller's key has one of `verbs` on the object. Public rules give no right to tags, ACLs and locks.
+    pub(super) fn has_key_for(&self, name: &ObjectName, verbs: &[Verb]) -> bool {
+        self.buckets().is_in_scope(&name.bucket, Some(name.key.as_str()), verbs)
+    }
+
+    /// Errors unless it [has](Self::has_key_for).
+    pub(super) fn check_key_for(&self, name: &ObjectName, verb: Verb) -> S3Result {
+        let refusal = || {
+            s3_error!(
+                AccessDenied,
+                "tags, ACLs and locks need a request signed by a key that may {} this object",
+                verb.name()
+            )
+        };
+        self.has_key_for(name, &[verb]).then_some(()).ok_or_else(refusal)
+    }
+
     /// A bucket that exists, and that the caller has some right to.
     pub(super) async fn bucket(&self, name: &str) -> S3Result<BucketName> {
         let bucket = BucketName::new(name).or_s3()?;

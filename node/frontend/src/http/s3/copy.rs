@@ -3,6 +3,7 @@
 use std::ops::Range as Bytes;
 
 use futures_util::StreamExt as _;
+use holdfast_core::access::Verb;
 use holdfast_core::attribute::{Attribute, is_attribute};
 use holdfast_core::headers::without_attributes;
 use holdfast_core::ids::ObjectName;
@@ -39,7 +40,13 @@ pub(super) async fn copy_object(call: &mut Call, input: CopyObjectInput) -> S3Re
         };
         tags::tagged(
             acl::with_acl(head, is_public),
-            &if replaces_tags { tags::of_header(input.tagging.as_deref()) } else { tags::of_object(source) },
+            &if replaces_tags {
+                tags::of_header(input.tagging.as_deref())
+            } else if call.has_key_for(&from, &[Verb::Read]) {
+                tags::of_object(source)
+            } else {
+                Vec::new()
+            },
         )
     };
     let keeps_body = from == to && algorithm.is_none() && !lock.is_set();

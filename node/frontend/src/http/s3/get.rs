@@ -17,7 +17,7 @@ use super::calls::Call;
 use super::checksum::with_checksum;
 use super::error::OrS3 as _;
 use super::list::page_size;
-use super::{conditions, tags, text};
+use super::{conditions, text};
 use crate::http::caching::make_private;
 use crate::http::range::content_range;
 use crate::http::read::{HASH, charge_for, hex};
@@ -181,9 +181,7 @@ fn describe(
         headers.extend(checksum.header());
         headers.insert("x-amz-checksum-type", ascii(whole.kind().as_str().to_owned()));
     }
-    if let count @ 1.. = tags::of_object(object).len() {
-        headers.insert("x-amz-tagging-count", count.into());
-    }
+
     headers.insert(CONTENT_LENGTH, (bytes.end - bytes.start).into());
     headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
     headers.insert(HASH, ascii(hex(&object.hash)));

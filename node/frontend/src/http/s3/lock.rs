@@ -165,6 +165,7 @@ async fn read(call: &Call, [bucket, key]: [&str; 2], version: Option<&str>) -> S
         return Err(s3_error!(AccessDenied, "reading a lock needs a signed request"));
     }
     let name = ObjectName::new(bucket, key).or_s3()?;
+    call.check_key_for(&name, Verb::Read)?;
     let object = call.head_version(&name, call.version(&name.bucket, version).await?).await?;
     check_enabled(call, &name.bucket).await.map(|()| Lock::of(&object.headers))
 }

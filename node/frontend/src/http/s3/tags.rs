@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_core::access::Verb;
 use holdfast_core::error::Code;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Object;
@@ -30,6 +31,7 @@ pub(super) async fn get_object_tagging(
     input: GetObjectTaggingInput,
 ) -> S3Result<GetObjectTaggingOutput> {
     let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
+    call.check_key_for(&name, Verb::Read)?;
     let object =
         call.head_version(&name, call.version(&name.bucket, input.version_id.as_deref()).await?).await?;
     Ok(GetObjectTaggingOutput {
@@ -63,6 +65,7 @@ async fn retag(
     tags: &[Tag],
 ) -> S3Result<Option<String>> {
     let name = call.writable(bucket, key).await?;
+    call.check_key_for(&name, Verb::Replace)?;
     let id = call.version(&name.bucket, version).await?;
     if id.is_none() && !call.versions().is_supported() {
         return edit_head(call, &name, |object| tagged(Head::of(object), tags)).await.map(|_| None);

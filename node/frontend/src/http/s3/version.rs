@@ -1,5 +1,6 @@
 //! A bucket's versioning, the version that a request names, and the headers that describe one.
 
+use holdfast_core::access::Verb;
 use holdfast_core::error::Code;
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::record::Object;
@@ -145,6 +146,12 @@ impl Call {
         if is_current {
             let expiration = lifecycle::header(self, name, object).await;
             self.response_headers.extend(expiration);
+        }
+        if !self.has_key_for(name, &[Verb::Read]) {
+            return;
+        }
+        if let count @ 1.. = super::tags::of_object(object).len() {
+            self.response_headers.insert("x-amz-tagging-count", count.into());
         }
         if self.is_signed {
             lock::describe(&mut self.response_headers, object);
