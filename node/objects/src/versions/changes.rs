@@ -131,6 +131,7 @@ impl VersionApi<'_> {
     ) -> Result<Purged, Error> {
         let (name, reader, deadline) = (&operation.name, &self.reader()?, self.context.deadline);
         let reach = &self.begin_purge(operation, bypasses_governance).await?;
+        let may_delete = self.may(&name.bucket, name.key.as_str(), Verb::Delete).await?;
         let purge = || async {
             let key = reader.key(name, deadline).await?.ok_or_else(no_such_version)?;
             let number = key.versions.number_of(id).ok_or_else(no_such_version)?;
@@ -138,9 +139,17 @@ impl VersionApi<'_> {
             if !reach.is_all() {
                 reach.check_entry(name, entry.as_ref().ok_or_else(no_such_version)?)?;
             }
-            let changed = self
-                .change(operation, pin(reach, &key, id), Change::Remove { id, bypasses_governance })
-                .await?;
+            if number == key.current.number && !key.current.is_marker() {
+                self.reach(name, Verb::Delete).await?.check_entry(name, &key.current)?;
+            }
+            // Another owner's write can take over the id `null`, and an undelete can make this version current.
+            let condition = match key.current.is_marker() {
+                _ if may_delete && (reach.is_all() || id != VersionId::Null) => Condition::Always,
+                true => Condition::IfAbsent,
+                false => Condition::IfVersion(key.current.version),
+            };
+            let changed =
+                self.change(operation, condition, Change::Remove { id, bypasses_governance }).await?;
             Ok(changed
                 .map(|it| Purged { removed: it.removed, was_marker: entry.is_some_and(|it| it.is_marker()) }))
         };
@@ -374,15 +383,6 @@ async fn until_current<T, F: Future<Output = Result<Option<T>, Error>>>(
         }
     }
     Err(Error::new(Code::Overloaded, "other writers keep changing this key: retry later"))
-}
-
-/// Another owner's write can take over the id `null`, and always changes the current object.
-fn pin(reach: &Reach, key: &Key, id: VersionId) -> Condition {
-    match key.current.is_marker() {
-        _ if reach.is_all() || id != VersionId::Null => Condition::Always,
-        true => Condition::IfAbsent,
-        false => Condition::IfVersion(key.current.version),
-    }
 }
 
 fn edited(mut entry: Entry, edit: &Edit, version: Version) -> Entry {
