@@ -27,6 +27,8 @@ pub struct ShareOptions {
     pub image: ImageOptions,
     /// At most ten years.
     pub expires_in: Option<Duration>,
+    /// See [`Self::pinned`].
+    pin: bool,
 }
 
 /// One link.
@@ -39,6 +41,8 @@ pub struct ShareLink {
     pub key: String,
     /// `None`: it reads the current one.
     pub version: Option<Version>,
+    /// It reads only the bytes that its key had when it was made.
+    pub pinned: bool,
     /// Empty: it reads the original.
     pub image: ImageOptions,
     /// Anybody who has it can read the object.
@@ -56,6 +60,13 @@ impl ShareOptions {
     #[must_use]
     pub fn version(self, version: Version) -> Self {
         Self { version: Some(version), ..self }
+    }
+
+    /// For the bytes of this version, which must be current. The link outlasts metadata edits and an undelete, and never reads
+    /// another file of the same name. Below feature level 4, and on an open cluster, it is for the version itself.
+    #[must_use]
+    pub fn pinned(self, version: Version) -> Self {
+        Self { pin: true, ..self.version(version) }
     }
 
     /// With these image options.
@@ -80,6 +91,7 @@ impl Client {
             key: key.to_owned(),
             version: options.version.map(|version| version.to_text()).unwrap_or_default(),
             image: options.image.to_query(),
+            pin: options.pin,
             expires_in_s: whole_seconds(options.expires_in)?,
         };
         Ok(self.link_of(bucket, changed(call!(self, SharesClient, create, request, LIST_WORK_MS))?))
@@ -108,7 +120,8 @@ impl Client {
     }
 
     fn link_of(&self, bucket: &str, share: v1::Share) -> ShareLink {
-        let v1::Share { id, key, version, token, creator, created_unix_ms, expires_unix_ms, image } = share;
+        let v1::Share { id, key, version, token, creator, created_unix_ms, expires_unix_ms, image, pinned } =
+            share;
         let view = View { version: version.parse().ok(), image: image.parse().unwrap_or_default() };
         ShareLink {
             id,
@@ -116,6 +129,7 @@ impl Client {
             key,
             version: view.version,
             image: view.image,
+            pinned,
             creator: Some(creator).filter(|creator| !creator.is_empty()),
             created_unix_ms,
             expires_unix_ms: Some(expires_unix_ms).filter(|unix_ms| *unix_ms > 0),

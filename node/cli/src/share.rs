@@ -36,6 +36,9 @@ pub struct Create {
     /// How long the link is valid, such as 30d [default: until it is revoked]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     expires_in: Option<Duration>,
+    /// Read only the present bytes, never a later file of this name
+    #[arg(long)]
+    pin: bool,
     #[command(flatten)]
     shown: Shown,
     /// Print JSON
@@ -74,10 +77,18 @@ pub struct Revoke {
 impl ShareCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         match self {
-            Self::Create(Create { target, expires_in, shown, json, addressed }) => {
+            Self::Create(Create { target, expires_in, pin, shown, json, addressed }) => {
                 let (mut options, url) = (ShareOptions::default(), shown.options());
                 (options.version, options.image, options.expires_in) = (url.version, url.image, *expires_in);
-                let link = addressed.client()?.share(target.bucket(), target.key(), options).await;
+                let client = addressed.client()?;
+                if *pin {
+                    let head = client
+                        .head(target.bucket(), target.key())
+                        .await
+                        .map_err(|error| Failure::of(target, &error))?;
+                    options = options.pinned(url.version.unwrap_or(head.info.version));
+                }
+                let link = client.share(target.bucket(), target.key(), options).await;
                 let link = link.map_err(Failure::of_settings)?;
                 if link.creator.is_none() {
                     eprintln!(
@@ -112,6 +123,7 @@ fn row(link: &ShareLink) -> Value {
         "id": link.id,
         "key": link.key,
         "version": link.version.map(|version| version.to_text()),
+        "pinned": link.pinned,
         "image": link.image.to_query(),
         "url": link.url,
         "creator": link.creator,

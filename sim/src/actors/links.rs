@@ -1,6 +1,7 @@
 //! Users share, list and revoke links and sign thumbnails, while anybody follows those URLs through any node.
 //!
-//! The oracles: a link is served until its revocation begins, and never once that is acknowledged; a listing agrees; a signer's URL
+//! The oracles: a link is served until its revocation begins, and never once that is acknowledged; a listing agrees; a pinned one
+//! serves its bytes or nothing; a signer's URL
 //! shows the picture of its version or nothing, and an altered one nothing.
 
 use std::io::Cursor;
@@ -31,6 +32,8 @@ struct Known {
     link: ShareLink,
     user: usize,
     state: State,
+    /// Of the picture that it was made for.
+    width: u32,
 }
 
 #[derive(Clone, Copy, PartialEq, PartialOrd, Debug)]
@@ -56,11 +59,16 @@ impl Links {
             1 | 2 => {
                 let Session { client, bucket, user, .. } = *session;
                 let key = format!("links/{}", random.index(KEYS));
-                drop(client.put(bucket, &key, picture(1), PutOptions::default()).await);
-                let Ok(link) = client.share(bucket, &key, Default::default()).await else { return Ok(()) };
+                let (width, mut options) = (1 + random.below(8) as u32, holdfast::ShareOptions::default());
+                if let Ok(info) = client.put(bucket, &key, picture(width), PutOptions::default()).await
+                    && width % 2 == 0
+                {
+                    options = options.pinned(info.version);
+                }
+                let Ok(link) = client.share(bucket, &key, options).await else { return Ok(()) };
                 let at = {
                     let mut known = self.0.lock();
-                    known.push(Known { link, user, state: State::Live });
+                    known.push(Known { link, user, state: State::Live, width });
                     known.len() - 1
                 };
                 self.follow(session, at, random).await
@@ -72,7 +80,7 @@ impl Links {
     }
 
     async fn revoke(&self, session: &Session<'_>, at: usize, random: &mut Random) -> Result<(), String> {
-        let Known { link, user, state } = self.0.lock()[at].clone();
+        let Known { link, user, state, .. } = self.0.lock()[at].clone();
         if user == session.user && state == State::Live {
             self.0.lock()[at].state = State::Revoking;
         }
@@ -86,7 +94,8 @@ impl Links {
     }
 
     async fn follow(&self, session: &Session<'_>, at: usize, random: &mut Random) -> Result<(), String> {
-        let (Known { link, state: before, .. }, began) = (self.0.lock()[at].clone(), session.web.moment());
+        let (Known { link, state: before, width, .. }, began) =
+            (self.0.lock()[at].clone(), session.web.moment());
         let Some(response) = session.web.follow(&link.url, random, ANSWER_WITHIN).await else {
             return Ok(());
         };
@@ -99,6 +108,9 @@ impl Links {
             {
                 Err(format!("{link:?} is refused, and nobody revoked it: {:?}", response.body()))
             }
+            (StatusCode::OK, _) if link.pinned && response.body()[..] != picture(width) => {
+                Err(format!("{link:?} is pinned, and serves another file"))
+            }
             (status, _) => {
                 fire("share-link-served", u64::from(status == StatusCode::OK));
                 fire("share-link-refused", u64::from(status == StatusCode::UNAUTHORIZED));
@@ -110,7 +122,7 @@ impl Links {
     async fn list(&self, session: &Session<'_>) -> Result<(), String> {
         let before = self.0.lock().clone();
         let Ok(listed) = session.client.shares(session.bucket, "links/").await else { return Ok(()) };
-        for (Known { link, user, state }, after) in before.iter().zip(self.0.lock().iter()) {
+        for (Known { link, user, state, .. }, after) in before.iter().zip(self.0.lock().iter()) {
             let (is_listed, is_own) = (listed.iter().any(|other| other.id == link.id), *user == session.user);
             if is_listed && (!is_own || *state == State::Revoked)
                 || !is_listed && is_own && after.state == State::Live

@@ -264,8 +264,8 @@ fn format_7_opens_with_every_object_and_the_same_access() {
         );
         assert!(nodes.iter().all(|node| has_level(node, "format: 7") && has_level(node, "level: 2")));
         nodes.push(sample.start(2));
-        until("all folders record level 3", READY_MAX, async || {
-            nodes.iter().all(|node| has_level(node, "format: 8") && has_level(node, "level: 3"))
+        until("all folders record level 4", READY_MAX, async || {
+            nodes.iter().all(|node| has_level(node, "format: 8") && has_level(node, "level: 4"))
         })
         .await;
         check_usage().await;
@@ -290,8 +290,8 @@ fn format_5_opens_with_every_object_and_is_migrated() {
         ask(&nodes[0], "PUT", "/o/new/k", &[("cache-control", "no-cache")], b"x").status == 200
     }));
     nodes.push(start(2));
-    play(until("all folders record level 3", READY_MAX, async || {
-        nodes.iter().all(|node| has_level(node, "level: 3"))
+    play(until("all folders record level 4", READY_MAX, async || {
+        nodes.iter().all(|node| has_level(node, "level: 4"))
     }));
     run(Command::new(&binary).args(["cluster", "wait", "--nodes", "3", "--endpoint", &nodes[0].url()]));
     assert_eq!(put_with_headers(&nodes[0]).status, 200);

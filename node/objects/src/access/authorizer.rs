@@ -175,11 +175,13 @@ impl Authorizer {
         verb: Verb,
     ) -> Result<Reach, Error> {
         let permit = self.permit(context, &name.bucket, name.key.as_str(), &[verb]).await?;
+        let share = context.principal.identity.as_ref().and_then(|identity| identity.share.as_ref());
         let version = match self.caller(context) {
             Caller::Link(link) if verb == Verb::Read => link.view.version,
             _ => None,
         };
-        Ok(Reach::new(permit.is_own_only, self, &context.principal, verb).only(version))
+        Ok(Reach::new(permit.is_own_only, self, &context.principal, verb)
+            .only(version, share.and_then(|share| share.hash)))
     }
 
     /// Whether the caller has `verb` on the key or prefix, whoever owns it. A denial is not logged.
@@ -361,6 +363,16 @@ impl Authorizer {
             permit.reservations.push(reservation?);
         }
         Ok(permit)
+    }
+
+    /// Names the caller in its URLs. Their holders could find a short `sub` from an unkeyed hash.
+    pub(crate) fn pseudonym(&self, principal: &Principal) -> u128 {
+        let Some((authenticator, identity)) = self.authenticator.as_ref().zip(principal.identity.as_ref())
+        else {
+            return 0;
+        };
+        let mac = authenticator.data_key.mac("holdfast pseudonym", &identity.id.to_be_bytes());
+        u128::from_be_bytes(*mac.as_bytes().first_chunk().expect("a hash is longer"))
     }
 
     /// What the caller's usage is charged to, if it has limits.

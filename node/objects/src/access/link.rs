@@ -19,6 +19,7 @@ use crate::principal::Identity;
 pub(crate) const LINK_PREFIX: &str = "hfs_";
 pub(crate) const GRANT_PREFIX: &str = "hfg_";
 const PURPOSE: &str = "holdfast signed URL";
+const OWNER_PURPOSE: &str = "holdfast URL owner";
 const SECRET_PURPOSE: &str = "holdfast signer secret";
 
 /// See [`Link`] and [`Identity`] for the fields.
@@ -52,6 +53,12 @@ pub(crate) struct LinkToken {
     /// As a query string.
     #[prost(string, tag = "12")]
     pub(crate) image: String,
+    /// The BLAKE3 of the only body that a pinned share link reads. Empty: any.
+    #[prost(bytes = "vec", tag = "13")]
+    pub(crate) hash: Vec<u8>,
+    /// In place of `owner`, from feature level 4.
+    #[prost(bytes = "vec", optional, tag = "14")]
+    pub(crate) sealed_owner: Option<Vec<u8>>,
 }
 
 impl LinkToken {
@@ -94,8 +101,14 @@ impl LinkToken {
         Self { version, image: view.image.to_query(), ..self }
     }
 
+    /// Hides the owner from the URL's holder. A signer's URLs stay equal, and so cacheable.
+    pub(crate) fn seal_owner(&mut self, key: &DataKey) {
+        self.sealed_owner =
+            self.owner.take().map(|owner| key.derived(OWNER_PURPOSE).seal_repeatably(owner.into_bytes()));
+    }
+
     /// `kind` names it in the log.
-    pub(crate) fn into_identity(self, kind: &str) -> Result<Identity, Error> {
+    pub(crate) fn into_identity(self, key: &DataKey, kind: &str) -> Result<Identity, Error> {
         let rules = self
             .rests_on_rules
             .then(|| self.rules.into_iter().map(|(id, prefix)| (id, prefix as usize)).collect());
@@ -108,7 +121,10 @@ impl LinkToken {
             rules,
         };
         let label = format!("{kind} of {}", UploadId::from_slice(&self.signer)?);
-        let identity = Identity::new(Caller::Link(link), label, self.authority, self.owner);
+        let owner = self
+            .owner
+            .or_else(|| String::from_utf8(key.derived(OWNER_PURPOSE).unseal(&self.sealed_owner?)?).ok());
+        let identity = Identity::new(Caller::Link(link), label, self.authority, owner);
         Ok(Identity { expires_unix_ms: self.expires_unix_ms, ..identity })
     }
 }

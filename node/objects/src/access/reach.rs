@@ -1,4 +1,4 @@
-//! Enforces rules with `owner = true`, which cover only the caller's own objects, and links to one version.
+//! Enforces rules with `owner = true`, which cover only the caller's own objects, and links to one version or body.
 //!
 //! A read is checked against the record that it returns. A write first reads the head, and is then made on the condition that
 //! the key is still in that state, so the register decides every race.
@@ -8,6 +8,7 @@ use std::sync::Arc;
 use holdfast_core::access::{Verb, pin};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
@@ -29,6 +30,7 @@ pub(crate) struct Reach {
     own: Option<Box<OwnOnly>>,
     /// Only for reads.
     version: Option<Box<Version>>,
+    hash: Option<Box<Hash>>,
 }
 
 #[derive(Clone)]
@@ -46,16 +48,16 @@ impl Reach {
         verb: Verb,
     ) -> Self {
         let own = || Box::new(OwnOnly { authorizer: authorizer.clone(), principal: principal.clone(), verb });
-        Self { own: is_own_only.then(own), version: None }
+        Self { own: is_own_only.then(own), ..Self::default() }
     }
 
-    /// The same, for only this version if there is one.
-    pub(crate) fn only(self, version: Option<Version>) -> Self {
-        Self { version: version.map(Box::new), ..self }
+    /// The same, for only this version and this body, where they are given.
+    pub(crate) fn only(self, version: Option<Version>, hash: Option<Hash>) -> Self {
+        Self { hash: hash.map(Box::new), version: version.map(Box::new), ..self }
     }
 
     pub(crate) fn is_all(&self) -> bool {
-        self.own.is_none() && self.version.is_none()
+        self.own.is_none() && self.version.is_none() && self.hash.is_none()
     }
 
     /// Whether it covers the record. An object without an owner is nobody's.
@@ -69,18 +71,27 @@ impl Reach {
 
     /// Errors unless it covers the record.
     pub(crate) fn check(&self, name: &ObjectName, record: &Record) -> Result<(), Error> {
-        self.check_covered(name, record.version, self.covers(record))
+        self.check_covered(name, record.version, record.object())
     }
 
     /// The same for a version. A delete marker is nobody's.
     pub(crate) fn check_entry(&self, name: &ObjectName, entry: &Entry) -> Result<(), Error> {
-        self.check_covered(name, entry.version, self.covers_object(&entry.object))
+        self.check_covered(name, entry.version, Some(&entry.object))
     }
 
-    fn check_covered(&self, name: &ObjectName, version: Version, is_covered: bool) -> Result<(), Error> {
+    fn check_covered(
+        &self,
+        name: &ObjectName,
+        version: Version,
+        object: Option<&Object>,
+    ) -> Result<(), Error> {
         if self.version.as_ref().is_some_and(|only| **only != version) {
             return Err(VERSION_GONE);
         }
+        if self.hash.as_ref().zip(object).is_some_and(|(only, object)| **only != object.hash) {
+            return Err(Error::new(Code::NotFound, "the shared file was replaced, renamed or deleted"));
+        }
+        let is_covered = object.is_none_or(|object| self.covers_object(object));
         let Some(own) = self.own.as_ref().filter(|_| !is_covered) else { return Ok(()) };
         let action = if own.verb == Verb::History { "use the old versions of" } else { own.verb.name() };
         let message = format!("only its owner may {action} {name}");

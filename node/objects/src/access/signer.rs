@@ -57,7 +57,7 @@ pub(crate) async fn create_signer(
     if prefix.len() > KEY_BYTES_MAX || prefix.contains(char::is_control) {
         return Err(invalid("a prefix has at most 1024 bytes, and no control characters"));
     }
-    let phase = context.principal.identity.as_ref().map_or(0, |identity| identity.id as u64);
+    let phase = authorizer.pseudonym(&context.principal) as u64;
     let SignerTerm { renews_unix_ms, expires_unix_ms } =
         SignerTerm::new(now_unix_ms, expires_in_s, window_s, phase)?;
     let mut response = v1::CreateSignerResponse {
@@ -120,16 +120,19 @@ pub(crate) async fn delegate<'a>(
         .iter()
         .filter_map(|rule| Some((rule.id, rule.covers(&signer.caller, key).ok()? as u32)))
         .collect();
-    let link = LinkToken {
+    let mut link = LinkToken {
         bucket: bucket.to_string(),
         key: key.to_owned(),
         verbs: verbs.iter().map(|verb| verb.name().to_owned()).collect(),
         authority: signer.authority.clone(),
-        signer: signer.id.to_be_bytes().into(),
+        signer: authorizer.pseudonym(&context.principal).to_be_bytes().into(),
         rests_on_rules,
         rules,
         owner: signer.owner.clone().filter(|_| needs_owner),
         ..LinkToken::default()
     };
+    if authorizer.backend.extensions().feature_level() >= FeatureLevel::PINS {
+        link.seal_owner(&authenticator.data_key);
+    }
     Ok(Some((link, &authenticator.data_key)))
 }

@@ -15,12 +15,15 @@ use holdfast_core::sometimes;
 use node_env::trail::{Stage, carried, timed};
 use node_env::{Blocking, tasks};
 use node_images::{Kind, SOURCE_BYTES_MAX};
-use tokio::time::timeout;
+use node_storage::LargeBody;
+use tokio::time::{Instant, timeout};
 
 use crate::admission::Charge;
 use crate::context::RequestContext;
 use crate::object_api::ObjectApi;
 use crate::opened::Opened;
+use crate::operations::Backend;
+use crate::request::object_of;
 use cache::Variants;
 pub use cache::{ImageStats, Variant};
 use pool::{Pool, STOPPING};
@@ -108,7 +111,7 @@ impl Picture {
                 return Ok((head.record().clone(), made?));
             }
         }
-        check_size(&head)?;
+        check_size(head.object())?;
         drop(head);
         // A backlog of resizes must not use up the account's share of the memory for reads.
         charge.trim(0);
@@ -143,7 +146,7 @@ async fn make(
     if let Some(made) = api.images.variants.get(*hash, options) {
         return made;
     }
-    check_size(source)?;
+    check_size(source.object())?;
     // The waits for this account's shares come first: once it makes the variant, other accounts wait for it.
     if let Some(account) = api.authorizer.account(principal) {
         api.limiter.pace(principal, account, (RESIZE_OPERATIONS + size / BYTES_PER_OPERATION) as u32).await?;
@@ -180,8 +183,24 @@ async fn read_picture(source: &Opened) -> Result<Bytes, Error> {
     Ok(bytes.freeze())
 }
 
-fn check_size(source: &Opened) -> Result<(), Error> {
-    if source.object().size <= SOURCE_BYTES_MAX {
+/// Errors if the size or the format of a key's object rules out resizing. The caller must have been authorized.
+pub(crate) async fn check_resizable(
+    backend: &dyn Backend,
+    name: &ObjectName,
+    deadline: Instant,
+) -> Result<(), Error> {
+    let record = backend.get(name.clone(), deadline).await?;
+    let object = object_of(&record)?;
+    check_size(object)?;
+    let start = match LargeBody::of(name, object) {
+        Some(body) => backend.read_chunk(&body, 0, deadline).await?.bytes,
+        None => object.body.clone().unwrap_or_default(),
+    };
+    Kind::of(&start).map(drop)
+}
+
+fn check_size(source: &Object) -> Result<(), Error> {
+    if source.size <= SOURCE_BYTES_MAX {
         return Ok(());
     }
     Err(Error::new(Code::TooLarge(SOURCE_BYTES_MAX), "only an object of at most 64 MiB can be resized"))

@@ -2,10 +2,12 @@
 
 pub(crate) mod store;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_core::access::{Action, Caller, Denial, Verb, decide};
 use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName, OpId};
 use holdfast_proto::v1;
 
@@ -16,6 +18,7 @@ use crate::access::link::{LinkToken, parse_view};
 use crate::access::signer::{check_level, delegate};
 use crate::admission::limiter::Limiter;
 use crate::context::RequestContext;
+use crate::images::check_resizable;
 use crate::page_token::{decode_page_token, encode_page_token};
 use crate::principal::Principal;
 use crate::request::VERSION_GONE;
@@ -52,8 +55,8 @@ impl Shares {
         context: &RequestContext,
         request: v1::CreateShareRequest,
     ) -> Result<v1::Share, Error> {
-        let v1::CreateShareRequest { request_id, bucket, key, version, expires_in_s, image } = request;
-        let (name, view) = (ObjectName::new(&bucket, &key)?, parse_view(&version, &image)?);
+        let v1::CreateShareRequest { request_id, bucket, key, version, expires_in_s, image, pin } = request;
+        let (name, mut view) = (ObjectName::new(&bucket, &key)?, parse_view(&version, &image)?);
         let (authorizer, principal, backend) = (&self.authorizer, &context.principal, &self.store.0.backend);
         // First, because no rule can have the verb before that.
         check_level(authorizer)?;
@@ -63,7 +66,11 @@ impl Shares {
         if expires_in_s > LIFETIME_S_MAX {
             return Err(invalid("a share link expires within ten years, or never"));
         }
-        let start = creator_of(principal) + &blake3::hash(&request_id.to_bytes()).to_hex()[..ID_DIGITS[1]];
+        // An older node would ignore the pin, and would not find a keyed id among its creator's.
+        let has_pins = backend.extensions().feature_level() >= FeatureLevel::PINS;
+        let [keyed, unkeyed] = self.id_starts(principal);
+        let start = if has_pins { keyed } else { unkeyed }
+            + &blake3::hash(&request_id.to_bytes()).to_hex()[..ID_DIGITS[1]];
         if let Some(share) = self.store.made_before(&key_of(&name.bucket, &start), context.deadline).await? {
             return Ok(self.with_token(&name.bucket, share));
         }
@@ -74,17 +81,26 @@ impl Shares {
         if view.version.is_some_and(|version| version != record.version) {
             return Err(VERSION_GONE);
         }
+        if !view.image.is_empty() {
+            check_resizable(&**backend, &name, context.deadline).await?;
+        }
+        let pinned = pin && has_pins && delegated.is_some() && authorizer.is_enforced;
+        let hash = record.object().filter(|_| pinned).map(|object| object.hash.to_vec()).unwrap_or_default();
+        if pin {
+            view.version = (!pinned).then_some(record.version);
+        }
         self.make_space(context, &name.bucket).await?;
         let expires = (expires_in_s > 0).then(|| self.store.0.ambient.unix_ms() + 1000 * expires_in_s);
         // Without an authority, a link that was made while access was open opens nothing later.
         let rights = delegated.map(|(rights, _)| rights).unwrap_or_default();
         let authority = principal.identity.as_deref().map(lasting_authority).unwrap_or_default();
-        let rights =
-            LinkToken { authority, expires_unix_ms: expires.unwrap_or(u64::MAX), ..rights }.viewing(&view);
+        let rights = LinkToken { authority, hash, expires_unix_ms: expires.unwrap_or(u64::MAX), ..rights }
+            .viewing(&view);
         let share = v1::Share {
             id: start + &blake3::hash(&self.store.0.fresh_upload_id().to_bytes()).to_hex()[..ID_DIGITS[2]],
             key,
-            version,
+            version: rights.version.clone(),
+            pinned,
             image: view.image.to_query(),
             creator: principal.owner().unwrap_or_default().to_owned(),
             expires_unix_ms: expires.unwrap_or(0),
@@ -101,12 +117,13 @@ impl Shares {
         request: v1::ListSharesRequest,
     ) -> Result<v1::ListSharesResponse, Error> {
         let bucket = BucketName::new(&request.bucket)?;
-        let scope = key_of(&bucket, &self.visible_to(context, &bucket).await?);
+        let starts = self.visible_to(context, &bucket).await?;
+        let scope = key_of(&bucket, &starts[1]);
         let after = match &*request.page_token {
             "" => String::new(),
             token => decode_page_token(&scope, &request.prefix, "", token)?,
         };
-        let Page { shares, next_after } = self.page(context, &scope, &after).await?;
+        let Page { shares, next_after } = self.page(context, &bucket, &starts, &after).await?;
         let now_unix_ms = self.store.0.ambient.unix_ms();
         let shares = shares
             .into_iter()
@@ -128,28 +145,28 @@ impl Shares {
         if id.len() != ID_DIGITS.iter().sum::<usize>() || !id.bytes().all(is_digit) {
             return Err(invalid("not the id of a share link: pass one exactly as it was returned"));
         }
-        if !id.starts_with(&visible) {
+        if !visible.iter().any(|start| id.starts_with(start)) {
             let refusal =
                 Error::new(Code::Forbidden, "only its creator or an admin key may revoke a share link");
             return Err(self.authorizer.logged(principal, refusal));
         }
         let revoked = self.store.remove(&key_of(&bucket, &id), context.deadline).await?;
-        if revoked && visible.is_empty() {
+        if revoked && visible[0].is_empty() {
             principal.log_action("revoke share link", &format!("{bucket} {id}"));
         }
         Ok(v1::RevokeShareResponse { revoked })
     }
 
-    /// The start of the ids that the caller may list and revoke.
-    async fn visible_to(&self, context: &RequestContext, bucket: &BucketName) -> Result<String, Error> {
+    /// The starts of the ids that the caller may list and revoke.
+    async fn visible_to(&self, context: &RequestContext, bucket: &BucketName) -> Result<[String; 2], Error> {
         let (principal, caller) = (&context.principal, self.authorizer.caller(context));
         let settings = self.authorizer.settings_for(principal, bucket).await?;
         let (bucket, origin) = (bucket.as_str(), principal.origin.as_deref());
         let action = Action { bucket, key: "", verb: Verb::Share, size: 0, content_type: None, origin };
         let refused = match (decide(settings.policy(bucket), caller, &action), caller) {
             (Err(Denial::Origin), _) => refusal(caller, &action, Denial::Origin),
-            (_, Caller::Admin) => return Ok(String::new()),
-            (_, Caller::User { .. } | Caller::Key { .. }) => return Ok(creator_of(principal)),
+            (_, Caller::Admin) => return Ok(Default::default()),
+            (_, Caller::User { .. } | Caller::Key { .. }) => return Ok(self.id_starts(principal)),
             (_, Caller::Anonymous) => {
                 Error::new(Code::Unauthenticated, "a token is needed to manage share links")
             }
@@ -165,11 +182,10 @@ impl Shares {
         if self.authorizer.account(&context.principal).is_none() {
             return Ok(());
         }
-        let (scope, now_unix_ms) =
-            (key_of(bucket, &creator_of(&context.principal)), self.store.0.ambient.unix_ms());
+        let (starts, now_unix_ms) = (self.id_starts(&context.principal), self.store.0.ambient.unix_ms());
         let (mut count, mut expired, mut next) = (0, Vec::new(), Some(String::new()));
         while let Some(after) = next {
-            let page = self.page(context, &scope, &after).await?;
+            let page = self.page(context, bucket, &starts, &after).await?;
             (count, next) = (count + page.shares.len(), page.next_after);
             expired.extend(page.shares.into_iter().filter(|(_, share)| has_expired(share, now_unix_ms)));
         }
@@ -187,8 +203,21 @@ impl Shares {
         Err(self.authorizer.logged(&context.principal, Error::owned(Code::QuotaExceeded, message)))
     }
 
-    async fn page(&self, context: &RequestContext, scope: &str, after: &str) -> Result<Page, Error> {
-        let page = self.store.page(scope, after, context.deadline).await?;
+    async fn page(
+        &self,
+        context: &RequestContext,
+        bucket: &BucketName,
+        starts: &[String; 2],
+        after: &str,
+    ) -> Result<Page, Error> {
+        let mut page = Page { shares: Vec::new(), next_after: None };
+        for scope in BTreeSet::from_iter(starts.iter().map(|start| key_of(bucket, start))) {
+            if page.next_after.is_none() && (after < &*scope || after.starts_with(&scope)) {
+                let more = self.store.page(&scope, after, context.deadline).await?;
+                page.shares.extend(more.shares);
+                page.next_after = more.next_after;
+            }
+        }
         if let Some(account) = self.authorizer.account(&context.principal) {
             self.limiter.charge(
                 &context.principal,
@@ -199,15 +228,18 @@ impl Shares {
         Ok(page)
     }
 
+    /// How the ids of a creator's links begin: from feature level 4, and before.
+    fn id_starts(&self, principal: &Principal) -> [String; 2] {
+        let ids = [
+            self.authorizer.pseudonym(principal),
+            principal.identity.as_ref().map_or(0, |identity| identity.id),
+        ];
+        ids.map(|id| format!("{id:032x}")[..ID_DIGITS[0]].to_owned())
+    }
+
     fn with_token(&self, bucket: &BucketName, share: v1::Share) -> v1::Share {
         let authenticator = self.authorizer.authenticator.as_ref().filter(|_| !share.creator.is_empty());
         let token = authenticator.map(|authenticator| token_of(&authenticator.data_key, bucket, &share.id));
         v1::Share { token: token.unwrap_or_default(), ..share }
     }
-}
-
-fn creator_of(principal: &Principal) -> String {
-    let mut digits = format!("{:032x}", principal.identity.as_ref().map_or(0, |identity| identity.id));
-    digits.truncate(ID_DIGITS[0]);
-    digits
 }

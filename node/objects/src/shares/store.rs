@@ -10,6 +10,7 @@ use std::time::Duration;
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, ObjectName, SYSTEM_BUCKET};
 use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
 use holdfast_core::record::Object;
@@ -43,6 +44,8 @@ pub(crate) struct FoundShare {
     name: ObjectName,
     /// When the latest read that found it began.
     at: Mutex<Instant>,
+    /// Of the only body that it reads, if it is pinned.
+    pub(crate) hash: Option<Hash>,
 }
 
 /// Links without their tokens, each with its register's key.
@@ -77,10 +80,12 @@ pub(super) fn has_expired(share: &v1::Share, now_unix_ms: u64) -> bool {
 impl ShareStore {
     /// A linearizable read. Errors with `Unauthenticated` if it was revoked.
     pub(crate) async fn find(&self, bucket: &BucketName, id: &str) -> Result<(LinkToken, FoundShare), Error> {
-        let found = FoundShare { name: name_of(&key_of(bucket, id))?, at: Mutex::new(Instant::now()) };
-        let record = self.0.backend.get(found.name.clone(), soon()).await.map_err(as_revoked)?;
+        let (name, at) = (name_of(&key_of(bucket, id))?, Mutex::new(Instant::now()));
+        let record = self.0.backend.get(name.clone(), soon()).await.map_err(as_revoked)?;
         let rights = LinkToken::decode(object_of(&record)?.body.as_deref().unwrap_or_default());
-        Ok((rights.map_err(|_| Error::new(Code::Integrity, "the share link's record is corrupt"))?, found))
+        let rights = rights.map_err(|_| Error::new(Code::Integrity, "the share link's record is corrupt"))?;
+        let hash = rights.hash.first_chunk().copied();
+        Ok((rights, FoundShare { name, at, hash }))
     }
 
     /// Looks a link up again for a request that has waited in a queue, or is still downloading.
@@ -104,6 +109,7 @@ impl ShareStore {
             ("key", &share.key),
             ("version", &share.version),
             ("image", &share.image),
+            ("pinned", &share.pinned.to_string()),
             ("expires", &share.expires_unix_ms.to_string()),
         ];
         let metadata = BTreeMap::from(fields.map(|(name, value)| (name.to_owned(), value.clone())));
@@ -178,6 +184,7 @@ fn shown(register: &str, mut head: Object) -> v1::Share {
         key: field("key"),
         version: field("version"),
         image: field("image"),
+        pinned: field("pinned") == "true",
         expires_unix_ms: field("expires").parse().unwrap_or(0),
         token: String::new(),
         creator: Attribute::OWNER.of(&head.headers).unwrap_or_default().to_owned(),
