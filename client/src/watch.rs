@@ -176,7 +176,7 @@ impl Watcher {
 
 async fn connect(client: &Client, scope: v1::ListRequest) -> Result<Streaming<v1::WatchResponse>, Error> {
     let send = move |attempt: Attempt| {
-        let request = attempt.request(v1::WatchRequest { scopes: vec![scope.clone()] });
+        let request = attempt.request(v1::WatchRequest { scopes: vec![scope.clone()], unlisted: Vec::new() });
         async move {
             match WatchClient::new(attempt.node.channel).watch(request).await {
                 Ok(response) => wire::answered(Answer::Ok, response.into_inner()),

@@ -50,6 +50,8 @@ struct Scope {
     number: u32,
     is_refused: bool,
     was_listed: bool,
+    /// Its full listings are sent empty.
+    is_unlisted: bool,
     /// Of a listing in progress.
     next_page: Option<Query>,
     last_read: Option<Entry>,
@@ -77,7 +79,11 @@ impl Session {
             match allowed.await {
                 Ok(query) => {
                     queries.push(query);
-                    scopes.push(Scope { number, ..Scope::default() });
+                    scopes.push(Scope {
+                        number,
+                        is_unlisted: request.unlisted.contains(&number),
+                        ..Scope::default()
+                    });
                 }
                 Err(error) => refusals.push(refusal(&context, number, error)?),
             }
@@ -153,6 +159,12 @@ impl Session {
                     reserve(entries.len()).await?;
                     reader.entries(&self.context.principal, query.bucket(), entries).await?
                 }
+                Due::Listing if scope.is_unlisted => WatchResponse {
+                    listing: true,
+                    listed: true,
+                    present: Some(v1::ListResponse::default()),
+                    ..WatchResponse::default()
+                },
                 Due::Listing => {
                     if std::mem::replace(&mut scope.was_listed, true) && !std::mem::replace(has_paused, true)
                     {

@@ -110,7 +110,7 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
                 prefix: "users/alice/".into(),
                 ..Default::default()
             }];
-            v1::WatchRequest { scopes }.encode_to_vec()
+            v1::WatchRequest { scopes, unlisted: Vec::new() }.encode_to_vec()
         }
         "Metadata/Replace" => {
             let condition =
