@@ -150,11 +150,9 @@ fn attributes_of(input: &Input, upload: &Upload, parts: &Parts, etag: String) ->
 
 fn output(call: &Call, input: Input, attributes: &Attributes) -> Output {
     let checksum = checksum(attributes);
-    let own_scheme = if call.backend.is_https { "https" } else { "http" };
-    let scheme = super::text(&call.headers, "x-forwarded-proto").unwrap_or(own_scheme);
+
     let output = Output {
-        location: super::text(&call.headers, "host")
-            .map(|host| format!("{scheme}://{host}{}", call.uri.path())),
+        location: Some(super::absolute_url(call.backend.is_https, &call.headers, call.uri.path())),
         bucket: Some(input.bucket),
         key: Some(input.key),
         e_tag: attributes.get(ETAG).cloned().map(ETag::Strong),

@@ -60,6 +60,12 @@ impl Gate<'_> {
                 Box::pin(Form::open(&self.verifier, bucket, &mut parts, &mut body)).await?;
             (form, signed, parameters) = (Some(opened), of_form, Parameters::default());
         } else {
+            if let Some(hash) = parameters.payload_hash() {
+                let hash = hash.parse().map_err(|_| {
+                    s3_error!(InvalidArgument, "X-Amz-Content-Sha256 is not a SHA-256 in hex")
+                })?;
+                parts.headers.insert("x-amz-content-sha256", hash);
+            }
             body.decode(
                 Decoder::of(&mut parts.headers, signed.as_mut().and_then(|signed| signed.chain.take()))?,
                 Bytes::new(),

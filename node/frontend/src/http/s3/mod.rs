@@ -235,6 +235,12 @@ fn is_form(method: &Method, headers: &HeaderMap) -> bool {
         })
 }
 
+/// As the client has addressed this node.
+fn absolute_url(is_https: bool, headers: &HeaderMap, path: &str) -> String {
+    let scheme = text(headers, "x-forwarded-proto").unwrap_or(if is_https { "https" } else { "http" });
+    text(headers, "host").map_or(path.to_owned(), |host| format!("{scheme}://{host}{path}"))
+}
+
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name).map(|value| str::from_utf8(value.as_bytes()).unwrap_or("\u{fffd}"))
 }

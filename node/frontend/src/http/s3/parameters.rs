@@ -32,6 +32,12 @@ impl Parameters {
         self.iter().find(|(name, _)| *name == wanted).map(|(_, value)| value)
     }
 
+    /// The SHA-256 that a presigned URL demands of its body.
+    pub(super) fn payload_hash(&self) -> Option<&str> {
+        let (_, hash) = self.iter().find(|(name, _)| name.eq_ignore_ascii_case("x-amz-content-sha256"))?;
+        Some(hash).filter(|hash| *hash != "UNSIGNED-PAYLOAD")
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (&**name, &**value))
     }

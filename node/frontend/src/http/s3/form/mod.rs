@@ -15,7 +15,7 @@ use super::buckets::{from_xml, to_xml};
 use super::intake::{Decoder, Incoming};
 use super::parameters::IN_PATH;
 use super::signature::{Signed, Verifier};
-use super::text;
+use super::{absolute_url, text};
 use parts::{HEAD_BYTES_MAX, HeadReader};
 
 pub(super) use parts::{Fields, FileReader};
@@ -29,6 +29,8 @@ const NO_HEADERS: [&str; 2] = ["x-amz-copy-source", "x-amz-trailer"];
 pub(super) struct Form {
     bucket: BucketName,
     key: String,
+    /// The object's URL.
+    location: String,
     redirect: Option<String>,
     status: StatusCode,
 }
@@ -67,7 +69,10 @@ impl Form {
         let status = [StatusCode::OK, StatusCode::CREATED]
             .into_iter()
             .find(|it| fields.get("success_action_status") == Some(it.as_str()));
-        let form = Self { bucket, key, redirect, status: status.unwrap_or(StatusCode::NO_CONTENT) };
+        let url =
+            absolute_url(verifier.options.is_https, &parts.headers, parts.uri.path().trim_end_matches('/'));
+        let location = format!("{url}/{}", utf8_percent_encode(&key, IN_PATH));
+        let form = Self { bucket, key, location, redirect, status: status.unwrap_or(StatusCode::NO_CONTENT) };
         (parts.method, parts.headers) = (Method::PUT, headers_of(&fields)?);
         parts.uri = form.path().parse().map_err(|_| s3_error!(KeyTooLongError))?;
         Ok((form, signed))
@@ -84,6 +89,7 @@ impl Form {
             &*text(response.headers(), "etag").unwrap_or_default().to_owned(),
         );
         *response.status_mut() = self.status;
+        response.headers_mut().extend(HeaderValue::from_str(&self.location).map(|url| (LOCATION, url)));
         if let Some(url) = &self.redirect {
             let (url, fragment) = url.split_at(url.find('#').unwrap_or(url.len()));
             let query = form_urlencoded::Serializer::new(String::new())
@@ -93,8 +99,12 @@ impl Form {
             response.headers_mut().insert(LOCATION, crate::http::reply::ascii(location));
             *response.status_mut() = StatusCode::SEE_OTHER;
         } else if self.status == StatusCode::CREATED {
-            let xml =
-                to_xml(&PostResponse { location: &self.path(), bucket, key, etag: etag.trim_matches('"') })?;
+            let xml = to_xml(&PostResponse {
+                location: &self.location,
+                bucket,
+                key,
+                etag: etag.trim_matches('"'),
+            })?;
             *response.body_mut() = format!(r#"<?xml version="1.0" encoding="UTF-8"?>{xml}"#).into();
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
         }

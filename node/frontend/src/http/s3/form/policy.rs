@@ -7,12 +7,13 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use s3s::post_policy::{PostPolicy, PostPolicyCondition};
 use s3s::{S3Result, s3_error};
+use serde_json::Value;
 
 use super::Fields;
 use crate::http::s3::attributes::precise_timestamp;
 
 /// These grant nothing, so they need no condition.
-const FREE: [&str; 6] = ["x-amz-signature", "signature", "awsaccesskeyid", "policy", "submit", "bucket"];
+const FREE: [&str; 5] = ["x-amz-signature", "signature", "awsaccesskeyid", "policy", "submit"];
 const FREE_PREFIXES: [&str; 3] = ["x-ignore-", "x-amz-checksum-", "x-amz-server-side-encryption"];
 
 /// Answers the sizes that the file may have.
@@ -41,6 +42,12 @@ pub(super) fn check(fields: &Fields, bucket: &str, now_unix_s: u64) -> S3Result<
         }
         covered.insert(field);
     }
+    if !covered.contains("bucket") {
+        return Err(s3_error!(
+            AccessDenied,
+            "the policy has no condition on the bucket, so it would allow any: add {{\"bucket\": NAME}}"
+        ));
+    }
     let is_free =
         |name: &str| covered.contains(name) || FREE_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
     if let Some(name) = fields.0.keys().find(|name| !is_free(name)) {
@@ -54,8 +61,19 @@ pub(super) fn check(fields: &Fields, bucket: &str, now_unix_s: u64) -> S3Result<
 }
 
 fn parse(encoded: &str) -> S3Result<PostPolicy> {
-    let json = BASE64_STANDARD.decode(encoded).ok().and_then(|json| String::from_utf8(json).ok());
-    let json = json.ok_or_else(|| s3_error!(InvalidPolicyDocument, "the policy is not JSON in base64"))?;
-    PostPolicy::from_json(&json)
+    let json =
+        BASE64_STANDARD.decode(encoded).ok().and_then(|json| serde_json::from_slice::<Value>(&json).ok());
+    let mut json =
+        json.ok_or_else(|| s3_error!(InvalidPolicyDocument, "the policy is not JSON in base64"))?;
+    // AWS takes the bounds of a size as strings too.
+    let conditions = json.get_mut("conditions").and_then(Value::as_array_mut).into_iter().flatten();
+    for bound in
+        conditions.filter(|it| it[0] == "content-length-range").filter_map(Value::as_array_mut).flatten()
+    {
+        if let Some(Ok(number)) = bound.as_str().map(str::parse::<u64>) {
+            *bound = number.into();
+        }
+    }
+    PostPolicy::from_json(&json.to_string())
         .map_err(|error| s3_error!(InvalidPolicyDocument, "the policy is invalid: {error}"))
 }

@@ -75,7 +75,11 @@ pub(super) async fn url(
         Credential::parse(field("X-Amz-Algorithm")?, field("X-Amz-Credential")?, field("X-Amz-Date")?)?;
     let left = credential.left_of(lasts.as_secs(), verifier.now_unix_s)?;
     let (token, mut chain) = credential.resolve(verifier).await?;
-    chain.request(parts, query, &names, "UNSIGNED-PAYLOAD", field("X-Amz-Signature")?)?;
+    // SDKs differ in whether a hash also takes the payload's place in the signature.
+    let (hash, signature) =
+        (query.payload_hash().or(text(&parts.headers, "x-amz-content-sha256")), field("X-Amz-Signature")?);
+    let mut verify = |payload| chain.request(parts, query, &names, payload, signature);
+    verify("UNSIGNED-PAYLOAD").or_else(|mismatch| verify(hash.ok_or(mismatch)?))?;
     Ok(Signed { token, lifetime: Some(left), chain: None })
 }
 
