@@ -20,6 +20,7 @@ use super::chunked::Chunked;
 use super::error::OrS3 as _;
 use super::form::FileReader;
 use super::signature::Chain;
+use super::skipped_xml::SkippedXml;
 use super::text;
 use crate::http::body::{Guarded, PIECE_BYTES, broken};
 use crate::http::framing::expects_continue;
@@ -48,7 +49,7 @@ struct Document {
     digests: Digests,
     bytes: usize,
     tags: usize,
-    last_two: [u8; 2],
+    skipped: SkippedXml,
 }
 
 /// The body. It ends without an error only if it is as it was signed.
@@ -145,7 +146,8 @@ impl Intake {
 
     /// The body is XML, and must have these digests.
     pub(super) fn expect_document(&self, digests: Digests) {
-        self.0.lock().document = Some(Document { digests, bytes: 0, tags: 0, last_two: [0; 2] });
+        self.0.lock().document =
+            Some(Document { digests, bytes: 0, tags: 0, skipped: SkippedXml::default() });
     }
 
     /// After the body has ended.
@@ -183,12 +185,8 @@ impl Document {
         self.digests.update(data);
         self.bytes += data.len();
         for &byte in data {
-            // s3s skips such a section, and would delete another key than the one meant.
-            if (&self.last_two, byte) == (b"<!", b'[') {
-                return Err(s3_error!(MalformedXML, "CDATA is not supported: escape the text"));
-            }
+            self.skipped.check(byte)?;
             self.tags += usize::from(byte == b'<');
-            self.last_two = [self.last_two[1], byte];
         }
         if self.bytes > DOCUMENT_BYTES_MAX || self.tags > DOCUMENT_TAGS_MAX {
             return Err(s3_error!(MaxMessageLengthExceeded, "an XML body has at most 4 MiB and 150000 tags"));

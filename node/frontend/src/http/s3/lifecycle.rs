@@ -118,6 +118,12 @@ fn of_s3(rule: &LifecycleRule) -> S3Result<ExpiryRule> {
         return Err(s3_error!(InvalidArgument, "an expiration's Date must be midnight UTC"));
     }
     let versions = rule.noncurrent_version_expiration.clone().unwrap_or_default();
+    if versions.newer_noncurrent_versions == Some(0) && versions.noncurrent_days.is_none() {
+        return Err(s3_error!(
+            InvalidArgument,
+            "NewerNoncurrentVersions 0 needs NoncurrentDays: it would remove all old versions"
+        ));
+    }
     let rule = ExpiryRule {
         id: rule.id.clone().unwrap_or_default(),
         is_disabled,
@@ -188,7 +194,7 @@ fn to_s3(rule: &ExpiryRule) -> LifecycleRule {
     };
     let versions = NoncurrentVersionExpiration {
         newer_noncurrent_versions: rule.keep_versions.map(|count| count.min(i32::MAX as u64) as i32),
-        noncurrent_days: days(rule.versions_after_ms),
+        noncurrent_days: days(rule.versions_after_ms).or((rule.keep_versions == Some(0)).then_some(1)),
     };
     LifecycleRule {
         abort_incomplete_multipart_upload: days(rule.uploads_after_ms)

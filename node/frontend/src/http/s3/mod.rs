@@ -33,6 +33,7 @@ mod payload;
 mod policy;
 mod put;
 mod signature;
+mod skipped_xml;
 mod tags;
 mod unsupported;
 mod version;

@@ -35,6 +35,15 @@ const VERSIONED: [&str; 13] = [
     "PutObjectLegalHold",
 ];
 
+/// These name another call, whatever their value.
+const SUBRESOURCES: &str = "accelerate acl analytics attributes cors delete encryption intelligent-tiering inventory legal-hold \
+    lifecycle location logging metrics notification object-lock ownershipControls partNumber policy policyStatus publicAccessBlock \
+    renameObject replication requestPayment restore retention select tagging torrent uploadId uploads versionId versioning versions website";
+
+pub(in crate::http) fn is_subresource(name: &str) -> bool {
+    SUBRESOURCES.split(' ').any(|known| known.eq_ignore_ascii_case(name))
+}
+
 pub(super) fn check_transport(headers: &HeaderMap) -> S3Result {
     if has_unknown_coding(headers) {
         return Err(s3_error!(NotImplemented, "only Transfer-Encoding: chunked is supported"));
@@ -51,15 +60,27 @@ pub(super) fn check(api: &ObjectApi, operation: &str, uri: &Uri, headers: &Heade
             if !VERSIONED.contains(&operation) && value != "null" {
                 return Err(s3_error!(InvalidArgument, "this request takes no version id"));
             }
-        } else if is_fallback
-            && (value.is_empty() && !name.contains('-') || name == "uploadId" || name == "partNumber")
+        } else if is_fallback && (value.is_empty() && !name.contains('-') || is_subresource(&name))
+            || is_of_minio(&name, &value)
         {
             return Err(s3_error!(NotImplemented, "the parameter {name:?} is not supported in this request"));
         }
     }
     headers.iter().try_for_each(|(name, value)| {
-        check_option(api, name.as_str(), &String::from_utf8_lossy(value.as_bytes()))
+        let (name, value) = (name.as_str(), String::from_utf8_lossy(value.as_bytes()));
+        // A bucket is deleted only if it is empty, and `mc rb --force` empties it.
+        if name.starts_with("x-minio-") && is_of_minio(name, &value) && operation != "DeleteBucket" {
+            return Err(s3_error!(NotImplemented, "MinIO's header {name} is not supported"));
+        }
+        check_option(api, name, &value)
     })
+}
+
+/// Whether a header or parameter asks for one of MinIO's extensions.
+fn is_of_minio(name: &str, value: &str) -> bool {
+    let starts = |start: &str| name.get(..start.len()).is_some_and(|own| own.eq_ignore_ascii_case(start));
+    (starts("x-minio-") || starts("replication-") || name == "events" || name == "lambdaArn")
+        && !value.eq_ignore_ascii_case("false")
 }
 
 fn check_option(api: &ObjectApi, name: &str, value: &str) -> S3Result {
