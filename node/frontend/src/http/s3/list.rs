@@ -12,6 +12,7 @@ use super::attributes::{etag, timestamp};
 use super::buckets::owner;
 use super::calls::Call;
 use super::error::OrS3 as _;
+use super::list_metadata::{self, ListedMetadata};
 
 const URL_ENCODED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
@@ -34,7 +35,7 @@ struct Page {
     next_after: Option<String>,
 }
 
-pub(super) async fn list_objects(call: &Call, input: ListObjectsInput) -> S3Result<ListObjectsOutput> {
+pub(super) async fn list_objects(call: &mut Call, input: ListObjectsInput) -> S3Result<ListObjectsOutput> {
     let scope = Scope::new(
         &input.bucket,
         input.prefix,
@@ -58,7 +59,10 @@ pub(super) async fn list_objects(call: &Call, input: ListObjectsInput) -> S3Resu
     })
 }
 
-pub(super) async fn list_objects_v2(call: &Call, input: ListObjectsV2Input) -> S3Result<ListObjectsV2Output> {
+pub(super) async fn list_objects_v2(
+    call: &mut Call,
+    input: ListObjectsV2Input,
+) -> S3Result<ListObjectsV2Output> {
     let scope = Scope::new(
         &input.bucket,
         input.prefix,
@@ -126,8 +130,8 @@ impl Scope {
     }
 
     /// Native pages may be short or empty. Many S3 clients expect a full page, and no marker after the last key.
-    async fn page(&self, call: &Call, mut after: Option<String>, with_owner: bool) -> S3Result<Page> {
-        let mut page = Page::default();
+    async fn page(&self, call: &mut Call, mut after: Option<String>, with_owner: bool) -> S3Result<Page> {
+        let (mut page, mut metadata) = (Page::default(), Vec::new());
         loop {
             let wanted = self.max - page.objects.len() - page.prefixes.len();
             let query = Query::new(
@@ -154,6 +158,12 @@ impl Scope {
                 storage_class: Some(ObjectStorageClass::from_static(ObjectStorageClass::STANDARD)),
                 ..Default::default()
             }));
+            metadata.extend(
+                listing
+                    .objects
+                    .iter()
+                    .filter_map(|(key, _, object)| list_metadata::of(call, &self.bucket, key, Some(object))),
+            );
             after = listing.next_after;
             if after.is_none() || Instant::now() >= call.context.deadline {
                 break;
@@ -162,6 +172,7 @@ impl Scope {
         if page.objects.is_empty() && page.prefixes.is_empty() {
             call.check_exists(&self.bucket).await?;
         }
+        call.response_extensions.insert(ListedMetadata("</Contents>", metadata));
         Ok(Page { next_after: after.filter(|_| self.max > 0), ..page })
     }
 }

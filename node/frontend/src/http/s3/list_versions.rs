@@ -12,6 +12,7 @@ use super::buckets::owner;
 use super::calls::Call;
 use super::error::OrS3 as _;
 use super::list::Scope;
+use super::list_metadata::{self, ListedMetadata};
 
 /// Which of a response's `Version` elements are delete markers. s3s would write all markers before all versions, and clients
 /// rely on one order.
@@ -43,6 +44,13 @@ pub(super) async fn list_object_versions(
     };
     call.response_extensions
         .insert(Markers(versions.iter().map(|it| it.entry.as_ref().is_some_and(Entry::is_marker)).collect()));
+    let metadata = versions
+        .iter()
+        .filter_map(|it| {
+            list_metadata::of(call, &scope.bucket, &it.key, it.entry.as_ref().map(|entry| &entry.object))
+        })
+        .collect();
+    call.response_extensions.insert(ListedMetadata("</Version>", metadata));
     Ok(ListObjectVersionsOutput {
         name: Some(input.bucket),
         prefix: Some(scope.encode(&scope.prefix)),

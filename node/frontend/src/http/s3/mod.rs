@@ -23,6 +23,7 @@ mod intake;
 mod keep_alive;
 mod lifecycle;
 mod list;
+mod list_metadata;
 mod list_versions;
 mod lock;
 mod multipart;
@@ -65,6 +66,7 @@ use form::Form;
 use gate::{Gate, Routed};
 use intake::{DOCUMENT_BYTES_MAX, Intake};
 use signature::{Verifier, is_signed};
+pub(super) use unsupported::is_subresource;
 
 /// An unsigned document counts as this many requests in flight: it is buffered before it is authorized.
 const BUFFERED_SLOTS: u32 = 16;
@@ -212,7 +214,7 @@ impl S3Port {
             let answered = answered.ok_or_else(|| s3_error!(InternalError));
             let answered = form.into_iter().fold(answered, |put, form| form.answer(put?));
             let (response, _) = error::finish(answered, intake.take_failure(), &id);
-            list_versions::name_markers(get::unquote_etag(response))
+            list_versions::name_markers(list_metadata::insert(get::unquote_etag(response)))
         })
     }
 
