@@ -112,7 +112,7 @@ fn settings(policy: &BucketPolicy) -> Vec<(&'static str, String)> {
         ("cors_origins", list(&policy.cors_origins)),
         ("image_sizes", policy.image_sizes.to_string()),
         ("versioning", policy.undo.keep.versioning.name().to_string()),
-        ("trash", trash_ms(&policy.undo).map_or("none".to_string(), age)),
+        ("trash", trash_ms(&policy.undo).map_or("none".to_string(), age_text)),
         ("lock", lock(&policy.undo)),
     ];
     own.into_iter().chain(limits(&policy.limits)).collect()
@@ -135,14 +135,21 @@ fn trash_ms(policy: &UndoPolicy) -> Option<u64> {
 
 fn lock(policy: &UndoPolicy) -> String {
     match policy.keep.retention {
-        Some(default) => format!("{} for {}", default.mode.name(), age(default.duration_ms)),
+        Some(default) => format!("{} for {}", default.mode.name(), age_text(default.duration_ms)),
         None => if policy.has_lock { "without default retention" } else { "none" }.to_string(),
     }
 }
 
-/// In the largest unit that divides it.
-fn age(ms: u64) -> String {
-    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")];
+/// A duration as the settings take it. Their year has 365.25 days, and their month 30.44.
+pub fn age_text(ms: u64) -> String {
+    let units = [
+        (86_400_000, "d"),
+        (31_557_600_000, "y"),
+        (2_630_016_000, "months"),
+        (3_600_000, "h"),
+        (60_000, "min"),
+        (1000, "s"),
+    ];
     let (length, unit) =
         units.into_iter().find(|(length, _)| ms.is_multiple_of(*length)).unwrap_or((1, "ms"));
     format!("{}{unit}", ms / length)
@@ -177,12 +184,12 @@ fn describe_expiry(rule: &ExpiryRule) -> String {
         (!rule.tags.is_empty()).then(|| format!("tags {:?}", rule.tags)),
         rule.larger_than.map(|bytes| format!("larger than {bytes} bytes")),
         rule.smaller_than.map(|bytes| format!("smaller than {bytes} bytes")),
-        rule.after_ms.map(|ms| format!("objects after {}", age(ms))),
+        rule.after_ms.map(|ms| format!("objects after {}", age_text(ms))),
         rule.on_unix_ms.map(|ms| format!("objects from Unix time {} on", ms / 1000)),
-        rule.versions_after_ms.map(|ms| format!("noncurrent versions after {}", age(ms))),
+        rule.versions_after_ms.map(|ms| format!("noncurrent versions after {}", age_text(ms))),
         rule.keep_versions.map(|count| format!("keeps {count} noncurrent versions")),
         rule.markers.then(|| "lone delete markers".to_string()),
-        rule.uploads_after_ms.map(|ms| format!("unfinished uploads after {}", age(ms))),
+        rule.uploads_after_ms.map(|ms| format!("unfinished uploads after {}", age_text(ms))),
     ];
     Vec::from_iter(parts.into_iter().flatten()).join("; ")
 }

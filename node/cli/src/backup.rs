@@ -27,7 +27,7 @@ pub struct Backup {
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["list", "verify", "generation"])]
     keep: Option<NonZeroUsize>,
     /// Then prune the generations older than this, such as 30d. The newest stays, as do those of --keep
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, conflicts_with_all = ["list", "verify", "generation"])]
+    #[arg(long, value_name = "TIME", value_parser = super::moment::parse_age, conflicts_with_all = ["list", "verify", "generation"])]
     keep_within: Option<Duration>,
     /// Only list the generations. Needs no cluster
     #[arg(long, group = "offline")]

@@ -54,7 +54,7 @@ pub struct Wait {
     #[arg(long, value_name = "COUNT", default_value_t = 1)]
     nodes: usize,
     /// How long to wait, such as 30s
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = super::moment::parse_duration)]
     timeout: Duration,
 }
 

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::Connection;
 use super::bucket::read_config;
 use super::failure::Failure;
-use super::moment::parse_duration;
+use super::moment::parse_age;
 use super::output::report;
 use super::target::Scope;
 
@@ -29,7 +29,7 @@ pub struct Expire {
     #[arg(long, value_name = "FILE", requires = "dry_run")]
     rules: Option<PathBuf>,
     /// Judge as if this much time had passed, such as 30d
-    #[arg(long = "in", value_name = "TIME", value_parser = parse_duration, requires = "dry_run")]
+    #[arg(long = "in", value_name = "TIME", value_parser = parse_age, requires = "dry_run")]
     ahead: Option<Duration>,
     /// Print a line of JSON for each entry
     #[arg(long)]

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::bucket::{Listed, Named};
 use super::failure::Failure;
 use super::hook_deliveries::{Chosen, ListDeliveries, answer_json, answer_text, delivery_json};
-use super::moment::parse_duration;
+use super::moment::parse_age;
 use super::output::{print, print_json, print_rows, time_text};
 
 /// The commands on webhooks.
@@ -80,7 +80,7 @@ pub struct SetHook {
     #[arg(long, default_value = "holdfast", value_parser = ["holdfast", "s3"], ignore_case = true)]
     format: String,
     /// How long a delivery is retried before it counts as failed, at most 30d
-    #[arg(long, default_value = "3d", value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long, default_value = "3d", value_name = "TIME", value_parser = parse_age)]
     retry_for: Duration,
     #[command(flatten)]
     hook: OfHook,

@@ -246,7 +246,7 @@ struct Connection {
     endpoints_only: bool,
     /// Timeout, such as 10s or 500ms. Above 1 MiB it applies to each step, with a minimum of one minute, or
     /// five minutes per MiB sent [default: 10s without progress; 5m for uploads from 128 KiB]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = moment::parse_duration)]
     timeout: Option<Duration>,
     #[command(flatten)]
     credentials: Credentials,

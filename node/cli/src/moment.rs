@@ -1,36 +1,16 @@
-//! Times and durations as they are typed.
+//! Times that are typed relative to now.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-const DURATION_MAX: Duration = Duration::from_secs(100 * 31_557_600);
+pub(super) use node_objects::moment::{parse_age, parse_duration, parse_time};
 
-/// `30d`, or `1h 30min`.
-pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
-    // `6m` may be meant as months.
-    if text.split(|letter: char| !letter.is_alphabetic()).any(|unit| unit == "m") {
-        return Err("`m` is ambiguous: write min or months".to_owned());
+/// A duration, or the time at which it ends.
+pub(super) fn parse_lifetime(text: &str) -> Result<Duration, String> {
+    if !text.contains(['-', ':']) {
+        return parse_duration(text);
     }
-    let duration = humantime::parse_duration(text).ok().filter(|duration| *duration <= DURATION_MAX);
-    duration.ok_or_else(|| "expected a duration of at most 100y, such as 90min or 30d".to_owned())
-}
-
-/// RFC 3339, perhaps without seconds, or a date in UTC. A time of day without a zone is refused: it could be local or UTC.
-pub(super) fn parse_time(text: &str) -> Result<SystemTime, String> {
-    let parse = || {
-        let Some((date, rest)) = text.trim().split_once(['T', ' ']) else {
-            return humantime::parse_rfc3339(&format!("{}T00:00:00Z", text.trim())).ok();
-        };
-        let (clock, zone) = rest.split_at(rest.find(['Z', '+', '-'])?);
-        let seconds = if clock.matches(':').count() == 1 { ":00" } else { "" };
-        let time = humantime::parse_rfc3339(&format!("{date}T{}{seconds}Z", clock.trim())).ok()?;
-        let digits = if zone == "Z" { "0000".to_owned() } else { zone[1..].replace(':', "") };
-        let offset = digits.parse::<u64>().ok().filter(|_| digits.len() == 4)?;
-        let shift = Duration::from_secs(offset / 100 * 3600 + offset % 100 * 60);
-        if zone.starts_with('+') { time.checked_sub(shift) } else { time.checked_add(shift) }
-    };
-    parse().ok_or_else(|| {
-        "expected a date in UTC or a time with its zone, such as 2030-01-31, 2030-01-31T12:00Z or 2030-01-31T13:00:00+01:00".to_owned()
-    })
+    let left = parse_time(text)?.duration_since(SystemTime::now()).map_err(|_| "that time has passed")?;
+    Ok(Duration::from_secs(left.as_secs() + 1))
 }
 
 /// A time, or how long ago it was.
@@ -38,7 +18,7 @@ pub(super) fn parse_past(text: &str) -> Result<SystemTime, String> {
     if text.contains(['-', ':']) {
         return parse_time(text);
     }
-    let ago = parse_duration(text.trim().trim_end_matches("ago"))
+    let ago = parse_age(text.trim().trim_end_matches("ago"))
         .map_err(|cause| format!("{cause}; or a time such as 2030-01-31T12:00Z"))?;
     Ok(SystemTime::now().checked_sub(ago).unwrap_or(UNIX_EPOCH))
 }

@@ -31,7 +31,7 @@ pub struct Scrub {
     #[command(flatten)]
     credentials: Credentials,
     /// How long to wait, such as 30m. The scrub continues after the timeout
-    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = super::moment::parse_duration)]
     timeout: Duration,
     /// Keep waiting for the scrub with this id instead of starting a new one
     #[arg(long, value_name = "NUMBER")]

@@ -33,8 +33,8 @@ pub struct Create {
     /// The object
     #[arg(value_name = "BUCKET/KEY")]
     target: Target,
-    /// How long the link is valid, such as 30d [default: until it is revoked]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    /// How long the link is valid, such as 30d, or a date [default: until it is revoked]
+    #[arg(long, value_name = "TIME", value_parser = super::moment::parse_lifetime)]
     expires_in: Option<Duration>,
     /// Read only the present bytes, never a later file of this name
     #[arg(long)]
@@ -90,6 +90,9 @@ impl ShareCommand {
                 }
                 let link = client.share(target.bucket(), target.key(), options).await;
                 let link = link.map_err(Failure::of_settings)?;
+                if let Some(unix_ms) = link.expires_unix_ms.filter(|_| !json) {
+                    eprintln!("expires {}", time_text(unix_ms));
+                }
                 if link.creator.is_none() {
                     eprintln!(
                         "warning: this cluster is open, so the URL will still work after it is revoked"

@@ -19,8 +19,8 @@ pub struct Sign {
     /// What the URL allows: read, create, replace, delete
     #[arg(long, value_delimiter = ',', default_value = "read")]
     verbs: Vec<Verb>,
-    /// How long the URL is valid, at most 7d
-    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
+    /// How long the URL is valid, or until when; at most 7d
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = super::moment::parse_lifetime)]
     expires_in: Duration,
     /// The largest upload, such as 10Mi
     #[arg(long, value_name = "BYTES")]
@@ -101,6 +101,7 @@ impl Sign {
                 &serde_json::json!({ "url": signed.url, "expires_unix_ms": signed.expires_unix_ms }),
             );
         }
+        eprintln!("expires {}", super::output::time_text(signed.expires_unix_ms));
         print(format!("{}\n", signed.url).as_bytes())
     }
 }

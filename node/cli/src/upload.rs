@@ -29,7 +29,7 @@ pub enum UploadCommand {
         #[arg(long, group = "which")]
         id: Option<holdfast::UploadId>,
         /// All that have received nothing for this long, such as 1h
-        #[arg(long, group = "which", value_name = "TIME", value_parser = humantime::parse_duration)]
+        #[arg(long, group = "which", value_name = "TIME", value_parser = super::moment::parse_duration)]
         idle: Option<Duration>,
         /// All of them, including those in progress
         #[arg(long, group = "which")]

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::Connection;
 use super::each_key::{EachKey, Removal};
 use super::failure::Failure;
-use super::moment::{parse_duration, parse_time, unix_ms};
+use super::moment::{parse_age, parse_time, unix_ms};
 use super::output::{info_json, print_rows, report, time_text, written};
 use super::target::{Scope, Target};
 
@@ -96,7 +96,7 @@ pub struct SetLock {
     #[arg(long, group = "change", requires = "end")]
     mode: Option<RetentionMode>,
     /// Retain it for this long from now, such as 30d
-    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration, group = "end", requires = "mode")]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_age, group = "end", requires = "mode")]
     duration: Option<Duration>,
     /// Retain it until this time, such as 2030-01-31 (UTC)
     #[arg(long, value_name = "DATE", value_parser = parse_time, group = "end", requires = "mode")]

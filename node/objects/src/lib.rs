@@ -14,6 +14,7 @@ mod info;
 mod initial_buckets;
 mod local_copy;
 pub mod media_type;
+pub mod moment;
 mod multipart;
 mod object_api;
 mod opened;

@@ -8,6 +8,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use serde_json::Value;
 
 use crate::access::invalid;
+use crate::moment::has_unit;
 
 const OF_DOCUMENT: &[&str] = &["buckets", "keys", "issuers", "requests"];
 const OF_STORED_BUCKET: &[&str] = &["region", "attributes", "config", "created_unix_ms"];
@@ -33,18 +34,56 @@ const UNITS: &[&str] = &["", "k", "K", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"];
 
 /// Errors if a member at this level might not understand the document, as it would be stored.
 pub(crate) fn check_level(document: &Value, level: FeatureLevel) -> Result<(), Error> {
-    if level >= FeatureLevel::USAGE {
-        return Ok(());
-    }
-    known_at_level_2(document).map_err(|name| {
+    let (needed, known) = match level {
+        _ if level >= FeatureLevel::PINS => return Ok(()),
+        FeatureLevel::USAGE => (FeatureLevel::PINS, known_at_level_3(document)),
+        _ => (FeatureLevel::USAGE, known_at_level_2(document)),
+    };
+    known.map_err(|name| {
         invalid(format!(
-            "{name:?} needs feature level {}, and the cluster is at {level}: upgrade every node first",
-            FeatureLevel::USAGE
+            "{name:?} needs feature level {needed}, and the cluster is at {level}: upgrade every node first"
         ))
     })
 }
 
-/// Errors with the first name that is not.
+/// Errors with the first duration or date whose spelling 0.2.0 refuses.
+fn known_at_level_3(document: &Value) -> Result<(), String> {
+    for bucket in document["buckets"].as_object().into_iter().flat_map(|buckets| buckets.values()) {
+        let config = config_of(bucket);
+        let tables =
+            [&config, &config["lock"]].into_iter().chain(config["expire"].as_array().into_iter().flatten());
+        for (name, value) in tables.filter_map(Value::as_object).flatten() {
+            // A TOML date is a table with one text.
+            let text = value
+                .as_str()
+                .or_else(|| value.as_object()?.values().next()?.as_str())
+                .unwrap_or_default()
+                .trim();
+            let is_new = match &**name {
+                "on" => {
+                    !value.is_null()
+                        && text.len() != "2030-01-31".len()
+                        && humantime::parse_rfc3339(text).is_err()
+                }
+                name => {
+                    (name == "trash" || name == "retain" || name.ends_with("after"))
+                        && has_unit(&text.to_lowercase(), "mo")
+                }
+            };
+            if is_new {
+                return Err(text.to_owned());
+            }
+        }
+    }
+    Ok(())
+}
+
+fn config_of(bucket: &Value) -> Value {
+    let text = bucket["config"].as_str().unwrap_or_default().trim_start_matches('\u{feff}');
+    serde_json::from_str(text).or_else(|_| toml::from_str(text)).unwrap_or_default()
+}
+
+/// Errors with the first name that `e7ac530` does not know.
 fn known_at_level_2(document: &Value) -> Result<(), String> {
     let entries = |name: &str| document[name].as_object().into_iter().flat_map(|entries| entries.values());
     known(document, OF_DOCUMENT)?;
@@ -52,8 +91,7 @@ fn known_at_level_2(document: &Value) -> Result<(), String> {
     entries("issuers").try_for_each(|issuer| known(issuer, OF_ISSUER))?;
     for bucket in entries("buckets") {
         known(bucket, OF_STORED_BUCKET)?;
-        let text = bucket["config"].as_str().unwrap_or_default().trim_start_matches('\u{feff}');
-        let config: Value = serde_json::from_str(text).or_else(|_| toml::from_str(text)).unwrap_or_default();
+        let config = config_of(bucket);
         known(&config, OF_CONFIG)?;
         config["allow"].as_array().into_iter().flatten().try_for_each(|rule| known(rule, OF_RULE))?;
     }
@@ -109,6 +147,26 @@ mod tests {
             let message = check_level(&document, FeatureLevel::HEADERS).unwrap_err().message;
             assert!(message.starts_with(&format!("{name:?} needs feature level 3")), "{message}");
             assert_eq!(check_level(&document, FeatureLevel::USAGE), Ok(()));
+        }
+    }
+
+    #[test]
+    fn new_spellings_wait_for_level_4() {
+        let check = |config: &str, level| {
+            check_level(&serde_json::json!({ "buckets": { "b": { "config": config } } }), level).is_ok()
+        };
+        for (config, is_old) in [
+            ("trash = '1month'", true),
+            ("trash = '1Mo'", false),
+            ("[[expire]]\non = 2030-01-31", true),
+            ("[[expire]]\non = 2030-01-31T12:00:00+01:00", false),
+            ("[[expire]]\nversions-after = '2mo'", false),
+        ] {
+            assert_eq!(
+                [FeatureLevel::USAGE, FeatureLevel::PINS].map(|level| check(config, level)),
+                [is_old, true],
+                "{config}"
+            );
         }
     }
 }

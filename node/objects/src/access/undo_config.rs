@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
+use holdfast_core::access::age_text;
 use holdfast_core::error::Error;
 use holdfast_core::ids::KEY_BYTES_MAX;
 use holdfast_core::versions::{DefaultRetention, ExpiryRule, Keep, RetentionMode, UndoPolicy, Versioning};
@@ -14,11 +15,11 @@ use serde_json::{Value, json};
 use crate::access::bucket_config::{Check, Checked, Parsed};
 use crate::access::invalid;
 use crate::byte_count::ByteCount;
+use crate::moment::{has_unit, parse_duration, parse_time};
 
 /// S3's limits.
 const RULES_MAX: usize = 1000;
 const ID_CHARS_MAX: usize = 255;
-const DAY_MS: u64 = 86_400_000;
 /// As `1y` reads.
 pub const YEAR_MS: u64 = 31_557_600_000;
 const AGE_MS_MAX: u64 = 100 * YEAR_MS;
@@ -171,12 +172,10 @@ impl<'de> Deserialize<'de> for Age {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = text(deserializer)?;
         // `6m` may be meant as months, and would delete after minutes.
-        if text.split(|letter: char| !letter.is_alphabetic()).any(|unit| unit.eq_ignore_ascii_case("m")) {
+        if has_unit(&text.to_lowercase(), "m") {
             return Err(D::Error::custom(format!("{text:?} is ambiguous: write min or months")));
         }
-        let ms = humantime::parse_duration(&text.to_lowercase())
-            .ok()
-            .and_then(|age| u64::try_from(age.as_millis()).ok());
+        let ms = parse_duration(&text).ok().and_then(|age| u64::try_from(age.as_millis()).ok());
         ms.filter(|ms| (1000..=AGE_MS_MAX).contains(ms)).map(Self).ok_or_else(|| {
             D::Error::custom(format!(
                 "{text:?} is not a duration from 1s to 100y, such as \"12h\" or \"30d\""
@@ -188,9 +187,7 @@ impl<'de> Deserialize<'de> for Age {
 impl<'de> Deserialize<'de> for Date {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = text(deserializer)?;
-        let time = humantime::parse_rfc3339(&text)
-            .or_else(|_| humantime::parse_rfc3339(&format!("{text}T00:00:00Z")));
-        let since = time.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        let since = parse_time(&text).ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         since.map(|since| Self(since.as_millis() as u64)).ok_or_else(|| {
             D::Error::custom(format!(
                 "{text:?} is not a date in UTC, such as \"2030-01-31\" or \"2030-01-31T12:00:00Z\""
@@ -276,13 +273,6 @@ fn rule_value(rule: &ExpiryRule) -> Value {
 
 fn date_text(unix_ms: u64) -> String {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string()
-}
-
-fn age_text(ms: u64) -> String {
-    let units = [(DAY_MS, "d"), (YEAR_MS, "y"), (3_600_000, "h"), (60_000, "min"), (1000, "s")];
-    let (length, unit) =
-        units.into_iter().find(|(length, _)| ms.is_multiple_of(*length)).unwrap_or((1, "ms"));
-    format!("{}{unit}", ms / length)
 }
 
 pub(super) fn not_editable(error: impl fmt::Display) -> Error {

@@ -72,7 +72,7 @@ pub struct SettingsInput {
 
     /// Accept data loss when too few replicas are reachable to repair this node's corrupt records: objects
     /// may revert to an older version or disappear. See docs/operations.md [default: false]
-    #[arg(long, env = "HOLDFAST_ACCEPT_LOSS", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(long, env = "HOLDFAST_ACCEPT_LOSS", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
     pub accept_loss: Option<bool>,
 
     /// etcd's addresses, separated by commas: http://10.0.0.5:2379,http://10.0.0.6:2379. Without --etcd and
@@ -125,7 +125,7 @@ pub struct SettingsInput {
 
     /// Acknowledge writes before they are on disk: a power failure can lose them. For experiments only
     /// [default: false]
-    #[arg(long, env = "HOLDFAST_NO_FSYNC", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(long, env = "HOLDFAST_NO_FSYNC", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
     pub no_fsync: Option<bool>,
 
     /// Log size that triggers a checkpoint. The log is held in memory and replayed at startup, and can reach
@@ -262,7 +262,7 @@ pub struct SettingsInput {
 
     /// For one start: serve a secured data folder without its secrets, or with another data key. Its rules, issuers and
     /// access keys no longer apply [default: false]
-    #[arg(long, env = "HOLDFAST_ACCEPT_SECRETS_CHANGE", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", help_heading = "Security")]
+    #[arg(long, env = "HOLDFAST_ACCEPT_SECRETS_CHANGE", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Security")]
     pub accept_secrets_change: Option<bool>,
 
     /// enforced, or open while a running cluster is being secured [default: enforced with a secrets file]

@@ -4,8 +4,9 @@ use serde::{Deserialize as _, Deserializer, de};
 
 pub(super) fn parse(text: &str) -> Result<u32, String> {
     let with_unit = || {
-        let duration =
-            humantime::parse_duration(text.trim()).ok().filter(|duration| duration.subsec_nanos() == 0)?;
+        let duration = node_objects::moment::parse_duration(text)
+            .ok()
+            .filter(|duration| duration.subsec_nanos() == 0)?;
         duration.as_secs().try_into().ok()
     };
     let seconds = text.trim().parse().ok().or_else(with_unit);

@@ -79,8 +79,9 @@ fn traces_url(endpoint: &str) -> Result<Uri, ConfigError> {
 fn headers(text: &str) -> Result<Vec<(HeaderName, HeaderValue)>, ConfigError> {
     let parse = |pair: &str| {
         let (name, value) = pair.split_once('=')?;
-        // Vendors give the space in `Basic ...` percent-encoded, as OTEL_EXPORTER_OTLP_HEADERS wants it.
-        let mut value = HeaderValue::try_from(value.trim().replace("%20", " ")).ok()?;
+        // Vendors give values percent-encoded, as OTEL_EXPORTER_OTLP_HEADERS wants them.
+        let mut value =
+            HeaderValue::try_from(Vec::from_iter(percent_encoding::percent_decode_str(value.trim()))).ok()?;
         value.set_sensitive(true);
         Some((name.trim().parse().ok()?, value))
     };

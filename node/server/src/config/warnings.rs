@@ -29,6 +29,12 @@ pub(crate) fn warnings(settings: &Settings, variables: impl Iterator<Item = Stri
     {
         warnings.push("MinIO's variables are ignored, so there is no authentication: set HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD".to_owned());
     }
+    if let Some(name) = variables
+        .iter()
+        .find(|name| name.eq_ignore_ascii_case("HTTPS_PROXY") || name.eq_ignore_ascii_case("HTTP_PROXY"))
+    {
+        warnings.push(format!("{name} is ignored: webhooks, issuers, ACME and traces are reached directly"));
+    }
     warnings.extend(super::access_warning(settings));
     if settings.security.accept_secrets_change {
         warnings.push(
