@@ -41,6 +41,15 @@ impl Folder {
                 root.display()
             )));
         }
+        if create
+            && root.to_string_lossy().split('/').next().is_some_and(|first| first.contains(':'))
+            && is_empty(root)?
+        {
+            return Err(Error::Usage(format!(
+                "{0} looks like a remote: a backup is a local folder, which rclone can copy there. For a folder of this name, write ./{0}",
+                root.display()
+            )));
+        }
         if create && is_empty(root)? {
             // It will hold private objects.
             DirBuilder::new().recursive(true).mode(0o700).create(root).at(root)?;

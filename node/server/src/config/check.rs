@@ -148,6 +148,7 @@ impl Settings {
                 return Err(wrong(format!("{name} is empty: give a folder, or leave the setting out")));
             }
         }
+        input.data_dir.as_deref().map_or(Ok(()), check_one_folder)?;
         let registry = registry_settings(&input)?;
         let security = Security::check(&input)?;
         let telemetry = Telemetry::check(&input)?;
@@ -247,6 +248,19 @@ impl Settings {
 
 pub(super) fn wrong(what: impl Into<String>) -> ConfigError {
     ConfigError(what.into())
+}
+
+/// MinIO takes lists and ranges of drives, and Docker keeps the quotes of an env file. Each would start an empty store.
+fn check_one_folder(folder: &Path) -> Result<(), ConfigError> {
+    let text = folder.to_string_lossy();
+    let is_odd =
+        text.starts_with(['"', '\'']) || [",", "...", "://", " /"].iter().any(|part| text.contains(part));
+    if is_odd && !folder.join(crate::store::IDENTITY_FILE).exists() {
+        return Err(wrong(format!(
+            "data-dir is {text:?}: give one local folder, without quotes, lists or ranges. For a folder that really has this name, give a symbolic link to it"
+        )));
+    }
+    Ok(())
 }
 
 fn read_file(path: &Path) -> Result<SettingsInput, ConfigError> {
