@@ -53,6 +53,7 @@ pub fn main(name: &'static str) -> ExitCode {
 }
 
 fn serve(input: SettingsInput) -> ExitCode {
+    node_env::real::create_private_files();
     let settings = match Settings::resolve(input) {
         Ok(settings) => settings,
         Err(error) => {

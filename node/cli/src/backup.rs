@@ -72,7 +72,11 @@ impl Backup {
         // So that a wrong endpoint or key leaves no folder behind.
         client.use_attributes();
         client.export_settings("").await.map_err(node_backup::Error::from)?;
+        node_env::real::create_private_files();
         let folder = Folder::open_to_write(&self.folder, true)?;
+        if let Some(warning) = node_env::real::open_folder_warning(&self.folder) {
+            eprintln!("warning: {warning}");
+        }
         let made = node_backup::backup(&client, &folder, scope, &Shown::new(self.json)).await?;
         let (name, summary) = (&made.generation.name, &made.generation.summary);
         if !self.json {

@@ -136,6 +136,19 @@ pub fn check_writable(root: &Path, entries: &[&str]) -> Result<(), String> {
     })
 }
 
+/// From now on this process creates folders with mode 700 and files with 600.
+pub fn create_private_files() {
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+}
+
+/// A warning if every local user can enter a folder that holds objects.
+pub fn open_folder_warning(folder: &Path) -> Option<String> {
+    let mode = rustix::fs::stat(folder).ok()?.st_mode & 0o777;
+    (mode & 0o007 != 0).then(|| {
+        format!("other users can enter {0}, which has mode {mode:o}: run chmod 700 {0}", folder.display())
+    })
+}
+
 struct RealFile(File);
 
 impl DiskFile for RealFile {

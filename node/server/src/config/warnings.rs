@@ -36,6 +36,7 @@ pub(crate) fn warnings(settings: &Settings, variables: impl Iterator<Item = Stri
         warnings.push(format!("{name} is ignored: webhooks, issuers, ACME and traces are reached directly"));
     }
     warnings.extend(super::access_warning(settings));
+    warnings.extend(node_env::real::open_folder_warning(&settings.data_dir));
     if settings.security.accept_secrets_change {
         warnings.push(
             "accept-secrets-change is meant for one start: with it, a wrong secrets-file goes unnoticed"
