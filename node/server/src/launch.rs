@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use indicatif::DecimalBytes;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -22,6 +23,8 @@ const OWN_REGISTRY_FOLDER: &str = "registry";
 /// Threads for work that blocks; each costs memory once it was used. Far more than disks need: a lookup of etcd's name holds
 /// one for as long as a resolver does not answer.
 const BLOCKING_THREADS_MAX: usize = 64;
+
+const FOLDER_CHECK_EVERY: Duration = Duration::from_secs(3);
 
 /// Runs a node until it is told to stop by SIGTERM or SIGINT. Errors are for people.
 pub fn run_node(settings: &Settings) -> Result<(), String> {
@@ -60,7 +63,28 @@ async fn run(settings: &Settings) -> Result<(), String> {
     check_standalone(settings, &env)?;
     let capacity = capacity(settings)?;
     let registry = registry_store(settings, &env)?;
-    serve(env, registry, settings, capacity, stop).await.map_err(|error| error.to_string())
+    tokio::select! {
+        served = serve(env.clone(), registry, settings, capacity, stop) => served.map_err(|error| error.to_string()),
+        () = until_removed(&env) => Err(format!("the files in {folder} were deleted or moved, so this node stops: its writes would be lost")),
+    }
+}
+
+/// Writes to a deleted file succeed for as long as it is open.
+async fn until_removed(env: &Env) {
+    let mut misses = None;
+    // Twice, because a listing can miss a file that is being renamed.
+    while misses < Some(2) {
+        let is_missing = node_env::on_disk(env, |disk| {
+            let lacks = |(folder, start): (&str, &str)| {
+                disk.list(folder).is_ok_and(|files| !files.iter().any(|file| file.starts_with(start)))
+            };
+            // A repair sets the index aside under a longer name.
+            [("", crate::store::IDENTITY_FILE), ("", "heads.redb"), ("wal", "")].into_iter().any(lacks)
+        });
+        misses = if is_missing.await { misses.map(|misses| misses + 1) } else { Some(0) };
+        tokio::time::sleep(if misses == Some(0) { FOLDER_CHECK_EVERY } else { FOLDER_CHECK_EVERY / 100 })
+            .await;
+    }
 }
 
 /// A member that runs on a registry of its own would take the other nodes for gone, and plan layouts without them.
