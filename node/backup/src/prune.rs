@@ -11,11 +11,15 @@ use blake3::Hash;
 use crate::bodies::Bodies;
 use crate::error::{At as _, Error, if_there};
 use crate::folder::{Folder, names_in, unix_ms};
-use crate::generation::{Generation, names};
+use crate::generation::{Generation, Summary, names};
 use crate::scope::Scope;
 
 /// Hashes that one pass over the manifests collects: with their duplicates, 32 MiB.
 const MARKS_MAX: usize = 2 << 20;
+/// Smaller generations halve in ordinary use.
+const COLLAPSE_OBJECTS_MIN: u64 = 10;
+/// With monthly backups, the newest generation that goes is at most a month beyond its age.
+const OVERDUE_MAX: Duration = Duration::from_secs(62 * 86_400);
 /// Ends the name of a generation that is being deleted, and so is none any more.
 const DELETED: &str = ".deleted";
 
@@ -28,6 +32,8 @@ pub struct Retention {
     pub within: Option<Duration>,
     /// The name of one that goes in any case, even if it is damaged.
     pub remove: Option<String>,
+    /// Also those that hold far more than any that stays.
+    pub allows_shrink: bool,
 }
 
 /// What was deleted.
@@ -94,10 +100,38 @@ fn sort_out(
             generation.check_manifest()?;
             kept.push(generation);
         } else {
+            if !retention.allows_shrink {
+                check_no_collapse(folder, &generation, &kept)?;
+                if count.is_none()
+                    && expired.is_empty()
+                    && within.is_some_and(|within| age.saturating_sub(within) > OVERDUE_MAX)
+                {
+                    let why = format!(
+                        "was not pruned: by this machine's clock, no backup ran for months after {name}. If the clock is right, add --allow-shrink"
+                    );
+                    return Err(Error::Refused { folder: folder.root().to_owned(), why });
+                }
+            }
             expired.push(name);
         }
     }
     Ok((kept, expired))
+}
+
+/// After a mass deletion, scheduled backups would otherwise prune every generation that could undo it.
+fn check_no_collapse(folder: &Folder, old: &Generation, kept: &[Generation]) -> Result<(), Error> {
+    let Summary { ref scope, objects, bytes, .. } = old.summary;
+    let mut successors = kept.iter().map(|kept| &kept.summary).filter(|kept| kept.scope == *scope);
+    if objects < COLLAPSE_OBJECTS_MIN
+        || successors.any(|kept| 2 * kept.objects >= objects && kept.bytes >= bytes / 10)
+    {
+        return Ok(());
+    }
+    let why = format!(
+        "was not pruned: generation {} has {objects} objects and {bytes} bytes, far more than any that would stay. If that is intended, add --allow-shrink",
+        old.name
+    );
+    Err(Error::Refused { folder: folder.root().to_owned(), why })
 }
 
 /// Durably: a generation must not return after a crash, without its bodies.

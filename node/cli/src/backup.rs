@@ -29,6 +29,9 @@ pub struct Backup {
     /// Then prune the generations older than this, such as 30d. The newest stays, as do those of --keep
     #[arg(long, value_name = "TIME", value_parser = super::moment::parse_age, conflicts_with_all = ["list", "verify", "generation"])]
     keep_within: Option<Duration>,
+    /// Prune even if the generations that stay have under half the objects, or a tenth of the bytes
+    #[arg(long, conflicts_with_all = ["list", "verify"])]
+    allow_shrink: bool,
     /// Only list the generations. Needs no cluster
     #[arg(long, group = "offline")]
     list: bool,
@@ -51,8 +54,12 @@ pub struct Backup {
 impl Backup {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let scope = self.scope.clone().unwrap_or_default();
-        let retention =
-            Retention { count: self.keep, within: self.keep_within, remove: self.generation.clone() };
+        let retention = Retention {
+            count: self.keep,
+            within: self.keep_within,
+            remove: self.generation.clone(),
+            allows_shrink: self.allow_shrink,
+        };
         if self.list {
             self.list(&scope)
         } else if self.verify {
