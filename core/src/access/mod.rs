@@ -19,7 +19,7 @@ pub use decide::{Denial, ImageDenial, Miss, Permit, decide, decide_image, pin, r
 pub use pattern::Pattern;
 pub use public::{Acl, PublicGrants, depends_on_acl};
 pub use rate::TokenBucket;
-pub use review::{Review, age_text, review};
+pub use review::{Review, age_text, loosens, review};
 pub use signer::{SignerTerm, View};
 pub use verb::Verb;
 

@@ -5,7 +5,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::{BucketPolicy, Limits, Rule, Verb};
-use crate::versions::{ExpiryRule, UndoPolicy};
+use crate::versions::{DefaultRetention, ExpiryRule, UndoPolicy, Versioning};
 
 /// Sentences for people.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -47,6 +47,28 @@ pub fn review(old: &BucketPolicy, new: &BucketPolicy, issuers: &[&str]) -> Revie
         }
     }
     Review { changes, warnings }
+}
+
+/// Whether `new` may allow somebody more than `old` does, or delete something sooner.
+pub fn loosens(old: &BucketPolicy, new: &BucketPolicy) -> bool {
+    fn adds<T: PartialEq>(old: &[T], new: &[T]) -> bool {
+        new.iter().any(|item| !old.contains(item))
+    }
+    let (kept, keeps) = (old.undo.keep, new.undo.keep);
+    let keeps_lock = |old: DefaultRetention| {
+        keeps.retention.is_some_and(|new| new.mode == old.mode && new.duration_ms >= old.duration_ms)
+    };
+    new.public_read && !old.public_read
+        || new.object_acls && !old.object_acls
+        || adds(old.acl.verbs(), new.acl.verbs())
+        || adds(&old.rules, &new.rules)
+        || !old.cors_origins.is_empty()
+            && (new.cors_origins.is_empty() || adds(&old.cors_origins, &new.cors_origins))
+        || adds(&old.undo.expiry, &new.undo.expiry)
+        || old.undo.has_versions()
+            && trash_ms(&new.undo).unwrap_or(u64::MAX) < trash_ms(&old.undo).unwrap_or(u64::MAX)
+        || kept.versioning == Versioning::Enabled && keeps.versioning != Versioning::Enabled
+        || !kept.retention.is_none_or(keeps_lock)
 }
 
 fn mistakes(rule: &Rule, issuers: &[&str]) -> impl Iterator<Item = String> {

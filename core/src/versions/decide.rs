@@ -77,7 +77,7 @@ impl Decider<'_> {
         }
         let mut lock = Lock::of(&object.headers);
         if let (None, Some(default), false) = (lock.retention, keep.retention, object.is_marker()) {
-            let until_unix_ms = object.modified_unix_ms.saturating_add(default.duration_ms);
+            let until_unix_ms = self.clock.stamp_unix_ms.saturating_add(default.duration_ms);
             lock.retention = Some(Retention::new(default.mode, until_unix_ms));
             lock.set(&mut object.headers);
         }

@@ -85,6 +85,18 @@ impl Generation {
         }
     }
 
+    /// The name of the newest one with an object in `scope`.
+    pub(crate) fn newest_with(folder: &Folder, scope: &Scope) -> Option<String> {
+        folder.generations().ok()?.into_iter().rfind(|name| {
+            let entries = Self::open(folder, name).and_then(|generation| generation.entries());
+            entries
+                .into_iter()
+                .flatten()
+                .map_while(Result::ok)
+                .any(|entry| scope.contains(&entry.bucket, &entry.key))
+        })
+    }
+
     /// Errors unless the manifest has its checksum.
     pub(crate) fn check_manifest(&self) -> Result<(), Error> {
         let path = self.path.join(OBJECTS);
@@ -105,20 +117,34 @@ impl Generation {
         Some(read_settings(&self.path).ok()?.rest.get("data_key_id")?.as_str()?.to_owned())
     }
 
-    /// Its settings, with the revocations that later generations know of: a new cluster knows none.
+    /// Its settings, with the revocations and issuers of later generations: a new cluster knows of no leak.
     pub(crate) fn settings_to_restore(
         &self,
         folder: &Folder,
         observer: &dyn Observer,
     ) -> Result<String, Error> {
-        let mut settings = read_settings(&self.path)?;
+        let (mut settings, mut replaced) = (read_settings(&self.path)?, BTreeMap::new());
         for name in folder.generations()?.iter().filter(|name| **name > self.name) {
             match read_settings(&folder.generations_path().join(name)) {
-                Ok(later) => settings.removed.extend(later.removed),
+                Ok(mut later) => {
+                    settings.removed.extend(later.removed);
+                    later
+                        .issuers
+                        .retain(|_, _| later.rest.get("data_key_id") == settings.rest.get("data_key_id"));
+                    for (issuer, old) in &mut settings.issuers {
+                        if let Some(new) = later.issuers.remove(issuer).filter(|new| new != old) {
+                            *old = new;
+                            replaced.insert(issuer.clone(), name.clone());
+                        }
+                    }
+                }
                 Err(error) => {
                     observer.on_warning(&format!("{error}. Keys that it lists as revoked may return"));
                 }
             }
+        }
+        for (issuer, name) in replaced {
+            observer.on_warning(&format!("issuer {issuer} is taken from the later generation {name}, in case its secret was replaced since"));
         }
         Ok(serde_json::to_string(&settings).expect("it was JSON"))
     }
@@ -128,6 +154,7 @@ impl Generation {
 #[derive(Serialize, Deserialize)]
 struct Settings {
     removed: BTreeMap<String, u64>,
+    issuers: BTreeMap<String, serde_json::Value>,
     #[serde(flatten)]
     rest: serde_json::Map<String, serde_json::Value>,
 }

@@ -6,6 +6,7 @@
 
 mod backup;
 mod bodies;
+mod bucket_settings;
 mod error;
 mod fetcher;
 mod folder;
@@ -21,6 +22,7 @@ mod verify;
 mod window;
 
 pub use backup::{BackedUp, backup};
+pub use bucket_settings::ParseConfig;
 pub use error::Error;
 pub use folder::Folder;
 pub use generation::{Generation, Summary};

@@ -1,15 +1,21 @@
 //! Puts a generation's objects into a cluster, and then its settings: a bucket's limits may have been tightened since its
 //! objects were written.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
+use std::time::SystemTime;
 
 use futures_util::{TryStreamExt as _, stream};
 use holdfast::{Client, Code, Condition, ImportOptions, ImportedSetting, Version, VersionInfo};
+use holdfast_core::access::BucketPolicy;
+use holdfast_core::attribute::Attribute;
+use holdfast_core::head::Head;
+use holdfast_core::record::Object;
 
 use crate::bodies::Bodies;
+use crate::bucket_settings::{self, ParseConfig};
 use crate::error::Error;
-use crate::folder::Folder;
+use crate::folder::{Folder, unix_ms};
 use crate::generation::Generation;
 use crate::listing::Listing;
 use crate::manifest::{Entry, NULL};
@@ -25,6 +31,8 @@ pub struct RestoreOptions {
     pub scope: Scope,
     /// Also replace newer objects, and bucket settings that differ.
     pub overwrite: bool,
+    /// Also with settings that widen access or delete sooner.
+    pub loosen_settings: bool,
     /// Change nothing.
     pub dry_run: bool,
 }
@@ -45,6 +53,10 @@ pub struct Restored {
     pub failed: u64,
     /// Each bucket, issuer and access key.
     pub settings: Vec<ImportedSetting>,
+    /// By the name of such an item: how the backup's settings differ from those that the cluster had.
+    pub changes: BTreeMap<String, Vec<String>>,
+    /// Restored objects that an expiry rule deletes at once.
+    pub expiring: u64,
 }
 
 enum Outcome {
@@ -60,6 +72,7 @@ pub async fn restore(
     folder: &Folder,
     generation: &Generation,
     options: &RestoreOptions,
+    parse: ParseConfig,
     observer: &dyn Observer,
 ) -> Result<Restored, Error> {
     let (summary, settings) = (&generation.summary, generation.settings_to_restore(folder, observer)?);
@@ -71,8 +84,10 @@ pub async fn restore(
     (import.bucket, import.overwrite) =
         (scope.parts().0.to_owned(), options.overwrite && scope.parts().1.is_empty());
     import.dry_run = true;
-    let mut imported = client.import_settings(&settings, &import).await?;
-    imported.warnings.iter().for_each(|warning| observer.on_warning(warning));
+    let reused = bucket_settings::reused(client, &settings, summary.finished_unix_ms).await?;
+    let mut imported =
+        bucket_settings::import(client, &settings, &import, options.loosen_settings, &reused, parse).await?;
+    imported.settings.warnings.iter().for_each(|warning| observer.on_warning(warning));
     if summary.failed > 0 {
         observer.on_warning(&format!(
             "the generation lacks {} objects that its backup could not read",
@@ -81,20 +96,28 @@ pub async fn restore(
     }
     let meter = Meter::new(observer, (*scope == summary.scope).then_some(summary.objects));
     let uploader = Uploader { client, bodies: Bodies::of(folder), meter: &meter, window: Window::new() };
-    let restorer = Restorer { client, uploader, options, meter: &meter };
+    let restorer = Restorer { client, uploader, options, meter: &meter, policies: &imported.policies };
     let mut done = restorer.restore_all(generation, scope).await?;
     if done.restored + done.unchanged + done.newer + done.failed == 0 && !options.scope.as_str().is_empty() {
+        let hint = Generation::newest_with(folder, scope)
+            .map(|name| format!(": --generation {name} has some"))
+            .unwrap_or_default();
         return Err(Error::Usage(format!(
-            "generation {} has no objects under {}",
+            "generation {} has no objects under {}{hint}",
             generation.name,
             scope.as_str()
         )));
     }
     if !options.dry_run {
         import.dry_run = false;
-        imported = client.import_settings(&settings, &import).await?;
+        imported =
+            bucket_settings::import(client, &settings, &import, options.loosen_settings, &reused, parse)
+                .await?;
     }
-    done.settings = imported.items;
+    if done.expiring > 0 {
+        observer.on_warning(&format!("{} of these objects are past an expiry rule, which deletes them at once: change the rule with `holdfast bucket set`, then restore them", done.expiring));
+    }
+    (done.settings, done.changes) = (imported.settings.items, imported.changes);
     Ok(done)
 }
 
@@ -103,6 +126,7 @@ struct Restorer<'a> {
     uploader: Uploader<'a>,
     options: &'a RestoreOptions,
     meter: &'a Meter<'a>,
+    policies: &'a BTreeMap<String, BucketPolicy>,
 }
 
 impl Restorer<'_> {
@@ -135,6 +159,7 @@ impl Restorer<'_> {
                 Outcome::Restored => {
                     (done.restored, done.restored_bytes) =
                         (done.restored + 1, done.restored_bytes + entry.size);
+                    done.expiring += u64::from(self.is_expired(&entry));
                     if self.options.dry_run {
                         observer.on_planned(&entry.name());
                     }
@@ -157,6 +182,14 @@ impl Restorer<'_> {
             self.meter.on_object();
         }
         Ok(done)
+    }
+
+    fn is_expired(&self, entry: &Entry) -> bool {
+        let head = Head { headers: entry.attributes.clone(), ..Head::default() };
+        let object = Object::new(head, entry.size, entry.blake3.into(), entry.modified_unix_ms);
+        let due =
+            self.policies.get(&entry.bucket).and_then(|policy| policy.undo.object_due(&entry.key, &object));
+        !entry.is_marker() && due.is_some_and(|due| due.unix_ms <= unix_ms(SystemTime::now()))
     }
 
     /// `saved` and `there` are the key's versions in the backup and in the cluster, the newest first. Versions can only be
@@ -256,8 +289,10 @@ fn is_same_version(current: &Entry, entry: &Entry) -> bool {
             || (current.blake3, current.modified_unix_ms) == (entry.blake3, entry.modified_unix_ms))
 }
 
-/// Whether only their times differ.
+/// Whether only their times differ, or a default retention that an earlier restore has added.
 fn is_same(current: &Entry, entry: &Entry) -> bool {
-    (current.blake3, &current.content_type, &current.metadata, &current.headers, &current.attributes)
+    let mut attributes = current.attributes.clone();
+    attributes.retain(|name, _| name != Attribute::RETENTION.name || entry.attributes.contains_key(name));
+    (current.blake3, &current.content_type, &current.metadata, &current.headers, &attributes)
         == (entry.blake3, &entry.content_type, &entry.metadata, &entry.headers, &entry.attributes)
 }

@@ -26,6 +26,9 @@ pub struct Restore {
     /// Also replace objects that are newer than the backup's, and bucket settings that differ
     #[arg(long)]
     overwrite: bool,
+    /// With --overwrite, also restore bucket settings that widen access or delete sooner
+    #[arg(long, requires = "overwrite")]
+    loosen_settings: bool,
     /// Only print what would be restored
     #[arg(long)]
     dry_run: bool,
@@ -52,10 +55,17 @@ impl Restore {
                 generation.name
             )));
         }
-        let options = RestoreOptions { scope, overwrite: self.overwrite, dry_run: self.dry_run };
+        let options = RestoreOptions {
+            scope,
+            overwrite: self.overwrite,
+            loosen_settings: self.loosen_settings,
+            dry_run: self.dry_run,
+        };
         let client = self.connection.client()?;
+        let parse = |config: &str| node_objects::parse_bucket_config(config).ok();
         let done =
-            node_backup::restore(&client, &folder, &generation, &options, &Shown::new(self.json)).await?;
+            node_backup::restore(&client, &folder, &generation, &options, parse, &Shown::new(self.json))
+                .await?;
         report(&if self.json {
             self.json(&generation.name, &done)
         } else {
@@ -79,6 +89,9 @@ impl Restore {
                 None if setting.restored => text += &format!("{verb} {}\n", setting.name),
                 None => {}
             }
+            text.extend(
+                done.changes.get(&setting.name).into_iter().flatten().map(|change| format!("  {change}\n")),
+            );
         }
         text += &format!(
             "generation {generation}: {verb} {restored} objects, {}; {unchanged} unchanged",
@@ -94,7 +107,7 @@ impl Restore {
         let settings = done
             .settings
             .iter()
-            .map(|of| json!({ "name": of.name, "restored": of.restored, "skipped": of.skipped }));
+            .map(|of| json!({ "name": of.name, "restored": of.restored, "skipped": of.skipped, "changes": done.changes.get(&of.name) }));
         let json = json!({
             "generation": generation,
             "dry_run": self.dry_run,
@@ -102,6 +115,7 @@ impl Restore {
             "restored_bytes": done.restored_bytes,
             "unchanged": done.unchanged,
             "newer": done.newer,
+            "expiring": done.expiring,
             "failed": done.failed,
             "settings": settings.collect::<Vec<_>>(),
         });

@@ -336,9 +336,8 @@ impl Authorizer {
             ));
         }
         let reach = Reach::new(second.is_own_only, self, &context.principal, Verb::Replace);
-        let mut written = settings.write_policy(intent.name, Some(context.principal.actor()));
-        // A restore brings each version's own retention, or none.
-        written.keep.retention.take_if(|_| context.principal.has_attributes);
+        let written = settings.write_policy(intent.name, Some(context.principal.actor()));
+
         let mut permit = WritePermit { condition, reach, limit, policy: written, reservations: Vec::new() };
         let Some(growth) = growth else { return Ok(permit) };
         let growth =

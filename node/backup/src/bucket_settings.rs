@@ -1,0 +1,99 @@
+//! What a restore does to the settings of buckets. It is decided here, so that it holds with nodes of any version.
+
+use std::collections::BTreeMap;
+
+use holdfast::{Client, ImportOptions, ImportedSettings};
+use holdfast_core::access::{BucketPolicy, loosens, review};
+use serde_json::Value;
+
+use crate::error::Error;
+use crate::listing::Listing;
+
+const LOOSER: &str =
+    "the backup's settings may widen access or delete sooner: --overwrite --loosen-settings restores them";
+
+/// Reads a bucket's settings as nodes do. `None`: they are of a newer version.
+pub type ParseConfig = fn(&str) -> Option<BucketPolicy>;
+
+/// The result of an import, or of its dry run.
+pub(crate) struct Imported {
+    pub(crate) settings: ImportedSettings,
+    /// By an item's name: how the backup's settings differ from the cluster's.
+    pub(crate) changes: BTreeMap<String, Vec<String>>,
+    /// By bucket, afterwards.
+    pub(crate) policies: BTreeMap<String, BucketPolicy>,
+}
+
+/// The buckets of a generation's settings that the cluster has without any, and with an object from after the backup.
+pub(crate) async fn reused(client: &Client, json: &str, since_unix_ms: u64) -> Result<Vec<String>, Error> {
+    let (saved, mut reused) = (serde_json::from_str::<Value>(json).expect("it was JSON"), Vec::new());
+    for bucket in client.buckets().await? {
+        if bucket.created_unix_ms > 0 || !bucket.config.is_empty() || saved["buckets"][&bucket.name].is_null()
+        {
+            continue;
+        }
+        let mut listing = Listing::begin(client, &bucket.name, "");
+        while let Some(version) = listing.next_if(|_| true).await? {
+            if version.info.modified_unix_ms > since_unix_ms {
+                reused.push(bucket.name.clone());
+                break;
+            }
+        }
+    }
+    Ok(reused)
+}
+
+/// Imports a generation's settings. Unless it `may_loosen`, a bucket keeps those that are stricter than the backup's.
+pub(crate) async fn import(
+    client: &Client,
+    json: &str,
+    options: &ImportOptions,
+    may_loosen: bool,
+    reused: &[String],
+    parse: ParseConfig,
+) -> Result<Imported, Error> {
+    let own: Value =
+        serde_json::from_str(&client.export_settings(&options.bucket).await?).unwrap_or_default();
+    let mut saved: Value = serde_json::from_str(json).expect("it was JSON");
+    let policies_in = |settings: &Value| {
+        let buckets = settings["buckets"].as_object().into_iter().flatten();
+        BTreeMap::from_iter(
+            buckets.filter_map(|(name, bucket)| Some((name.clone(), parse(bucket["config"].as_str()?)?))),
+        )
+    };
+    let (mut policies, mut new, mut held) = (policies_in(&own), policies_in(&saved), Vec::new());
+    for (name, bucket) in saved["buckets"].as_object_mut().into_iter().flatten() {
+        if reused.contains(name) {
+            policies.entry(name.clone()).or_default();
+        }
+        let is_looser = policies
+            .get(name)
+            .zip(new.get(name))
+            .is_none_or(|(old, new)| old.undo.check_successor(&new.undo).is_ok() && loosens(old, new));
+        let none = reused
+            .contains(name)
+            .then(|| serde_json::json!({ "config": "", "created_unix_ms": bucket["created_unix_ms"] }));
+        let present = own["buckets"].get(name).filter(|_| options.overwrite).cloned().or(none);
+        if let Some(present) = present.filter(|_| is_looser && !may_loosen) {
+            *bucket = present;
+            held.push(format!("bucket {name}"));
+        }
+    }
+    let (mut settings, mut changes) =
+        (client.import_settings(&saved.to_string(), options).await?, BTreeMap::new());
+    for item in &mut settings.items {
+        if held.contains(&item.name) {
+            (item.restored, item.skipped) = (false, Some(LOOSER.to_owned()));
+        }
+        let Some((name, new)) = item.name.strip_prefix("bucket ").and_then(|name| new.remove_entry(name))
+        else {
+            continue;
+        };
+        let policy = policies.entry(name).or_default();
+        changes.insert(item.name.clone(), review(policy, &new, &[]).changes);
+        if item.restored {
+            *policy = new;
+        }
+    }
+    Ok(Imported { settings, changes, policies })
+}
