@@ -128,14 +128,19 @@ pub struct PartitionCounts {
 impl Client {
     /// Asks a node how the cluster does.
     pub async fn cluster_status(&self) -> Result<ClusterStatus, Error> {
+        Ok(self.cluster_status_with_warnings().await?.0)
+    }
+
+    /// The same, with further sentences for the operator, such as on wrong clocks.
+    pub async fn cluster_status_with_warnings(&self) -> Result<(ClusterStatus, Vec<String>), Error> {
         drive(self, Call::read(None, self.timeout_or(None)), send).await.result
     }
 }
 
-async fn send(mut attempt: Attempt) -> Attempted<ClusterStatus> {
+async fn send(mut attempt: Attempt) -> Attempted<(ClusterStatus, Vec<String>)> {
     match attempt.node.cluster.status(attempt.request(v1::StatusRequest::default())).await {
-        Ok(answer) => match from_wire(answer.into_inner()) {
-            Ok(status) => wire::answered(Answer::Ok, status),
+        Ok(answer) => match from_wire(answer.get_ref().clone()) {
+            Ok(status) => wire::answered(Answer::Ok, (status, answer.into_inner().warnings)),
             Err(error) => wire::senseless(Answer::Damaged, error.message()),
         },
         Err(status) => wire::failed(&status),

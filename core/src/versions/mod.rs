@@ -16,7 +16,7 @@ mod rewind;
 mod stack;
 
 pub use change::{Change, Changed, Edit, Keep, Needs, Prepared, Refusal, Save};
-pub use clock::{Clock, UNIX_MS_MIN};
+pub use clock::{Clock, SKEW_MS_MAX, UNIX_MS_MIN, unexplained_ms};
 pub(crate) use decide::{Decider, Next, Verdict};
 pub use entry::{Entry, is_garbage, marker, stamp_of};
 pub use expiry::{Due, ExpiryRule};

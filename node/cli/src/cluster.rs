@@ -64,8 +64,12 @@ impl ShowStatus {
         if self.watch {
             return watch(&client).await;
         }
-        let status = client.cluster_status().await?;
-        if self.json { print_json(&status_json(&status)) } else { print(status_text(&status).as_bytes()) }
+        let (status, warnings) = client.cluster_status_with_warnings().await?;
+        if self.json {
+            print_json(&status_json(&status, &warnings))
+        } else {
+            print(status_text(&status, &warnings).as_bytes())
+        }
     }
 }
 
@@ -73,8 +77,8 @@ async fn watch(client: &Client) -> Result<(), Failure> {
     // From the top left corner, over what stood there.
     let clear = if std::io::stdout().is_terminal() { "\x1b[H\x1b[J" } else { "" };
     loop {
-        let text = match client.cluster_status().await {
-            Ok(status) => status_text(&status),
+        let text = match client.cluster_status_with_warnings().await {
+            Ok((status, warnings)) => status_text(&status, &warnings),
             Err(error) => format!("{error}\n"),
         };
         print(format!("{clear}{text}").as_bytes())?;
@@ -134,7 +138,7 @@ fn is_up(status: &ClusterStatus, node: &NodeStatus) -> bool {
     node.reachable || node.node_id == status.node_id
 }
 
-fn status_text(status: &ClusterStatus) -> String {
+fn status_text(status: &ClusterStatus, warnings: &[String]) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_header([
@@ -174,7 +178,9 @@ fn status_text(status: &ClusterStatus) -> String {
         "{}cluster {}, layout {}, replication factor {}, registry {}\n{} partitions: {} healthy, {} \
          degraded, {} unavailable; {} {}{}\n{}\nin flight on the responding node: {} requests, {} \
          repairs\n",
-        status.access_warning.as_ref().map(|warning| format!("WARNING: {warning}\n")).unwrap_or_default(),
+        String::from_iter(
+            status.access_warning.iter().chain(warnings).map(|warning| format!("WARNING: {warning}\n"))
+        ),
         status.cluster,
         status.layout_version,
         status.replication,
@@ -263,7 +269,7 @@ fn state_text(status: &ClusterStatus, node: &NodeStatus) -> &'static str {
     }
 }
 
-fn status_json(status: &ClusterStatus) -> Value {
+fn status_json(status: &ClusterStatus, warnings: &[String]) -> Value {
     let nodes = status.nodes.iter().map(|node| {
         json!({
             "node_id": node.node_id.to_string(),
@@ -306,6 +312,7 @@ fn status_json(status: &ClusterStatus) -> Value {
         "registry_connected": status.registry_connected,
         "registry_alarm": status.registry_alarm,
         "access_warning": status.access_warning,
+        "warnings": warnings,
         "feature_level": status.feature_level,
         "nodes": nodes.collect::<Vec<_>>(),
         "partitions": {

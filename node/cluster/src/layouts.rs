@@ -16,7 +16,7 @@ use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::placement::Layout;
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
-use holdfast_core::versions::Clock;
+use holdfast_core::versions::{Clock, Keep};
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
@@ -27,6 +27,7 @@ use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::kept_view::KeptView;
+use crate::own_clock::{CLOCK_REMEDY, OwnClock};
 use crate::peer::Identity;
 use crate::peers::Peers;
 use crate::registry::{NodeEntry, Registry, RegistryView, check_successor, layout_of, text_of};
@@ -58,6 +59,8 @@ pub struct Cluster {
     pub registry: Registry,
     /// When this node started.
     pub started: Instant,
+    /// Its wall clock.
+    pub own_clock: OwnClock,
     env: Env,
     /// `None` until there is a layout.
     view: RwLock<Option<Arc<ClusterView>>>,
@@ -86,6 +89,7 @@ impl Cluster {
             peers: Peers::new(&env, identity),
             registry,
             started: Instant::now(),
+            own_clock: OwnClock::open(env.clone()),
             env,
             view: RwLock::default(),
             kept: KeptView::default(),
@@ -152,13 +156,45 @@ impl Cluster {
 
     /// The time by the clocks of a partition's replicas.
     pub fn clock(&self, partition: Partition) -> Clock {
-        let (own, now) = (self.env.ambient.unix_ms(), Instant::now());
-        let Some(view) = self.view() else { return Clock::agreed(own, &mut [], 1) };
-        let replicas = &view.layout.partition(partition).replicas;
-        let clock_of = |node: &NodeId| {
-            if *node == self.me { Some(own) } else { self.peers.links.get(*node)?.unix_ms(now) }
+        let (own, now) = (self.own_clock.read().ok(), Instant::now());
+        let view = self.view();
+        let replicas = view.as_ref().map_or(&[][..], |view| &view.layout.partition(partition).replicas);
+        let clock_of =
+            |node: &NodeId| if *node == self.me { own } else { self.peers.links.get(*node)?.unix_ms(now) };
+        let mut known = Vec::from_iter(replicas.iter().filter_map(clock_of));
+        let own = own.or(known.first().copied()).unwrap_or_else(|| self.env.ambient.unix_ms());
+        Clock::agreed(own, &mut known, replicas.len())
+    }
+
+    /// Errors if a write that keeps this would be dated, or locked, by a doubtful `clock`.
+    pub fn check_clock(&self, clock: Clock, keep: Keep) -> Result<(), Error> {
+        let cause = if clock.is_disputed() {
+            "the replicas' clocks disagree, so no write can be dated: `holdfast cluster status` names them"
+                .to_owned()
+        } else if keep.retention.is_some()
+            && self.own_clock.read().is_err()
+            && self.clock_offset_ms().is_none()
+        {
+            format!("this node's clock has jumped ahead, so no lock can be dated: {CLOCK_REMEDY}")
+        } else {
+            return Ok(());
         };
-        Clock::agreed(own, &mut Vec::from_iter(replicas.iter().filter_map(clock_of)), replicas.len())
+        Err(Error::owned(Code::Unavailable, cause))
+    }
+
+    /// How far this node's clock is from the nearest trusted one of a peer. `None`: it knows none.
+    pub fn clock_offset_ms(&self) -> Option<u64> {
+        let (own, now) = (self.env.ambient.unix_ms(), Instant::now());
+        self.view()?
+            .nodes
+            .keys()
+            .filter_map(|node| Some(self.peers.links.get(*node)?.unix_ms(now)?.abs_diff(own)))
+            .min()
+    }
+
+    /// The worker of [`Self::own_clock`].
+    pub async fn watch_clock(self: Arc<Self>) {
+        self.own_clock.run(|| self.clock_offset_ms()).await;
     }
 
     /// Puts a view in force. Under the lock `changing`, or before anybody else can.

@@ -3,6 +3,7 @@
 
 mod kept_view;
 mod layouts;
+mod own_clock;
 pub mod peer;
 mod peers;
 pub mod registry;
@@ -10,6 +11,7 @@ mod restore;
 mod view;
 
 pub use layouts::{Cluster, HasVoted, is_forked, is_outdated, no_layout};
+pub use own_clock::{CLOCK_REMEDY, OwnClock};
 pub use peers::Peers;
 pub use restore::{check_restored, is_foreign, stored_layout};
 pub use view::ClusterView;

@@ -115,6 +115,16 @@ impl Collector for ReportCollector {
             ("disk_free_bytes", "Free space on the data folder's disk", Some(report.free_bytes)),
             ("census_age_seconds", "Time since the last anti-entropy round", seconds(report.census_ms_ago)),
             ("scrub_age_seconds", "Time since the last completed scrub", seconds(report.scrubbed_ms_ago)),
+            (
+                "clock_jump_seconds",
+                "Unconfirmed jump of this node's clock",
+                Some(report.clock_jump_ms / 1000),
+            ),
+            (
+                "clock_offset_seconds",
+                "Distance to the nearest peer's clock",
+                Some(report.clock_offset_ms / 1000),
+            ),
             ("scrub_late", "1 while a scrub takes longer than scrub-every-s", Some(report.scrub_late.into())),
         ];
         for (name, help, value) in gauges {

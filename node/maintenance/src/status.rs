@@ -10,9 +10,10 @@ use holdfast_core::client::check_url;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::placement::{Layout, Leaving};
+use holdfast_core::versions::SKEW_MS_MAX;
 use holdfast_proto::v1;
 use holdfast_proto::v1::scrub_progress::Stage;
-use node_cluster::{Cluster, ClusterView, no_layout};
+use node_cluster::{CLOCK_REMEDY, Cluster, ClusterView, no_layout};
 use node_env::Ambient;
 use node_replication::{PeerReports, Proposer, in_ms};
 
@@ -244,8 +245,23 @@ impl Status {
             }
         });
         status.nodes = nodes.collect();
+        status.warnings = status.nodes.iter().filter_map(clock_warning).collect();
         status
     }
+}
+
+fn clock_warning(node: &v1::NodeStatus) -> Option<String> {
+    let fault = match node.report? {
+        v1::NodeReport { clock_jump_ms: ms @ 1.., .. } => format!(
+            "has jumped {} hours ahead, so it ends no lock and expires nothing: {CLOCK_REMEDY}",
+            ms / 3_600_000
+        ),
+        v1::NodeReport { clock_offset_ms: ms @ SKEW_MS_MAX.., .. } => {
+            format!("is {} minutes or more from every other node's", ms / 60_000)
+        }
+        _ => return None,
+    };
+    Some(format!("the clock of node {} at {} {fault}", node.node_id, node.client_url))
 }
 
 fn leaving(layout: &Layout, id: NodeId) -> &'static str {

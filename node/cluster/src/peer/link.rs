@@ -129,7 +129,7 @@ struct State {
 
 impl State {
     fn on_pong(&mut self, pong: &v1::Pong, now: Instant) {
-        self.clock = Some((pong.unix_ms, now)).filter(|_| pong.unix_ms > 0);
+        self.clock = Some((pong.unix_ms, now));
     }
 
     /// None of it is waited for any longer.
@@ -229,7 +229,7 @@ impl PeerLink {
 
     /// Its wall clock now, from its last pong. The time that the pong took to come is missing.
     pub fn unix_ms(&self, now: Instant) -> Option<u64> {
-        let (unix_ms, at) = self.shared.state.lock().clock?;
+        let (unix_ms, at) = self.shared.state.lock().clock.filter(|(unix_ms, _)| *unix_ms > 0)?;
         Some(unix_ms.saturating_add(now.saturating_duration_since(at).as_millis() as u64))
     }
 

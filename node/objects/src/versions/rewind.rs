@@ -9,7 +9,7 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::limit::Limit;
 use holdfast_core::listing::Keys;
 use holdfast_core::sometimes;
-use holdfast_core::versions::{Entry, Rewind};
+use holdfast_core::versions::{Entry, Rewind, SKEW_MS_MAX};
 use holdfast_proto::v1;
 use holdfast_proto::v1::rewind_response::Change;
 use node_replication::{lost_version, no_such_version};
@@ -87,6 +87,13 @@ impl VersionApi<'_> {
             Some(Change { action: action.to_owned(), version_id, ..Change::default() })
         };
         let (name, deadline) = (&key.name.clone(), self.context.deadline);
+        if key.current.object.modified_unix_ms
+            > self.api.writer.clock(name).stamp_unix_ms.saturating_add(SKEW_MS_MAX)
+        {
+            return Err(invalid(
+                "a wrong clock has dated this object in the future, so its state at that time is unknown",
+            ));
+        }
         for _ in 0..ATTEMPTS_MAX {
             let (current, then) = (&key.current, version_at(reader, &key, unix_ms, deadline).await?);
             let condition =

@@ -67,6 +67,9 @@ impl Reviser {
         }
         while Instant::now() < deadline {
             let clock = router.cluster.clock(name.partition());
+            if let Change::Write { keep, .. } | Change::Delete(keep) = change {
+                router.cluster.check_clock(clock, *keep)?;
+            }
             let request = ChangeRequest {
                 op,
                 attempt: attempt(retry),

@@ -19,6 +19,7 @@ use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use holdfast_core::term::{Term, Version};
+use holdfast_core::versions::Keep;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
@@ -135,6 +136,7 @@ impl Engine {
         let readiness = Readiness::new(cluster.clone(), store);
         let mut workers = Workers::default();
         workers.spawn(cluster.clone().run());
+        workers.spawn(cluster.clone().watch_clock());
         workers.spawn(readiness.clone().run());
         Ok(Self {
             _connected: Arc::new(Connected { cluster: cluster.clone(), _workers: workers }),
@@ -169,6 +171,7 @@ impl Engine {
     ) -> Result<Record, Error> {
         let _admitted = self.admit()?;
         self.check_headers(&object.headers)?;
+        self.check_clock(&name, Keep::default())?;
         if let Some((upload, size)) = object.upload {
             let body = LargeBody { name: name.clone(), upload, size, hash: object.hash };
             if let Some(version) = Box::pin(self.seal(body, mutation, deadline)).await? {
@@ -349,6 +352,15 @@ impl Engine {
         self.replication.proposer.step_down();
     }
 
+    /// The leader checks too, but its refusal is retried until the deadline, and so may not reach the client.
+    fn check_clock(&self, name: &ObjectName, keep: Keep) -> Result<(), Error> {
+        if name.is_settings() {
+            Ok(())
+        } else {
+            self.cluster.check_clock(self.cluster.clock(name.partition()), keep)
+        }
+    }
+
     fn timed(&self) -> Timed<'_> {
         Timed(&self.replication.pacer, Instant::now())
     }
@@ -370,7 +382,7 @@ impl PeerHandler for Engine {
     }
 
     fn unix_ms(&self) -> u64 {
-        self.ambient.unix_ms()
+        self.cluster.own_clock.read().unwrap_or(0)
     }
 
     fn tracer(&self) -> Option<&Tracer> {
