@@ -5,7 +5,8 @@ use std::sync::Arc;
 use holdfast_core::error::Invalid;
 use holdfast_core::term::{Ballot, Version};
 use holdfast_core::versions::{
-    Change, Changed, DefaultRetention, Edit, Keep, Numbers, PendingEdit, Retention, Versioning, Versions,
+    Change, Changed, DefaultRetention, Edit, Keep, Numbers, PendingEdit, Relations, Retention, SharedBody,
+    Versioning, Versions,
 };
 
 use crate::v1;
@@ -13,15 +14,38 @@ use crate::v1::version_change::Kind;
 
 impl From<&Versions> for v1::KeptVersions {
     fn from(versions: &Versions) -> Self {
-        let Versions { epoch, next, current, ref kept, null, revision, reshaped, ref edit, locked } =
-            *versions;
+        let Versions {
+            epoch,
+            next,
+            current,
+            ref kept,
+            null,
+            revision,
+            reshaped,
+            ref edit,
+            locked,
+            ref relations,
+        } = *versions;
         let edit = edit.clone().map(|PendingEdit { number, stamp, attributes }| v1::kept_versions::Edit {
             number,
             stamp: Some(stamp.into()),
             attributes,
         });
         let (revision, reshaped) = (Some(revision.into()), Some(reshaped.into()));
-        Self { epoch, next, current, kept: kept.to_runs(), null, revision, reshaped, edit, locked }
+        Self {
+            epoch,
+            next,
+            current,
+            kept: kept.to_runs(),
+            null,
+            revision,
+            reshaped,
+            edit,
+            locked,
+            open_ended: relations.open_ended.to_runs(),
+            shared: relations.shared.iter().flat_map(|body| [body.first, body.end, body.size]).collect(),
+            shared_bytes: relations.shared_bytes(&versions.all()),
+        }
     }
 }
 
@@ -29,7 +53,12 @@ impl TryFrom<v1::KeptVersions> for Versions {
     type Error = Invalid;
 
     fn try_from(wire: v1::KeptVersions) -> Result<Self, Invalid> {
-        let v1::KeptVersions { epoch, next, current, kept, null, revision, reshaped, edit, locked } = wire;
+        let v1::KeptVersions { epoch, next, current, kept, null, revision, reshaped, edit, locked, .. } =
+            wire;
+        let shared =
+            wire.shared.as_chunks().0.iter().map(|&[first, end, size]| SharedBody { first, end, size });
+        let relations =
+            Relations { open_ended: Numbers::from_runs(&wire.open_ended)?, shared: shared.collect() };
         let edit = edit.map(|v1::kept_versions::Edit { number, stamp, attributes }| {
             Ok::<_, Invalid>(PendingEdit { number, stamp: ballot(stamp)?, attributes })
         });
@@ -37,7 +66,18 @@ impl TryFrom<v1::KeptVersions> for Versions {
         if next <= current || kept.iter().next_back() >= Some(current) {
             return Err(Invalid::new("version numbers out of order"));
         }
-        Ok(Self { epoch, next, current, kept, null, revision, reshaped, edit: edit.transpose()?, locked })
+        Ok(Self {
+            epoch,
+            next,
+            current,
+            kept,
+            null,
+            revision,
+            reshaped,
+            edit: edit.transpose()?,
+            locked,
+            relations,
+        })
     }
 }
 

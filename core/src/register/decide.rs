@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::condition::Condition;
 use crate::error::Code;
 use crate::events::{Event, Notice, OUTBOX_EVENTS_MAX};
+use crate::feature_level::FeatureLevel;
 use crate::history::{Effect as OpEffect, History, Seen};
 use crate::ids::OpId;
 use crate::record::{Object, Record, State};
@@ -95,6 +96,8 @@ pub struct ChangeRequest {
     pub change: Change,
     /// The replicas' time.
     pub clock: Clock,
+    /// The cluster's.
+    pub level: FeatureLevel,
     /// What was done after an [`Answer::Needs`].
     pub prepared: Option<Prepared>,
     /// The hooks that want its event.
@@ -285,7 +288,8 @@ pub fn decide(current: Current<'_>, request: &Request, ballot: Ballot) -> Decisi
 }
 
 fn decide_change(current: Current<'_>, request: &ChangeRequest, ballot: Ballot) -> Decision {
-    let ChangeRequest { op, attempt, condition, ref change, clock, ref prepared, ref notice } = *request;
+    let ChangeRequest { op, attempt, condition, ref change, clock, level, ref prepared, ref notice } =
+        *request;
     if let Seen::Known(effect) = current.seen(op)
         && let Some(version) = effect.version()
     {
@@ -306,7 +310,7 @@ fn decide_change(current: Current<'_>, request: &ChangeRequest, ballot: Ballot) 
     if let Some(answer) = refusal(current.record, condition).or_else(is_in_vain) {
         return refused(answer);
     }
-    let decider = Decider { record: current.record, op, ballot, clock, prepared: prepared.as_ref() };
+    let decider = Decider { record: current.record, op, ballot, clock, level, prepared: prepared.as_ref() };
     let Next { state, versions, changed } = match decider.decide(change) {
         Ok(next) => next,
         Err(Verdict::Needs(needs)) => return Decision::WhenChosen(Answer::Needs(needs)),

@@ -8,6 +8,7 @@ use super::{
     Refusal, Retention, Save, VersionId, Versioning, Versions, marker,
 };
 use crate::attribute::Attribute;
+use crate::feature_level::FeatureLevel;
 use crate::ids::OpId;
 use crate::record::{Object, Record, State};
 use crate::sometimes;
@@ -19,6 +20,7 @@ pub(crate) struct Decider<'a> {
     pub(crate) op: OpId,
     pub(crate) ballot: Ballot,
     pub(crate) clock: Clock,
+    pub(crate) level: FeatureLevel,
     pub(crate) prepared: Option<&'a Prepared>,
 }
 
@@ -83,6 +85,13 @@ impl Decider<'_> {
         }
         if let Some(current) = current {
             let number = current.number;
+            if self.level >= FeatureLevel::PINS
+                && object.upload.is_some()
+                && object.upload == current.object.upload
+            {
+                let new = if let VersionId::Numbered { number, .. } = id { number } else { versions.next };
+                versions.relations.on_shared(number, new, object.size);
+            }
             self.need(&versions, Some(Save::Current(Arc::new(current))), None, false)?;
             versions.kept.push(number);
         }
@@ -90,6 +99,7 @@ impl Decider<'_> {
         if dropped.is_some() {
             sometimes!("a write replaces the null version");
             changed.unneeded = self.drop_kept(&mut versions, &dropped.into_iter().collect());
+            self.note_removed(&mut versions, &dropped.into_iter().collect());
         }
         match id {
             VersionId::Null => (versions.current, versions.null) = (versions.next, Some(versions.next)),
@@ -150,6 +160,7 @@ impl Decider<'_> {
     fn trim(&self, mut versions: Versions, numbers: &Numbers) -> Result<Next, Verdict> {
         let ranges = versions.kept.ranges();
         let unneeded = self.drop_kept(&mut versions, numbers);
+        self.note_removed(&mut versions, &unneeded);
         if versions.kept.ranges() > ranges.max(RANGES_MAX) {
             return Err(Refusal::TooManyGaps.into());
         }
@@ -241,6 +252,12 @@ impl Decider<'_> {
         dropped
     }
 
+    fn note_removed(&self, versions: &mut Versions, removed: &Numbers) {
+        if self.level >= FeatureLevel::PINS {
+            versions.relations.on_removed(removed, &versions.kept);
+        }
+    }
+
     /// A lone null version becomes a plain record. Its revision is then its version, so this needs a new one.
     fn with_current(&self, versions: Versions, object: Object, keeps_marker: bool, changed: Changed) -> Next {
         let is_plain = versions.kept.is_empty()
@@ -255,7 +272,9 @@ impl Decider<'_> {
         Next { state: Some(state), versions, changed }
     }
 
-    fn with_same_current(&self, versions: Versions, changed: Changed) -> Next {
+    fn with_same_current(&self, mut versions: Versions, changed: Changed) -> Next {
+        let all = versions.all();
+        versions.relations.retain(&versions.kept, &all);
         Next {
             state: None,
             versions: Some(Box::new(Versions { revision: self.ballot, ..versions })),

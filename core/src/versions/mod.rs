@@ -12,6 +12,7 @@ mod id;
 mod lock;
 mod numbers;
 mod policy;
+mod relations;
 mod rewind;
 mod stack;
 
@@ -24,5 +25,6 @@ pub use id::VersionId;
 pub use lock::{DefaultRetention, Lock, Retention, RetentionMode};
 pub use numbers::Numbers;
 pub use policy::{UndoPolicy, Versioning};
+pub use relations::{Relations, SharedBody};
 pub use rewind::Rewind;
 pub use stack::{PendingEdit, RANGES_MAX, Versions};

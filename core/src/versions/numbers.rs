@@ -65,6 +65,15 @@ impl Numbers {
         self.0.iter().cloned().flatten()
     }
 
+    /// The first of each range.
+    pub(super) fn starts(&self) -> impl Iterator<Item = u64> + '_ {
+        self.0.iter().map(|range| range.start)
+    }
+
+    pub(super) fn last_below(&self, end: u64) -> Option<u64> {
+        Some(self.0[..self.0.partition_point(|range| range.start < end)].last()?.end.min(end) - 1)
+    }
+
     /// The one with `index` smaller ones.
     pub fn nth(&self, mut index: u64) -> Option<u64> {
         self.0.iter().find_map(|range| {

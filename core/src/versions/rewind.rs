@@ -1,6 +1,6 @@
 //! What it takes to put one key back as it was at a time.
 
-use super::Entry;
+use super::{Entry, Versions};
 use crate::attribute::Attribute;
 use crate::head::Head;
 
@@ -13,19 +13,20 @@ pub enum Rewind<'a> {
     Restore(&'a Entry),
     /// It had no object then.
     Delete,
-    /// Its versions up to that time were removed, so nobody can tell.
+    /// Its version of that time may have been removed, so nobody can tell.
     Gone,
 }
 
 impl<'a> Rewind<'a> {
-    /// `then`: its newest version that is not later than the time. `has_first`: its first version ever is still there.
-    pub fn of(current: &Entry, then: Option<&'a Entry>, has_first: bool) -> Self {
+    /// `then`: its newest version that is not later than the time.
+    pub fn of(current: &Entry, then: Option<&'a Entry>, versions: &Versions) -> Self {
         match then {
+            Some(then) if versions.relations.open_ended.contains(then.number) => Self::Gone,
             Some(then) if !then.is_marker() => {
                 let is_same = then.object.hash == current.object.hash && contents(then) == contents(current);
                 if is_same { Self::Unchanged } else { Self::Restore(then) }
             }
-            None if !has_first => Self::Gone,
+            None if !versions.has_first() => Self::Gone,
             _ if current.is_marker() => Self::Unchanged,
             _ => Self::Delete,
         }

@@ -4,7 +4,7 @@ use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
-use super::{Numbers, VersionId};
+use super::{Numbers, Relations, VersionId};
 use crate::record::Record;
 use crate::term::Ballot;
 
@@ -32,6 +32,8 @@ pub struct Versions {
     pub edit: Option<PendingEdit>,
     /// Some version has had a lock.
     pub locked: bool,
+    /// Empty below feature level 4.
+    pub relations: Relations,
 }
 
 /// A noncurrent version's tags and lock, as the key's register has decided them.
@@ -69,6 +71,7 @@ impl Versions {
             reshaped,
             edit: None,
             locked: false,
+            relations: Relations::default(),
         }
     }
 

@@ -58,7 +58,16 @@ fn hooked(op: u128, condition: Condition, change: Change) -> Request {
     let wanted = EventKind::ALL.map(|kind| (HookId(1), kind)).into();
     let notice = Some(Arc::new(Notice { actor: "root".into(), is_expiry: false, wanted }));
     let (op, attempt, clock) = (OpId(op), Attempt::Again, Clock::default());
-    Request::Change(Box::new(ChangeRequest { op, attempt, condition, change, clock, prepared: None, notice }))
+    Request::Change(Box::new(ChangeRequest {
+        op,
+        level: holdfast_core::feature_level::FeatureLevel::SUPPORTED,
+        attempt,
+        condition,
+        change,
+        clock,
+        prepared: None,
+        notice,
+    }))
 }
 
 fn put(op: u128, condition: Condition) -> Request {

@@ -6,6 +6,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::attribute::{Attribute, is_attribute};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
@@ -246,7 +247,9 @@ impl Copier {
                 Intent { name: &name, condition, size: old.size, content_type: Some(&head.content_type) };
             // A version that is kept counts beside the new one.
             let is_versioned = self.authorizer.write_policy(context, &name).await?.has_versions();
-            let growth = is_versioned.then(|| Step::Body.into());
+            let shares_body = old.upload.is_some()
+                && self.writer.backend.extensions().feature_level() >= FeatureLevel::PINS;
+            let growth = is_versioned.then(|| Growth { shares_body, ..Step::Body.into() });
             let permit = self.authorizer.check_write(context, intent, growth).await?;
             permit.reach.check(&name, &record)?;
             let is_kept = |name: &str| is_attribute(name) && !replaced.iter().any(|other| other.name == name);

@@ -169,6 +169,12 @@ impl UsageReader {
         for (partition, usage) in copies {
             add_to(&mut sums, partition, Usage::of_copies(usage));
         }
+        // A key's record deducts the bodies that its versions share, and this replica may lack their copies.
+        for usage in
+            sums.values_mut().filter(|usage| usage.padded_bytes.cast_signed() < usage.bytes.cast_signed())
+        {
+            usage.padded_bytes = usage.bytes;
+        }
         for (_, upload, _) in self.blobs.unfinished(&bucket, &asked.prefix).await {
             add_to(&mut sums, upload.name.partition(), Usage::of_uploads(upload.bytes));
         }

@@ -211,6 +211,7 @@ impl World {
         }
         let clock = Clock { stamp_unix_ms: UNIX_MS_MIN, past_unix_ms: UNIX_MS_MIN };
         let request = ChangeRequest {
+            level: holdfast_core::feature_level::FeatureLevel::SUPPORTED,
             notice: None,
             op: op_id(op),
             attempt: Attempt::Only,

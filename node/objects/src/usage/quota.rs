@@ -47,6 +47,8 @@ pub(crate) struct Growth<'a> {
     pub(crate) reach: Option<&'a Reach>,
     /// What is kept as an old version frees nothing.
     pub(crate) versioning: Versioning,
+    /// It has the large body of the version that it replaces, which counts once.
+    pub(crate) shares_body: bool,
 }
 
 /// Which step of a write is admitted.
@@ -83,7 +85,15 @@ enum Room {
 
 impl From<Step> for Growth<'_> {
     fn from(step: Step) -> Self {
-        Self { step, upload: None, part: None, moved: None, reach: None, versioning: Versioning::Off }
+        Self {
+            step,
+            upload: None,
+            part: None,
+            moved: None,
+            reach: None,
+            versioning: Versioning::Off,
+            shares_body: false,
+        }
     }
 }
 
@@ -100,6 +110,7 @@ impl Quotas {
         growth: Growth<'_>,
         deadline: Instant,
     ) -> Result<Reservation, Error> {
+        let intent = Intent { size: if growth.shares_body { 0 } else { intent.size }, ..intent };
         let mut scope = Scope::new(&intent.name.bucket, prefix);
         scope.has_parts |= growth.part.is_some();
         let (cell, size) = (self.meters.cell(&scope), intent.size.max(OBJECT_BYTES_MIN));

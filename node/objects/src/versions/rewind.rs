@@ -98,7 +98,7 @@ impl VersionApi<'_> {
             let (current, then) = (&key.current, version_at(reader, &key, unix_ms, deadline).await?);
             let condition =
                 if current.is_marker() { Condition::IfAbsent } else { Condition::IfVersion(current.version) };
-            let done = match Rewind::of(current, then.as_ref(), key.versions.has_first()) {
+            let done = match Rewind::of(current, then.as_ref(), &key.versions) {
                 Rewind::Unchanged => return Ok(None),
                 Rewind::Gone => return Ok(change("gone", String::new())),
                 Rewind::Delete if dry_run => return Ok(change("delete", String::new())),

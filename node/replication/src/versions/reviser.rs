@@ -67,8 +67,10 @@ impl Reviser {
         }
         while Instant::now() < deadline {
             let clock = router.cluster.clock(name.partition());
-            if let Change::Write { keep, .. } | Change::Delete(keep) = change {
-                router.cluster.check_clock(clock, *keep)?;
+            match change {
+                Change::Write { keep, .. } => router.cluster.check_clock(clock, *keep)?,
+                Change::Delete(_) => router.cluster.check_clock(clock, Default::default())?,
+                _ => {}
             }
             let request = ChangeRequest {
                 op,
@@ -76,6 +78,7 @@ impl Reviser {
                 condition,
                 change: change.clone(),
                 clock,
+                level: router.cluster.peers.identity.gate.level(),
                 prepared: prepared.clone(),
                 notice: notice.cloned(),
             };
@@ -211,6 +214,7 @@ impl Steps<'_> {
             condition,
             change: change.clone(),
             clock,
+            level: self.router.cluster.peers.identity.gate.level(),
             prepared: None,
             notice: None,
         };

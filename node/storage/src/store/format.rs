@@ -142,7 +142,13 @@ struct SizeOnly {
     #[prost(message, optional, tag = "2")]
     object: Option<Size>,
     #[prost(message, optional, tag = "5")]
-    versions: Option<()>,
+    versions: Option<SharedBytes>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct SharedBytes {
+    #[prost(uint64, tag = "12")]
+    bytes: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -153,11 +159,15 @@ struct Size {
 
 /// What an unchecked head's value counts for.
 pub(super) fn says_usage(value: &[u8]) -> Usage {
-    match value.get(RECORD_AT..).and_then(|record| SizeOnly::decode(record).ok()) {
-        Some(SizeOnly { object: Some(object), .. }) => Usage::of_object(object.size),
-        Some(SizeOnly { versions: Some(()), .. }) => Usage::of_marker(),
-        _ => Usage::default(),
-    }
+    let SizeOnly { object, versions } =
+        value.get(RECORD_AT..).and_then(|record| SizeOnly::decode(record).ok()).unwrap_or_default();
+    let own = match (object, &versions) {
+        (Some(object), _) => Usage::of_object(object.size),
+        (None, Some(_)) => Usage::of_marker(),
+        (None, None) => Usage::default(),
+    };
+    // The copies of its versions make up for it.
+    own - Usage { padded_bytes: versions.map_or(0, |shared| shared.bytes), ..Usage::default() }
 }
 
 /// Of a record, only whether its outbox has an event.
