@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::access::{Caller, Verb};
 use holdfast_core::attribute::{Attribute, is_attribute};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error, Invalid};
@@ -23,6 +24,7 @@ use crate::access::open_uploads::OpenUploads;
 use crate::access::reach::Reach;
 use crate::context::{DEADLINE_DEFAULT, RequestContext};
 use crate::local_copy::LocalCopy;
+use crate::rename_lease::RenameLease;
 use crate::request::Head;
 use crate::request::{Put, object_of, op_id};
 use crate::stream_writer::StreamedPut;
@@ -104,6 +106,7 @@ impl Copier {
         };
         let copy = CopyObject { from_version: Some(version), ..copy };
         let policy = &self.authorizer.write_policy(context, &copy.from).await?;
+        let _lease = RenameLease::take(&self.writer, (&copy.from, version), copy.op, deadline).await?;
         let record = self.copy(&copy, read, Some(delete), context).await?;
         sometimes!("a rename has made its copy");
         // Its condition makes it the same however often it comes, so it needs no op id of the client's.
@@ -178,6 +181,12 @@ impl Copier {
         // As in S3, a copy is private.
         if delete.is_none() || copy.from.bucket != copy.to.bucket {
             Attribute::ACL.set(&mut head.headers, None);
+        }
+        // A public rule gives no right to the tags. Users cannot read any, and their copies keep them.
+        let keeps_tags = matches!(context.principal.caller(), Caller::User { .. })
+            || self.authorizer.is_in_scope(context, &copy.from.bucket, copy.from.key.as_str(), &[Verb::Read]);
+        if !keeps_tags {
+            Attribute::TAGS.set(&mut head.headers, None);
         }
         if delete.is_none() {
             self.authorizer.record_owner(&context.principal, &mut head.headers);

@@ -21,6 +21,7 @@ mod opened;
 mod operations;
 mod page_token;
 mod principal;
+mod rename_lease;
 mod request;
 mod shares;
 mod stream_writer;

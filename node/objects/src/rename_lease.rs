@@ -1,0 +1,103 @@
+//! Makes the renames of one object take turns, so that the second finds its source gone.
+//!
+//! The lease is the register `renames/HASH` in the reserved bucket. It protects no data: after a crash or with a wrong clock, two
+//! renames may still both copy the object.
+
+use std::time::Duration;
+
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{ObjectName, OpId, SYSTEM_BUCKET};
+use holdfast_core::term::Version;
+use node_env::tasks;
+use tokio::time::{Instant, sleep};
+
+use crate::context::{DEADLINE_DEFAULT, DEADLINE_MAX};
+use crate::request::{Head, object_of};
+use crate::stream_writer::{StreamedPut, Trailer};
+use crate::writer::Writer;
+
+const POLL_EVERY: Duration = Duration::from_millis(50);
+
+/// Dropping it ends the lease.
+pub(crate) struct RenameLease {
+    writer: Writer,
+    register: ObjectName,
+    version: Version,
+}
+
+impl RenameLease {
+    /// Waits for the lease on this version, which all attempts of `op` share. `None`: the version is gone, or the disks are full.
+    pub(crate) async fn take(
+        writer: &Writer,
+        (source, version): (&ObjectName, Version),
+        op: Option<OpId>,
+        deadline: Instant,
+    ) -> Result<Option<Self>, Error> {
+        let key = format!("renames/{}", blake3::hash(format!("{version} {source}").as_bytes()));
+        let (register, holder) = (
+            ObjectName::new(SYSTEM_BUCKET, &key)?,
+            op.unwrap_or_else(|| writer.fresh_op(OpId::default())).to_string(),
+        );
+        let taken = async {
+            while Instant::now() + POLL_EVERY < deadline {
+                writer.check_condition(source, Condition::IfVersion(version), deadline).await?;
+                if let Some(version) = try_take(writer, &register, &holder, deadline).await? {
+                    return Ok(version);
+                }
+                sleep(POLL_EVERY).await;
+            }
+            Err(Error::new(Code::Unavailable, "another rename of this object is under way"))
+        };
+        match taken.await {
+            Ok(version) => Ok(Some(Self { writer: writer.clone(), register, version })),
+            Err(Error { code: Code::ConditionFailed(_) | Code::DiskFull, .. }) => Ok(None),
+            Err(error) => {
+                Err(Error::owned(Code::Unavailable, format!("the rename has not begun: {}", error.message)))
+            }
+        }
+    }
+}
+
+/// The register's version. `None`: another rename has the lease.
+async fn try_take(
+    writer: &Writer,
+    register: &ObjectName,
+    holder: &str,
+    deadline: Instant,
+) -> Result<Option<Version>, Error> {
+    let now_ms = writer.clock(register).stamp_unix_ms;
+    let condition = match writer.backend.head(register.clone(), deadline).await {
+        Err(error) if error.code == Code::NotFound => Condition::IfAbsent,
+        record => {
+            let record = record?;
+            let running = now_ms..now_ms.saturating_add(2 * DEADLINE_MAX.as_millis() as u64);
+            let is_rival = |(other, until): (&String, &String)| {
+                other != holder && running.contains(&until.parse().unwrap_or(0))
+            };
+            if object_of(&record)?.metadata.iter().any(is_rival) {
+                return Ok(None);
+            }
+            Condition::IfVersion(record.version)
+        }
+    };
+    let until_ms =
+        now_ms.saturating_add(deadline.saturating_duration_since(Instant::now()).as_millis() as u64);
+    let head = Head { metadata: [(holder.to_owned(), until_ms.to_string())].into(), ..Head::default() };
+    let put = StreamedPut::new(register.clone(), condition, head)
+        .with_body(bytes::Bytes::new(), Trailer::default())?;
+    match writer.put(put, deadline).await {
+        Err(Error { code: Code::ConditionFailed(_), .. }) => Ok(None),
+        written => Ok(Some(written?.version)),
+    }
+}
+
+impl Drop for RenameLease {
+    fn drop(&mut self) {
+        let (writer, register, held) =
+            (self.writer.clone(), self.register.clone(), Condition::IfVersion(self.version));
+        tasks::spawn(async move {
+            writer.delete(register, None, held, false, Instant::now() + DEADLINE_DEFAULT).await
+        });
+    }
+}
