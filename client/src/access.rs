@@ -209,7 +209,7 @@ impl Client {
 
 /// An attempt that got no answer may have made the change.
 pub(crate) fn changed<T>(result: Result<T, Error>) -> Result<T, Error> {
-    result.map_err(|error| match error.code().is_transient() {
+    result.map_err(|error| match error.code().is_transient() && !error.is_unsent() {
         true => {
             let message = format!("the change may or may not have been made: {}", error.message());
             Error::from(holdfast_core::error::Error::owned(Code::OutcomeUnknown, message))

@@ -17,6 +17,8 @@ struct Inner {
     error: CoreError,
     op_id: Option<OpId>,
     request_id: Option<String>,
+    /// No attempt has reached a node.
+    is_unsent: bool,
 }
 
 /// The same refusal of two requests is the same error.
@@ -121,7 +123,13 @@ impl Error {
             Some(last) => Cow::Owned(format!("{what} (last: {})", last.message())),
             None => Cow::Borrowed(what),
         };
-        Self::from(CoreError { code: failure.code(), message, tombstone: None, quota: None }).caused_by(last)
+        let mut error = Self::from(CoreError { code: failure.code(), message, tombstone: None, quota: None });
+        error.0.is_unsent = failure == Failure::Unavailable;
+        error.caused_by(last)
+    }
+
+    pub(crate) fn is_unsent(&self) -> bool {
+        self.0.is_unsent
     }
 }
 
@@ -153,7 +161,7 @@ impl std::error::Error for Error {}
 
 impl From<CoreError> for Error {
     fn from(error: CoreError) -> Self {
-        Self(Box::new(Inner { error, op_id: None, request_id: None }))
+        Self(Box::new(Inner { error, op_id: None, request_id: None, is_unsent: false }))
     }
 }
 
