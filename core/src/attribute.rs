@@ -52,6 +52,8 @@ impl Attribute {
     pub const MARKER: Self = Self::of_version("hf:marker", 1);
     /// Only in a side register: see [`Entry`](crate::versions::Entry). It is not among [`Self::ALL`], so no put can bring it.
     pub const COPY: Self = Self::of_version("hf:copy", 0);
+    /// Only in an event: the id of the delete marker that hid the object.
+    pub const HIDDEN_BY: Self = Self::of_version("hf:hidden-by", 0);
     /// Those that the layers beneath the front ends know. S3 has more, under [`ATTRIBUTE_PREFIX`].
     pub const ALL: &[Self] = &[
         Self::TAGS,

@@ -1,7 +1,7 @@
 //! Which writes a hook wants, and the event that such a write records.
 
 use alloc::collections::BTreeSet;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::{Event, EventKind, HookId};
@@ -78,6 +78,12 @@ impl Notice {
         let mut object =
             Object { body: None, upload: None, ..shown.object().filter(|_| !hooks.is_empty())?.clone() };
         object.headers.retain(|name, _| !is_attribute(name) || SHOWN.iter().any(|shown| shown.name == name));
+        if let Some(versions) =
+            new.versions.as_ref().filter(|it| new.object().is_none() && it.current + 1 == it.next)
+        {
+            Attribute::HIDDEN_BY
+                .set(&mut object.headers, Some(&versions.id_of(versions.current).to_string()));
+        }
         Some(Event {
             ballot,
             kind,

@@ -61,7 +61,10 @@ fn native(hook: &str, name: &ObjectName, event: &Event) -> Value {
 
 /// AWS's record, with the fields that MinIO adds.
 fn s3(hook: &str, name: &ObjectName, event: &Event) -> Value {
+    let (marker, id) = (Attribute::HIDDEN_BY.of(&event.object.headers), event.id(name).to_string());
     let kind = match event.kind {
+        EventKind::Deleted if marker.is_some() => "ObjectRemoved:DeleteMarkerCreated",
+        EventKind::Expired if marker.is_some() => "LifecycleExpiration:DeleteMarkerCreated",
         EventKind::Created | EventKind::Replaced => "ObjectCreated:Put",
         EventKind::Deleted => "ObjectRemoved:Delete",
         EventKind::Expired => "LifecycleExpiration:Delete",
@@ -75,7 +78,7 @@ fn s3(hook: &str, name: &ObjectName, event: &Event) -> Value {
         "userMetadata": BTreeMap::from_iter(metadata),
         "sequencer": event.sequence(),
     });
-    if let Some(id) = Attribute::VERSION_ID.of(&event.object.headers) {
+    if let Some(id) = marker.or(Attribute::VERSION_ID.of(&event.object.headers)) {
         object["versionId"] = id.into();
     }
     json!({
@@ -88,10 +91,17 @@ fn s3(hook: &str, name: &ObjectName, event: &Event) -> Value {
             "eventTime": time_text(event.unix_ms),
             "eventName": kind,
             "userIdentity": { "principalId": event.actor },
+            // Parsers require these two. An event does not record its request.
+            "requestParameters": { "sourceIPAddress": "0.0.0.0" },
+            "responseElements": { "x-amz-request-id": id, "x-amz-id-2": id },
             "s3": {
                 "s3SchemaVersion": "1.0",
                 "configurationId": hook,
-                "bucket": { "name": name.bucket.as_str(), "arn": format!("arn:aws:s3:::{}", name.bucket) },
+                "bucket": {
+                    "name": name.bucket.as_str(),
+                    "ownerIdentity": { "principalId": "holdfast" },
+                    "arn": format!("arn:aws:s3:::{}", name.bucket),
+                },
                 "object": object,
             },
         }],
