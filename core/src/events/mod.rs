@@ -12,5 +12,5 @@ mod schedule;
 pub use event::{Event, EventId, EventKind, HookId};
 pub use notice::{Filter, Notice, OUTBOX_EVENTS_MAX};
 pub use queue::{QUEUES, Queue, Wait};
-pub use retry::{Attempted, Verdict, backoff_ms};
+pub use retry::{Attempted, Breaker, Verdict, backoff_ms};
 pub use schedule::{Position, Schedule, Task};

@@ -6,6 +6,9 @@ const BACKOFF_MS: (u64, u64) = (1000, 600_000);
 const ASKED_MS_MAX: u64 = 86_400_000;
 /// One response holds up the hook's other events for this long at most.
 const PAUSE_MS_MAX: u64 = 60_000;
+/// Failures in a row that open the [`Breaker`], and the time between its probes.
+const BREAKER_FAILURES: u32 = 64;
+const PROBE_MS: (u64, u64) = (250, 5000);
 
 /// One attempt that has ended.
 #[derive(Clone, Copy, Debug)]
@@ -47,16 +50,57 @@ impl Attempted {
     /// How long a failure holds its slot at least. That bounds what a dead receiver costs, however long its queue is. One that only
     /// rejects some events must not get the others late.
     pub fn slot_ms(self) -> u64 {
-        match (self.status, self.earlier) {
-            (0 | 429 | 502..=504, _) => 1000,
-            (_, 0) => 0,
+        match self.earlier {
+            _ if self.is_unreachable() => 1000,
+            0 => 0,
             _ => 50,
         }
+    }
+
+    fn is_unreachable(self) -> bool {
+        matches!(self.status, 0 | 429 | 502..=504)
     }
 
     /// How long the hook's other events wait: these two statuses speak of the receiver, not of the event.
     pub fn pause_ms(self) -> u64 {
         if matches!(self.status, 429 | 503) { self.asked_ms.min(PAUSE_MS_MAX) } else { 0 }
+    }
+}
+
+/// A hook's circuit breaker. Every failed attempt is a write, so a receiver that fails them all gets only probes.
+#[derive(Debug, Default)]
+pub struct Breaker {
+    /// In a row.
+    failures: u32,
+    is_unreachable: bool,
+    probes: u32,
+    probe_at_ms: u64,
+}
+
+impl Breaker {
+    /// Whether to attempt an event after `earlier` attempts. A receiver that answers gets each once: it may reject only some.
+    pub fn admits(&mut self, earlier: u32, now_ms: u64) -> bool {
+        if self.failures < BREAKER_FAILURES || earlier == 0 && !self.is_unreachable {
+            return true;
+        }
+        let is_due = now_ms >= self.probe_at_ms;
+        if is_due {
+            (self.probe_at_ms, self.probes) =
+                (now_ms + backoff_ms(PROBE_MS, self.probes), self.probes.saturating_add(1));
+        }
+        is_due
+    }
+
+    /// An attempt has ended.
+    pub fn on_attempted(&mut self, attempted: Attempted) {
+        *self = match attempted.status {
+            200..300 => Self::default(),
+            _ => Self {
+                failures: self.failures.saturating_add(1),
+                is_unreachable: attempted.is_unreachable(),
+                ..*self
+            },
+        };
     }
 }
 

@@ -7,6 +7,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use crate::sometimes;
 use crate::term::Ballot;
 
+/// The due time of new keys that pass a long line. They get every second turn, so that neither they nor the line starve.
+const PASSING_MS: u64 = 1;
+
 /// Where a scan begins, inclusive. `None`: at the first key.
 pub type Position<K> = Option<K>;
 
@@ -22,6 +25,8 @@ pub struct Schedule<K> {
     spilled: Option<(Position<K>, u64)>,
     /// Where the scan in progress continues.
     cursor: Option<Position<K>>,
+    /// The last turn went to a passing key.
+    has_passed: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -46,11 +51,19 @@ impl<K: Ord + Clone> Schedule<K> {
     /// Holds `capacity` keys, or the busy ones if they are more. A scan's page should have at most a quarter of that.
     pub fn new(capacity: usize) -> Self {
         let (entries, by_due, busy) = Default::default();
-        Self { capacity, entries, by_due, busy, spilled: None, cursor: None }
+        Self { capacity, entries, by_due, busy, spilled: None, cursor: None, has_passed: false }
     }
 
-    /// A record that needs work was stored. Behind a long line it is left to the scan, which new keys must not starve.
+    /// A record that needs work was stored. It passes a long line, or is left to the scan if many others are passing.
     pub fn on_stored(&mut self, key: K, ballot: Ballot, due_ms: u64, now_ms: u64) {
+        let passing_max = self.capacity / 16;
+        if due_ms <= now_ms
+            && passing_max > 0
+            && self.has_due(passing_max, now_ms)
+            && !self.has_due(passing_max, PASSING_MS)
+        {
+            return self.on_found(key, ballot, PASSING_MS);
+        }
         if self.has_due(self.capacity / 4, now_ms) && !self.entries.contains_key(&key) {
             return self.spill(Some(key), due_ms);
         }
@@ -89,9 +102,13 @@ impl<K: Ord + Clone> Schedule<K> {
 
     /// The key that has been due for longest. Errors with the time at which the next one is, if there is one.
     pub fn take(&mut self, now_ms: u64) -> Result<Task<K>, Option<u64>> {
-        let due_ms = self.by_due.first().map(|(due_ms, _)| *due_ms);
-        let (_, key) =
-            due_ms.filter(|due_ms| *due_ms <= now_ms).and_then(|_| self.by_due.pop_first()).ok_or(due_ms)?;
+        let due = || self.by_due.iter().take_while(|(due_ms, _)| *due_ms <= now_ms);
+        let next =
+            due().find(|(due_ms, _)| !self.has_passed || *due_ms != PASSING_MS).or_else(|| due().next());
+        let next = next.cloned().ok_or(self.by_due.first().map(|(due_ms, _)| *due_ms))?;
+        self.by_due.remove(&next);
+        self.has_passed = next.0 == PASSING_MS;
+        let (_, key) = next;
         let Entry { ballot, tries, .. } = self.entries[&key];
         self.busy.insert(key.clone());
         Ok(Task { key, ballot, tries })

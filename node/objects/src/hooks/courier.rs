@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use holdfast_core::error::{Code, Error};
-use holdfast_core::events::{Attempted, Event, EventId, Queue, Task, Verdict, Wait, backoff_ms};
+use holdfast_core::events::{Attempted, Breaker, Event, EventId, Queue, Task, Verdict, Wait, backoff_ms};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::sometimes;
 use holdfast_proto::v1;
@@ -22,6 +22,8 @@ use crate::access::settings_store::SettingsStore;
 const REQUESTS_AT_ONCE: usize = 16;
 /// After a failure of the cluster, not of the receiver.
 const RETRY_MS: (u64, u64) = (250, 10_000);
+/// An event that the breaker holds back keeps its slot for this long, so that the queue is not read in a loop.
+const HELD_FOR: Duration = Duration::from_secs(1);
 const LOG_EVERY: Duration = Duration::from_secs(60);
 /// How often a failed entry is checked: its hook may be gone, or its partition.
 const FAILED_POLL_MS: u64 = 60_000;
@@ -36,6 +38,8 @@ pub(super) struct Courier {
     /// Final, since no hook gets its id again.
     is_deleted: AtomicBool,
     paused_until: Mutex<Instant>,
+    breaker: Mutex<Breaker>,
+    started: Instant,
     logged_at: Mutex<Option<Instant>>,
 }
 
@@ -54,6 +58,8 @@ impl Courier {
             sender,
             is_deleted,
             paused_until: Mutex::new(Instant::now()),
+            breaker: Mutex::default(),
+            started: Instant::now(),
             logged_at,
         }
     }
@@ -96,6 +102,18 @@ impl Courier {
     /// Answers the wait before the next one, which holds even if it cannot be recorded.
     async fn attempt(&self, name: &str, hook: &StoredHook, mut entry: Entry) -> Result<u64, Error> {
         let (stored, began) = (&mut entry.stored, Instant::now());
+        let age_ms = self
+            .queues
+            .writer
+            .clock(&self.queue.entry(entry.id))
+            .past_unix_ms
+            .saturating_sub(stored.since_unix_ms);
+        let is_last = age_ms >= 1000 * hook.retry_for_s;
+        if !is_last && !self.breaker.lock().admits(stored.attempts, self.started.elapsed().as_millis() as u64)
+        {
+            sleep(HELD_FOR).await;
+            return Ok(0);
+        }
         let event = Event::try_from(stored.event.clone().unwrap_or_default())?;
         let body =
             payload::of_event(name, hook.format, &ObjectName::new(&stored.bucket, &stored.key)?, &event);
@@ -104,16 +122,12 @@ impl Courier {
             status: answer.status,
             asked_ms: retry_after.as_millis().try_into().unwrap_or(u64::MAX),
             earlier: stored.attempts,
-            age_ms: self
-                .queues
-                .writer
-                .clock(&self.queue.entry(entry.id))
-                .past_unix_ms
-                .saturating_sub(stored.since_unix_ms),
+            age_ms,
         };
         let mut random = [0];
         self.queues.writer.ambient.random(&mut random);
         let verdict = attempted.verdict(1000 * hook.retry_for_s, random[0]);
+        self.breaker.lock().on_attempted(attempted);
         self.sender.count(hook.id, verdict != Verdict::Delivered);
         let (to, mut wait_ms) = match verdict {
             Verdict::Delivered => {
