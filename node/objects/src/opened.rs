@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{BoxStream, FuturesOrdered};
@@ -11,6 +12,7 @@ use holdfast_core::ids::ObjectName;
 use holdfast_core::record::{Object, Record};
 use holdfast_core::versions::VersionId;
 use holdfast_proto::v1;
+use node_env::Workers;
 use node_storage::{LargeBody, Proved};
 
 use crate::admission::Budget;
@@ -22,6 +24,7 @@ use crate::request::object_of;
 /// A chunk of a large object is read while the one before is sent, unless all such answers hold more than this. So
 /// many keep the disk busy as it is, and each that is taken slowly would hold twice the memory.
 const READ_AHEAD_BYTES_MAX: usize = 32 << 20;
+const HOLD_EVERY: Duration = Duration::from_secs(10);
 /// One version of an object, from [`ObjectApi::open`]. Its ranges are chosen later, because conditions and suffixes need
 /// the head.
 #[derive(Clone)]
@@ -86,10 +89,12 @@ impl Opened {
         };
         let (api, context, shape) = (self.api.clone(), self.context.clone(), body.shape());
         let id = self.is_by_id.then(|| VersionId::of(self.object()));
+        let holder = hold(&api, body.clone());
         let reads = shape.chunks_with(bytes.clone()).map(move |index| {
+            let _ = &holder;
             let (api, context, body, bytes) = (api.clone(), context.clone(), body.clone(), bytes.clone());
             async move {
-                let read = || async { api.read_version_chunk(&context.renewed(), &body, id, index).await };
+                let read = || async { api.read_opened_chunk(&context.renewed(), &body, id, index).await };
                 let chunk = match read().await {
                     // A chunk that is read ahead is not polled while its client is slow, and its deadline runs all the same.
                     Err(error) if error.code.is_transient() => read().await?,
@@ -105,6 +110,18 @@ impl Opened {
         });
         read_ahead(reads, self.api.budgets().large_reads.clone()).boxed()
     }
+}
+
+/// Keeps the body's file until the result is dropped. Socket buffers hold megabytes, so a slow client's reads are minutes apart.
+fn hold(api: &ObjectApi, body: Arc<LargeBody>) -> Workers {
+    let (backend, mut holder) = (api.writer.backend.clone(), Workers::default());
+    holder.spawn(async move {
+        loop {
+            tokio::time::sleep(HOLD_EVERY).await;
+            backend.extensions().hold(&body);
+        }
+    });
+    holder
 }
 
 fn unproved(body: Option<&Bytes>, span: Range<u64>) -> Result<Proved, Error> {

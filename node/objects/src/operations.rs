@@ -61,6 +61,9 @@ pub trait Extensions: Send + Sync {
         None
     }
 
+    /// Keeps a body for another 30 s if its object is replaced.
+    fn hold(&self, _body: &LargeBody) {}
+
     /// Has the replicas of `name` write a chunk of an upload from a stored chunk that they hold, and answers its hash.
     /// `None`: the caller must read the bytes and write them.
     fn copy_chunk<'a>(

@@ -60,6 +60,25 @@ impl ObjectApi {
         self.backend.read_chunk(body, index, context.deadline).await
     }
 
+    /// The same for a response that has read the object's record. It ends with its caller's right, not with the object.
+    pub(crate) async fn read_opened_chunk(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        body: &LargeBody,
+        id: Option<VersionId>,
+        index: u64,
+    ) -> Result<Proved, Error> {
+        if id.is_some() {
+            return self.read_version_chunk(context, body, id, index).await;
+        }
+        if self.authorizer.depends_on_acl(context, &body.name).await? {
+            self.head(context, body.name.clone()).await?;
+        } else {
+            self.check(context, &body.name, &[Verb::Read]).await?;
+        }
+        self.backend.read_chunk(body, index, context.deadline).await
+    }
+
     /// Adds a chunk to an upload, on a majority but not yet durably. Answers its hash.
     pub async fn write_chunk(
         &self,

@@ -184,6 +184,15 @@ impl BlobReplicator {
         receiver
     }
 
+    /// Has the replicas keep a body a little longer if its object is replaced. An older one sends its last chunk, to the same end.
+    pub fn hold(&self, body: &LargeBody) {
+        let Some(view) = self.cluster.view() else { return };
+        let request = v1::ReadChunkRequest { hold: true, ..read_request(body, body.shape().chunks() - 1) };
+        for node in view.quorum(body.name.partition()).voters() {
+            node_env::tasks::spawn(self.ask_replica(Asker::Me, *node, Ask::ReadChunk(request.clone())));
+        }
+    }
+
     /// One chunk, verified, from whichever replica has it.
     pub async fn read_chunk(&self, body: &LargeBody, index: u64, deadline: Instant) -> Result<Proved, Error> {
         if index >= body.shape().chunks() {

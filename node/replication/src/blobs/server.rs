@@ -260,6 +260,10 @@ impl BlobServer {
                 return Err(UploadError::Absent.into());
             }
         }
+        if asked.hold {
+            self.blobs.unnamed.lock().on_held(body.upload);
+            return Ok(Reply::ReadChunk(Default::default()));
+        }
         self.blobs.unnamed.lock().on_read(body.upload);
         let chunk = match self.blobs.files.read(&body, asked.index).await {
             Ok(chunk) => return Ok(Reply::ReadChunk(chunk_to_wire(chunk))),

@@ -141,6 +141,14 @@ impl Unnamed {
         }
     }
 
+    /// A response is still sending it. Connections that stall are closed, so only the expiry limits this.
+    pub(crate) fn on_held(&mut self, id: UploadId) {
+        let until = Instant::now() + self.readers_for();
+        if let Some(file) = self.files.get_mut(&id) {
+            file.goes_at = file.goes_at.max(until.min(file.used_at + self.expiry));
+        }
+    }
+
     /// A record names it, or its file is gone.
     pub(crate) fn remove(&mut self, id: UploadId) {
         self.files.remove(&id);

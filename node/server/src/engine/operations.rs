@@ -110,6 +110,10 @@ impl Extensions for Engine {
         Some(self.replication.events.clone())
     }
 
+    fn hold(&self, body: &LargeBody) {
+        self.replication.replicator.hold(body);
+    }
+
     fn copy_chunk<'a>(
         &'a self,
         from: (&'a LargeBody, u64),
