@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use holdfast_core::error::Error;
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
+use holdfast_core::record::State;
 use holdfast_core::sometimes;
 use node_env::pulse::Pulse;
 use node_env::{Env, checked_file, on_disk};
@@ -241,11 +242,36 @@ impl LocalBlobs {
         for (id, footer) in all {
             if !self.is_named(id, footer.as_ref()).await {
                 sometimes!("a node finds an upload that its last life has left");
+                if owners.as_ref().is_some_and(|owners| !owners.contains_key(&id))
+                    && self.is_superseded(id, footer.as_ref()).await == Some(true)
+                {
+                    self.on_unnamed(vec![id]);
+                    continue;
+                }
                 let left = if owners.is_some() { self.time_left(id).await } else { self.expiry };
-                self.unnamed.lock().on_found(id, owners.as_mut().and_then(|owners| owners.remove(&id)), left);
+                let owned = match &mut owners {
+                    Some(owners) => owners.remove(&id),
+                    // So that the next start does not take it for a replaced one.
+                    None => footer.map(|footer| Owned { name: footer.owner, bytes: 0 }),
+                };
+                self.unnamed.lock().on_found(id, owned, left);
                 self.pulse.start();
             }
         }
+    }
+
+    /// Whether a finished file is older than its key's last write, as that of a replaced or purged version is.
+    async fn is_superseded(&self, id: UploadId, footer: Option<&Footer>) -> Option<bool> {
+        let (_, record) = self.store.read_aside(&footer?.owner, false).await.ok()??;
+        let changed_unix_ms = match record.state {
+            // A purge may have made an older version current.
+            State::Object(object) if record.versions.is_some() => {
+                object.modified_unix_ms.max(record.history.newest().unix_ms())
+            }
+            State::Object(object) => object.modified_unix_ms,
+            State::Tombstone { deleted_unix_ms } => deleted_unix_ms,
+        };
+        Some(self.files.written_unix_ms(id).await? <= changed_unix_ms)
     }
 
     /// How long an upload stays that was found at a start. Its time runs on over starts: a node that is started every night would
