@@ -78,8 +78,11 @@ impl Header {
 
     pub(crate) fn decoding_bytes(&self, geometry: &Geometry) -> usize {
         let area = |(width, height): (u32, u32)| width as usize * height as usize;
-        let reduced = if self.kind == Kind::Jpeg { 4 * area(self.decoded_size(geometry)) } else { 0 };
-        METADATA_BYTES_MAX + self.bytes_per_pixel * area(self.size) + reduced
+        let whole = self.bytes_per_pixel * area(self.size);
+        // A progressive JPEG also has a bit for each of its 16-bit coefficients.
+        let of_jpeg =
+            if self.kind == Kind::Jpeg { 4 * area(self.decoded_size(geometry)) + whole / 16 } else { 0 };
+        METADATA_BYTES_MAX + whole + of_jpeg
     }
 
     pub(crate) fn decode(&self, source: &[u8], geometry: &Geometry) -> Result<Decoded, Error> {

@@ -14,6 +14,7 @@ use crate::kind::Kind;
 
 /// Encoders write about ten. Each costs a pass over the whole picture, however few bytes it has.
 const SCANS_MAX: usize = 64;
+const START_OF_SCAN: u8 = 0xda;
 const END: &[u8] = &[0xff, 0xd9];
 
 type Decoder<'a> = zune_jpeg::JpegDecoder<Cursor<&'a [u8]>>;
@@ -30,7 +31,7 @@ pub(crate) fn header(source: &[u8]) -> Result<Header, Error> {
         size: (width as u32, height as u32),
         orientation: orientation_in(decoder.exif().map(Vec::as_slice)),
         has_alpha: false,
-        extra_bytes: if source.ends_with(END) { 0 } else { source.len() },
+        extra_bytes: source.len(),
         bytes_per_pixel: size_of::<i16>() * coefficients.unwrap_or(0),
     })
 }
@@ -41,14 +42,32 @@ pub(crate) fn eighths(Geometry { crop, result }: &Geometry) -> u32 {
     [1, 2, 4].into_iter().find(suffices).unwrap_or(8)
 }
 
-/// Browsers show a file that lacks only its end marker. A progressive one may have lost whole scans.
+/// Browsers show a file that lacks only its end marker, or has a trailer there. A progressive one may have lost whole scans.
 pub(crate) fn decode(source: &[u8], geometry: &Geometry) -> Result<Pixels, Error> {
     decode_complete(source, geometry).or_else(|error| match opened(source)?.buffers_all_coefficients() {
-        Some(false) if !source.ends_with(END) => {
-            decode_complete(&[source, END].concat(), geometry).or(Err(error))
+        Some(false) => {
+            decode_complete(&[&source[..scan_end(source).unwrap_or(source.len())], END].concat(), geometry)
+                .or(Err(error))
         }
         _ => Err(error),
     })
+}
+
+/// Where the first marker after the first scan is.
+fn scan_end(source: &[u8]) -> Option<usize> {
+    let (mut at, mut marker) = (2, 0);
+    while marker != START_OF_SCAN {
+        let &[0xff, next, high, low] = source.get(at..)?.first_chunk()? else { return None };
+        at += if next == 0xff { 1 } else { 2 + usize::from(u16::from_be_bytes([high, low])) };
+        marker = next;
+    }
+    // Within a scan, 0xff is followed by a zero or by a restart marker.
+    Some(
+        at + source
+            .get(at..)?
+            .windows(2)
+            .position(|pair| pair[0] == 0xff && !matches!(pair[1], 0 | 0xd0..=0xd7))?,
+    )
 }
 
 fn decode_complete(source: &[u8], geometry: &Geometry) -> Result<Pixels, Error> {

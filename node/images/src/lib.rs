@@ -87,6 +87,13 @@ impl Job {
         (self.pixel_bytes() + self.header.extra_bytes).min(JOB_BYTES_MAX)
     }
 
+    /// Its work, in decoded pixels. A JPEG's pixels that are scaled away cost a small part of that.
+    pub fn pixels(&self) -> u64 {
+        let area = |(width, height): (u32, u32)| u64::from(width) * u64::from(height);
+        let skipped_per_pixel = if self.header.bytes_per_pixel == 0 { 32 } else { 4 };
+        area(self.header.decoded_size(&self.geometry)).max(area(self.header.size) / skipped_per_pixel)
+    }
+
     fn pixel_bytes(&self) -> usize {
         let Self { header, geometry, .. } = self;
         let (decoded_width, _) = header.decoded_size(geometry);

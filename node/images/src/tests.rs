@@ -64,6 +64,14 @@ fn a_jpeg_needs_no_end_marker() {
             resize(&file[..file.len() - 2], options).unwrap().bytes,
             resize(&file, options).unwrap().bytes
         );
+        for trailer in [
+            &b"\0\0Q\x0cImage_UTC_Data1700000000SEFT"[..],
+            b"\xff\xd8\xff\xe1\xff\xffvideo",
+            b"\0\xff\xc4\0\x01\xff\xd9",
+        ] {
+            let trailed = [&file[..file.len() - 2], trailer].concat();
+            assert_eq!(resize(&trailed, options).unwrap().bytes, resize(&file, options).unwrap().bytes);
+        }
         for cut in [20, 200, file.len() / 2] {
             assert!(resize(&file[..file.len() - cut], options).is_err(), "{cut}");
         }

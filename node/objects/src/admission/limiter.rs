@@ -75,6 +75,11 @@ impl Limiter {
         self.book(account, operations, principal.transit.wait_max.min(RATE_WAIT_MAX)).map(drop)
     }
 
+    /// Charges work that is under way, however far the account is in debt.
+    pub(crate) fn owe(&self, account: u128, operations: u32) {
+        drop(self.book(account, operations, Duration::from_secs(86_400)));
+    }
+
     /// Charges work that an admitted request is about to cause, at most a second's worth, and waits until it is due.
     pub(crate) async fn pace(
         &self,

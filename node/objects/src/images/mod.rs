@@ -28,9 +28,10 @@ use cache::Variants;
 pub use cache::{ImageStats, Variant};
 use pool::{Pool, STOPPING};
 
-/// A resize costs its caller's rate this many operations, and one more for each so many bytes of its source.
+/// A resize costs its caller's rate this many operations, and one more for each so many bytes or pixels of its source.
 const RESIZE_OPERATIONS: u64 = 5;
 const BYTES_PER_OPERATION: u64 = 512 << 10;
+const PIXELS_PER_OPERATION: u64 = 64_000;
 
 /// What a node spends on resizing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -159,7 +160,18 @@ async fn make(
             None => read_picture(source).await?,
         };
         sometimes!("a picture is resized");
-        match api.images.pool.resize(bytes, options).await {
+        // As a debt, which delays the account's later requests.
+        let charge = |job: &node_images::Job| {
+            if let Some(account) = api.authorizer.account(principal) {
+                api.limiter.owe(
+                    account,
+                    (job.pixels() / PIXELS_PER_OPERATION)
+                        .saturating_sub(RESIZE_OPERATIONS + size / BYTES_PER_OPERATION)
+                        as u32,
+                );
+            }
+        };
+        match api.images.pool.resize(bytes, options, charge).await {
             Ok(resized) => {
                 Ok(Ok(Variant { bytes: resized.bytes.into(), content_type: resized.content_type }))
             }

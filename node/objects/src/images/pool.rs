@@ -58,10 +58,16 @@ impl Pool {
     }
 
     /// Not cancel safe: the thread would go on without its permits.
-    pub(super) async fn resize(&self, source: Bytes, options: ImageOptions) -> Result<Resized, Error> {
+    pub(super) async fn resize(
+        &self,
+        source: Bytes,
+        options: ImageOptions,
+        on_planned: impl FnOnce(&Job),
+    ) -> Result<Resized, Error> {
         let _worker = self.workers.acquire().await;
         let header = source.clone();
         let job = self.run(move || Job::plan(&header, options)).await?;
+        on_planned(&job);
         let _memory = self.memory.acquire_many(job.memory_bytes() as u32).await;
         self.run(move || job.run(&source)).await
     }
