@@ -49,6 +49,7 @@ struct ClusterGauges {
     registry_connected: Gauge,
     registry_writable: Gauge,
     feature_level: Gauge,
+    settings_bytes: Gauge,
     moves_paused: Gauge,
     repairs: Gauge,
     moves_left_seconds: Gauge,
@@ -68,6 +69,11 @@ impl ClusterGauges {
             writable,
         );
         registry.register("feature_level", "The cluster's feature level", self.feature_level.clone());
+        registry.register(
+            "settings_bytes",
+            "Size of the settings, which are limited to 1 MiB",
+            self.settings_bytes.clone(),
+        );
         let paused = self.moves_paused.clone();
         registry.register("moves_paused", "1 while rebalancing is paused", paused);
         registry.register("repairs", "Repairs of lagging replicas in progress", self.repairs.clone());
@@ -95,6 +101,7 @@ impl ClusterGauges {
         self.registry_connected.set(status.registry_connected.into());
         self.registry_writable.set(status.registry_alarm.is_empty().into());
         self.feature_level.set(status.feature_level.into());
+        self.settings_bytes.set(status.settings_bytes.cast_signed());
         self.moves_paused.set(status.paused.into());
         self.repairs.set(status.repairs.into());
         self.moves_left_seconds.set(i64::try_from(status.moves_left_ms.div_ceil(1000)).unwrap_or(i64::MAX));

@@ -88,6 +88,7 @@ impl AdminApi {
         self.check_monitor(context)?;
         Ok(v1::StatusResponse {
             access_warning: self.warning.clone(),
+            settings_bytes: self.authorizer.settings.last_known().bytes as u64,
             ..self.writer.backend.status(with_places).await
         })
     }

@@ -20,6 +20,7 @@ pub(crate) mod public_config;
 pub(crate) mod reach;
 pub(crate) mod redact;
 pub(crate) mod settings;
+pub(crate) mod settings_batch;
 pub(crate) mod settings_level;
 pub(crate) mod settings_store;
 pub(crate) mod signer;

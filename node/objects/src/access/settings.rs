@@ -125,7 +125,9 @@ pub(crate) struct Snapshot {
     /// `None`: none were ever written.
     pub(crate) version: Option<Version>,
     pub(crate) document: Document,
-    policies: BTreeMap<String, BucketPolicy>,
+    /// As stored.
+    pub(crate) bytes: usize,
+    policies: BTreeMap<String, Arc<BucketPolicy>>,
     unconfigured: BucketPolicy,
     used_claims: BTreeSet<String>,
     /// By the token's hash, each with the Unix milliseconds until which it need not be verified again.
@@ -143,11 +145,22 @@ impl Weighter<[u8; 32], (Arc<Identity>, u64)> for ByBytes {
 }
 
 impl Snapshot {
-    pub(crate) fn new(version: Option<Version>, document: Document) -> Result<Self, Error> {
+    /// Parses only the buckets that differ from those of an `earlier` one.
+    pub(crate) fn new(
+        version: Option<Version>,
+        document: Document,
+        earlier: Option<&Self>,
+    ) -> Result<Self, Error> {
+        let policy = |name: &String, bucket: &StoredBucket| match earlier
+            .filter(|earlier| earlier.document.buckets.get(name) == Some(bucket))
+        {
+            Some(earlier) => Ok(earlier.policies[name].clone()),
+            None => parse_bucket_config(&bucket.config).map(Arc::new),
+        };
         let policies: BTreeMap<_, _> = document
             .buckets
             .iter()
-            .map(|(name, bucket)| Ok((name.clone(), parse_bucket_config(&bucket.config)?)))
+            .map(|(name, bucket)| Ok((name.clone(), policy(name, bucket)?)))
             .collect::<Result<_, Error>>()?;
         let rules = policies.values().flat_map(|policy| &policy.rules);
         let used_claims =
@@ -155,11 +168,16 @@ impl Snapshot {
         Ok(Self {
             used_claims,
             version,
+            bytes: 0,
             document,
             policies,
             unconfigured: BucketPolicy::default(),
             verified: super::weighed_cache(VERIFIED_TOKENS, VERIFIED_BYTES_MAX, ByBytes),
         })
+    }
+
+    pub(crate) fn of_bytes(self, bytes: usize) -> Self {
+        Self { bytes, ..self }
     }
 
     /// Whether any rule of any bucket looks at this claim.
@@ -168,7 +186,7 @@ impl Snapshot {
     }
 
     pub(crate) fn policies(&self) -> impl Iterator<Item = (&str, &BucketPolicy)> {
-        self.policies.iter().map(|(name, policy)| (name.as_str(), policy))
+        self.policies.iter().map(|(name, policy)| (name.as_str(), &**policy))
     }
 
     /// Without `actor` an expiry rule writes.
@@ -180,6 +198,6 @@ impl Snapshot {
     }
 
     pub(crate) fn policy(&self, bucket: &str) -> &BucketPolicy {
-        self.policies.get(bucket).unwrap_or(&self.unconfigured)
+        self.policies.get(bucket).map_or(&self.unconfigured, |policy| policy)
     }
 }

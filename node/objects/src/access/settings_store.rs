@@ -8,18 +8,19 @@ use std::time::Duration;
 
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::ids::{ObjectName, OpId, SETTINGS_KEY};
+use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::ids::{ObjectName, SETTINGS_KEY};
 use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_core::sometimes;
 use holdfast_core::term::Version;
 use node_env::tasks;
-use node_env::trail::{Stage, carried, timed};
+use node_env::trail::{Stage, timed};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::access::data_key::DataKey;
-use crate::access::invalid;
 use crate::access::settings::{Document, Snapshot};
+use crate::access::settings_batch::{Batches, Change};
 use crate::access::settings_level::check_level;
 use crate::request::{Put, check_head, new_object, object_of};
 use crate::writer::Writer;
@@ -35,12 +36,15 @@ const STALE_MAX: Duration = Duration::from_secs(300);
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// A node that does not enforce access serves reads without the settings.
 const OPEN_WAIT_MAX: Duration = Duration::from_millis(100);
-/// Changes that are remembered, to recognize their retries.
-const REQUESTS_MAX: usize = 256;
+
+const UNCONFIRMED: Error = Error::new(
+    Code::Unavailable,
+    "no quorum confirms the bucket settings, so nothing was written: check `holdfast cluster status`",
+);
 
 /// Reads, caches and changes the settings.
 pub(crate) struct SettingsStore {
-    writer: Writer,
+    pub(super) writer: Writer,
     data_key: Option<DataKey>,
     is_enforced: bool,
 
@@ -48,6 +52,7 @@ pub(crate) struct SettingsStore {
     cached: watch::Sender<Cached>,
     /// Of the cached snapshot.
     version: watch::Sender<Option<Version>>,
+    batches: Batches,
 }
 
 #[derive(Clone)]
@@ -59,6 +64,8 @@ struct Cached {
     refreshing: Option<Instant>,
     /// When the latest refresh failed, if it did.
     failed_at: Option<Instant>,
+    /// Why, if another attempt will not help.
+    fault: Option<Error>,
 }
 
 fn is_within(at: Option<Instant>, age: Duration) -> bool {
@@ -71,14 +78,22 @@ impl SettingsStore {
         let key = data_key.as_ref().map_or(SETTINGS_KEY.to_owned(), |key| {
             format!("{SETTINGS_KEY}-{}", &key.mac("holdfast settings name", b"").to_hex()[..16])
         });
-        let snapshot = Arc::new(Snapshot::new(None, Document::default()).expect("there is nothing to parse"));
+        let snapshot =
+            Arc::new(Snapshot::new(None, Document::default(), None).expect("there is nothing to parse"));
         Self {
             writer,
             data_key,
             is_enforced,
             name: ObjectName::new(SYSTEM_BUCKET, &key).expect("both are plain"),
-            cached: watch::Sender::new(Cached { snapshot, read_at: None, refreshing: None, failed_at: None }),
+            cached: watch::Sender::new(Cached {
+                snapshot,
+                read_at: None,
+                refreshing: None,
+                failed_at: None,
+                fault: None,
+            }),
             version: watch::Sender::default(),
+            batches: Batches::default(),
         }
     }
 
@@ -144,14 +159,24 @@ impl SettingsStore {
             while !is_fresh(&cached.borrow_and_update()) {
                 self.writer.backend.ready()?;
                 self.refresh_soon();
+                // A client's last attempts must be answered in time, or it cannot tell that nothing was written.
+                if deadline < arrived + READ_TIMEOUT && is_within(cached.borrow().failed_at, 2 * READ_TIMEOUT)
+                {
+                    return Err(UNCONFIRMED);
+                }
                 drop(timeout(OPEN_WAIT_MAX, cached.changed()).await);
+                if let Cached { fault: Some(fault), refreshing: None, .. } = &*cached.borrow() {
+                    return Err(Error::owned(
+                        Code::Unavailable,
+                        format!("nothing was written: {}", fault.message),
+                    ));
+                }
             }
             Ok(())
         };
         timed(Stage::Auth, "access settings", timeout_at(deadline, refreshed)).await.unwrap_or_else(|_| {
             sometimes!("a write is refused because the settings cannot be read");
-            let refusal = "no quorum confirms the bucket settings, so nothing was written: check `holdfast cluster status`";
-            Err(Error::new(Code::Unavailable, refusal))
+            Err(UNCONFIRMED)
         })
     }
 
@@ -176,7 +201,7 @@ impl SettingsStore {
         let is_started = self.cached.send_if_modified(|cached| {
             let is_due = cached.refreshing.is_none() && !is_within(cached.failed_at, OPEN_WAIT_MAX);
             if is_due {
-                cached.refreshing = Some(began);
+                cached.refreshing = began.into();
             }
             is_due
         });
@@ -191,7 +216,13 @@ impl SettingsStore {
                     this.version.send_if_modified(|known| {
                         std::mem::replace(known, snapshot.version) != snapshot.version
                     });
-                    *cached = Cached { snapshot, read_at: Some(began), refreshing: None, failed_at: None }
+                    *cached = Cached {
+                        snapshot,
+                        read_at: Some(began),
+                        refreshing: None,
+                        failed_at: None,
+                        fault: None,
+                    }
                 }
                 Err(error) => {
                     sometimes!("the cached access settings cannot be refreshed");
@@ -199,6 +230,7 @@ impl SettingsStore {
                         tracing::warn!(%error, "the access settings cannot be read");
                     }
                     (cached.refreshing, cached.failed_at) = (None, Some(Instant::now()));
+                    cached.fault = Some(error).filter(|error| !error.code.is_transient());
                 }
             });
         });
@@ -215,7 +247,7 @@ impl SettingsStore {
             return Ok(known);
         }
         if version.is_none() {
-            return Snapshot::new(None, Document::default()).map(Arc::new);
+            return Snapshot::new(None, Document::default(), None).map(Arc::new);
         }
         let record = backend.get(self.name.clone(), deadline).await?;
         let stored = object_of(&record)?.body.clone().unwrap_or_default();
@@ -224,7 +256,8 @@ impl SettingsStore {
             Code::Integrity,
             "the stored access settings are corrupt, or from a newer version",
         ))?;
-        Snapshot::new(Some(record.version), document).map(Arc::new)
+        Snapshot::new(Some(record.version), document, Some(&known))
+            .map(|snapshot| Arc::new(snapshot.of_bytes(stored.len())))
     }
 
     /// Applies `change` by compare-and-swap, once for each `request`. Caches follow within [`FRESH_FOR`]. Calls
@@ -233,47 +266,20 @@ impl SettingsStore {
         self: &Arc<Self>,
         request: &[u8],
         deadline: Instant,
-        change: &(dyn Fn(&mut Document) -> Result<(), Error> + Sync),
+        change: Change<'_>,
         on_written: impl FnOnce() + Clone + Send + 'static,
     ) -> Result<(), Error> {
-        let request =
-            OpId::from_slice(request).map_err(|_| invalid("request_id must have 16 bytes"))?.to_string();
-        loop {
-            let snapshot = self.read(deadline).await?;
-            if snapshot.document.requests.contains(&request) {
-                break;
-            }
-            let mut document = snapshot.document.clone();
-            change(&mut document)?;
-            document.requests.push_back(request.clone());
-            if document.requests.len() > REQUESTS_MAX {
-                document.requests.pop_front();
-            }
-            let (put, writer, on_written) =
-                (self.put_of(&document, snapshot.version)?, self.writer.clone(), on_written.clone());
-            // As a task, so that a client cannot keep a change out of the log by hanging up.
-            let written = tasks::spawn(carried(async move {
-                let written = writer.put(put, deadline).await;
-                if written.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {
-                    on_written();
-                }
-                written
-            }));
-            match written.await.unwrap_or(Err(Error::new(Code::OutcomeUnknown, "the node is stopping"))) {
-                Ok(_) => break,
-                Err(Error { code: Code::ConditionFailed(_), .. }) => {}
-                Err(error) => return Err(error),
-            }
-        }
+        self.batches.apply(self, request, deadline, change, on_written).await?;
         self.refresh_soon();
-
         Ok(())
     }
 
-    fn put_of(&self, document: &Document, version: Option<Version>) -> Result<Put, Error> {
-        let document = serde_json::to_value(document).expect("it is text and numbers");
-        check_level(&document, self.writer.backend.extensions().feature_level())?;
-        let mut body = document.to_string().into_bytes();
+    pub(super) fn put_of(&self, document: &Document, version: Option<Version>) -> Result<Put, Error> {
+        let level = self.writer.backend.extensions().feature_level();
+        if level < FeatureLevel::SUPPORTED {
+            check_level(&serde_json::to_value(document).expect("it is text and numbers"), level)?;
+        }
+        let mut body = serde_json::to_vec(document).expect("it is text and numbers");
         if let Some(key) = &self.data_key {
             body = key.seal(body, &*self.writer.ambient);
         }
