@@ -17,6 +17,7 @@ use crate::request::{Head, object_of};
 use crate::stream_writer::{StreamedPut, Trailer};
 use crate::writer::Writer;
 
+pub(crate) const RENAMES: &str = "renames/";
 const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// Dropping it ends the lease.
@@ -34,7 +35,7 @@ impl RenameLease {
         op: Option<OpId>,
         deadline: Instant,
     ) -> Result<Option<Self>, Error> {
-        let key = format!("renames/{}", blake3::hash(format!("{version} {source}").as_bytes()));
+        let key = format!("{RENAMES}{}", blake3::hash(format!("{version} {source}").as_bytes()));
         let (register, holder) = (
             ObjectName::new(SYSTEM_BUCKET, &key)?,
             op.unwrap_or_else(|| writer.fresh_op(OpId::default())).to_string(),

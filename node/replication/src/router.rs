@@ -418,7 +418,11 @@ impl Router {
         deadline: Instant,
     ) -> Result<Done, Error> {
         let partition = name.partition();
-        let unix_ms = self.cluster.clock(partition).stamp_unix_ms;
+        let clock = self.cluster.clock(partition);
+        if matches!(operation, Operation::Put { .. }) && !name.is_settings() {
+            self.cluster.check_clock(clock, Keep::default())?;
+        }
+        let unix_ms = clock.stamp_unix_ms;
         let is_full = match operation {
             Operation::Put { .. } if Queue::of(name).is_some() => self.is_out_of_room(partition).await,
             // The bytes of a large one are there already.

@@ -50,3 +50,65 @@ scenario!(that_jumps_ahead, WorldOptions::default(), |world| {
 scenario!(that_was_behind_at_the_write, WorldOptions::default(), |world| {
     play(world, [-YEAR_MS, YEAR_MS]);
 });
+
+fn create_bucket(world: &mut World) {
+    world.wait_whole();
+    world.call("c0", async |client| client.raw().create_bucket("kept", CONFIG).await).unwrap();
+}
+
+fn restart_ahead(world: &mut World, by_ms: i64) {
+    world.kill("n0");
+    world.clock("n0").jump(by_ms);
+    world.restart("n0");
+    world.run_for(Duration::from_secs(30));
+}
+
+fn warnings(world: &mut World) -> String {
+    world
+        .call("c0", async |client| client.only("n0").cluster_status_with_warnings().await)
+        .unwrap()
+        .1
+        .concat()
+}
+
+/// The time that a put is given.
+fn put(world: &mut World, bucket: &'static str) -> Result<u64, Code> {
+    let stored = world
+        .call("c0", async move |client| client.only("n0").put(bucket, "new", "x", Default::default()).await);
+    stored.map(|info| info.modified_unix_ms).map_err(|error| error.code().clone())
+}
+
+scenario!(
+    of_a_single_node_waits_for_an_operator,
+    WorldOptions { nodes: 1, ..WorldOptions::default() },
+    |world| {
+        create_bucket(world);
+        world.call("c0", put_all);
+        for by_ms in [YEAR_MS, 0] {
+            restart_ahead(world, by_ms);
+            assert_eq!(world.call("c0", count_and_purge), (KEYS as u64, KEYS));
+            assert!(warnings(world).contains("accept-clock"));
+        }
+        assert_eq!(put(world, "kept"), Err(Code::Unavailable));
+        drop(world.disk("n0").attach().open("accept-clock", true).unwrap());
+        world.run_for(Duration::from_secs(60));
+        assert_eq!((world.call("c0", count_and_purge), warnings(world)), ((0, 0), String::new()));
+    }
+);
+
+scenario!(of_two_that_are_up_dates_nothing, WorldOptions::default(), |world| {
+    create_bucket(world);
+    let began = put(world, "kept").unwrap();
+    world.kill("n2");
+    world.kill("n1");
+    world.restart("n1");
+    // Downtime could explain an hour, so neither node knows which clock is wrong.
+    restart_ahead(world, 3_600_000);
+    assert_eq!(["kept", "plain"].map(|bucket| put(world, bucket)), [const { Err(Code::Unavailable) }; 2]);
+    assert!(warnings(world).contains("from every other node"));
+    restart_ahead(world, YEAR_MS);
+    for bucket in ["kept", "plain"] {
+        assert!(put(world, bucket).unwrap() < began + 600_000);
+    }
+    assert!(warnings(world).contains("has jumped"));
+});

@@ -182,7 +182,7 @@ impl Shares {
         if self.authorizer.account(&context.principal).is_none() {
             return Ok(());
         }
-        let (starts, now_unix_ms) = (self.id_starts(&context.principal), self.store.0.ambient.unix_ms());
+        let (starts, now_unix_ms) = (self.id_starts(&context.principal), self.store.past_unix_ms()?);
         let (mut count, mut expired, mut next) = (0, Vec::new(), Some(String::new()));
         while let Some(after) = next {
             let page = self.page(context, bucket, &starts, &after).await?;

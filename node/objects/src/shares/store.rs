@@ -24,6 +24,7 @@ use crate::access::data_key::DataKey;
 use crate::access::link::LinkToken;
 use crate::access::settings_store::FRESH_FOR;
 use crate::context::DEADLINE_DEFAULT;
+use crate::rename_lease::RENAMES;
 use crate::request::{Head, object_of};
 use crate::stream_writer::{StreamedPut, Trailer};
 use crate::writer::Writer;
@@ -135,7 +136,12 @@ impl ShareStore {
         Ok(Page { shares: shares.collect(), next_after: listing.next_after })
     }
 
-    /// Deletes expired links. Every node does, since the deletes need no agreement.
+    /// A time that a majority's clocks have reached.
+    pub(super) fn past_unix_ms(&self) -> Result<u64, Error> {
+        Ok(self.0.clock(&name_of(SHARES)?).past_unix_ms)
+    }
+
+    /// Deletes expired links, and the leases of renames that crashed. Every node does, since the deletes need no agreement.
     pub(super) async fn sweep(self) {
         loop {
             sleep(SWEEP_EVERY).await;
@@ -146,7 +152,12 @@ impl ShareStore {
     }
 
     async fn sweep_once(&self) -> Result<(), Error> {
-        let before_unix_ms = self.0.ambient.unix_ms().saturating_sub(KEPT_EXPIRED_MS);
+        let before_unix_ms = self.past_unix_ms()?.saturating_sub(KEPT_EXPIRED_MS);
+        for (key, lease) in self.page(RENAMES, "", soon()).await?.shares {
+            if lease.created_unix_ms < before_unix_ms {
+                self.remove(&key, soon()).await?;
+            }
+        }
         let mut next = Some(String::new());
         while let Some(after) = next {
             let page = self.page(SHARES, &after, soon()).await?;
