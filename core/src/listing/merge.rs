@@ -258,6 +258,11 @@ impl ListMerge {
         Some(mem::take(&mut self.listing))
     }
 
+    /// Whether it has passed many deleted keys, and has listed nothing yet.
+    pub fn is_behind_tombstones(&self) -> bool {
+        self.len() == 0 && self.unlisted >= ENTRIES_PER_PAGE_MAX.get() / 32 && self.passed.is_some()
+    }
+
     /// The versions of the keys on the finished page.
     pub fn into_versions(self) -> BTreeMap<ObjectKey, Box<Versions>> {
         self.versions

@@ -131,7 +131,7 @@ impl Query {
     }
 
     /// A page after a key that ends with the delimiter would leave out all that begins with it.
-    pub(super) fn can_resume_after(&self, key: &str) -> bool {
+    pub fn can_resume_after(&self, key: &str) -> bool {
         self.common_prefix(key) != Some(key)
     }
 

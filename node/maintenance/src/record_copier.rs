@@ -204,6 +204,7 @@ impl RecordCopier {
     ) -> Vec<(NodeId, Told)> {
         let asks = asked_of(sources, self.cluster.me).into_iter().map(async |(node, partitions)| {
             let list = v1::ListBallots {
+                skip_deleted: false,
                 digest: Bytes::copy_from_slice(
                     &digest_of(&self.store, &own.entries, &partitions).0.to_be_bytes(),
                 ),

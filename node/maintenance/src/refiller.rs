@@ -308,6 +308,7 @@ impl Refiller {
         let mut after = Bytes::copy_from_slice(gap.after.as_bytes());
         loop {
             let list = v1::ListBallots {
+                skip_deleted: false,
                 // Whatever it is, it is not the same.
                 digest: Bytes::new(),
                 partitions: Bytes::copy_from_slice(partitions.as_bytes()),

@@ -14,7 +14,11 @@ use node_storage::store::Store;
 pub(crate) fn list_ballots(store: &Store, asked: &v1::ListBallots) -> Result<v1::ListBallotsReply, Error> {
     let partitions = PartitionSet::from_bytes(&asked.partitions)?;
     let until = (!asked.until.is_empty()).then_some(&asked.until[..]);
-    let page = store.ballots(&partitions, &asked.after, until, asked.despite_loss)?;
+    let page = if asked.skip_deleted {
+        store.live_ballots(&partitions, &asked.after)?
+    } else {
+        store.ballots(&partitions, &asked.after, until, asked.despite_loss)?
+    };
     if page.reached.is_none()
         && digest_of(store, &page.entries, &partitions).0.to_be_bytes()[..] == asked.digest[..]
     {

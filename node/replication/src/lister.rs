@@ -54,6 +54,18 @@ pub struct Lister {
 
 impl Lister {
     pub(crate) fn on_list(&self, list: &v1::ListLocal) -> Result<v1::ListLocalReply, Error> {
+        if list.skip_deleted {
+            let was_placed = self.is_placed(list.placement_id);
+            let key = self.store.first_live(
+                &BucketName::new(&list.bucket)?,
+                &list.prefix,
+                ScanStart::From(&list.from),
+            )?;
+            let live_from = key.unwrap_or_else(|| format!("{}{}", list.prefix, char::MAX));
+            return (was_placed && self.is_placed(list.placement_id))
+                .then(|| v1::ListLocalReply { live_from, ..Default::default() })
+                .ok_or_else(moved);
+        }
         let ScanPage { entries, tombstones, complete } = self.list_here(list)?;
         let entries = entries.into_iter().map(|entry| v1::list_local_reply::Entry {
             key: entry.key.as_str().to_owned(),
@@ -64,6 +76,7 @@ impl Lister {
             entries: entries.collect(),
             tombstones: Some((&tombstones).into()),
             complete,
+            live_from: String::new(),
         })
     }
 
@@ -79,7 +92,7 @@ impl Lister {
     ) -> Result<(Listing, ListedVersions), Error> {
         loop {
             let view = self.cluster.view().ok_or_else(no_layout)?;
-            if let Some(listing) = self.try_list(&view, &query, deadline).await? {
+            if let Some(listing) = self.try_list(&view, &query, deadline, query.keys() == Keys::Live).await? {
                 return Ok(listing);
             }
             if Instant::now() + RETRY_PAUSE >= deadline {
@@ -96,12 +109,18 @@ impl Lister {
     /// The buckets that have a record, perhaps only a tombstone. Errors unless a majority of every partition answers.
     pub async fn buckets(&self, deadline: Instant) -> Result<BTreeSet<BucketName>, Error> {
         let view = self.cluster.view().ok_or_else(no_layout)?;
-        let asked = view
-            .layout
-            .nodes
-            .keys()
-            .map(async |node| Some((*node, timeout_at(deadline, self.buckets_on(*node)).await.ok()??)));
-        let answers: BTreeMap<_, _> = join_all(asked).await.into_iter().flatten().collect();
+        let ask = |skip_deleted| {
+            join_all(view.layout.nodes.keys().copied().map(move |node| async move {
+                Some((node, timeout_at(deadline, self.buckets_on(node, skip_deleted)).await.ok()??))
+            }))
+        };
+        // Tombstones can be left out only if every node answers: see `skip_deleted`.
+        if view.layout.nodes.keys().all(|node| self.cluster.peers.links.is_healthy(*node))
+            && let Some(all) = ask(true).await.into_iter().collect::<Option<Vec<_>>>()
+        {
+            return Ok(all.into_iter().flat_map(|(_, buckets)| buckets).collect());
+        }
+        let answers: BTreeMap<_, _> = ask(false).await.into_iter().flatten().collect();
         if !Partition::all()
             .all(|partition| view.quorum(partition).is_majority(|node| answers.contains_key(&node)))
         {
@@ -110,13 +129,17 @@ impl Lister {
         Ok(answers.into_values().flatten().collect())
     }
 
-    /// Reads one page of keys from each bucket, and skips the rest of it.
-    async fn buckets_on(&self, node: NodeId) -> Option<BTreeSet<BucketName>> {
+    /// Reads each bucket up to its first record, and skips the rest of it.
+    async fn buckets_on(&self, node: NodeId, skip_deleted: bool) -> Option<BTreeSet<BucketName>> {
         let partitions = Bytes::copy_from_slice(Partition::all().collect::<PartitionSet>().as_bytes());
         let (mut buckets, mut after) = (BTreeSet::new(), Bytes::new());
         loop {
-            let list =
-                v1::ListBallots { partitions: partitions.clone(), after, ..v1::ListBallots::default() };
+            let list = v1::ListBallots {
+                partitions: partitions.clone(),
+                after,
+                skip_deleted,
+                ..v1::ListBallots::default()
+            };
             let page = if node == self.cluster.me {
                 self.store.ask_aside(move |store| list_ballots(store, &list)).await.ok()?.ok()?
             } else {
@@ -130,7 +153,9 @@ impl Lister {
             let own = |key: &[u8]| name_of(key).filter(|name| !name.bucket.is_shadow());
             buckets.extend(page.entries.iter().filter_map(|entry| Some(own(&entry.key)?.bucket)));
             let Some(last) = own(&page.reached) else { return Some(buckets) };
-            after = format!("{}\u{1}", last.bucket).into();
+            let is_known =
+                buckets.contains(&last.bucket) || last.bucket.as_str() == holdfast_core::ids::SYSTEM_BUCKET;
+            after = if is_known { format!("{}\u{1}", last.bucket).into() } else { page.reached };
         }
     }
 
@@ -140,6 +165,7 @@ impl Lister {
         view: &ClusterView,
         query: &Query,
         deadline: Instant,
+        mut may_skip: bool,
     ) -> Result<Option<(Listing, ListedVersions)>, Error> {
         let mut answering = vec![self.cluster.me];
         answering.extend(
@@ -159,6 +185,13 @@ impl Lister {
             for effect in effects {
                 match effect {
                     Effect::AskPage { node, from, limit } => {
+                        if merge.is_behind_tombstones()
+                            && std::mem::take(&mut may_skip)
+                            && let Some(after) = self.skip_deleted(view, query, &from, &answering).await
+                        {
+                            return Box::pin(self.try_list(view, &query.continued(after), deadline, false))
+                                .await;
+                        }
                         waiting.insert(node, Instant::now() + SLOW_AFTER);
                         self.ask_page(view, query, node, from, limit, sender.clone());
                     }
@@ -208,6 +241,43 @@ impl Lister {
         }
     }
 
+    /// A key up to which no node has an object, from `from` on. A majority would not do: it may be a replica with a delete that
+    /// is never chosen, and one that lacks the object.
+    async fn skip_deleted(
+        self: &Arc<Self>,
+        view: &ClusterView,
+        query: &Query,
+        from: &[u8],
+        answering: &[NodeId],
+    ) -> Option<String> {
+        view.layout.nodes.keys().all(|node| answering.contains(node)).then_some(())?;
+        let ask = |node: NodeId| async move {
+            let list = v1::ListLocal {
+                bucket: query.bucket().to_string(),
+                prefix: query.prefix().to_owned(),
+                from: from.to_vec().into(),
+                placement_id: view.placement_id(),
+                skip_deleted: true,
+                ..Default::default()
+            };
+            if node == self.cluster.me {
+                let this = self.clone();
+                return Some(self.store.ask_aside(move |_| this.on_list(&list)).await.ok()?.ok()?.live_from);
+            }
+            match self.cluster.peers.links.get(node)?.ask(Ask::ListLocal(list)).await {
+                Ok(Reply::ListLocal(reply)) => Some(reply.live_from),
+                _ => None,
+            }
+        };
+        let bounds = timeout_at(Instant::now() + PAGE_TIME / 2, join_all(answering.iter().copied().map(ask)))
+            .await
+            .ok()?;
+        let mut after = bounds.into_iter().min()??;
+        let before_last = ('\0'..after.pop()?).next_back()?;
+        after.extend([before_last, char::MAX]);
+        (after.as_bytes() > from && query.can_resume_after(&after)).then_some(after)
+    }
+
     fn ask_page(
         self: &Arc<Self>,
         view: &ClusterView,
@@ -225,6 +295,7 @@ impl Lister {
             placement_id: view.placement_id(),
             with_versions: query.keys() != Keys::Live,
             split: true,
+            skip_deleted: false,
         };
         if node == self.cluster.me {
             let this = self.clone();

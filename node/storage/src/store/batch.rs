@@ -488,6 +488,9 @@ impl<'a> Batch<'a> {
                     Change::Stored(placed) => Some(placed.entry(&frame).1.located(&frame, position)),
                     Change::Forgotten => None,
                 };
+                if held.as_ref().is_some_and(|entry| !format::says_deleted(&entry.head)) {
+                    shared.deleted_runs.lock().on_object(&key);
+                }
                 shared.expected.on_written(&key);
                 published.memtable.active.store(key.into(), held);
             }

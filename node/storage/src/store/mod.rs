@@ -20,6 +20,7 @@ mod change;
 mod checkpoint;
 mod compactor;
 mod counter_scan;
+mod deleted_runs;
 mod error;
 mod fact;
 mod format;
@@ -256,6 +257,24 @@ impl Store {
         self.scan_span(Span::new(bucket, prefix, start, limit, true))
     }
 
+    /// A key below which nothing with `prefix` has an object, from `start` on. `None`: nothing has one.
+    pub fn first_live(
+        &self,
+        bucket: &BucketName,
+        prefix: &str,
+        start: ScanStart<'_>,
+    ) -> Result<Option<String>, StoreError> {
+        self.shared.check()?;
+        Span::new(bucket, prefix, start, 1, true)
+            .map_or(Ok(None), |span| scan::first_live(&self.shared, span))
+    }
+
+    /// As [`Self::ballots`] to the last key, without the keys that have neither an object nor versions.
+    pub fn live_ballots(&self, partitions: &PartitionSet, after: &[u8]) -> Result<BallotPage, StoreError> {
+        self.shared.check()?;
+        scan::ballots(&self.shared, partitions, after, None, false, true)
+    }
+
     fn scan_span(&self, span: Option<Span>) -> Result<ScanPage, StoreError> {
         self.shared.check()?;
         let Some(span) = span else {
@@ -286,7 +305,7 @@ impl Store {
         despite_loss: bool,
     ) -> Result<BallotPage, StoreError> {
         self.shared.check()?;
-        scan::ballots(&self.shared, partitions, after, until, despite_loss)
+        scan::ballots(&self.shared, partitions, after, until, despite_loss, false)
     }
 
     /// The tombstones of some partitions after the stored key `after`, of which no operation is above `until`; as much

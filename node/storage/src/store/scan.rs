@@ -137,6 +137,35 @@ pub(super) fn page(shared: &Shared, span: &Span) -> Result<ScanPage, StoreError>
 /// Rows that one call looks at most, of whatever partition they are: bounds the time that it takes.
 const ROWS_MAX: Limit = Limit::new("scanned rows", 4096, 8);
 
+/// Pages that one search for an object reads.
+const SKIPPED_PAGES_MAX: usize = 32;
+
+pub(super) fn first_live(
+    shared: &Shared,
+    Span { start, end, .. }: Span,
+) -> Result<Option<String>, StoreError> {
+    let (end, lost) = (end.expect("a bucket's name is ASCII"), shared.lost());
+    let (scan, mut from) = shared.deleted_runs.lock().begin(start.clone()..end.clone());
+    // The first page is short: a known run mostly ends at an object.
+    for rows_max in [2].into_iter().chain([ROWS_MAX.get(); SKIPPED_PAGES_MAX]) {
+        if from >= end {
+            break;
+        }
+        let rows = merged(shared, &from, Some(&end), rows_max)?;
+        let live = rows
+            .iter()
+            .find(|(key, row)| !format::says_deleted(row.head()) || format::check(key, row.head()).is_err());
+        from = live.or(rows.get(rows_max - 1)).map_or_else(|| end.clone(), |(key, _)| key.to_vec());
+        if live.is_some() {
+            break;
+        }
+    }
+    check_lost(lost.as_deref(), None, &start, Some(&from))?;
+    shared.deleted_runs.lock().on_scanned(scan, &from);
+    let key = || name_of(&from).map(|name| name.key.to_string()).unwrap_or_default();
+    Ok((from < end).then(key))
+}
+
 /// What is accepted in some partitions, after the stored key `after`, up to and with `until` (`None`: to the last).
 /// What cannot be read is listed without its ballot. `despite_loss`: also where something is lost.
 pub(super) fn ballots(
@@ -145,6 +174,7 @@ pub(super) fn ballots(
     after: &[u8],
     until: Option<&[u8]>,
     despite_loss: bool,
+    skips_deleted: bool,
 ) -> Result<BallotPage, StoreError> {
     let past = |key: &[u8]| [key, b"\0"].concat();
     let start = if after.is_empty() { Vec::new() } else { past(after) };
@@ -162,7 +192,10 @@ pub(super) fn ballots(
         check_lost(lost.as_deref(), Some(partitions), &start, reached.as_deref().or(end.as_deref()))?;
     }
     let of_these = rows.into_iter().filter(|(key, _)| partitions.contains(Partition::of_name(key)));
-    let entries = of_these.map(|(key, row)| {
+    let is_deleted = |(key, row): &(Bytes, Row)| {
+        format::says_usage(row.head()) == Default::default() && format::check(key, row.head()).is_ok()
+    };
+    let entries = of_these.filter(|row| !(skips_deleted && is_deleted(row))).map(|(key, row)| {
         let ballot = shared.counted(row.entry(&key)).ok().map(|entry| entry.ballot);
         (key, ballot)
     });

@@ -120,6 +120,7 @@ pub(super) struct Shared {
     pub(super) counters: Counters,
     pub(super) unnamed: Unnamed,
     pub(super) usage: UsageCounters,
+    pub(super) deleted_runs: Mutex<super::deleted_runs::DeletedRuns>,
     pub(super) expected: Expected,
     pub(super) room: watch::Sender<Room>,
     /// Bytes that were given back within redb's file and not taken again.
@@ -183,6 +184,7 @@ impl Shared {
             },
             unnamed: Unnamed::default(),
             usage: UsageCounters::default(),
+            deleted_runs: Default::default(),
             expected: Expected::default(),
             room: watch::Sender::new(Room::Enough),
             given_back: AtomicU64::new(given_back),
