@@ -20,6 +20,9 @@ tests:
       - { series: 'holdfast_census_age_seconds', values: '30x90' }
       - { series: 'holdfast_store_compaction_paused', values: '0x90' }
       - { series: 'holdfast_certificate_expiry_timestamp_seconds', values: '2592000x90' }
+      - { series: 'holdfast_clock_jump_seconds', values: '0x90' }
+      - { series: 'holdfast_clock_offset_seconds', values: '1x90' }
+      - { series: 'holdfast_settings_bytes', values: '800000x90' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 90m
@@ -159,6 +162,21 @@ tests:
       - expr: count(ALERTS{alertname="HoldfastEventsNotQueued", alertstate="firing"})
         eval_time: 12m
         exp_samples: [{ labels: '{}', value: 1 }]
+  - name: a peer confirms one clock after a downtime, and another is a year ahead until it is corrected
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_clock_jump_seconds{instance="a"}', values: '200000 0x20' }
+      - { series: 'holdfast_clock_jump_seconds{instance="b"}', values: '31536000x10 0x10' }
+      - { series: 'holdfast_clock_offset_seconds{instance="b"}', values: '31536000x10 0x10' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (last_over_time(ALERTS{instance!="", alertstate="firing"}[1h]))
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="HoldfastClockJumped", instance="b"}', value: 1 }
+          - { labels: '{alertname="HoldfastClockOffset", instance="b"}', value: 1 }
+      - expr: count(ALERTS{instance!="", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
   - name: everything else at once
     interval: 1m
     input_series:
@@ -172,6 +190,7 @@ tests:
       - { series: 'holdfast_disk_free_bytes', values: '10x1500' }
       - { series: 'holdfast_scrub_late', values: '1x1500' }
       - { series: 'holdfast_census_age_seconds', values: '0+60x1500' }
+      - { series: 'holdfast_settings_bytes', values: '900000x1500' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25h
@@ -185,3 +204,4 @@ tests:
           - { labels: '{alertname="HoldfastDiskFillsUp"}', value: 1 }
           - { labels: '{alertname="HoldfastScrubLate"}', value: 1 }
           - { labels: '{alertname="HoldfastCensusOld"}', value: 1 }
+          - { labels: '{alertname="HoldfastSettingsNearlyFull"}', value: 1 }

@@ -119,3 +119,25 @@ groups:
         annotations:
           summary: Webhook events cannot be moved to their queues. A key with 32 of them refuses writes
           do: Look for unavailable partitions and full disks in `holdfast cluster status`.
+      - alert: HoldfastClockJumped
+        expr: holdfast_clock_jump_seconds > 0
+        # After a long downtime, a peer confirms the clock within seconds.
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: A node distrusts its clock after a jump or a long downtime. Expiry may wait, and puts with a default retention may fail
+          do: Follow "A clock is wrong" in docs/operations.md.
+      - alert: HoldfastClockOffset
+        # Well before the 15 minutes at which writes and S3 signatures can fail.
+        expr: holdfast_clock_offset_seconds > 60
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: A node's clock is over a minute from every other node's
+          do: Follow "A clock is wrong" in docs/operations.md.
+      - alert: HoldfastSettingsNearlyFull
+        expr: max(holdfast_settings_bytes) > 0.8 * 1048576
+        labels: { severity: ticket }
+        annotations:
+          summary: Buckets, keys, issuers and hooks take over 80% of their 1 MiB
+          do: Follow "The settings are nearly full" in docs/operations.md.
