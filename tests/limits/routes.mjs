@@ -27,7 +27,7 @@ const BATCH_ITEMS = 15;
 const PADDING = encode([[1000, ZEROS]]);
 
 /** The services that are not Holdfast's own, with a valid message. */
-const STANDARD_RPCS = [
+export const STANDARD_RPCS = [
   ["grpc.health.v1.Health/Check", EMPTY],
   ["grpc.health.v1.Health/Watch", EMPTY],
   ["grpc.reflection.v1.ServerReflection/ServerReflectionInfo", encode([[4, "holdfast.v1.Objects"]])],

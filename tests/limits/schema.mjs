@@ -25,8 +25,9 @@ assert.equal(RPCS.length, SOURCE.match(/^\s*rpc\b/gm).length, "the declaration o
 export function encodeRequest(type, values, repetitions = 1) {
   return encode(
     MESSAGES.get(type).flatMap(({ name, number, type: fieldType, isRepeated }) => {
-      const isScalar = /^[a-z]/.test(fieldType);
+      const isScalar = /^[a-z]/.test(fieldType) || typeof values[name] === "number";
       if (isScalar && Object.hasOwn(values, name)) return [[number, values[name]]];
+      if (values[name]?.constructor === Object) return [[number, encodeRequest(fieldType, values[name])]];
       if (!fieldType.endsWith("Request")) return [];
       return Array(isRepeated ? repetitions : 1).fill([number, encodeRequest(fieldType, values)]);
     }),

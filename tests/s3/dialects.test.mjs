@@ -31,6 +31,19 @@ test("dialects", async (t) => {
     assert.match(JSON.parse((await answers(get("admin/v3/info"), "501")).body).Message, /not supported/);
   });
 
+  await t.test("MinIO's metadata=true adds each object's own metadata and tags to a listing", async () => {
+    const [s3, Bucket] = [cluster.sdk(), await cluster.setBucket("described", "versioning = true")];
+    for (const Key of ["a", "b", "c/d", "e"]) await s3.putObject({ Bucket, Key, Body: "x", Metadata: { "taken-by": `<${Key}&` }, Tagging: `of=${Key}` });
+    await s3.deleteObject({ Bucket, Key: "b" });
+    for (const [query, keys] of [["list-type=2", "ae"], ["marker=", "ae"], ["versions", "abe"]]) {
+      const list = async (metadata) => (await answers(cluster.wire().send("GET", `/${Bucket}?${query}&delimiter=/&metadata=${metadata}`), "200")).body;
+      const entries = (await list(true)).match(/<(Contents|Version)>.*?<\/\1>/g);
+      const shown = entries.map((entry) => [/<Key>(.*?)</, /<UserMetadata>.*<X-Amz-Meta-Taken-By>(.*?)</, /<UserTags>(.*?)</].map((field) => entry.match(field)?.[1]));
+      assert.deepEqual(shown, [...keys].map((key) => [key, `&lt;${key}&amp;`, `of=${key}`]));
+      assert.doesNotMatch(await list(false), /<User/);
+    }
+  });
+
   await t.test("calls that change nothing succeed", async () => {
     const calls = ["deleteBucketPolicy", "deleteBucketLifecycle", "putObjectAcl", "getBucketNotificationConfiguration"];
     await Promise.all(calls.map((call) => cluster.sdk()[call]({ ...NAME, ACL: "private" })));

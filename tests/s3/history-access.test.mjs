@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { bearer } from "../harness/secured-node.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { answers, assertBytes, uploadParts } from "./harness/objects.mjs";
+import { FORBIDDEN, rpc } from "./harness/rpc.mjs";
 import { assertVersions, pathOf, putMarker, putVersion } from "./harness/versions.mjs";
 import { send, Wire } from "./harness/wire.mjs";
 
@@ -59,6 +61,16 @@ test("history-access", async (t) => {
     assert.equal((await send("GET", new Wire(cluster.urls[2], keys[0]).presign("GET", pathOf(old)))).body, "secret");
     await assert.rejects(elsewhere.getObject(old), DENIED);
     await assert.rejects(elsewhere.listObjectVersions({ Bucket }), DENIED);
+  });
+
+  await t.test("purge without delete does not remove the current version", async () => {
+    const live = await putVersion(plain, { Bucket, Key: "live" }, "meow");
+    await assert.rejects(purger.deleteObject(live), DENIED);
+    assert.equal((await purger.deleteObjects({ Bucket, Delete: { Objects: [live] } })).Errors[0].Code, DENIED.name);
+    for (const which of [{ version_id: live.VersionId }, { with_current: 1 }]) {
+      await answers(rpc(cluster.urls[0], "Versions/Purge", { bucket: Bucket, key: live.Key, ...which }, bearer(keys[1].secretAccessKey)), FORBIDDEN);
+    }
+    await assertBytes(admin, live, "meow");
   });
 
   await t.test("delete only adds a marker, and only purge removes a version", async () => {

@@ -31,6 +31,7 @@ const rule = (fields) => ({ ID: "rule", Status: "Enabled", Filter: { Prefix: "" 
 const BAD_RULES = [
   ["no action", "InvalidRequest", {}],
   ["zero days", "InvalidArgument", { Expiration: { Days: 0 } }],
+  ["no kept versions and no days", "InvalidArgument", { NoncurrentVersionExpiration: { NewerNoncurrentVersions: 0 } }],
   ["days and a date", "InvalidRequest", { Expiration: { Days: 1, Date: LONG_AGO } }],
   ["a date at noon", "InvalidArgument", { Expiration: { Date: new Date("2021-01-01T12:00Z") } }],
   ["days and markers", "MalformedXML", { Expiration: { Days: 1, ExpiredObjectDeleteMarker: true } }],
@@ -82,6 +83,15 @@ test("lifecycle", async (t) => {
   await t.test("a bad rule is refused, and the earlier ones are returned as they were sent", async () => {
     for (const [title, name, fields] of BAD_RULES) await assert.rejects(setRules(Bucket, [rule(fields)]), { name }, title);
     await assert.rejects(setRules(Bucket, [rules[0], rules[0]]), { name: "InvalidArgument" });
+    assert.deepEqual(await rulesOf(Bucket), rules);
+  });
+
+  await t.test("a filter that is not understood does not become the whole bucket", async () => {
+    for (const filter of ["tmp/", "<And>tmp/</And>", "<Prefix/>tmp/", "<!-- old -->tmp/", "<?pi?>tmp/", "<prefix>tmp/</prefix>", "<Prefix><![CDATA[tmp/]]></Prefix>"]) {
+      const rule = `<Rule><Status>Enabled</Status><Filter>${filter}</Filter><Expiration><Days>1</Days></Expiration></Rule>`;
+      const { outcome } = await cluster.wire().send("PUT", `/${Bucket}?lifecycle`, { body: `<LifecycleConfiguration>${rule}</LifecycleConfiguration>` });
+      assert.deepEqual([filter, outcome], [filter, "400 MalformedXML"]);
+    }
     assert.deepEqual(await rulesOf(Bucket), rules);
   });
 

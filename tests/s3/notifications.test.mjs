@@ -3,11 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { S3Schema } from "@aws-lambda-powertools/parser/schemas/s3";
 import { createPresignedPost } from "@aws-sdk/s3-presigned-post";
 
 import { Hook } from "../hooks/harness/hook.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { uploadParts } from "./harness/objects.mjs";
+import { putVersion } from "./harness/versions.mjs";
 import { postForm, send } from "./harness/wire.mjs";
 
 const Bucket = "notifications";
@@ -24,7 +26,7 @@ const BAD_QUEUES = {
 test("notifications", async (t) => {
   const cluster = await Cluster.start(t);
   const [s3, reader] = [cluster.sdk(0), cluster.sdk(1)];
-  await Promise.all([cluster.createBucket(Bucket), cluster.createBucket("s3-writes"), cluster.setBucket("s3-json", "versioning = true")]);
+  await Promise.all([cluster.createBucket(Bucket), cluster.createBucket("s3-writes"), cluster.setBucket("s3-json", 'trash = "30d"\n[[expire]]\nprefix = "tmp/"\nafter = "1s"')]);
   const [writes, json, first, second] = await Promise.all([
     Hook.create(cluster, "s3-writes"),
     Hook.create(cluster, "s3-json", { flags: ["--format=s3"] }),
@@ -91,13 +93,28 @@ async function checkJson(cluster, hook) {
   const [s3, name] = [cluster.sdk(), { Bucket: hook.bucket, Key: "my cats/a+b ü%.txt" }];
   const { ETag, VersionId } = await s3.putObject({ ...name, Body: "meow", ContentType: "text/plain" });
   await hook.delivered(1);
-  await s3.deleteObject(name);
+  const marker = await s3.deleteObject(name);
   const [put, removed] = (await hook.delivered(2)).map(({ Records: [record] }) => record);
-  assert.deepEqual([put.eventSource, put.eventName, removed.eventName], ["aws:s3", "ObjectCreated:Put", "ObjectRemoved:Delete"]);
+  assert.deepEqual([put.eventSource, put.eventName, removed.eventName], ["aws:s3", "ObjectCreated:Put", "ObjectRemoved:DeleteMarkerCreated"]);
+  assert.equal(removed.s3.object.versionId, marker.VersionId);
   const { key, size, eTag, versionId, contentType, sequencer } = put.s3.object;
   assert.deepEqual({ Bucket: put.s3.bucket.name, Key: decodeURIComponent(key.replaceAll("+", " ")) }, name);
   assert.deepEqual([size, `"${eTag}"`, versionId, contentType], [4, ETag, VersionId, "text/plain"]);
   assert(sequencer < removed.s3.object.sequencer);
+
+  const purged = await putVersion(s3, { ...name, Key: "purged" }, "meow");
+  await s3.deleteObject(purged);
+  // Removing this one uncovers the marker, and creates none.
+  const covering = await putVersion(s3, name, "purr");
+  await s3.deleteObject(covering);
+  await cluster.cli.put(`${hook.bucket}/native`, "meow");
+  await cluster.cli.run("mv", `${hook.bucket}/native`, `${hook.bucket}/tmp/native`);
+  const records = (await hook.delivered(10)).map((event) => S3Schema.parse(event).Records[0]);
+  const idsOf = (kind) => records.filter(({ eventName }) => eventName === kind).map(({ s3 }) => s3.object.versionId).sort();
+  const [, moved, expired] = (await s3.listObjectVersions({ Bucket: hook.bucket })).DeleteMarkers;
+  assert.deepEqual(idsOf("ObjectRemoved:Delete"), [purged.VersionId, covering.VersionId].sort());
+  assert.deepEqual(idsOf("ObjectRemoved:DeleteMarkerCreated"), [marker.VersionId, moved.VersionId].sort());
+  assert.deepEqual(idsOf("LifecycleExpiration:DeleteMarkerCreated"), [expired.VersionId]);
   await hook.run("test");
   assert.equal(hook.receiver.events.at(-1).Event, "s3:TestEvent");
 }

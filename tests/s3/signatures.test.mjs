@@ -5,9 +5,9 @@ import { test } from "node:test";
 
 import { createPresignedPost } from "@aws-sdk/s3-presigned-post";
 
-import { Cluster } from "./harness/cluster.mjs";
+import { Cluster, DOMAIN } from "./harness/cluster.mjs";
 import { answers, assertAbsent, assertBytes, MIB } from "./harness/objects.mjs";
-import { digest, postForm, send, Wire } from "./harness/wire.mjs";
+import { digest, encodeForm, postForm, send, Wire } from "./harness/wire.mjs";
 
 const Bucket = "signatures";
 const PATH = `/${Bucket}/cat`;
@@ -65,6 +65,20 @@ async function ofRequests(t, cluster) {
     }
   });
 
+  await t.test("a presigned URL's payload hash is enforced, wherever the signature has it", async () => {
+    const hash = digest("sha256", "meow");
+    for (const [Key, parameter, payload] of [["query", "X-Amz-Content-Sha256"], ["lower", "x-amz-content-sha256"], ["both", "X-Amz-Content-Sha256", hash]]) {
+      const { UploadId } = await s3.createMultipartUpload({ Bucket, Key });
+      for (const part of [`&partNumber=1&uploadId=${UploadId}`, ""]) {
+        const url = wire.presign("PUT", `/${Bucket}/${Key}?${parameter}=${hash}${part}`, 3600, new Date(), payload);
+        for (const body of ["hiss", ""]) await answers(send("PUT", url, { body }), "400 XAmzContentSHA256Mismatch");
+        assert.match((await send("PUT", url, { body: "hiss", headers: { "x-amz-content-sha256": "UNSIGNED-PAYLOAD" } })).outcome, /^40[03]/);
+        await assertAbsent(s3, { Bucket, Key });
+        await answers(send("PUT", url, { body: "meow" }), "200");
+      }
+    }
+  });
+
   await t.test("a signed trailer cannot be altered or removed", async () => {
     const [name, sum] = [{ Bucket, Key: "trailer" }, digest("sha256", "meow", "base64")];
     const put = (...change) =>
@@ -80,6 +94,36 @@ async function ofRequests(t, cluster) {
 
 async function ofForms(t, cluster) {
   const [s3, wire, Conditions] = [cluster.sdk(), cluster.wire(), [["content-length-range", 2, 2 * MIB]]];
+
+  await t.test("a form's policy needs a condition on the bucket", async () => {
+    const { url, fields } = wire.form(Bucket, { key: "unbound" }, []);
+    for (const more of [{}, { bucket: Bucket }]) await answers(postForm({ url, fields: { ...fields, ...more } }, "meow"), DENIED);
+    await answers(postForm(wire.form(Bucket, { key: "unbound", bucket: "other" }, []), "meow"), DENIED);
+    await assertAbsent(s3, { Bucket, Key: "unbound" });
+    for (const match of ["eq", "starts-with"]) await answers(postForm(wire.form(Bucket, { key: "bound" }, [[match, "$bucket", Bucket]]), "meow"), "204");
+  });
+
+  await t.test("the bounds of a form's size may be strings", async () => {
+    const post = (bounds, bytes) => postForm(wire.form(Bucket, { key: "sized", bucket: Bucket }, [["content-length-range", ...bounds]]), bytes);
+    await answers(post(["0", "100"], "meow"), "204");
+    await answers(post([0, "3"], "meow"), "400 EntityTooLarge");
+    await answers(post(["5", "100"], "meow"), "400 EntityTooSmall");
+    for (const bad of ["many", "", "-1"]) await answers(post(["0", bad], "meow"), "400 InvalidPolicyDocument");
+  });
+
+  await t.test("a form is answered with the object's absolute URL", async () => {
+    const host = `${Bucket}.${DOMAIN}`;
+    for (const status of ["200", "201", "204"]) {
+      const { url, fields } = wire.form(Bucket, { key: "a/b c&d", bucket: Bucket, success_action_status: status }, []);
+      const form = await encodeForm(fields, "meow");
+      for (const [to, base, more] of [[url, url], [`${url}/`, url], [wire.endpoint, `https://${host}`, { host, "x-forwarded-proto": "https" }]]) {
+        const { headers, body } = await answers(send("POST", to, { ...form, headers: { ...form.headers, ...more } }), status);
+        assert.equal(headers.location, `${base}/a/b%20c%26d`);
+        if (status === "201") assert.equal(body.match(/<Location>(.*?)</)[1], headers.location);
+      }
+    }
+  });
+
   const versions = {
     2: (Key, expiresS) => wire.formV2(Bucket, Key, expiresS, Conditions),
     4: (Key, Expires) => createPresignedPost(s3, { Bucket, Key, Expires, Conditions }),

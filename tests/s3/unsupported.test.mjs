@@ -52,6 +52,37 @@ test("unsupported", async (t) => {
     });
   }
 
+  await t.test("a subresource with a value never falls back to a plain delete or put", async () => {
+    const name = { Bucket, Key: "subresource" };
+    await Promise.all([s3.putObject({ ...name, Body: "meow" }), cluster.createBucket("empty")]);
+    for (const query of ["acl=1", "ACL=true", "retention=1", "legal-hold", "uploads=1", "versioning=1"]) {
+      for (const path of [`/${Bucket}/${name.Key}`, "/empty"]) await answers(wire.send("DELETE", `${path}?${query}`), "501 NotImplemented");
+    }
+    for (const query of ["policy=1", "restore=1", "attributes=1"]) {
+      for (const headers of [{}, { "x-amz-copy-source": `${Bucket}/kept` }]) {
+        await answers(wire.send("PUT", `/${Bucket}/${name.Key}?${query}`, { headers }), "501 NotImplemented");
+      }
+    }
+    await assertBytes(s3, name, "meow");
+    await s3.headBucket({ Bucket: "empty" });
+  });
+
+  await t.test("MinIO's extensions, as headers and as parameters", async () => {
+    for (const [method, rest, name] of [
+      ["DELETE", "/ke", "x-minio-force-delete"],
+      ["GET", "/kept", "x-minio-extract"],
+      ["GET", "", "x-minio-extract"],
+      ["PUT", "/dated", "X-Minio-Source-Mtime"],
+    ]) {
+      await answers(wire.send(method, `/${Bucket}${rest}`, { headers: { [name.toLowerCase()]: "true" } }), "501 NotImplemented");
+      await answers(send(method, wire.presign(method, `/${Bucket}${rest}?${name}=true`)), "501 NotImplemented");
+    }
+    await answers(wire.send("GET", `/${Bucket}?events=s3:ObjectCreated:Put`), "501 NotImplemented");
+    await answers(wire.send("DELETE", `/${Bucket}`, { headers: { "x-minio-force-delete": "true" } }), "409 BucketNotEmpty");
+    await answers(wire.send("DELETE", `/${Bucket}/ke`, { headers: { "x-minio-force-delete": "false" } }), "204");
+    await assertBytes(s3, kept, "meow");
+  });
+
   for (const [call, input, name = "NotImplemented"] of CALLS) {
     await t.test(`${call} with ${Object.keys(input).at(-1)}`, async () => {
       await assert.rejects(s3[call]({ ...kept, ...input }), { name });

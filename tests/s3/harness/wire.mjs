@@ -50,12 +50,12 @@ export class Wire {
     return this.send("PUT", path, { body, headers: { ...headers, "x-amz-trailer": "x-amz-checksum-sha256" } });
   }
 
-  presign(method, path, expiresS = 3600, date = new Date()) {
+  presign(method, path, expiresS = 3600, date = new Date(), payload = "UNSIGNED-PAYLOAD") {
     const signer = new Signer(this.credentials, this.region, date);
     const url = new URL(this.endpoint + path);
     const parameters = { Algorithm: ALGORITHM, Credential: signer.credential, Date: signer.time, Expires: expiresS, SignedHeaders: "host" };
     for (const [name, value] of Object.entries(parameters)) url.searchParams.set(`X-Amz-${name}`, value);
-    return `${url}&X-Amz-Signature=${signer.signRequest(method, url, { host: url.host }, "UNSIGNED-PAYLOAD")}`;
+    return `${url}&X-Amz-Signature=${signer.signRequest(method, url, { host: url.host }, payload)}`;
   }
 
   /** `path` may end in signed parameters, in their order. */
@@ -73,6 +73,15 @@ export class Wire {
     return { url: `${this.endpoint}/${bucket}`, fields };
   }
 
+  /** Its policy has only `conditions`, beside those on `given` and the signature's fields. */
+  form(bucket, given, conditions) {
+    const { credential, time, key } = new Signer(this.credentials, this.region, new Date());
+    const fields = { ...given, "x-amz-algorithm": ALGORITHM, "x-amz-credential": credential, "x-amz-date": time };
+    const exact = Object.entries(fields).map(([name, value]) => ({ [name]: value }));
+    const policy = btoa(JSON.stringify({ expiration: new Date(Date.now() + 3_600_000), conditions: [...exact, ...conditions] }));
+    return { url: `${this.endpoint}/${bucket}`, fields: { ...fields, policy, "x-amz-signature": hmac(key, policy).toString("hex") } };
+  }
+
   signV2(message) {
     return createHmac("sha1", this.credentials.secretAccessKey).update(message).digest("base64");
   }
@@ -88,7 +97,7 @@ export class Wire {
   }
 }
 
-/** Resolves to `headers`, `body` and `outcome`: the status and any error code, such as "200" or "404 NoSuchKey". */
+/** Resolves to `headers`, their unjoined `lines`, `body` and `outcome`: the status and any error code, such as "200" or "404 NoSuchKey". */
 export function send(method, url, { headers, body = "" } = {}) {
   const { outgoing, answer } = begin(method, url, { "content-length": Buffer.byteLength(body), ...headers });
   outgoing.end(body);
@@ -101,17 +110,21 @@ export function begin(method, url, headers) {
   const answer = new Promise((resolve, reject) => outgoing.on("response", resolve).on("error", reject)).then(async (response) => {
     const body = await text(response);
     const outcome = [response.statusCode, ...(body.match(/(?<=<Code>)\w+/) ?? [])].join(" ");
-    return { outcome, headers: response.headers, body };
+    return { outcome, headers: response.headers, lines: response.headersDistinct, body };
   });
   return { outgoing, answer };
 }
 
 export async function postForm({ url, fields }, bytes) {
+  return send("POST", url, await encodeForm(fields, bytes));
+}
+
+export async function encodeForm(fields, bytes) {
   const form = new FormData();
   for (const [name, value] of Object.entries(fields)) form.set(name, value);
   form.set("file", new Blob([bytes]), "cat.txt");
   const encoded = new Response(form);
-  return send("POST", url, { headers: Object.fromEntries(encoded.headers), body: Buffer.from(await encoded.arrayBuffer()) });
+  return { headers: Object.fromEntries(encoded.headers), body: Buffer.from(await encoded.arrayBuffer()) };
 }
 
 function chunkedHeaders(mode, length) {
