@@ -195,6 +195,7 @@ impl Client {
             size: large.info.size,
             hash: Bytes::copy_from_slice(&large.info.hash),
             index,
+            hold: false,
         };
         let (size, hash) = (large.info.size, large.info.hash);
         let call = Call {

@@ -34,6 +34,7 @@ fn an_upload_is_read_only_under_its_own_name() {
                 hash: info.hash.clone(),
                 index: 0,
                 version_id: String::new(),
+                hold: false,
             };
             bed.rpc(&jwt(user), "Chunks/Read", &[chunk.encode_to_vec()]).err()
         };

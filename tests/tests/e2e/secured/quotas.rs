@@ -193,6 +193,7 @@ fn listing_and_reading_do_not_keep_the_file_of_a_deleted_object() {
             hash: hash.into(),
             index: 0,
             version_id: String::new(),
+            hold: false,
         };
         assert_eq!(bed.ask(&token, "DELETE", &format!("/o/b/{}", key()), &[], b"").status, 204);
         until("the file is gone", PATIENCE, || async {

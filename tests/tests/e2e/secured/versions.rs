@@ -82,6 +82,7 @@ fn existing_rights_reach_no_old_version() {
                 hash,
                 index: 0,
                 version_id,
+                hold: false,
             };
             assert!(bed.rpc("", "Chunks/Read", &[chunk.encode_to_vec()]).is_err());
         }
