@@ -130,7 +130,7 @@ test("a slow or failed request's line says where the time went", async (t) => {
 test("a trace continues its caller's and spans the peers; no credential is logged or traced", async (t) => {
   const scope = Scope.of(t);
   const [collector, secrets, issuer] = [await startCollector(scope), await createSecrets(scope), new Issuer()];
-  const flags = ["--registry-dir=registry", "--access-log", NEVER_SLOW, `--otlp-endpoint=${collector.url}`, "--otlp-headers=x-api-key=collector-secret"];
+  const flags = ["--registry-dir=registry", "--access-log", NEVER_SLOW, `--otlp-endpoint=${collector.url}`, "--otlp-headers=x-api-key=collector-secret%20%2C+%3D"];
   const servers = await startServers(scope, 3, { secrets, flags });
   const [server] = servers;
   await issuer.register(server.cli);
@@ -158,7 +158,7 @@ test("a trace continues its caller's and spans the peers; no credential is logge
     return new Set(spans().map(({ node }) => node)).size === 3 && spans().every((span) => ids.includes(span.parent));
   });
   assert.equal(spans().find((span) => span.parent === parent).attributes["holdfast.request_id"], idOf(put));
-  assert.deepEqual([collector.path, collector.headers["x-api-key"]], ["/v1/traces", "collector-secret"]);
+  assert.deepEqual([collector.path, collector.headers["x-api-key"]], ["/v1/traces", "collector-secret ,+="]);
 
   const recorded = [...servers.map(({ program }) => program.stderr), ...collector.bodies].join();
   const signatures = [new URL(signed).searchParams.get("token"), new URL(presigned).searchParams.get("X-Amz-Signature")];
@@ -170,4 +170,14 @@ test("a trace continues its caller's and spans the peers; no credential is logge
   await server.put("b/k", "without a collector");
   await server.untilLogged(({ message }) => message === "traces cannot be exported");
   await until("dropped spans are counted", async () => (await server.metric("spans_dropped_total")) > 0);
+});
+
+test("a delete whose URL names another version, or an S3 call, keeps the object", async (t) => {
+  const server = await Server.start(Scope.of(t), "node");
+  await server.put("b/k", "old");
+  const { version } = JSON.parse((await server.request("GET", "/o/b")).text).objects[0];
+  await server.put("b/k", "new");
+  for (const [query, status] of [[`version=${version}`, 412], ["versionId=x", 400], ["tagging", 400], ["", 204]]) {
+    assert.equal((await server.request("DELETE", `/o/b/k?${query}`)).status, status, query);
+  }
 });

@@ -55,7 +55,7 @@ test("unsupported", async (t) => {
   await t.test("a subresource with a value never falls back to a plain delete or put", async () => {
     const name = { Bucket, Key: "subresource" };
     await Promise.all([s3.putObject({ ...name, Body: "meow" }), cluster.createBucket("empty")]);
-    for (const query of ["acl=1", "ACL=true", "retention=1", "legal-hold", "uploads=1", "versioning=1"]) {
+    for (const query of ["acl=1", "ACL=true", "retention=1", "legal-hold", "uploads=1", "versioning=1", "VersionId=x"]) {
       for (const path of [`/${Bucket}/${name.Key}`, "/empty"]) await answers(wire.send("DELETE", `${path}?${query}`), "501 NotImplemented");
     }
     for (const query of ["policy=1", "restore=1", "attributes=1"]) {

@@ -24,7 +24,9 @@ use super::pieces::{Room, in_pieces};
 use super::read::{HASH, METADATA_PREFIX, hex};
 use super::reply;
 use super::reply::ascii;
+use super::s3::is_subresource;
 use super::streamed_put::store_pieces;
+use super::view::view_of;
 use crate::http::framing::discard;
 use crate::metrics::Metrics;
 
@@ -108,7 +110,11 @@ pub(super) async fn delete(
     name: ObjectName,
     parts: &request::Parts,
 ) -> Result<Response<Body>, Error> {
-    let condition = mutation_condition(&parts.headers)?;
+    check_query(parts)?;
+    let condition = match (mutation_condition(&parts.headers)?, view_of(parts.uri.query())?.version) {
+        (Condition::Always | Condition::IfPresent, Some(version)) => Condition::IfVersion(version),
+        (condition, _) => condition,
+    };
     let op = op_id(&parts.headers)?;
     let deleted = api.delete(context, name, op, condition, op.is_some()).await?;
     if deleted.found {
@@ -116,6 +122,18 @@ pub(super) async fn delete(
     } else {
         let error = Error::new(Code::NotFound, "there is no such object: nothing was deleted");
         Err(error.with_tombstone(deleted.version))
+    }
+}
+
+/// With one of S3's parameters, the caller means something else than to delete the current object.
+fn check_query(parts: &request::Parts) -> Result<(), Error> {
+    match form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes())
+        .find(|(name, _)| is_subresource(name))
+    {
+        Some((name, _)) => {
+            Err(Error::owned(Code::Invalid, format!("{name:?} is a parameter of the S3 API, at /BUCKET/KEY")))
+        }
+        None => Ok(()),
     }
 }
 
