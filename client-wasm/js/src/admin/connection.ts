@@ -33,6 +33,11 @@ type Attempt = Pick<TransportRequest, "headers" | "signal">;
 /** The node is too old for the call. During an upgrade, another may know it. */
 class UnimplementedError extends AdminError {}
 
+/** No connection was made, which Node.js can tell and browsers cannot. */
+class UnsentError extends AdminError {}
+
+const isInDoubt = (error: AdminError) => IN_DOUBT.includes(error.code) && !(error instanceof UnsentError);
+
 export class Connection {
   readonly #options: AdminOptions;
   readonly #endpoints: readonly [string, ...string[]];
@@ -86,7 +91,7 @@ export class Connection {
       }
     }
     const failure = failures.find(({ code }) => !IN_DOUBT.includes(code)) ?? failures.at(-1);
-    if (kind === "change" && failures.some(({ code }) => IN_DOUBT.includes(code))) {
+    if (kind === "change" && failures.some(isInDoubt)) {
       throw new AdminError(
         "outcome-unknown",
         `the change may or may not have taken effect (${failure?.message})`,
@@ -94,6 +99,8 @@ export class Connection {
         failure?.requestId,
       );
     }
+    if (kind === "change" && failure instanceof UnsentError)
+      throw new AdminError("unavailable", `${failure.message}: nothing was changed`, failure.cause);
     throw failure;
   }
 
@@ -149,6 +156,8 @@ export class Connection {
     } catch (error) {
       options.signal?.throwIfAborted();
       if (!(error instanceof AdminError)) {
+        if (error instanceof NoReplyError && !error.sent)
+          throw new UnsentError("network", "no node could be reached", error.cause);
         throw timeout.aborted
           ? new AdminError("timeout", "no node answered in time")
           : new AdminError("network", "no node could be reached", error instanceof NoReplyError ? error.cause : error);
