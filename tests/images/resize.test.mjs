@@ -55,10 +55,13 @@ test("bad input gets an error that names the cause", async (t) => {
   const huge = Buffer.from(png);
   for (const at of [16, 20]) huge.writeUInt32BE(60_000, at);
   huge.writeUInt32BE(crc32(huge.subarray(12, 29)), 29);
+  const progressive = await scene(80, 60).jpeg({ progressive: true, chromaSubsampling: "4:4:4" }).toBuffer();
+  for (const at of [5, 7]) progressive.writeUInt16BE(9200, progressive.indexOf("ffc2", "hex") + at);
   for (const [source, query, status, says] of [
     [jpeg.subarray(0, jpeg.length * 0.7), "width=400", 400, /JPEG is truncated/],
     [png.subarray(0, png.length / 2), "width=40", 400, /PNG is truncated/],
     [huge, "width=400", 413, /60000 x 60000 pixels/],
+    [progressive, "width=400", 413, /9200 x 9200 pixels needs \d+ MiB/],
     ["<!doctype html><script>alert(1)</script>", "width=400", 400, /is HTML/],
     ['<svg xmlns="http://www.w3.org/2000/svg"/>', "format=png", 400, /SVG/],
     [Buffer.concat([Buffer.from("\0\0\0\x18ftypheic"), Buffer.alloc(3 << 20)]), "width=400", 400, /HEIC/],
@@ -72,7 +75,7 @@ test("bad input gets an error that names the cause", async (t) => {
       assert.deepEqual([response.status, says.test(message)], [status, true], message);
     }
   }
-  assert.equal(await count("misses_total"), 6);
+  assert.equal(await count("misses_total"), 7);
 });
 
 test("variants are cached, validated and authorized each time", async (t) => {
@@ -102,4 +105,16 @@ test("variants are cached, validated and authorized each time", async (t) => {
   assert.equal((await sharp(await bytesOf(await auto(known))).metadata()).height, 50);
   await get(key, "", undefined, "DELETE");
   assert.equal((await auto({})).status, 404);
+});
+
+test("a tiny file with a huge canvas is charged by its pixels, to its caller alone", async (t) => {
+  const { node, get } = await startResizer(Scope.of(t), "--user-rate=1");
+  const gif = Buffer.from("R0lGODlhAQABAIAAAAAAAP///ywAAAAAAQABAAACAkQBADs=", "base64");
+  for (const [user, side, next] of [["eve", 3000, "overloaded"], ["ann", 100, "not-found"]]) {
+    const [key, token] = [`users/${user}/a.gif`, bearer(node.issuer.token(user))];
+    for (const at of [6, 8]) gif.writeUInt16LE(side, at);
+    await node.put(key, gif);
+    await bytesOf(await get(key, "width=64", token));
+    assert.equal((await (await get(`users/${user}/none`, "", token)).json()).code, next);
+  }
 });

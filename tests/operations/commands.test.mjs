@@ -8,10 +8,11 @@ import { describe, test } from "node:test";
 import { Cli } from "../harness/cli.mjs";
 import { createSecrets } from "../harness/cluster.mjs";
 import { Issuer } from "../harness/issuer.mjs";
+import { freePort } from "../harness/ports.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, Server, USER_RULES } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
-import { until } from "../harness/wait.mjs";
+import { until, untilServing } from "../harness/wait.mjs";
 
 /** They print nothing but instructions, a log or a script. */
 const WITHOUT_DATA = ["init", "serve", "cluster wait", "bucket delete", "key revoke", "issuer set", "issuer delete", "share revoke", "hook delete", "hook enable", "hook disable", "completions"];
@@ -60,6 +61,40 @@ describe("commands", { concurrency: true }, () => {
     const cli = new Cli(scope, binary, `HTTPS://127.0.0.1:${server.port}/,`, ["--ca=keys/ca.pem", server.secrets.cliFlag]);
     await until("it is registered", async () => (await cli.status()).nodes.length > 0);
     assert.equal((await cli.status()).nodes[0].capacity, 2.5e9);
+  });
+
+  test("times and durations are spelt alike everywhere, and printed readably", async (t) => {
+    const scope = Scope.of(t);
+    const server = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
+    const { cli } = server;
+    assert.match(await cli.run("bucket", "set", "b", await cli.file('trash = "6mo"')), /trash.*6 ?months/);
+    await server.put("b/k", "k");
+    assert.match((await cli.attempt("rewind", "b", "--dry-run", "--to=2020-12-30 14:00:00 UTC")).stderr, /back to 2020-12-30T14:00:00/);
+    await cli.run("rewind", "b", "--dry-run", "--to=1mo");
+    await cli.run("expire", "b", "--dry-run", "--in=1mo");
+    const day = new Date(Date.now() + 3 * 86_400_000).toISOString().slice(0, 10);
+    for (const command of [["sign"], ["share", "create"]]) {
+      const told = (time) => cli.attempt(...command, "b/k", `--expires-in=${time}`);
+      assert.match((await told(`${day} 12:00 UTC`)).stderr, new RegExp(`expires ${day}`));
+      for (const time of [day, "6m"]) assert.match((await told(time)).stderr, /expires \d{4}-/);
+      assertFails(await told("2020-01-31"), /has passed/, 2);
+    }
+  });
+
+  test("switches take 0 and 1, and an ignored proxy gets a warning", async (t) => {
+    const scope = Scope.of(t);
+    for (const value of ["0", "1"]) {
+      const [client, peer, proxy] = [await freePort(), await freePort(), await freePort()].map((port) => `127.0.0.1:${port}`);
+      const variables = { HOLDFAST_NO_FSYNC: value, HOLDFAST_ACCESS_LOG: value, HTTPS_PROXY: `http://ann:hidden@${proxy}` };
+      const flags = [`--data-dir=${value}`, `--client-listen=${client}`, `--peer-listen=${peer}`, "--stop-grace-s=0"];
+      const node = scope.spawn("node", binary, ["serve", ...flags], variables);
+      await untilServing(node, `http://${client}/readyz`);
+      node.kill("SIGTERM");
+      await node.exited;
+      assert.equal(/WARN.*fsync/.test(node.stderr), value === "1", node.stderr);
+      assert.match(node.stderr, /HTTPS?_PROXY is ignored/i);
+      assert.doesNotMatch(node.stderr, /hidden/);
+    }
   });
 
   test("an error in the settings file does not quote a secret", async (t) => {

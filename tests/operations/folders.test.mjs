@@ -1,14 +1,15 @@
 // Data folders, registries and settings that do not belong together are refused, and the remedy works.
 
 import assert from "node:assert/strict";
-import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, cpSync, existsSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
 import { createSecrets } from "../harness/cluster.mjs";
 import { Scope } from "../harness/scope.mjs";
-import { Server, startAll, stopAll, USER_RULES } from "../harness/server.mjs";
+import { MIB, Server, startAll, stopAll, USER_RULES } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
+import { within } from "../harness/wait.mjs";
 import { assertHasAll, startArchivedCluster, unarchive } from "./archives.mjs";
 
 test("a forgotten node that starts first does not undo the restore", async (t) => {
@@ -69,4 +70,52 @@ test("one node whose only segment is deleted reports corruption", async (t) => {
   assert.deepEqual([status, JSON.parse(text).code], [500, "integrity"], text);
   await server.put("b/lost", "again");
   assert.equal((await server.object("GET", "b/lost")).text, "again");
+});
+
+test("data and backups are private under umask 022, and an open folder gets a warning", async (t) => {
+  const [scope, umask] = [Scope.of(t), process.umask(0o022)];
+  t.after(() => process.umask(umask));
+  const server = await Server.start(scope, "node", { flags: ["--stop-grace-s=0"] });
+  for (const size of [1, 2 * MIB]) await server.put(`b/${size}`, Buffer.alloc(size));
+  const { stderr } = await server.cli.attempt("backup", "backup");
+  await server.stop();
+  for (const name of readdirSync(scope.folder, { recursive: true })) {
+    const entry = statSync(join(scope.folder, name));
+    assert.equal(entry.mode & 0o777, entry.isDirectory() ? 0o700 : 0o600, `the mode of ${name}`);
+  }
+  assert.doesNotMatch(stderr + server.program.stderr, /chmod/);
+
+  for (const name of ["node", "backup"]) chmodSync(join(scope.folder, name), 0o755);
+  await server.start();
+  await server.untilLogged(({ message }) => /chmod 700/.test(message));
+  assert.match((await server.cli.attempt("backup", "backup")).stderr, /warning: .*chmod 700 backup/);
+});
+
+test("a list, a range or quotes are no data folder, unless it is already a store", async (t) => {
+  const scope = Scope.of(t);
+  const server = await Server.start(scope, "node", { flags: ["--stop-grace-s=0"] });
+  await server.put("b/k", "k");
+  await server.stop();
+  for (const name of ["d1,d2", "d{1...4}", '"data"']) {
+    const program = scope.spawn(name, binary, ["serve", `--client-listen=${server.address}`, "--peer-listen=127.0.0.1:0"], { HOLDFAST_DATA_DIR: name });
+    assert.notEqual(await within(60_000, name, program.exited), 0);
+    assert.match(program.stderr, /one local folder/);
+    assert(!existsSync(join(scope.folder, name)));
+  }
+  renameSync(server.folder, join(scope.folder, "d1,d2"));
+  server.folder = "d1,d2";
+  await server.start();
+  assert.equal((await server.object("GET", "b/k")).text, "k");
+});
+
+test("an idle node stops when its files are deleted", { concurrency: true }, async (t) => {
+  const stopsWithout = (name) =>
+    t.test(name, async (t) => {
+      const server = await Server.start(Scope.of(t), "node");
+      await server.put("b/k", "k");
+      rmSync(join(server.scope.folder, name), { recursive: true, maxRetries: 5 });
+      assert.equal(await within(60_000, "the node", server.program.exited), 1);
+      assert.match(server.program.stderr, /were deleted/);
+    });
+  await Promise.all(["node", "node/wal", "node/heads.redb"].map(stopsWithout));
 });

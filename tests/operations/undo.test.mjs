@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { Store } from "../../client-wasm/js/dist/inline.js";
 import { createSecrets } from "../harness/cluster.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, forEachNumber, MIB, Server, startAll, startServers, stopAll } from "../harness/server.mjs";
@@ -76,6 +77,53 @@ describe("undo", { concurrency: true }, () => {
     await cli.run("versions", "purge", "-r", "b", "--all");
     await until("the large body is freed", () => servers.every(({ folder }) => readdirSync(join(folder, "uploads")).length === 0));
     await cli.run("bucket", "delete", "b");
+  });
+
+  test("a rewind to a purged version's time is gone, but an undelete leaves no such gap", async (t) => {
+    const server = await Server.start(Scope.of(t), "node", { flags: ["--stop-grace-s=0"] });
+    await configure(server, 'trash = "30d"');
+    for (const body of ["v1", "v2"]) for (const key of ["purged", "undeleted"]) await server.put(`b/${key}`, body);
+    const then = await sleep(5).then(() => sleep(5, new Date().toISOString()));
+    await server.cli.run("rm", "b/undeleted");
+    await server.cli.run("trash", "undelete", "b/undeleted");
+    for (const key of ["purged", "undeleted"]) await server.put(`b/${key}`, "v3");
+    await server.cli.run("versions", "purge", "b/purged", (await server.json("versions", "list", "b/purged"))[1].version_id);
+    await server.stop();
+    await server.start();
+    assert.match(await server.cli.run("rewind", "b", `--to=${then}`), /^gone +b\/purged\nrestore +b\/undeleted\n$/);
+    assert.deepEqual([await textOf(server, "purged"), await textOf(server, "undeleted")], ["v3", "v2"]);
+  });
+
+  test("a large body counts once through caption edits, and until its last version is purged", async (t) => {
+    const [scope, size] = [Scope.of(t), 2_000_000];
+    const server = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
+    await configure(server, 'trash = "30d"\nquota = "3Mi"');
+    const store = new Store({ bucket: "b", endpoints: server.url, token: server.secrets.adminKey });
+    scope.defer(() => store.close());
+    const assertBodies = async (count, when) => {
+      const { chargedBytes } = await store.usage();
+      assert(chargedBytes >= count * size && chargedBytes <= count * (size + 4096), `${chargedBytes} bytes ${when}`);
+    };
+    // Version 0 is the newest. Of four, it is a delete marker.
+    for (const order of ["012", "021", "102", "120", "201", "210", "1023", "3201"]) {
+      await store.put("photo", randomBytes(size));
+      for (const caption of ["one", "two"]) await store.setMetadata("photo", { metadata: { caption } });
+      if (order.length === 4) await store.delete("photo");
+      const versions = await server.json("versions", "list", "b/photo");
+      for (const at of order) {
+        await assertBodies(1, `before purging ${at} of ${order}`);
+        await store.versions.purge("photo", versions[at].version_id);
+      }
+      await assertBodies(0, `after ${order}`);
+    }
+    await store.put("photo", randomBytes(size));
+    await store.setMetadata("photo", { metadata: { caption: "purged" } });
+    await store.versions.purge("photo", (await server.json("versions", "list", "b/photo"))[0].version_id);
+    await configure(server, 'trash = "30d"\nquota = "5Mi"');
+    await store.put("photo", randomBytes(size));
+    await store.setMetadata("photo", { metadata: { caption: "another body" } });
+    await assertBodies(2, "after an overwrite");
+    await assert.rejects(store.put("photo", randomBytes(size)), { code: "quota-exceeded" });
   });
 
   test("rules expire objects, versions, markers and uploads by themselves", async (t) => {

@@ -1,0 +1,52 @@
+// The file of a replaced or purged body stays as long as it is being read, and no longer.
+
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { readdirSync } from "node:fs";
+import { get } from "node:http";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Scope } from "../harness/scope.mjs";
+import { MIB, Server } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
+
+const untilFiles = ({ folder }, count) => until(`${count} files are left`, () => readdirSync(join(folder, "uploads")).length === count);
+
+describe("old files", { concurrency: true }, () => {
+  test("a download at 50 KiB/s outlasts the replacement of its object", async (t) => {
+    const [server, body, pieces] = [await Server.start(Scope.of(t), "node"), randomBytes(24 * MIB), []];
+    await server.put("b/film", body);
+    const [response] = await once(get(`${server.url}/o/b/film`, { agent: false }), "response");
+    await server.put("b/film", "replaced");
+    // The rest is read at full speed. It is there so that socket buffers cannot hold the whole body.
+    let slowBytes = 6 * MIB;
+    for await (const piece of response) {
+      pieces.push(piece);
+      slowBytes -= piece.length;
+      if (slowBytes > 0) await sleep((1000 * piece.length) / (50 << 10));
+    }
+    assert(body.equals(Buffer.concat(pieces)));
+    await untilFiles(server, 0);
+  });
+
+  for (const signal of ["SIGTERM", "SIGKILL"]) {
+    test(`purged versions are freed after ${signal} and a restart`, async (t) => {
+      const [server, body] = [await Server.start(Scope.of(t), "node", { flags: ["--stop-grace-s=0"] }), randomBytes(2 * MIB)];
+      const { cli } = server;
+      await cli.run("bucket", "set", "b", await cli.file("versioning = true"));
+      for (const key of ["old", "old", "all", "all", "newest", "newest"]) await server.put(`b/${key}`, body);
+      // The node stores its list of unfinished uploads every 5 s.
+      await sleep(10_000);
+      await cli.run("versions", "purge", "b/old", "--old");
+      await cli.run("versions", "purge", "b/all", "--all");
+      await cli.run("versions", "purge", "b/newest", (await server.json("versions", "list", "b/newest"))[0].version_id);
+      await server.stop(signal);
+      await server.start();
+      await untilFiles(server, 2).finally(() => assert.equal(readdirSync(join(server.folder, "uploads")).length, 2));
+      for (const key of ["old", "newest"]) assert(body.equals((await server.object("GET", `b/${key}`)).bytes));
+    });
+  }
+});
