@@ -3,11 +3,18 @@
 use std::time::Duration;
 
 use holdfast::{Condition, LayoutChange};
-use holdfast_core::ids::ObjectName;
+use holdfast_core::ids::{ObjectName, SETTINGS_KEY, SYSTEM_BUCKET};
 use sim::client::{BUCKET, SimClient};
 use sim::{World, WorldOptions, scenario};
 
-const KEY: &str = "key";
+/// In the partition of the settings, which every write needs too.
+fn key() -> String {
+    let partition = |bucket, key: &str| ObjectName::new(bucket, key).unwrap().partition();
+    (0..u32::MAX)
+        .map(|number| number.to_string())
+        .find(|key| partition(BUCKET, key) == partition(SYSTEM_BUCKET, SETTINGS_KEY))
+        .unwrap()
+}
 
 async fn change(client: SimClient, change: LayoutChange) {
     client.raw().change_layout(&change).await.unwrap();
@@ -16,7 +23,7 @@ async fn change(client: SimClient, change: LayoutChange) {
 /// The nodes that the key is to move to besides those that have it, by name: each has a zone of its own.
 fn newcomers(world: &mut World) -> Vec<String> {
     let layout = world.layouts_since(0).pop().unwrap();
-    let place = layout.partition(ObjectName::new(BUCKET, KEY).unwrap().partition());
+    let place = layout.partition(ObjectName::new(BUCKET, &key()).unwrap().partition());
     let new = place.next.iter().flatten().filter(|node| !place.replicas.contains(node));
     new.map(|node| layout.nodes[node].zone.replace("zone-", "n")).collect()
 }
@@ -28,7 +35,7 @@ scenario!(nodes_that_are_lost_in_a_pause, WorldOptions { nodes: 5, ..WorldOption
     world.call("c0", move |client| change(client, copies(1)));
     world.run_for(Duration::from_secs(5));
     world.wait_whole();
-    let put = async |client: SimClient| client.put(KEY, Condition::Always, 100).await;
+    let put = async |client: SimClient| client.put(&key(), Condition::Always, 100).await;
     world.call("c0", put).unwrap();
     world.call("c0", move |client| change(client, copies(3)));
     let paused = LayoutChange { paused: Some(true), ..LayoutChange::default() };

@@ -32,7 +32,11 @@ impl Engine {
             "versions and webhooks need cluster feature level 3: upgrade every node",
         );
         let versions = self.versions().ok_or(refusal)?;
-        if let Change::Write { object, .. } = &change {
+        if let Change::Delete(_) = change {
+            self.check_clock(&name, Default::default())?;
+        }
+        if let Change::Write { object, keep } = &change {
+            self.check_clock(&name, *keep)?;
             self.check_headers(&object.headers)?;
             if let Some(body) = LargeBody::of(&name, object)
                 && let Some(version) = self.seal(body, mutation, deadline).await?
