@@ -28,7 +28,7 @@ const LOG_EVERY: Duration = Duration::from_secs(60);
 /// How often a failed entry is checked: its hook may be gone, or its partition.
 const FAILED_POLL_MS: u64 = 60_000;
 /// Between the attempts of an event that full disks keep from the failed ones.
-const UNMOVED_WAIT_MS: u64 = 600_000;
+const UNMOVED_WAIT_MS: u64 = 60_000;
 
 pub(super) struct Courier {
     queue: Queue,
