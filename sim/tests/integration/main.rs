@@ -14,6 +14,7 @@ mod acknowledged_writes_survive;
 /// The example of the library's front page.
 mod an_application;
 mod cut_off_nodes_cost_no_operation;
+mod deleted_keys_cost_little;
 mod deleted_keys_stay_deleted;
 mod disk_faults;
 mod events_outlast_their_receiver;
