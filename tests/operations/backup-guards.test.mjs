@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { Store } from "../../client-wasm/js/dist/inline.js";
 import { createSecrets } from "../harness/cluster.mjs";
 import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
@@ -58,6 +59,20 @@ describe("backups", { concurrency: true }, () => {
         assert.equal((await server.cli.run("bucket", "show", bucket)).trim(), (restored.includes(bucket) ? saved : present).trim());
       }
     }
+  });
+
+  test("a restore trusts no time to tell which objects are the cluster's own", async (t) => {
+    const source = await startSecured(Scope.of(t));
+    const target = await Server.start(source.scope, "other", { secrets: source.secrets });
+    await Promise.all([target.put("b/k", "private"), configure(source, "public_read = true")]);
+    const headers = { "s3:modified": `${Date.now() + 365 * 86_400_000}` };
+    const store = new Store({ bucket: "b", endpoints: source.url, token: source.secrets.adminKey, headers: { "x-holdfast-attributes": "1" } });
+    source.scope.defer(() => store.close());
+    await store.put("k", "of next year", { headers });
+    await source.cli.run("backup", "backup");
+    assert.equal((await target.json("restore", "backup")).newer, 1);
+    assert.equal((await target.object("GET", "b/k")).text, "private");
+    assert.equal((await target.object("GET", "b/k", { token: null })).status, 401);
   });
 
   test("pruning stops at a collapse until it is confirmed", async (t) => {

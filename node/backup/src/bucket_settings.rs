@@ -7,7 +7,9 @@ use holdfast_core::access::{BucketPolicy, loosens, review};
 use serde_json::Value;
 
 use crate::error::Error;
+use crate::generation::Generation;
 use crate::listing::Listing;
+use crate::manifest::{Earlier, Entry};
 
 const LOOSER: &str =
     "the backup's settings may widen access or delete sooner: --overwrite --loosen-settings restores them";
@@ -24,8 +26,13 @@ pub(crate) struct Imported {
     pub(crate) policies: BTreeMap<String, BucketPolicy>,
 }
 
-/// The buckets of a generation's settings that the cluster has without any, and with an object from after the backup.
-pub(crate) async fn reused(client: &Client, json: &str, since_unix_ms: u64) -> Result<Vec<String>, Error> {
+/// The buckets of a generation's settings that the cluster has without any, and with a body that the generation lacks.
+pub(crate) async fn reused(
+    client: &Client,
+    json: &str,
+    generation: &Generation,
+) -> Result<Vec<String>, Error> {
+    let mut manifest = Earlier::new(Some(generation.entries()?));
     let (saved, mut reused) = (serde_json::from_str::<Value>(json).expect("it was JSON"), Vec::new());
     for bucket in client.buckets().await? {
         if bucket.created_unix_ms > 0 || !bucket.config.is_empty() || saved["buckets"][&bucket.name].is_null()
@@ -34,7 +41,7 @@ pub(crate) async fn reused(client: &Client, json: &str, since_unix_ms: u64) -> R
         }
         let mut listing = Listing::begin(client, &bucket.name, "");
         while let Some(version) = listing.next_if(|_| true).await? {
-            if version.info.modified_unix_ms > since_unix_ms {
+            if !manifest.has_body_of(&Entry::of(&bucket.name, version)) {
                 reused.push(bucket.name.clone());
                 break;
             }

@@ -11,6 +11,7 @@ use holdfast_core::access::BucketPolicy;
 use holdfast_core::attribute::Attribute;
 use holdfast_core::head::Head;
 use holdfast_core::record::Object;
+use holdfast_core::versions::SKEW_MS_MAX;
 
 use crate::bodies::Bodies;
 use crate::bucket_settings::{self, ParseConfig};
@@ -84,7 +85,7 @@ pub async fn restore(
     (import.bucket, import.overwrite) =
         (scope.parts().0.to_owned(), options.overwrite && scope.parts().1.is_empty());
     import.dry_run = true;
-    let reused = bucket_settings::reused(client, &settings, summary.finished_unix_ms).await?;
+    let reused = bucket_settings::reused(client, &settings, generation).await?;
     let mut imported =
         bucket_settings::import(client, &settings, &import, options.loosen_settings, &reused, parse).await?;
     imported.settings.warnings.iter().for_each(|warning| observer.on_warning(warning));
@@ -96,7 +97,15 @@ pub async fn restore(
     }
     let meter = Meter::new(observer, (*scope == summary.scope).then_some(summary.objects));
     let uploader = Uploader { client, bodies: Bodies::of(folder), meter: &meter, window: Window::new() };
-    let restorer = Restorer { client, uploader, options, meter: &meter, policies: &imported.policies };
+    let dated_unix_ms_max = summary.finished_unix_ms.min(unix_ms(SystemTime::now())) + SKEW_MS_MAX;
+    let restorer = Restorer {
+        dated_unix_ms_max,
+        client,
+        uploader,
+        options,
+        meter: &meter,
+        policies: &imported.policies,
+    };
     let mut done = restorer.restore_all(generation, scope).await?;
     if done.restored + done.unchanged + done.newer + done.failed == 0 && !options.scope.as_str().is_empty() {
         let hint = Generation::newest_with(folder, scope)
@@ -122,6 +131,7 @@ pub async fn restore(
 }
 
 struct Restorer<'a> {
+    dated_unix_ms_max: u64,
     client: &'a Client,
     uploader: Uploader<'a>,
     options: &'a RestoreOptions,
@@ -241,10 +251,12 @@ impl Restorer<'_> {
         entry: &Entry,
         current: Option<&(Version, Entry)>,
     ) -> Result<Outcome, Error> {
+        // A wrong clock has dated it, so nothing shows that it is the later one.
+        let is_undated = entry.modified_unix_ms > self.dated_unix_ms_max;
         let condition = match current {
             Some((_, current)) if is_same(current, entry) => return Ok(Outcome::Unchanged),
             _ if self.options.overwrite => Condition::Always,
-            Some((_, current)) if current.modified_unix_ms >= entry.modified_unix_ms => {
+            Some((_, current)) if is_undated || current.modified_unix_ms >= entry.modified_unix_ms => {
                 return Ok(Outcome::Newer);
             }
             // So that a write since the listing stays too.
