@@ -109,6 +109,11 @@ describe("undo", { concurrency: true }, () => {
       await store.put("photo", randomBytes(size));
       for (const caption of ["one", "two"]) await store.setMetadata("photo", { metadata: { caption } });
       if (order.length === 4) await store.delete("photo");
+      if (order === "012") {
+        await server.cli.run("backup", "backup");
+        await server.cli.run("versions", "purge", "b/photo", "--all");
+        assert.equal((await server.json("restore", "backup")).restored, 3);
+      }
       const versions = await server.json("versions", "list", "b/photo");
       for (const at of order) {
         await assertBodies(1, `before purging ${at} of ${order}`);

@@ -42,6 +42,7 @@ use crate::request::Put;
 use crate::shares::Shares;
 use crate::shares::store::ShareStore;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
+use crate::usage::quota::Growth;
 use crate::usage::quota::Step;
 use crate::versions::VersionApi;
 use crate::versions::current_uploads::CurrentUploads;
@@ -285,7 +286,10 @@ impl ObjectApi {
             content_type: Some(&put.object.content_type),
         };
         let step = if upload.is_some() { Step::Commit } else { Step::Body };
-        let permit = match self.authorizer.check_write(context, intent, Some(step.into())).await {
+        let shares_body = context.principal.has_attributes
+            && Box::pin(self.is_current_body(context, &put.name, upload)).await;
+        let growth = Growth { shares_body, ..step.into() };
+        let permit = match self.authorizer.check_write(context, intent, Some(growth)).await {
             Ok(permit) => permit,
             Err(refusal) => {
                 return Box::pin(self.settle(context, &put.name, put.op.filter(|_| put.retry), refusal))

@@ -79,6 +79,20 @@ impl ObjectApi {
         self.backend.read_chunk(body, index, context.deadline).await
     }
 
+    /// Whether the key's object has this upload, as when a restore writes the versions that edits of its metadata made.
+    pub(super) async fn is_current_body(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        upload: Option<UploadId>,
+    ) -> bool {
+        upload.is_some()
+            && self
+                .head(context, name.clone())
+                .await
+                .is_ok_and(|record| record.object().is_some_and(|it| it.upload == upload))
+    }
+
     /// Adds a chunk to an upload, on a majority but not yet durably. Answers its hash.
     pub async fn write_chunk(
         &self,
