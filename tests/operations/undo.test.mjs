@@ -82,15 +82,16 @@ describe("undo", { concurrency: true }, () => {
   test("a rewind to a purged version's time is gone, but an undelete leaves no such gap", async (t) => {
     const server = await Server.start(Scope.of(t), "node", { flags: ["--stop-grace-s=0"] });
     await configure(server, 'trash = "30d"');
-    for (const body of ["v1", "v2"]) for (const key of ["purged", "undeleted"]) await server.put(`b/${key}`, body);
+    for (const body of ["v1", "v2"]) for (const key of ["newest", "purged", "undeleted"]) await server.put(`b/${key}`, body);
     const then = await sleep(5).then(() => sleep(5, new Date().toISOString()));
+    await server.cli.run("versions", "purge", "b/newest", (await server.json("versions", "list", "b/newest"))[0].version_id);
     await server.cli.run("rm", "b/undeleted");
     await server.cli.run("trash", "undelete", "b/undeleted");
-    for (const key of ["purged", "undeleted"]) await server.put(`b/${key}`, "v3");
+    for (const key of ["newest", "purged", "undeleted"]) await server.put(`b/${key}`, "v3");
     await server.cli.run("versions", "purge", "b/purged", (await server.json("versions", "list", "b/purged"))[1].version_id);
     await server.stop();
     await server.start();
-    assert.match(await server.cli.run("rewind", "b", `--to=${then}`), /^gone +b\/purged\nrestore +b\/undeleted\n$/);
+    assert.match(await server.cli.run("rewind", "b", `--to=${then}`), /^gone +b\/newest\ngone +b\/purged\nrestore +b\/undeleted\n$/);
     assert.deepEqual([await textOf(server, "purged"), await textOf(server, "undeleted")], ["v3", "v2"]);
   });
 

@@ -139,7 +139,12 @@ impl Decider<'_> {
         u64::from_be_bytes(*hasher.finalize().as_bytes().first_chunk().expect("a hash is longer")).max(1)
     }
 
-    fn remove(&self, versions: Versions, id: VersionId, bypasses_governance: bool) -> Result<Next, Verdict> {
+    fn remove(
+        &self,
+        mut versions: Versions,
+        id: VersionId,
+        bypasses_governance: bool,
+    ) -> Result<Next, Verdict> {
         let number = versions.number_of(id).ok_or(Refusal::NoSuchVersion)?;
         let entry = match number == versions.current {
             true => self.record.and_then(Entry::current),
@@ -152,7 +157,13 @@ impl Decider<'_> {
         }
         let below = versions.kept.iter().next_back().filter(|_| number == versions.current);
         match below {
-            Some(below) => self.promote(versions, below),
+            Some(below) => {
+                // Removing a marker is an undelete.
+                if self.record.is_some_and(|record| record.object().is_some()) {
+                    self.note_removed(&mut versions, &[number].into_iter().collect());
+                }
+                self.promote(versions, below)
+            }
             None => self.trim(versions, &[number].into_iter().collect()),
         }
     }
@@ -274,7 +285,7 @@ impl Decider<'_> {
 
     fn with_same_current(&self, mut versions: Versions, changed: Changed) -> Next {
         let all = versions.all();
-        versions.relations.retain(&versions.kept, &all);
+        versions.relations.retain(&all);
         Next {
             state: None,
             versions: Some(Box::new(Versions { revision: self.ballot, ..versions })),

@@ -11,7 +11,7 @@ const SHARED_MAX: usize = 256;
 /// How versions relate to their successors.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Relations {
-    /// Kept versions whose successor was removed, so that the time of their replacement is unknown.
+    /// Versions whose successor was removed, so that the time of their replacement is unknown.
     pub open_ended: Numbers,
     /// Ascending. Each has at least two versions.
     pub shared: Vec<SharedBody>,
@@ -52,8 +52,8 @@ impl Relations {
     }
 
     /// Forgets the versions that are gone.
-    pub(super) fn retain(&mut self, kept: &Numbers, all: &Numbers) {
-        self.open_ended = self.open_ended.iter().filter(|number| kept.contains(*number)).collect();
+    pub(super) fn retain(&mut self, all: &Numbers) {
+        self.open_ended = self.open_ended.iter().filter(|number| all.contains(*number)).collect();
         self.shared.retain(|body| body.count(all) > 1);
     }
 }

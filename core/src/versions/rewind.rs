@@ -21,7 +21,9 @@ impl<'a> Rewind<'a> {
     /// `then`: its newest version that is not later than the time.
     pub fn of(current: &Entry, then: Option<&'a Entry>, versions: &Versions) -> Self {
         match then {
-            Some(then) if versions.relations.open_ended.contains(then.number) => Self::Gone,
+            Some(then) if !then.is_current && versions.relations.open_ended.contains(then.number) => {
+                Self::Gone
+            }
             Some(then) if !then.is_marker() => {
                 let is_same = then.object.hash == current.object.hash && contents(then) == contents(current);
                 if is_same { Self::Unchanged } else { Self::Restore(then) }
