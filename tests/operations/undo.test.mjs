@@ -95,6 +95,17 @@ describe("undo", { concurrency: true }, () => {
     assert.deepEqual([await textOf(server, "purged"), await textOf(server, "undeleted")], ["v3", "v2"]);
   });
 
+  test("a deleted bucket's links open nothing in the next one of its name", async (t) => {
+    const scope = Scope.of(t);
+    const server = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
+    await Promise.all([configure(server, ""), server.put("b/k", "shared")]);
+    const { url } = await server.json("share", "create", "b/k");
+    await server.cli.run("rm", "b/k");
+    await server.cli.run("bucket", "delete", "b");
+    await server.put("b/k", "private");
+    assert.equal((await fetch(url)).status, 401);
+  });
+
   test("a large body counts once through caption edits, and until its last version is purged", async (t) => {
     const [scope, size] = [Scope.of(t), 2_000_000];
     const server = await Server.start(scope, "node", { secrets: await createSecrets(scope) });

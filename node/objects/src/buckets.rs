@@ -20,6 +20,7 @@ use crate::access::settings::{Document, StoredBucket};
 use crate::access::settings_store::FRESH_FOR;
 use crate::access::undo_config::UndoEdit;
 use crate::context::RequestContext;
+use crate::shares::store::ShareStore;
 use crate::writer::Writer;
 
 /// Records that can be made here. A data key must not be able to fill the settings.
@@ -129,7 +130,8 @@ impl<'a> Buckets<'a> {
             Some(stored) if stored.config.is_empty() && stored.attributes.is_empty() => Ok(()),
             Some(_) => self.authorizer.check_editor(self.context),
         };
-        self.editor.change("delete bucket", bucket.as_str(), &self.request_id(), &remove).await.map(drop)
+        self.editor.change("delete bucket", bucket.as_str(), &self.request_id(), &remove).await?;
+        ShareStore(self.editor.writer.clone()).remove_all(bucket).await
     }
 
     /// A document on the bucket, from the cached settings. It is not authorized: CORS preflights have no caller.

@@ -23,6 +23,7 @@ use crate::access::settings_store::{FRESH_FOR, SYSTEM_BUCKET};
 use crate::access::undo_config::dated_rules;
 use crate::access::{Fetch, invalid};
 use crate::context::RequestContext;
+use crate::shares::store::ShareStore;
 use crate::writer::Writer;
 
 const KEY_NAME_BYTES_MAX: usize = 128;
@@ -85,7 +86,7 @@ impl SettingsEditor<'_> {
         Ok(v1::Changed { changes, warnings })
     }
 
-    /// Deletes an empty bucket. A concurrent put may still land in it, and keeps its object.
+    /// Deletes an empty bucket and its share links. A concurrent put may still land in it, and keeps its object.
     pub async fn delete_bucket(
         &self,
         v1::DeleteByName { request_id, name }: v1::DeleteByName,
@@ -95,10 +96,12 @@ impl SettingsEditor<'_> {
                 "bucket {name} is not empty: delete its objects, and purge any old versions, first"
             )));
         }
-        self.change("delete bucket", &name, &request_id, &|document| {
-            removed(document.buckets.remove(&name), "bucket")
-        })
-        .await
+        let changed = self
+            .change("delete bucket", &name, &request_id, &|document| {
+                removed(document.buckets.remove(&name), "bucket")
+            })
+            .await?;
+        ShareStore(self.writer.clone()).remove_all(&BucketName::new(&name)?).await.map(|()| changed)
     }
 
     /// Creates an access key.

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
@@ -16,6 +17,7 @@ use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
 use holdfast_core::record::Object;
 use holdfast_core::sometimes;
 use holdfast_proto::v1;
+use node_env::tasks;
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
@@ -31,6 +33,7 @@ use crate::writer::Writer;
 
 pub(crate) const SHARE_PREFIX: &str = "hfl_";
 const SHARES: &str = "shares/";
+const REMOVED_AT_ONCE: usize = 32;
 const SWEEP_EVERY: Duration = Duration::from_secs(3600);
 /// An expired link is deleted this much later, so that a node with a fast clock deletes none early.
 const KEPT_EXPIRED_MS: u64 = 7 * 86_400_000;
@@ -126,6 +129,23 @@ impl ShareStore {
     /// Whether there was one.
     pub(super) async fn remove(&self, key: &str, deadline: Instant) -> Result<bool, Error> {
         Ok(self.0.delete(name_of(key)?, None, Condition::Always, false, deadline).await?.found)
+    }
+
+    /// Revokes the links of a deleted bucket, which would otherwise open the files of the next one with its name.
+    pub(crate) async fn remove_all(self, bucket: &BucketName) -> Result<(), Error> {
+        let (prefix, mut next) = (key_of(bucket, ""), Some(String::new()));
+        // It goes on if its caller hangs up.
+        let removed = tasks::spawn(async move {
+            while let Some(after) = next {
+                let page = self.page(&prefix, &after, soon()).await?;
+                for some in page.shares.chunks(REMOVED_AT_ONCE) {
+                    try_join_all(some.iter().map(|(key, _)| self.remove(key, soon()))).await?;
+                }
+                next = page.next_after;
+            }
+            Ok(())
+        });
+        removed.await.unwrap_or(Err(Error::new(Code::OutcomeUnknown, "the node is stopping")))
     }
 
     pub(super) async fn page(&self, prefix: &str, after: &str, deadline: Instant) -> Result<Page, Error> {
