@@ -13,7 +13,7 @@ use super::output::{print_rows, report, time_text};
 use super::sign::{Addressed, Shown};
 use super::target::{Scope, Target};
 
-const COLUMNS: [&str; 5] = ["id", "key", "creator", "created", "expires"];
+const COLUMNS: [&str; 6] = ["id", "key", "creator", "created", "expires", "pinned"];
 
 /// The commands on share links.
 #[derive(Subcommand, Clone, Debug)]
@@ -92,6 +92,11 @@ impl ShareCommand {
                 let link = link.map_err(Failure::of_settings)?;
                 if let Some(unix_ms) = link.expires_unix_ms.filter(|_| !json) {
                     eprintln!("expires {}", time_text(unix_ms));
+                }
+                if *pin && !link.pinned {
+                    eprintln!(
+                        "warning: pins need a secured cluster at feature level 4, so this link also ends when the metadata changes"
+                    );
                 }
                 if link.creator.is_none() {
                     eprintln!(
