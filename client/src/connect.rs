@@ -52,7 +52,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(1);
 /// A ping unanswered for this long ends the connection; a new one is made for the next request. Where a slow line is
 /// full of a body, the ping waits behind it. Operations have gone to another node long before.
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(120);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(300);
 /// One whole body and more in flight without waiting for window updates.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// As much as there can be: streams bound what comes. With less, a few downloads that nobody goes on with would fill

@@ -2,8 +2,8 @@
 
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -28,23 +28,27 @@ const PIECE_BYTES_MIN: usize = 1 << 10;
 #[derive(Clone)]
 pub(crate) struct Progress {
     start: Instant,
-    /// In milliseconds since `start`; 0: nothing came yet.
-    last_ms: Arc<AtomicU64>,
+    shared: Arc<Shared>,
     /// Its request takes long to send.
     is_large: bool,
+}
+
+/// Times are in milliseconds since `start`; 0: never.
+#[derive(Default)]
+struct Shared {
+    last_ms: AtomicU64,
     /// Bytes of its answer so far.
-    received: Arc<AtomicU64>,
+    received: AtomicU64,
+    /// Of a connection: when it last read a piece of a body.
+    read_ms: AtomicU64,
+    /// The connection, once the answer has begun. A frame of 1 MiB is handed over only whole, which takes a slow link minutes.
+    line: OnceLock<Arc<Self>>,
 }
 
 impl Progress {
     /// Of a request with so many bytes.
     pub(crate) fn new(start: Instant, bytes: usize) -> Self {
-        Self {
-            start,
-            last_ms: Arc::default(),
-            received: Arc::default(),
-            is_large: bytes as u64 >= LARGE_BODY_BYTES,
-        }
+        Self { start, shared: Arc::default(), is_large: bytes as u64 >= LARGE_BODY_BYTES }
     }
 
     /// Waits for an answer. Until it comes, what goes out on the line is taken for a sign of life of a large request.
@@ -57,21 +61,25 @@ impl Progress {
             if let Ok(answer) = timeout(LOOK_EVERY, &mut answer).await {
                 return answer;
             }
-            self.last_ms.fetch_max(line.last_ms.load(Ordering::Relaxed), Ordering::Relaxed);
+            self.shared.last_ms.fetch_max(line.shared.last_ms.load(Ordering::Relaxed), Ordering::Relaxed);
         }
     }
 
     pub(crate) fn last_ms(&self) -> Option<u64> {
-        Some(self.last_ms.load(Ordering::Relaxed)).filter(|ms| *ms > 0)
+        let read_ms = self.shared.line.get().map_or(0, |line| line.read_ms.load(Ordering::Relaxed));
+        Some(self.shared.last_ms.load(Ordering::Relaxed).max(read_ms)).filter(|ms| *ms > 0)
     }
 
     pub(crate) fn received_bytes(&self) -> u64 {
-        self.received.load(Ordering::Relaxed)
+        self.shared.received.load(Ordering::Relaxed)
     }
 
     fn note(&self) {
-        let ms = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.last_ms.store(ms, Ordering::Relaxed);
+        self.shared.last_ms.store(self.now_ms(), Ordering::Relaxed);
+    }
+
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }
 
@@ -87,9 +95,11 @@ pub(crate) fn watched(channel: NodeChannel, line: Progress, base: Arc<str>) -> N
             let response: Response<Body> =
                 proxy::checked(progress.until(&line, channel.oneshot(request)).await?)?;
             progress.note();
+            progress.shared.line.get_or_init(|| line.shared);
             Ok(response.map(|body| {
                 Body::new(body.map_frame(move |frame| {
                     progress
+                        .shared
                         .received
                         .fetch_add(frame.data_ref().map_or(0, |data| data.len() as u64), Ordering::Relaxed);
                     progress.note();
@@ -101,7 +111,7 @@ pub(crate) fn watched(channel: NodeChannel, line: Progress, base: Arc<str>) -> N
     BoxCloneSyncService::new(tower::service_fn(call))
 }
 
-/// A connection that notes when it takes a piece of a body.
+/// A connection that notes when it moves a piece of a body.
 pub(crate) struct Noted {
     pub(crate) io: BoxIo,
     pub(crate) line: Progress,
@@ -122,7 +132,12 @@ impl AsyncRead for Noted {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_read(cx, buf)
+        let before = buf.filled().len();
+        let read = Pin::new(&mut self.io).poll_read(cx, buf);
+        if buf.filled().len() >= before + PIECE_BYTES_MIN {
+            self.line.shared.read_ms.store(self.line.now_ms(), Ordering::Relaxed);
+        }
+        read
     }
 }
 

@@ -1,6 +1,7 @@
 // The file of a replaced or purged body stays as long as it is being read, and no longer.
 
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
@@ -8,9 +9,13 @@ import { get } from "node:http";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 
+import { Store } from "../../client-wasm/js/dist/inline.js";
+import { Link } from "../harness/link.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { MIB, Server } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
 import { until } from "../harness/wait.mjs";
 
 const untilFiles = ({ folder }, count) => until(`${count} files are left`, () => readdirSync(join(folder, "uploads")).length === count);
@@ -31,6 +36,24 @@ describe("old files", { concurrency: true }, () => {
     assert(body.equals(Buffer.concat(pieces)));
     await untilFiles(server, 0);
   });
+
+  for (const [client, kibPerSecond, isReplaced] of [["npm", 50, true], ["CLI", 50, true], ["CLI", 10, false]]) {
+    test(`the ${client} client downloads at ${kibPerSecond} KiB/s${isReplaced ? " while its object is replaced" : ""}`, async (t) => {
+      const [server, body] = [await Server.start(Scope.of(t), "node"), randomBytes((isReplaced ? 8 : 2) * MIB)];
+      const link = await Link.open(server.scope, server.port);
+      link.down.bitsPerSecond = 8 * (kibPerSecond << 10);
+      await server.put("b/film", body);
+      const store = new Store({ bucket: "b", endpoints: link.url, endpointsOnly: true });
+      server.scope.defer(() => store.close());
+      const downloaded =
+        client === "npm"
+          ? store.get("film").then((response) => response.arrayBuffer())
+          : promisify(execFile)(binary, ["get", "b/film", "--endpoints-only", `--endpoint=${link.url}`], { encoding: null, maxBuffer: 9 * MIB }).then(({ stdout }) => stdout);
+      await until("the download has begun", () => link.down.bytes > 100_000);
+      if (isReplaced) await server.put("b/film", "replaced");
+      assert(body.equals(Buffer.from(await downloaded)));
+    });
+  }
 
   for (const signal of ["SIGTERM", "SIGKILL"]) {
     test(`purged versions are freed after ${signal} and a restart`, async (t) => {
