@@ -1,9 +1,12 @@
 /** The core's flow control as promises: a request waits here until the core admits its ticket. */
 
+import type { Caller } from "./caller.js";
 import type { ConnectionMonitor } from "./connection.js";
 import type { CoreHandle } from "./core-host.js";
 import { errorOf } from "./errors.js";
 import { type Limits, now, signalsOf, throwIfEnded, within } from "./limits.js";
+import { isBrowser } from "./runtime.js";
+import { UNNAMED } from "./user.js";
 
 /** The load that a request puts on the link. */
 export interface Load {
@@ -21,12 +24,16 @@ export interface Ticket {
 }
 
 const FAILED = -1;
+/** Smaller requests have their own lane, as in `holdfast_core::client::flow`. */
+const SMALL_BODY_BYTES = 4 << 10;
 
 /** One per store. */
 export class FlowQueue {
   readonly #handle: CoreHandle;
   readonly #monitor: ConnectionMonitor;
   readonly #waiting = new Map<number, { admit(): void; fail(error: Error): void }>();
+  /** By lane and user: unreleased tickets, oldest first. No set is empty. */
+  readonly #shares = new Map<string, Set<Ticket>>();
   /** The core generation that issued the waiting tickets. */
   #generation = -1;
 
@@ -38,7 +45,7 @@ export class FlowQueue {
   /** Waits for a ticket, which the caller must release. Only a deadline ends the wait: the core judges stalls. */
   async enter(load: Load, limits: Limits): Promise<Ticket> {
     throwIfEnded(limits);
-    const ticket = this.#enqueue(load);
+    const ticket = this.#enqueue(load, limits.caller);
     const admitted = new Promise<void>((admit, fail) => this.#waiting.set(ticket.id, { admit, fail }));
     this.poll();
     try {
@@ -59,19 +66,24 @@ export class FlowQueue {
     this.#dropStale();
     if (this.#waiting.size > 0) {
       for (const id of this.#handle.use((core) => core.admitted(now()))) {
-        this.#waiting.get(id)?.admit();
-        this.#waiting.delete(id);
+        this.#admit(id);
       }
     }
   }
 
-  #enqueue({ download, bytes }: Load): Ticket {
+  #admit(id = 0): void {
+    this.#waiting.get(id)?.admit();
+    this.#waiting.delete(id);
+  }
+
+  #enqueue({ download, bytes }: Load, caller: Caller | undefined): Ticket {
     this.#dropStale();
     const [handle, generation] = [this.#handle, this.#generation];
     const id = handle.use((core) => core.enqueue(download, bytes, now()));
     let isReleased = false;
     const isValid = (): boolean => !isReleased && handle.generation === generation;
-    return {
+    let leaveShare: (() => void) | undefined;
+    const ticket: Ticket = {
       get id() {
         return isValid() ? id : 0;
       },
@@ -82,7 +94,36 @@ export class FlowQueue {
           handle.use((core) => core.release(id, moved, now()));
         }
         this.poll();
+        leaveShare?.();
       },
+    };
+    void caller?.identified.then(() => {
+      if (isValid() && !isBrowser()) {
+        const lane = download ? "down" : bytes < SMALL_BODY_BYTES ? "small" : "up";
+        leaveShare = this.#joinShare(`${lane} ${caller.user === UNNAMED ? caller.latest?.token : caller.user}`, ticket);
+      }
+    });
+    return ticket;
+  }
+
+  /**
+   * A request keeps its ticket while it waits for its file, its token or a node's per-user limit, so one user can block a lane.
+   * Each user's two oldest requests therefore start at once, as the core would let them alone. Returns the function to leave.
+   */
+  #joinShare(name: string, ticket: Ticket): () => void {
+    const share = this.#shares.get(name) ?? new Set();
+    const admitOldest = (): void => {
+      const [first, second] = share;
+      this.#admit(first?.id);
+      this.#admit(second?.id);
+    };
+    this.#shares.set(name, share.add(ticket));
+    admitOldest();
+    return () => {
+      if (share.delete(ticket) && share.size === 0) {
+        this.#shares.delete(name);
+      }
+      admitOldest();
     };
   }
 
