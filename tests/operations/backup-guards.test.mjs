@@ -1,12 +1,11 @@
 // A backup or restore neither deletes nor exposes data unasked, and says what it has not done.
 
 import assert from "node:assert/strict";
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Store } from "../../client-wasm/js/dist/inline.js";
 import { createSecrets } from "../harness/cluster.mjs";
 import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
@@ -65,11 +64,12 @@ describe("backups", { concurrency: true }, () => {
     const source = await startSecured(Scope.of(t));
     const target = await Server.start(source.scope, "other", { secrets: source.secrets });
     await Promise.all([target.put("b/k", "private"), configure(source, "public_read = true")]);
-    const headers = { "s3:modified": `${Date.now() + 365 * 86_400_000}` };
-    const store = new Store({ bucket: "b", endpoints: source.url, token: source.secrets.adminKey, headers: { "x-holdfast-attributes": "1" } });
-    source.scope.defer(() => store.close());
-    await store.put("k", "of next year", { headers });
-    await source.cli.run("backup", "backup");
+    await source.put("b/k", "of next year");
+    const folder = join(source.scope.folder, "backup/generations", (await source.json("backup", "backup")).generation);
+    const edit = (file, ...change) => writeFileSync(join(folder, file), readFileSync(join(folder, file), "utf8").replace(...change));
+    edit("objects.jsonl", /(?<="modified_unix_ms":)\d+/, Date.now() + 365 * 86_400_000);
+    const [hash] = (await source.cli.run("put", "b/hashed", join(folder, "objects.jsonl"))).match(/\w{64}/);
+    edit("B3SUMS", /\w{64}(?= +objects)/, hash);
     assert.equal((await target.json("restore", "backup")).newer, 1);
     assert.equal((await target.object("GET", "b/k")).text, "private");
     assert.equal((await target.object("GET", "b/k", { token: null })).status, 401);
