@@ -10,6 +10,7 @@ use holdfast_core::ids::ObjectName;
 use holdfast_core::record::{Object, Record, State};
 use holdfast_core::register::{Answer, ChangeRequest, Request};
 use holdfast_core::sometimes;
+use holdfast_core::versions::Versioning;
 use holdfast_core::versions::{
     Change, Changed, Entry, Lock, Needs, Prepared, RANGES_MAX, Refusal, RetentionMode, Save, VersionId,
 };
@@ -57,9 +58,13 @@ impl Reviser {
         deadline: Instant,
     ) -> Result<Changed, Error> {
         let Mutation { op, condition, retry } = mutation;
-        let _turn = self.turns.take(name, op, deadline).await.ok_or(Error::new(Code::Timeout, CROWDED))?;
+        let take_turn =
+            || async { self.turns.take(name, op, deadline).await.ok_or(Error::new(Code::Timeout, CROWDED)) };
+        // A write that only has hooks takes no steps. In the leader's own queue, refusals share a quorum round.
+        let is_plain = matches!(change, Change::Write { keep, .. } | Change::Delete(keep) if keep.versioning == Versioning::Off);
+        let mut turn = if is_plain { None } else { Some(take_turn().await?) };
         let steps = Steps { router, replicator: &self.replicator, name, deadline };
-        let (mut prepared, began) = (None, Instant::now());
+        let (mut prepared, mut began) = (None, Instant::now());
         let is_new_body =
             matches!(change, Change::Write { object, .. } if object.upload.is_none() && !object.is_marker());
         if is_new_body && router.is_full(name.partition()).await {
@@ -83,6 +88,10 @@ impl Reviser {
                 notice: notice.cloned(),
             };
             prepared = match router.proposer.lead(name, Request::Change(Box::new(request)), deadline).await {
+                Answer::Needs(_) | Answer::OutboxFull if turn.is_none() => {
+                    (turn, began) = (Some(take_turn().await?), Instant::now());
+                    None
+                }
                 Answer::Needs(needs)
                     if needs.save.is_some() && router.is_out_of_room(name.partition()).await =>
                 {
