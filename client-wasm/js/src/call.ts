@@ -174,7 +174,7 @@ export class Call<T> {
     const controller = new AbortController();
     const attempt: Attempt<T> = { number, envelope, controller };
     this.#attempts[number] = attempt;
-    const onPiece = this.#operation.onDownload?.();
+    const onPiece = this.#operation.onDownload?.(url);
     const onReply = (piece?: Uint8Array): void => {
       this.#onMoved(number);
       if (piece !== undefined && !this.#ended) {

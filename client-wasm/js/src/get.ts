@@ -176,7 +176,7 @@ export class Reader {
       }
       body = got.upload === ""
         ? message.subarray(got.bodyAt + start, got.bodyAt + end)
-        : streamOf({ client, bucket, key, got, limits, buffers, onProgress, selector: version?.chunk }, start, end);
+        : streamOf({ client, bucket, key, got, url, limits, buffers, onProgress, selector: version?.chunk }, start, end);
     }
     const response = new Response(body, { status: got.notModified ? 304 : range === "" ? 200 : 206, headers });
     // Plain HTTP serves no old version.

@@ -2,7 +2,7 @@
 
 import type { Buffers } from "./buffers.js";
 import type { Client } from "./client.js";
-import { parse } from "./core-host.js";
+import { type Core, parse } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { bytesOf } from "./hex.js";
 import { type Limits, throwIfEnded } from "./limits.js";
@@ -15,6 +15,9 @@ import type { Progress } from "./types.js";
 
 /** Chunks that are asked for before they are read. This bounds memory; the queue decides how many are in flight. */
 const AHEAD = 4;
+/** A replaced object's file stays for 30 s after each read. While chunks take longer, a read beyond the end renews that. */
+const RENEW_EVERY_MS = 10_000;
+const READ_PATH = "holdfast.v1.Chunks/Read";
 
 /** Where the bytes are. */
 export interface LargeBody {
@@ -22,6 +25,8 @@ export interface LargeBody {
   readonly bucket: string;
   readonly key: string;
   readonly got: WireGot;
+  /** The node that last sent something, which gets the renewals. */
+  url: string;
   /** Those of the get: a timeout applies to each chunk anew. */
   readonly limits: Limits;
   /** Where whoever reads gives each chunk back, if it does. */
@@ -31,10 +36,11 @@ export interface LargeBody {
   readonly selector?: Uint8Array | undefined;
 }
 
-/** The bytes from `start` up to, but not with, `end`. Errors when the object is replaced meanwhile. */
+/** The bytes from `start` up to, but not with, `end`. May error when the object is replaced meanwhile. */
 export function streamOf(body: LargeBody, start: number, end: number): ReadableStream<Uint8Array<ArrayBuffer>> {
   const stop = new AbortController();
   const ahead: Promise<Uint8Array<ArrayBuffer>>[] = [];
+  const renewDuring = renewer(body);
   let loaded = 0;
   let next = Math.floor(start / PIECE_BYTES);
   return new ReadableStream({
@@ -53,7 +59,7 @@ export function streamOf(body: LargeBody, start: number, end: number): ReadableS
             body.onProgress?.({ loaded, total: end - start });
           }
         };
-        const chunk = readChunk(body, index, stop.signal, onShare).then((bytes) => {
+        const chunk = renewDuring(readChunk(body, index, stop.signal, onShare)).then((bytes) => {
           onShare(1);
           return bytes.subarray(Math.max(start - from, 0), end - from);
         });
@@ -77,26 +83,56 @@ export function streamOf(body: LargeBody, start: number, end: number): ReadableS
   }, { highWaterMark: 0 });
 }
 
+/** Renews while any read given to it is pending. Renewals bypass the queue and the core's calls, so a late one counts against no node. */
+function renewer(body: LargeBody): <T>(read: Promise<T>) => Promise<T> {
+  const { client, limits, got } = body;
+  let pending = 0;
+  let timer: ReturnType<typeof setInterval>;
+  let latest: AbortController | undefined;
+  const renew = async (): Promise<void> => {
+    latest?.abort();
+    latest = new AbortController();
+    const parts = client.handle.use((core) => readRequest(core, body, Math.ceil(got.info.size / PIECE_BYTES)));
+    await client.channel.send({ url: body.url, path: READ_PATH, parts, signal: latest.signal }, (await limits.caller?.credential())?.token);
+  };
+  return (read) => {
+    if (pending++ === 0) {
+      timer = setInterval(() => client.monitor.holds() || renew().catch(() => undefined), RENEW_EVERY_MS);
+    }
+    return read.finally(() => {
+      if (--pending === 0) {
+        clearInterval(timer);
+        latest?.abort();
+      }
+    });
+  };
+}
+
+function readRequest(core: Core, { bucket, key, selector, got: { info, upload } }: LargeBody, index: number): Uint8Array[] {
+  return [core.readChunkRequest(bucket, key, bytesOf(upload), info.size, bytesOf(info.hash), index), ...(selector ? [selector] : [])];
+}
+
 /** `onShare`: how much of it has arrived, below 1. */
 function readChunk(body: LargeBody, index: number, stop: AbortSignal, onShare: (share: number) => void): Promise<Uint8Array<ArrayBuffer>> {
-  const { client, bucket, key, buffers, selector, got: { info, upload } } = body;
+  const { client, bucket, key, buffers, got: { info } } = body;
   const { handle, hasher } = client;
-  const [id, hash] = [bytesOf(upload), bytesOf(info.hash)];
+  const hash = bytesOf(info.hash);
   const downloadBytes = Math.min(PIECE_BYTES, info.size - index * PIECE_BYTES);
   const operation: Operation<Uint8Array<ArrayBuffer>> = {
-    path: "holdfast.v1.Chunks/Read",
+    path: READ_PATH,
     bucket,
     key,
     chunk: index,
     downloadBytes,
-    onDownload() {
+    onDownload(url) {
       let received = 0;
       return (piece) => {
+        body.url = url;
         received += piece.byteLength;
         onShare(Math.min(received, downloadBytes - 1) / downloadBytes);
       };
     },
-    encode: (core) => [core.readChunkRequest(bucket, key, id, info.size, hash, index), ...(selector ? [selector] : [])],
+    encode: (core) => readRequest(core, body, index),
     room: buffers && (() => buffers.take()),
     read: async (message) => {
       const { result, bytes } = await hasher.run(handle, { kind: "verify", size: info.size, hash, index }, message);

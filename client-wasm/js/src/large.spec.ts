@@ -3,6 +3,8 @@ import { afterEach, beforeEach, test } from "node:test";
 
 import { IntegrityError, type Progress, Store, StoreError } from "./inline.js";
 import { PeerDouble } from "./peer-double.js";
+import { Message } from "./protobuf.js";
+import { pendingTimers, sleep } from "./virtual-clock.js";
 
 const SIZE = (1 << 20) + 4321;
 
@@ -44,6 +46,42 @@ test("a read goes on only with the version that it began with", async () => {
     const { version: currentVersion } = await store.put("k", "short");
     await assert.rejects(store.get("k", rest), { code: "condition-failed", currentVersion });
   }
+});
+
+test("a download renews its file every 10 s, but only while it waits for a chunk", async () => {
+  await store.put("k", bytes);
+  const renewals: RequestInit[] = [];
+  // A chunk takes 35 s, and a renewal is never answered.
+  const slowFetch: typeof fetch = async (input, init = {}) => {
+    if (!String(input).endsWith("Chunks/Read")) {
+      return fetch(input, init);
+    }
+    if (new Message(new Uint8Array(await (init.body as Blob).arrayBuffer(), 5)).number(6) === 2) {
+      renewals.push(init);
+      return new Promise(() => undefined);
+    }
+    const response = await fetch(input, init);
+    const reply = new Uint8Array(await response.arrayBuffer());
+    return new Response(new ReadableStream({
+      async start(controller) {
+        for (let at = 0; at < reply.length; at += 3_000) {
+          controller.enqueue(reply.slice(at, at + 3_000));
+          await sleep(100);
+        }
+        controller.close();
+      },
+    }), response);
+  };
+  const slow = new Store({ bucket: "b", endpoints: cluster.urls, token: "other", fetch: slowFetch }).withToken("own");
+  const reader = (await slow.get("k")).body?.getReader() ?? assert.fail();
+  for (const length of [1 << 20, 4321, undefined]) {
+    await sleep(60_000);
+    assert.equal((await reader.read()).value?.length, length);
+  }
+  assert.deepEqual(renewals.map(({ headers }) => new Headers(headers).get("authorization")), Array(3).fill("Bearer own"));
+  assert.ok(renewals.every(({ signal }) => signal?.aborted));
+  assert.equal(calls("Chunks/Read"), 2, "nothing is hedged");
+  assert.equal(pendingTimers(), 0);
 });
 
 test("a range of a small object is verified like the whole", async () => {

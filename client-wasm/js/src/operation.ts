@@ -52,7 +52,7 @@ export interface Operation<T> {
   /** Payload bytes that an attempt has sent so far. */
   readonly onUpload?: ((bytes: number) => void) | undefined;
   /** Called for each attempt. Returns the function that sees the pieces of its reply, unverified, as they arrive. */
-  readonly onDownload?: (() => (piece: Uint8Array) => void) | undefined;
+  readonly onDownload?: ((url: string) => (piece: Uint8Array) => void) | undefined;
 }
 
 /** The load that each of its requests puts on the link. */
