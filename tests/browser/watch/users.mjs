@@ -49,6 +49,8 @@ export const scenarios = {
         const ofBob = store.watch("users/ann/");
         const shown = [...ofBob.getSnapshot().objects];
         const { error } = await reaches(ofBob, ({ status, objects }) => shown.push(...objects) > 0 || status === "error");
+        // Her stream ends when it reopens, which races with his.
+        while (variant === "still-subscribed" && ofAnn.getSnapshot().status !== "error") await new Promise((resolve) => setTimeout(resolve, 10));
         const left = ofAnn.getSnapshot();
         await store.close();
         return { shown: shown.length, code: error?.code, left: [left.objects.length, left.error?.code ?? "none"] };
