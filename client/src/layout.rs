@@ -86,7 +86,9 @@ impl Client {
             lost: ids(&change.lost),
         };
         let send = move |attempt| send(attempt, request.clone());
-        drive(self, Call::read(None, self.timeout_or(None)), send).await.result
+        // A hedged attempt would find the layout changed by the first, and be refused.
+        let work_ms = if change.dry_run { 0 } else { crate::access::CHANGE_WORK_MS };
+        drive(self, Call { work_ms, ..Call::read(None, self.timeout_or(None)) }, send).await.result
     }
 }
 
