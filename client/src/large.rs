@@ -37,6 +37,8 @@ const REQUEST_MS_MAX: u64 = 60_000;
 const LIST_TIMEOUT: Duration = Duration::from_secs(300);
 /// It takes long to make a large object durable, and each chunk may have to wait for a busy disk.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
+/// A replaced object's file stays for 30 s after each read. While a chunk takes longer, a read beyond the end renews that.
+const RENEW_EVERY: Duration = Duration::from_secs(10);
 /// Chunks of one object that are queued or in flight: enough for 1 Gbit/s at a round trip of 50 ms.
 const PARALLEL_MAX: usize = 8;
 
@@ -205,8 +207,17 @@ impl Client {
         };
         let send = move |attempt: Attempt| {
             let request = attempt.request(message.clone());
+            let renewal = v1::ReadChunkRequest { index: HashTree::new(size).chunks(), ..message.clone() };
             async move {
-                match chunk_answer::read_chunk(attempt.node.channel, request).await {
+                let mut answer = std::pin::pin!(chunk_answer::read_chunk(attempt.node.channel, request));
+                let answer = loop {
+                    if let Ok(answer) = tokio::time::timeout(RENEW_EVERY, &mut answer).await {
+                        break answer;
+                    }
+                    let (mut node, renewal) = (attempt.node.chunks.clone(), renewal.clone());
+                    tasks::spawn(async move { tokio::time::timeout(RENEW_EVERY, node.read(renewal)).await });
+                };
+                match answer {
                     Ok(answer) => proved(size, &hash, index, answer),
                     Err(status) => wire::failed(&status),
                 }

@@ -186,8 +186,12 @@ impl BlobReplicator {
 
     /// Has the replicas keep a body a little longer if its object is replaced. An older one sends its last chunk, to the same end.
     pub fn hold(&self, body: &LargeBody) {
+        self.renew(body, body.shape().chunks() - 1);
+    }
+
+    fn renew(&self, body: &LargeBody, index: u64) {
         let Some(view) = self.cluster.view() else { return };
-        let request = v1::ReadChunkRequest { hold: true, ..read_request(body, body.shape().chunks() - 1) };
+        let request = v1::ReadChunkRequest { hold: true, ..read_request(body, index) };
         for node in view.quorum(body.name.partition()).voters() {
             node_env::tasks::spawn(self.ask_replica(Asker::Me, *node, Ask::ReadChunk(request.clone())));
         }
@@ -196,6 +200,8 @@ impl BlobReplicator {
     /// One chunk, verified, from whichever replica has it.
     pub async fn read_chunk(&self, body: &LargeBody, index: u64, deadline: Instant) -> Result<Proved, Error> {
         if index >= body.shape().chunks() {
+            // A client on a slow link says so that it is still reading.
+            self.renew(body, index);
             return Err(Error::new(Code::Range(body.size), "the object has no such chunk"));
         }
         let mut pause = RETRY_PAUSE;

@@ -260,11 +260,13 @@ impl BlobServer {
                 return Err(UploadError::Absent.into());
             }
         }
+        self.blobs.unnamed.lock().on_read(body.upload);
         if asked.hold {
-            self.blobs.unnamed.lock().on_held(body.upload);
+            if asked.index < body.shape().chunks() {
+                self.blobs.unnamed.lock().on_held(body.upload);
+            }
             return Ok(Reply::ReadChunk(Default::default()));
         }
-        self.blobs.unnamed.lock().on_read(body.upload);
         let chunk = match self.blobs.files.read(&body, asked.index).await {
             Ok(chunk) => return Ok(Reply::ReadChunk(chunk_to_wire(chunk))),
             Err(error @ (UploadError::Absent | UploadError::Damaged(_))) if self.blobs.names(&body).await => {
