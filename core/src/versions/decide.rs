@@ -273,6 +273,7 @@ impl Decider<'_> {
     fn with_current(&self, versions: Versions, object: Object, keeps_marker: bool, changed: Changed) -> Next {
         let is_plain = versions.kept.is_empty()
             && versions.null == Some(versions.current)
+            && !versions.relations.open_ended.contains(versions.current)
             && !versions.locked
             && !(keeps_marker && object.is_marker());
         let state = match object.is_marker() {
