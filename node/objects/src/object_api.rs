@@ -146,6 +146,11 @@ impl ObjectApi {
                     trail::note(|notes| notes.caller.clone_from(&identity.label));
                     principal.identity = Some(identity);
                 }
+                Err(Error { code: Code::Unauthenticated, .. })
+                    if let Err(stale) = self.authorizer.settings.check_knows_all() =>
+                {
+                    refused = Some(stale);
+                }
                 Err(error) => refused = Some(error).filter(|_| self.authorizer.is_enforced),
             }
         }

@@ -183,7 +183,9 @@ impl Authenticator {
             return Ok(Some(S3Key { secret: secret.clone(), token: secret.clone() }));
         }
         let settings = self.settings.current().await?;
-        let Some((own_id, imported)) = settings.document.key_named(id) else { return Ok(None) };
+        let Some((own_id, imported)) = settings.document.key_named(id) else {
+            return self.settings.check_knows_all().map(|()| None);
+        };
         // It may have been imported while the node was on loopback.
         if let Some(Err(weak)) = imported.map(|imported| imported.check_strength(self.is_exposed)) {
             return Err(unauthenticated(weak.to_string()));

@@ -102,6 +102,15 @@ impl SettingsStore {
         self.cached.borrow().snapshot.clone()
     }
 
+    /// Errors with `Unavailable` if the cache may lack an answered change, such as the key that a caller has just been given.
+    pub(crate) fn check_knows_all(&self) -> Result<(), Error> {
+        let cached = self.cached.borrow();
+        let is_stale =
+            self.is_enforced && cached.failed_at.is_some() && !is_within(cached.read_at, FRESH_FOR);
+        let message = "the credentials are unknown, and the access settings cannot be refreshed: check `holdfast cluster status`";
+        if is_stale { Err(Error::new(Code::Unavailable, message)) } else { Ok(()) }
+    }
+
     /// Whether they were ever read.
     pub(crate) fn was_read(&self) -> bool {
         self.cached.borrow().read_at.is_some()
