@@ -287,6 +287,13 @@ impl Decider<'_> {
     fn with_same_current(&self, mut versions: Versions, changed: Changed) -> Next {
         let all = versions.all();
         versions.relations.retain(&all);
+        debug_assert!(versions.next > versions.current, "no number is given twice");
+        debug_assert!(versions.null.is_none_or(|null| all.contains(null)), "the null version exists");
+        debug_assert!(
+            versions.edit.as_ref().is_none_or(|edit| versions.kept.contains(edit.number)),
+            "an edit is of a kept version"
+        );
+        debug_assert!(versions.revision <= self.ballot, "a revision never falls");
         Next {
             state: None,
             versions: Some(Box::new(Versions { revision: self.ballot, ..versions })),

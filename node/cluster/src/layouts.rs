@@ -20,7 +20,7 @@ use holdfast_core::versions::{Clock, Keep};
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
-use node_env::witness::Fact;
+use node_env::witness::{Fact, Witness};
 use node_env::{Blocking, Env, settle, tasks};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::SetOnce;
@@ -164,6 +164,11 @@ impl Cluster {
         let mut known = Vec::from_iter(replicas.iter().filter_map(clock_of));
         let own = own.or(known.first().copied()).unwrap_or_else(|| self.env.ambient.unix_ms());
         Clock::agreed(own, &mut known, replicas.len())
+    }
+
+    /// Who is told what this node claims.
+    pub fn witness(&self) -> &dyn Witness {
+        &*self.env.witness
     }
 
     /// Errors if a write that keeps this would be dated, or locked, by a doubtful `clock`.

@@ -3,6 +3,7 @@
 //! Timers are tokio's (the simulator pauses that clock). No other part of the node may touch `std::net`, `std::fs`,
 //! `SystemTime`, the operating system's randomness, or start a thread: it asks here. The real world is in [`real`].
 
+pub mod buggify;
 pub mod checked_file;
 pub mod counted;
 pub mod pace;

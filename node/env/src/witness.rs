@@ -4,6 +4,9 @@
 //! A witness changes nothing: it is told, never asked. In production nobody watches ([`Unwatched`]), and a node makes
 //! nothing ready for nobody.
 
+use std::any::Any;
+use std::sync::Arc;
+
 use holdfast_core::ids::{NodeId, ObjectName, Partition};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Layout;
@@ -178,6 +181,12 @@ pub trait Witness: Send + Sync + 'static {
     /// A fact. Called on whatever thread it comes true, sometimes under a lock: it must be quick and must not call
     /// back.
     fn sees(&self, fact: Fact<'_>);
+
+    /// The node reports that it has copied these partitions, which move to it by this layout.
+    fn sees_copied(&self, _layout: &Layout, _partitions: &PartitionSet) {}
+
+    /// The node serves clients through this `ObjectApi` and `AdminApi`, which are types of a layer above.
+    fn sees_apis(&self, _apis: [Arc<dyn Any + Send + Sync>; 2]) {}
 }
 
 /// Nobody: production.

@@ -357,6 +357,7 @@ impl AntiEntropy {
             digests.extend(each);
         }
         let caught_up = view.as_ref().map(|view| self.rebalancer.has_caught_up(view)).unwrap_or_default();
+        view.iter().for_each(|view| self.cluster.witness().sees_copied(&view.layout, &caught_up));
         v1::CensusReply {
             layout_version: view.as_ref().map_or(0, |view| view.layout.version),
             placement_id: view.as_ref().map_or(0, |view| view.placement_id()),

@@ -4,6 +4,7 @@
 mod access;
 mod admin_api;
 mod admission;
+mod backend_call;
 mod buckets;
 mod byte_count;
 mod context;

@@ -17,7 +17,6 @@ use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_core::versions::{Change, Changed};
 use holdfast_proto::v1;
-use node_env::trail::{Stage, timed};
 use node_replication::{
     ChangeFeed, Deleted, EventStore, Mutation, NewChunk, NewObject, OutcomeAnswer, UsageReader, VersionStore,
 };
@@ -153,7 +152,7 @@ macro_rules! declare {
         impl<O: Operations> Backend for O {
             $(async fn $call(&self, $($argument: $type),*) -> $answer {
                 let call = std::pin::pin!(Operations::$call(self, $($argument),*));
-                timed(Stage::Storage, stringify!($call), call).await
+                crate::backend_call::call(stringify!($call), call).await
             })*
             $(fn $get(&self, $($parameter: $of),*) -> $value {
                 Operations::$get(self, $($parameter),*)

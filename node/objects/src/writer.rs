@@ -11,7 +11,6 @@ use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Version};
 use holdfast_core::versions::{Change, Changed, Clock, Keep, UNIX_MS_MIN, VersionId, Versioning, marker};
-use node_env::trail::{Stage, timed};
 use node_env::{Ambient, tasks};
 use node_replication::{Deleted, Mutation};
 use tokio::time::Instant;
@@ -149,14 +148,14 @@ impl Writer {
         deadline: Instant,
     ) -> Result<Changed, Error> {
         let attempt = |op, retry| {
-            let changed = self.backend.extensions().change(
+            let mut changed = self.backend.extensions().change(
                 name.clone(),
                 Mutation { op, condition, retry },
                 change.clone(),
                 policy.notice.clone(),
                 deadline,
             );
-            timed(Stage::Storage, "change", changed)
+            async move { crate::backend_call::call("change", changed.as_mut()).await }
         };
         match op {
             Some(op) => attempt(op, retry).await,

@@ -361,6 +361,7 @@ impl Running {
         let api = ObjectApi::new(engine.clone(), env.ambient.clone(), Some(&secured.access));
         let api = Arc::new(api.with_images(settings.images, env.blocking));
         let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)));
+        env.witness.sees_apis([api.clone(), admin.clone()]);
         workers.spawn(api.multipart().sweeper(settings.upload_expiry));
         workers.spawn(api.shares().sweeper());
         workers.spawn(api.expiry_worker());

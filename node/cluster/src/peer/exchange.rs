@@ -11,6 +11,8 @@ use holdfast_core::sometimes;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Request;
 use holdfast_proto::v1::{self, PeerReply, PeerRequest, PeerRequests};
+use node_env::buggify::{self, Mishap};
+use node_env::tasks;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -86,6 +88,27 @@ impl Asked {
         self.answered = true;
         self.outbox.push_first(PeerReply { id: self.id, body: Some(pong) });
     }
+}
+
+/// Handles a request that a simulation has chosen for a fault.
+async fn disturbed(handler: Arc<dyn PeerHandler>, body: Request, asked: Asked, mishap: Mishap) {
+    match mishap {
+        Mishap::Fail => {
+            return asked.answer(Reply::Error((&Error::new(Code::Unavailable, "a simulated fault")).into()));
+        }
+        Mishap::Delay(time) => sleep(time).await,
+        Mishap::DelayAnswer(_) | Mishap::LoseAnswer => {}
+    }
+    let (reply, replied) = tokio::sync::oneshot::channel();
+    handler.handle(body, Box::new(move |body| drop(reply.send(body))));
+    let Ok(body) = replied.await else { return };
+    match mishap {
+        Mishap::DelayAnswer(time) => sleep(time).await,
+        // A connection that lives loses nothing, so it comes after its asker's deadline.
+        Mishap::LoseAnswer => sleep(SILENT_MAX).await,
+        Mishap::Fail | Mishap::Delay(_) => {}
+    }
+    asked.answer(body);
 }
 
 impl Drop for Asked {
@@ -237,6 +260,9 @@ impl Exchange {
             Some(Request::Leaving(leaving)) => {
                 self.handler.on_leaving(asker, leaving.life);
                 asked.answer(self.pong());
+            }
+            Some(body) if let Some(mishap) = buggify::mishap(super::span_name(&body)) => {
+                tasks::spawn(disturbed(self.handler.clone(), body, asked, mishap));
             }
             Some(body)
                 if let Some((parent, tracer)) = SpanId::from_bytes(&trace).zip(self.handler.tracer()) =>

@@ -120,6 +120,7 @@ impl State {
             // A waiter that has gone gives the bytes back by itself.
             let _ = self.wakers.remove(&ticket).expect("each ticket has a waker").send(());
         }
+        debug_assert!(self.shares.held() > 0 || self.wakers.is_empty(), "nobody waits for an unused budget");
     }
 }
 

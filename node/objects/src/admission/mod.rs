@@ -10,6 +10,7 @@ pub(crate) mod limiter;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_core::limit::Limit;
 use node_env::counted::Moved;
 use tokio::time::Instant;
 
@@ -17,10 +18,10 @@ pub use budget::Budget;
 pub use charge::Charge;
 
 /// Each kind of traffic has this much, so that slow readers do not block writers, nor films pictures.
-const BUDGET_BYTES: usize = 512 << 20;
+const BUDGET_BYTES: Limit = Limit::new("memory budget", 512 << 20, 16 << 20);
 /// Four of the largest sources.
 const IMAGES_BYTES: usize = 256 << 20;
-const SMALL_UPLOADS_BYTES: usize = 64 << 20;
+const SMALL_UPLOADS_BYTES: Limit = Limit::new("small uploads budget", 64 << 20, 16 << 20);
 /// A user's fifth of it holds about 1,400 reads, and fewer bodies than fill the window of one HTTP/2 connection.
 const QUEUE_BYTES: usize = 64 << 20;
 /// A request that arrived in time may wait this long beyond the expiry of its token or URL.
@@ -79,14 +80,14 @@ impl Budgets {
         let queue = Budget::new("queue", QUEUE_BYTES, is_enforced);
         let budget = |name, bytes| Budget::new(name, bytes, is_enforced).with_queue(&queue);
         Self {
-            requests: budget("requests", BUDGET_BYTES),
-            reads: budget("reads", BUDGET_BYTES),
-            large_reads: budget("large_reads", BUDGET_BYTES),
-            uploads: budget("uploads", BUDGET_BYTES),
-            small_uploads: budget("small_uploads", SMALL_UPLOADS_BYTES),
-            streams: budget("streams", BUDGET_BYTES),
-            s3: budget("s3", BUDGET_BYTES),
-            watches: budget("watches", BUDGET_BYTES),
+            requests: budget("requests", BUDGET_BYTES.get()),
+            reads: budget("reads", BUDGET_BYTES.get()),
+            large_reads: budget("large_reads", BUDGET_BYTES.get()),
+            uploads: budget("uploads", BUDGET_BYTES.get()),
+            small_uploads: budget("small_uploads", SMALL_UPLOADS_BYTES.get()),
+            streams: budget("streams", BUDGET_BYTES.get()),
+            s3: budget("s3", BUDGET_BYTES.get()),
+            watches: budget("watches", BUDGET_BYTES.get()),
             images: budget("images", IMAGES_BYTES),
             queue,
         }

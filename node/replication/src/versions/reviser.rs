@@ -99,6 +99,10 @@ impl Reviser {
                 }
                 Answer::Needs(needs) => Some(steps.prepare(*needs).await.map_err(not_done)?),
                 Answer::Changed(changed) => {
+                    debug_assert!(
+                        changed.removed <= changed.unneeded.len() + 1,
+                        "each removed version but the current one had a copy"
+                    );
                     router.audit.tell_acknowledged(name, changed.version);
                     if notice.is_some() {
                         // The own disk may be slower than the quorum.
