@@ -542,6 +542,7 @@ impl SimClient {
     }
 
     fn note(&self, error: &Error) {
+        crate::actors::check_error(error);
         self.trace.line(format_args!("client: {} is told {}: {error}", self.name, error.code().name()));
     }
 }

@@ -1,14 +1,21 @@
 //! A real node on a simulated host: `node::serve`, given this world instead of the machine's.
 
+use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::placement::Layout;
 use node::config::{ImageSettings, LogFormat, RegistrySettings, Secrets, Security, Settings, Telemetry};
 use node::engine::Patience;
 use node::env::witness::{Fact, Witness};
 use node::env::{Blocking, Env, Net};
+use node::objects::{AdminApi, ObjectApi};
 use node::registry::RegistryStore;
 use node::serve::serve;
 use parking_lot::Mutex;
@@ -48,6 +55,8 @@ pub(crate) struct NodePlace {
     /// Whether the next process is of the next version.
     pub(crate) next_version: Arc<AtomicBool>,
     pub(crate) tap: Arc<Tap>,
+    /// Of the latest process.
+    pub(crate) apis: Arc<Mutex<(Weak<ObjectApi>, Weak<AdminApi>)>>,
 }
 
 /// How the node's process ends.
@@ -133,6 +142,7 @@ impl NodePlace {
             end.stop = CancellationToken::new();
             (end.starts, end.stop.clone())
         };
+        *self.apis.lock() = Default::default();
         let random = self.random.fork(&format!("process {start}"));
         let next = self.next_version.load(Ordering::Relaxed);
         let net: Arc<dyn Net> =
@@ -154,6 +164,36 @@ impl NodePlace {
     }
 }
 
+/// The way into a node's process, past its front ends.
+pub(crate) struct Door(pub(crate) NodePlace);
+
+impl Door {
+    const DOWN: Error = Error::new(Code::OutcomeUnknown, "the node is down");
+
+    pub(crate) fn apis(&self) -> Result<(Arc<ObjectApi>, Arc<AdminApi>), Error> {
+        let (api, admin) = &*self.0.apis.lock();
+        self.0.fabric.process(self.0.host).and(api.upgrade().zip(admin.upgrade())).ok_or(Self::DOWN)
+    }
+
+    /// Runs a call as a task of the node, with which it freezes and dies.
+    pub(crate) async fn run<T: Send + 'static>(&self, call: BoxFuture<'static, T>) -> Result<T, Error> {
+        let (process, (answer, answered)) =
+            (self.0.fabric.process(self.0.host).ok_or(Self::DOWN)?, tokio::sync::oneshot::channel());
+        process.enter(|| drop(holdfast::tasks::spawn(async move { drop(answer.send(call.await)) })));
+        answered.await.map_err(|_| Self::DOWN)
+    }
+
+    pub(crate) fn jump(&self, ms: u64) {
+        self.0.clock.jump(ms.cast_signed());
+    }
+
+    pub(crate) fn held_budget(&self) -> Option<String> {
+        let (api, _) = self.apis().ok()?;
+        let budget = api.budgets().all().into_iter().find(|budget| budget.held_bytes() > 0)?;
+        Some(format!("{} holds {} bytes of its budget {}", self.0.name, budget.held_bytes(), budget.name()))
+    }
+}
+
 /// What a node's process tells goes to the oracles. One that comes back without its memory ends before it says
 /// anything.
 struct Ear {
@@ -162,6 +202,15 @@ struct Ear {
 }
 
 impl Witness for Ear {
+    fn sees_copied(&self, layout: &Layout, partitions: &PartitionSet) {
+        self.oracle.sees_copied(layout, partitions);
+    }
+
+    fn sees_apis(&self, [api, admin]: [Arc<dyn Any + Send + Sync>; 2]) {
+        let (api, admin) = api.downcast().ok().zip(admin.downcast().ok()).expect("they are of these types");
+        *self.place.apis.lock() = (Arc::downgrade(&api), Arc::downgrade(&admin));
+    }
+
     fn is_watching(&self) -> bool {
         self.oracle.is_watching()
     }

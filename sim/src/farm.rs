@@ -15,8 +15,10 @@ use std::thread;
 
 use serde::{Deserialize, Serialize};
 
+use crate::faults::aimed;
 use crate::hooks;
 use crate::panics;
+use crate::plan::Family;
 use crate::plan::Plan;
 use crate::real_world;
 use crate::run::{Failure, OUT_OF_TIME, Outcome, run};
@@ -57,7 +59,7 @@ impl Job {
     /// The plan.
     pub fn plan(&self) -> Plan {
         match self {
-            Self::Seed(seed, mode) => Plan::random(*seed, *mode),
+            Self::Seed(seed, mode) => Plan::of_seed(*seed, *mode),
             Self::Plan(plan) => (**plan).clone(),
         }
     }
@@ -81,16 +83,24 @@ pub struct Farm {
     pub env: Vec<(String, String)>,
     /// Seconds of processor time after which a run is ended, with a verdict.
     pub run_seconds_max: u32,
+    /// How often a seed's small plan is repeated at most, with a fault at a rare point of its run.
+    pub repeats: usize,
 }
 
 impl Farm {
     /// As many workers as processors.
     pub fn new(program: &Path) -> Self {
         let workers = thread::available_parallelism().map_or(1, usize::from);
-        Self { program: program.to_owned(), workers, env: Vec::new(), run_seconds_max: RUN_SECONDS_MAX }
+        Self {
+            program: program.to_owned(),
+            workers,
+            env: Vec::new(),
+            run_seconds_max: RUN_SECONDS_MAX,
+            repeats: 1,
+        }
     }
 
-    /// Runs jobs until there are none left, or `on_outcome` says no. Keeps no lines.
+    /// Runs jobs until there are none left, or `on_outcome` says no. Keeps no lines. A repeat that fails is reported in place of its seed.
     pub fn run_all(
         &self,
         jobs: impl Iterator<Item = Job> + Send,
@@ -108,7 +118,7 @@ impl Farm {
                     let Some(job) = shared.0.next() else { return Ok(()) };
                     job
                 };
-                let outcome = worker.run(job.clone(), false)?;
+                let (job, outcome) = worker.run_with_repeats(job, self.repeats)?;
                 let mut shared = shared.lock().expect("no worker panics");
                 shared.2 &= (shared.1)(&job, outcome);
             }
@@ -150,6 +160,26 @@ impl Worker {
         let orders = child.stdin.take().ok_or_else(missing)?;
         let outcomes = BufReader::new(child.stdout.take().ok_or_else(missing)?);
         Ok(Self { child, orders, outcomes, run_seconds_max: farm.run_seconds_max })
+    }
+
+    fn run_with_repeats(&mut self, job: Job, repeats: usize) -> io::Result<(Job, Outcome)> {
+        let mut first = self.run(job.clone(), false)?;
+        // Mixed plans draw aimed faults themselves, and with a fault the calm model would draw other calls.
+        if first.failure.is_none()
+            && matches!(job, Job::Seed(seed, _) if !matches!(Family::of(seed), Family::Mixed | Family::Api))
+        {
+            for plan in aimed::repeats(job.plan(), first.played.rare.clone()).take(repeats) {
+                let repeat = Job::Plan(Box::new(plan));
+                let outcome = self.run(repeat.clone(), false)?;
+                if outcome.failure.is_some() {
+                    return Ok((repeat, outcome));
+                }
+                (first.cpu_us, first.sim_ms) = (first.cpu_us + outcome.cpu_us, first.sim_ms + outcome.sim_ms);
+                first.hash += &outcome.hash;
+                first.reached.extend(outcome.reached);
+            }
+        }
+        Ok((job, first))
     }
 
     fn run(&mut self, job: Job, lines: bool) -> io::Result<Outcome> {

@@ -95,6 +95,18 @@ impl fmt::Display for Op {
     }
 }
 
+/// An operation of a workload that has an oracle of its own. It is only for the trace and the report.
+#[derive(Clone, Debug)]
+pub(crate) struct Call {
+    pub(crate) client: String,
+    pub(crate) key: String,
+    pub(crate) action: String,
+    pub(crate) began: Duration,
+    pub(crate) ended: Option<Duration>,
+    /// What it saw, or what is wrong with that.
+    pub(crate) seen: Result<String, String>,
+}
+
 /// All operations of a run, in the order in which they began. Clones are the same history.
 #[derive(Clone, Debug)]
 pub struct History {
@@ -105,6 +117,7 @@ pub struct History {
 #[derive(Debug, Default)]
 struct SoFar {
     ops: Vec<Op>,
+    calls: Vec<Call>,
     last: Duration,
 }
 
@@ -183,6 +196,30 @@ impl History {
         let text = op.to_string();
         self.trace.event("client", [0, 0], text.as_bytes());
         self.trace.line(format_args!("client: {what}: {text}"));
+    }
+
+    pub(crate) fn begin_call(&self, client: &str, action: String) -> usize {
+        let (calls, seen) = (&mut self.seen.lock().calls, Ok("nothing yet".to_owned()));
+        calls.push(Call {
+            client: client.to_owned(),
+            key: String::new(),
+            action,
+            began: hooks::now(),
+            ended: None,
+            seen,
+        });
+        calls.len() - 1
+    }
+
+    pub(crate) fn end_call(&self, number: usize, key: String, seen: Result<String, String>) {
+        let (call, Ok(text) | Err(text)) = (&mut self.seen.lock().calls[number], &seen);
+        self.trace.event("call", [number, 0], text.as_bytes());
+        self.trace.line(format_args!("client: {} {} {key}: {text}", call.client, call.action));
+        (call.key, call.ended, call.seen) = (key, Some(hooks::now()), seen);
+    }
+
+    pub(crate) fn calls(&self) -> Vec<Call> {
+        self.seen.lock().calls.clone()
     }
 
     /// All operations so far.

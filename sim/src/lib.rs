@@ -24,6 +24,7 @@
 
 mod actors;
 pub mod ambient;
+mod audit;
 mod browser;
 pub mod checks;
 pub mod cli;
@@ -38,6 +39,7 @@ pub mod hooks;
 mod host;
 pub mod hosts;
 pub mod isolate;
+mod lone_store;
 pub mod mutants;
 mod net;
 mod next_version;

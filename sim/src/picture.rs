@@ -120,6 +120,8 @@ fn family(fault: &Fault) -> FaultFamily {
         | Fault::Freeze { .. }
         | Fault::Stutter { .. }
         | Fault::Aimed { .. }
+        | Fault::AimedAt { .. }
+        | Fault::Buggify { .. }
         | Fault::ClientVanishes { .. }
         | Fault::PowerLoss { .. }
         | Fault::PowerLossAll => FaultFamily::Process,
@@ -233,6 +235,20 @@ fn later_bands(
 fn ops(world: &World, failure: Option<&Failure>, lane: &impl Fn(&str) -> Option<usize>) -> Vec<OpSpan> {
     let guilty = failure.map(|failure| failure.guilty.clone()).unwrap_or_default();
     let ops = world.history().ops().into_iter().enumerate();
+    let calls = (ops.len() as u64..).zip(world.history().calls()).filter_map(|(number, call)| {
+        let (guilty, Ok(seen) | Err(seen)) = (call.seen.is_err(), call.seen);
+        let (began_us, ended_us) = (us(call.began), call.ended.map(us));
+        Some(OpSpan {
+            number,
+            lane: lane(&call.client)?,
+            action: call.action,
+            key: call.key,
+            began_us,
+            ended_us,
+            seen,
+            guilty,
+        })
+    });
     ops.filter_map(|(number, op)| {
         Some(OpSpan {
             number: number as u64,
@@ -249,6 +265,7 @@ fn ops(world: &World, failure: Option<&Failure>, lane: &impl Fn(&str) -> Option<
             guilty: guilty.contains(&number),
         })
     })
+    .chain(calls)
     .collect()
 }
 

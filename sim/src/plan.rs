@@ -19,13 +19,17 @@ use crate::net::LinkOptions;
 use crate::random::Random;
 use crate::registry::RegistryFault;
 use crate::released::{self, Released};
+use crate::workload::Verb;
 use crate::workload::{PlannedOp, keys, random_ops};
 use crate::world::{Mode, REGISTRY, WorldOptions};
 
 mod breadth;
 mod drawn;
+mod small;
 
+pub(crate) use breadth::DISK_ERRORS;
 pub(crate) use drawn::TIME_MS;
+pub use small::Family;
 
 /// The plan files that this program reads.
 const FORMAT: u32 = 1;
@@ -166,6 +170,9 @@ pub struct Plan {
     pub only: Option<Vec<String>>,
     /// The keys that operations name by number.
     pub keys: usize,
+    /// They hash into this many partitions; 0: into any.
+    #[serde(default)]
+    pub partitions: usize,
     /// When the faults are over.
     pub time_ms: u64,
     /// What goes wrong.
@@ -270,9 +277,22 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Its JSON text.
+    /// Its JSON text, with a line for each fault and operation.
     pub fn text(&self) -> String {
-        serde_json::to_string_pretty(self).expect("a plan is plain data")
+        fn lines<T: Serialize>(items: &[T]) -> String {
+            Vec::from_iter(
+                items.iter().map(|item| serde_json::to_string(item).expect("a plan is plain data")),
+            )
+            .join(",\n")
+        }
+        let lists = format!("\n\"faults\":[\n{}],\n\"ops\":[\n{}]", lines(&self.faults), lines(&self.ops));
+        lines(&[Self { faults: Vec::new(), ops: Vec::new(), ..self.clone() }])
+            .replace(r#""faults":[],"ops":[]"#, &lists)
+            + "\n"
+    }
+
+    pub(crate) fn has_verb(&self, verb: Verb) -> bool {
+        self.ops.iter().any(|op| op.verb == verb)
     }
 
     /// Whether it can be run.
@@ -329,6 +349,7 @@ impl Plan {
             ));
         }
         self.check_roles()?;
+        self.check_calls()?;
         self.check_destroyed()?;
         for gone in &self.without {
             if let Some(phase) = gone.needed_by().iter().find(|phase| self.has(**phase)) {
@@ -346,6 +367,32 @@ impl Plan {
             )));
         }
         Ok(())
+    }
+
+    /// The exact models know their calls, and what may happen beside them.
+    fn check_calls(&self) -> Result<(), PlanError> {
+        let is_known = |op: &&PlannedOp| {
+            let is_named = |(name, _)| op.call.as_deref() == Some(name);
+            match op.verb {
+                Verb::Api => crate::audit::calls().any(is_named),
+                Verb::Store => crate::lone_store::CALLS.into_iter().any(is_named),
+                _ => op.call.is_none(),
+            }
+        };
+        let why = if let Some(op) = self.ops.iter().find(|op| !is_known(op)) {
+            format!("{:?} has no call {:?}", op.verb, op.call)
+        } else if self.has_verb(Verb::Api)
+            && !(self.enforced && self.faults.iter().all(|it| it.fault.suits_the_model()))
+        {
+            "the verb api needs access enforced, right clocks, intact disks, one version and a client that stays".to_owned()
+        } else if self.has_verb(Verb::Store)
+            && !(self.faults.is_empty() && self.ops.iter().all(|op| op.verb == Verb::Store))
+        {
+            "the verb store runs without a cluster, so it takes no faults or other verbs".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(PlanError(why))
     }
 
     /// Faults name their hosts by what they must be.
@@ -419,7 +466,7 @@ impl Plan {
         let ms = Duration::from_millis;
         WorldOptions {
             mode: self.mode,
-            nodes: self.nodes,
+            nodes: if self.has_verb(Verb::Store) { 0 } else { self.nodes },
             clients: self.clients,
             link: LinkOptions { latency: ms(self.latency_ms), jitter: ms(self.jitter_ms) },
             lease_ttl: ms(self.lease_ttl_ms),
@@ -487,7 +534,7 @@ impl Plan {
             let starts = steps.iter().map(|(_, step)| match step {
                 Step::Restart(_) | Step::ReplaceClient(_) => 1,
                 Step::Archive | Step::Restore => 2 * (self.nodes + self.clients),
-                Step::Aim(..) => 2 * STRIKES_MAX,
+                Step::Aim(..) | Step::AimAt(..) => 2 * STRIKES_MAX,
                 _ => 0,
             });
             starts.sum::<usize>()

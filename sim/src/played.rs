@@ -20,6 +20,9 @@ pub struct Played {
     pub unrecorded: usize,
     /// By the plan's clock, when something happened that never may; `None`: no such moment is known.
     pub failed_ms: Option<u64>,
+    /// The coverage points that nodes passed only a few times during the faults, and how often.
+    #[serde(default)]
+    pub rare: Vec<(String, u64)>,
 }
 
 /// An operation of a plan waits for its client's operation before it.

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use crate::actors::{self, Actors};
 use crate::checks::{self, GUILTY_MAX};
 use crate::client::BUCKET;
+use crate::cluster_node::Door;
 use crate::faults::{Fault, aimed};
 use crate::finale::{self, LastAct};
 use crate::fired::fire;
@@ -32,6 +33,7 @@ use crate::played::{self, Played, plays};
 use crate::random::Random;
 use crate::released::Released;
 use crate::trace::Trace;
+use crate::workload::Verb;
 use crate::workload::{PlannedOp, Program, keys};
 use crate::world::{Job, World, zone_of};
 use outcome::NOT_LINEARIZABLE;
@@ -65,8 +67,10 @@ const PROGRAM_WITHIN: Duration = Duration::from_secs(120);
 pub(crate) const PLAN_IS_OVER: &str = "scenario: the plan's time is over";
 
 static OBSERVER: fn(&'static str) = |sentence| {
-    aimed::on_point(sentence);
-    actors::on_point(sentence);
+    if !sentence.starts_with(crate::mutants::tree::PROBE) {
+        aimed::on_point(sentence);
+        actors::on_point(sentence);
+    }
 };
 
 /// When the phases of a run began.
@@ -84,6 +88,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> (Outcome, World) {
         hooks::enter(plan.seed);
     }
     played::allow(plan.only.as_deref());
+    crate::workload::crowd_keys(plan);
     holdfast_core::limit::draw_all(plan.limits);
     holdfast_core::sometimes::observe(&OBSERVER);
     let mut run = Run::new(plan, trace);
@@ -106,7 +111,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> (Outcome, World) {
         failure,
         record,
         reached: crate::reach::reached().into_iter().collect(),
-        played: Played { failed_ms, ..played::played() },
+        played: Played { failed_ms, rare: run.rare, ..played::played() },
         hash: format!("{hash:032x}"),
         events,
         sim_ms: u64::try_from(run.world.now().as_millis()).unwrap_or(u64::MAX),
@@ -129,25 +134,28 @@ struct Run<'p> {
     actors: Arc<Actors>,
     jobs: Vec<(String, Job<()>)>,
     recovery: Duration,
+    rare: Vec<(String, u64)>,
     times: RunTimes,
 }
 
 impl<'p> Run<'p> {
     fn new(plan: &'p Plan, trace: &Trace) -> Self {
         let mut world = World::new(plan.seed, &plan.world_options(), trace.clone());
-        if let Some(format) = plan.released {
+        if let Some(format) = plan.released.filter(|_| !plan.has_verb(Verb::Store)) {
             world.inherit(Released::of(format));
         }
         let random = Random::new(plan.seed, "run");
+        let actors = Actors::new(plan, &world, trace);
         Self {
             plan,
             world,
             trace: trace.clone(),
             random,
             programs: Vec::new(),
-            actors: Actors::new(plan),
+            actors,
             jobs: Vec::new(),
             recovery: Duration::ZERO,
+            rare: Vec::new(),
             times: RunTimes { safety: Duration::MAX, liveness: Duration::MAX },
         }
     }
@@ -160,6 +168,10 @@ impl<'p> Run<'p> {
     }
 
     fn phases(&mut self) -> Result<(), Failure> {
+        if self.plan.has_verb(Verb::Store) {
+            self.safety();
+            return self.actors.finish_calls(&mut self.world);
+        }
         self.first_start()?;
         self.actors.prepare(&mut self.world)?;
         self.safety();
@@ -189,6 +201,7 @@ impl<'p> Run<'p> {
         self.is_lawful()?;
         self.gives_space_back()?;
         usage::check(&mut self.world, self.plan)?;
+        self.budgets_are_free()?;
         self.scrub_ends()?;
         self.check()
     }
@@ -255,6 +268,9 @@ impl<'p> Run<'p> {
         }
         let told = self.succeed(Phase::Liveness, &although);
         let groups = self.voters().unwrap_or_default();
+        if told.is_ok() && have_majorities(&core, &groups) && !self.plan.has(Phase::LastAct) {
+            self.actors.check_progress(&mut self.world, &core[0])?;
+        }
         if told.is_ok() || have_majorities(&core, &groups) {
             return told;
         }
@@ -348,15 +364,7 @@ impl<'p> Run<'p> {
         if let Some((client, _)) = self.jobs.iter().find(|(_, job)| !job.is_done()) {
             return Err(Failure::new("hang", format!("an operation of {client} never ends")));
         }
-        while self.actors.is_busy() {
-            if self.world.now() > limit {
-                return Err(Failure::new(
-                    "hang",
-                    "an upload, or a call of a user or administrator, never ends",
-                ));
-            }
-            self.world.run_for(Duration::from_millis(200));
-        }
+        self.actors.finish_calls(&mut self.world)?;
         if self.world.sound_nodes().len() == self.world.nodes().len() {
             self.settled()?;
         } else if !self.world.becomes_available(WHOLE_WITHIN) {
@@ -469,6 +477,18 @@ impl<'p> Run<'p> {
             AT_REST_WITHIN.as_secs()
         );
         Err(Failure::new("not at rest", why))
+    }
+
+    /// A memory budget without requests holds nothing.
+    fn budgets_are_free(&mut self) -> Result<(), Failure> {
+        let limit = self.world.now() + GIVEN_UP_WITHIN;
+        while let Some(held) = self.world.doors().iter().find_map(Door::held_budget) {
+            if self.world.now() > limit {
+                return Err(Failure::of_oracle("budgets", format!("{held} without a request")));
+            }
+            self.world.run_for(Duration::from_secs(1));
+        }
+        Ok(())
     }
 
     /// Nobody reads or writes: what a replica has missed comes all the same.

@@ -1,5 +1,6 @@
 //! What clients ask for: a few hot keys, every verb, short and long pauses, and storms.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use crate::disk::KEYS_BEGIN;
 use crate::plan::{Plan, TIME_MS};
 use crate::played::{self, Begun, plays};
 use crate::random::Random;
+use crate::world::partition_of;
 
 /// How long an unknown outcome is asked for.
 const OUTCOME_PATIENCE: Duration = Duration::from_secs(5);
@@ -48,6 +50,9 @@ pub struct PlannedOp {
     /// Of its own choices, such as which node it asks and how patiently; `None`: `at_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
+    /// Which call, of the verbs `api` and `store`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call: Option<String>,
 }
 
 impl PlannedOp {
@@ -60,7 +65,10 @@ impl PlannedOp {
 
     /// Whether it begins on time, however long the client's other operations take.
     pub(crate) fn is_of_actors(&self) -> bool {
-        matches!(self.verb, Verb::Watch | Verb::Multipart | Verb::Admin | Verb::User | Verb::Undo)
+        matches!(
+            self.verb,
+            Verb::Watch | Verb::Multipart | Verb::Admin | Verb::User | Verb::Undo | Verb::Api | Verb::Store
+        )
     }
 
     /// Whether its body goes in chunks.
@@ -123,6 +131,10 @@ pub enum Verb {
     User,
     /// Write, read, restore, lock or purge in a bucket with versions.
     Undo,
+    /// Make one call of `ObjectApi`, and compare it with the exact model.
+    Api,
+    /// Do something to a store without a cluster.
+    Store,
 }
 
 /// On what condition.
@@ -164,9 +176,27 @@ impl Storm {
     }
 }
 
+thread_local! {
+    /// The names of a run's keys, if they share partitions.
+    static CROWDED: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Gives the plan's keys names that hash into its first keys' partitions.
+pub(crate) fn crowd_keys(plan: &Plan) {
+    let plain = |number| format!("{KEYS_BEGIN}{number}");
+    let name = |number: usize| {
+        let partition = partition_of(&plain(number.checked_rem(plan.partitions)?));
+        [plain(number)]
+            .into_iter()
+            .chain((0..).map(|salt| format!("{}.{salt}", plain(number))))
+            .find(|key| partition_of(key) == partition)
+    };
+    CROWDED.set((0..plan.keys).filter_map(name).collect());
+}
+
 /// The name of a key.
 pub fn key_name(number: usize) -> String {
-    format!("{KEYS_BEGIN}{number}")
+    CROWDED.with_borrow(|names| names.get(number).cloned()).unwrap_or_else(|| format!("{KEYS_BEGIN}{number}"))
 }
 
 /// A prefix of this key, and perhaps of others.
@@ -301,7 +331,7 @@ fn random_op(client: usize, at_ms: u64, keys: usize, style: Style, random: &mut 
     };
     let exponent = random.below(15);
     let bytes = usize::try_from(random.below(1 << exponent)).expect("below 16 KiB");
-    PlannedOp { client, at_ms, key: random.index(keys), verb, condition, bytes, seed: None }
+    PlannedOp { client, at_ms, key: random.index(keys), verb, condition, bytes, seed: None, call: None }
 }
 
 /// What one client does. Clones share what it has seen and how far it is: a client that vanishes is followed by one
@@ -441,7 +471,13 @@ impl Program {
                 let _ = client.raw().usage(BUCKET, random("usage").pick(&["", some_prefix(key)])).await;
                 None
             }
-            Verb::Watch | Verb::Multipart | Verb::Admin | Verb::User | Verb::Undo => {
+            Verb::Watch
+            | Verb::Multipart
+            | Verb::Admin
+            | Verb::User
+            | Verb::Undo
+            | Verb::Api
+            | Verb::Store => {
                 self.actors.iter().for_each(|actors| actors.begin(client, op, key, random("actor")));
                 None
             }

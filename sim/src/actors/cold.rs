@@ -53,15 +53,15 @@ impl Cold {
         stream::iter(self.0.clone()).map(Ok).try_for_each_concurrent(AT_ONCE, write).await
     }
 
-    /// Unless all disks are sound an error will do, but never a wrong answer.
-    pub(super) async fn check(&self, client: &Client, is_sound: bool) -> Result<(), String> {
+    /// Where damage has left no quorum an error will do, but never a wrong answer.
+    pub(super) async fn check(&self, client: &Client, must_serve: bool) -> Result<(), String> {
         if self.is_empty() {
             return Ok(());
         }
         let listed = match patiently(|| list(client, BUCKET, "", "")).await {
             Ok(listed) => listed,
             Err(error) => {
-                return if is_sound {
+                return if must_serve {
                     Err(format!("cold objects cannot be listed: {error}"))
                 } else {
                     Ok(())
@@ -79,7 +79,7 @@ impl Cold {
         let check = |(key, body): (String, Option<Bytes>)| async move {
             match patiently(|| client.get(BUCKET, &key, GetOptions::default())).await {
                 Ok(object) if Some(&object.body) == body.as_ref() => Ok(()),
-                Err(error) if if error.is_not_found() { body.is_none() } else { !is_sound } => Ok(()),
+                Err(error) if if error.is_not_found() { body.is_none() } else { !must_serve } => Ok(()),
                 got => Err(format!("{key} is not as it was written: {:?}", got.map(|object| object.info))),
             }
         };
@@ -91,14 +91,14 @@ impl Cold {
 pub(super) async fn check_released(
     client: &Client,
     released: &Released,
-    is_sound: bool,
+    must_serve: bool,
 ) -> Result<(), String> {
     for (bucket, key, written) in Vec::from_iter(released.objects()) {
         let got = patiently(|| client.get(&bucket, &key, GetOptions::default())).await;
         match got.map(|object| hex::encode(ring::digest::digest(&ring::digest::SHA256, &object.body))) {
             Ok(sha256) if written.as_ref().is_some_and(|written| written.sha256 == sha256) => {}
             Err(error) if error.is_not_found() && written.is_none() => {}
-            Err(error) if !error.is_not_found() && !is_sound => break,
+            Err(error) if !error.is_not_found() && !must_serve => break,
             got => return Err(format!("{bucket}/{key} is not as the released version wrote it: {got:?}")),
         }
     }

@@ -60,12 +60,18 @@ impl Links {
                 let Session { client, bucket, user, .. } = *session;
                 let key = format!("links/{}", random.index(KEYS));
                 let (width, mut options) = (1 + random.below(8) as u32, holdfast::ShareOptions::default());
-                if let Ok(info) = client.put(bucket, &key, picture(width), PutOptions::default()).await
+                if let Ok(info) = client
+                    .put(bucket, &key, picture(width), PutOptions::default())
+                    .await
+                    .inspect_err(super::check_error)
                     && width % 2 == 0
                 {
                     options = options.pinned(info.version);
                 }
-                let Ok(link) = client.share(bucket, &key, options).await else { return Ok(()) };
+                let Ok(link) = client.share(bucket, &key, options).await.inspect_err(super::check_error)
+                else {
+                    return Ok(());
+                };
                 let at = {
                     let mut known = self.0.lock();
                     known.push(Known { link, user, state: State::Live, width });
@@ -84,7 +90,8 @@ impl Links {
         if user == session.user && state == State::Live {
             self.0.lock()[at].state = State::Revoking;
         }
-        if session.client.revoke_share(session.bucket, &link.id).await.is_ok() {
+        if session.client.revoke_share(session.bucket, &link.id).await.inspect_err(super::check_error).is_ok()
+        {
             if user != session.user {
                 return Err(format!("user {} revoked {link:?} of user {user}", session.user));
             }
@@ -121,7 +128,11 @@ impl Links {
 
     async fn list(&self, session: &Session<'_>) -> Result<(), String> {
         let before = self.0.lock().clone();
-        let Ok(listed) = session.client.shares(session.bucket, "links/").await else { return Ok(()) };
+        let Ok(listed) =
+            session.client.shares(session.bucket, "links/").await.inspect_err(super::check_error)
+        else {
+            return Ok(());
+        };
         for (Known { link, user, state, .. }, after) in before.iter().zip(self.0.lock().iter()) {
             let (is_listed, is_own) = (listed.iter().any(|other| other.id == link.id), *user == session.user);
             if is_listed && (!is_own || *state == State::Revoked)
@@ -142,10 +153,16 @@ async fn thumbnail(
     random: &mut Random,
 ) -> Result<(), String> {
     let (key, width) = (format!("links/{}", random.index(KEYS)), 1 + random.below(8) as u32);
-    let Ok(info) = client.put(bucket, &key, picture(width), PutOptions::default()).await else {
+    let Ok(info) =
+        client.put(bucket, &key, picture(width), PutOptions::default()).await.inspect_err(super::check_error)
+    else {
         return Ok(());
     };
-    let Ok(signer) = client.signer(bucket, "links/", Default::default()).await else { return Ok(()) };
+    let Ok(signer) =
+        client.signer(bucket, "links/", Default::default()).await.inspect_err(super::check_error)
+    else {
+        return Ok(());
+    };
     let image = ImageOptions::default().height(HEIGHT).format(ImageFormat::Png);
     let url =
         signer.url(&key, UrlOptions::default().version(info.version).image(image)).expect("it is valid");

@@ -3,7 +3,6 @@
 //! Their operations are in the plan like any other, but each runs as a task of its own, because it may last for seconds.
 //! They stay out of the history's keys, and each workload has its own oracle.
 
-mod acls;
 mod cold;
 mod links;
 mod multipart;
@@ -15,31 +14,49 @@ mod version_model;
 mod watchers;
 mod webhooks;
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use holdfast::{Client, Entry, Error, ListOptions};
+use futures_util::future::OptionFuture;
+use holdfast::{Client, Code, Entry, Error, ListOptions};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
+use crate::audit::Audit;
 use crate::client::SimClient;
+use crate::disk::DiskFault;
+use crate::faults::Fault;
+use crate::finale::LastAct;
+use crate::history::History;
+use crate::lone_store::LoneStore;
 use crate::plan::Plan;
+use crate::played;
 use crate::random::Random;
 use crate::released::Released;
 use crate::run::Failure;
+use crate::trace::Trace;
 use crate::workload::{PlannedOp, Verb};
 use crate::world::World;
 use cold::Cold;
 use multipart::Uploads;
 use undo::Undo;
 use users::Users;
-pub(crate) use users::{USER_REQUESTS, on_point};
+pub(crate) use users::{USER_REQUESTS, issuer_named, jwt, on_point};
 use watchers::Watchers;
 use webhooks::Webhooks;
 
 /// A healed cluster answers within this time.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
+
+/// Of the operations that are left then, one ends within this time.
+const ENDS_WITHIN: Duration = Duration::from_secs(150);
+
+thread_local! {
+    /// Scenarios have no plan, and may corrupt anything.
+    static MAY_BE_CORRUPT: Cell<bool> = const { Cell::new(true) };
+}
 
 /// All of one run.
 pub(crate) struct Actors {
@@ -50,20 +67,28 @@ pub(crate) struct Actors {
     users: Option<Users>,
     undo: Option<Undo>,
     webhooks: Option<Webhooks>,
+    /// The calls of these two take turns.
+    audit: Option<tokio::sync::Mutex<Audit>>,
+    store: Option<tokio::sync::Mutex<LoneStore>>,
+    history: History,
     /// Each task that is to end by itself holds a clone.
     running: Arc<()>,
     violation: Mutex<Option<Failure>>,
 }
 
 impl Actors {
-    pub(crate) fn new(plan: &Plan) -> Arc<Self> {
+    pub(crate) fn new(plan: &Plan, world: &World, trace: &Trace) -> Arc<Self> {
+        MAY_BE_CORRUPT.set(may_corrupt(plan));
         let has_uploads = !plan.enforced && plan.ops.iter().any(|op| op.verb == Verb::Multipart);
         Arc::new(Self {
             cold: Cold::new(plan),
             released: plan.released.map(Released::of),
             watchers: Watchers::default(),
             uploads: has_uploads.then(|| Uploads::new(plan)),
-            users: plan.enforced.then(Users::default),
+            users: (plan.enforced && !plan.has_verb(Verb::Api)).then(Users::default),
+            audit: plan.has_verb(Verb::Api).then(|| Audit::new(plan, world.doors()).into()),
+            store: plan.has_verb(Verb::Store).then(|| LoneStore::new(plan, trace).into()),
+            history: world.history().clone(),
             undo: Undo::of(plan),
             webhooks: plan.has_hooks().then(Webhooks::default),
             running: Arc::default(),
@@ -73,6 +98,13 @@ impl Actors {
 
     /// Before the first fault.
     pub(crate) fn prepare(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
+        if self.audit.is_some() {
+            let this = self.clone();
+            let prepared = world.call("c0", async move |_| {
+                this.audit.as_ref().expect("it has one").lock().await.prepare().await
+            });
+            prepared.map_err(|sentence| Failure::of_oracle("model", sentence))?;
+        }
         if self.cold.is_empty()
             && self.uploads.is_none()
             && self.users.is_none()
@@ -108,7 +140,26 @@ impl Actors {
         let running = (op.verb != Verb::Watch).then(|| self.running.clone());
         holdfast::tasks::spawn(async move {
             let _running = running;
+            let audit =
+                OptionFuture::from(this.audit.as_ref().filter(|_| op.verb == Verb::Api).map(|it| it.lock()))
+                    .await;
+            let store = OptionFuture::from(this.store.as_ref().map(|it| it.lock())).await;
+            played::unrecorded(1);
+            if this.violation.lock().is_some() {
+                return;
+            }
+            let action = op.call.clone().unwrap_or_else(|| format!("{:?}", op.verb).to_lowercase());
+            let (number, mut told) =
+                (this.history.begin_call(client.name(), action), (String::new(), "as expected".to_owned()));
             let (oracle, checked) = match (op.verb, &this.uploads, &this.users) {
+                (Verb::Api, ..) if let Some(mut audit) = audit => {
+                    let checked;
+                    (told.0, told.1, checked) = audit.step(&op, random).await;
+                    ("model", checked)
+                }
+                (Verb::Store, ..) if let Some(mut store) = store => {
+                    ("store", store.step(&client, &op, random).await)
+                }
                 (Verb::Watch, ..) => ("watch", this.watchers.watch(&client, &key, random).await),
                 (Verb::Multipart, Some(uploads), _) => {
                     ("multipart", uploads.upload(&client, op.bytes, random).await)
@@ -117,12 +168,13 @@ impl Actors {
                 (Verb::User, _, Some(users)) => ("access", users.call(&client, random).await),
                 (Verb::Undo, ..) if let Some(undo) = &this.undo => {
                     match undo.call(&client, op.bytes, random).await {
-                        Ok(()) => return,
+                        Ok(()) => ("versions", Ok(())),
                         Err((oracle, sentence)) => (oracle, Err(sentence)),
                     }
                 }
                 _ => return,
             };
+            this.history.end_call(number, told.0, checked.clone().map(|()| told.1));
             if let Err(sentence) = checked {
                 this.violation.lock().get_or_insert(Failure::of_oracle(oracle, sentence));
             }
@@ -143,20 +195,59 @@ impl Actors {
     pub(crate) fn check_events(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
         let Some(webhooks) = &self.webhooks else { return Ok(()) };
         webhooks.heal();
-        let (this, is_sound) = (self.clone(), world.sound_nodes() == world.nodes());
+        let (this, must_serve, nodes) = (self.clone(), world.must_serve(), world.sound_nodes());
         let checked = world.call("c0", async move |client| {
             this.webhooks
                 .as_ref()
                 .expect("it has them")
-                .check(&client.only("n0"), client.oracles(), is_sound)
+                .check(&client.only(&nodes[0]), client.oracles(), must_serve)
                 .await
         });
         checked.map_err(|sentence| Failure::of_oracle("events", sentence))
     }
 
-    /// Whether an operation other than a watch is under way.
-    pub(crate) fn is_busy(&self) -> bool {
-        Arc::strong_count(&self.running) > 1
+    /// Waits for all operations but watches, and then compares the exact models as a whole.
+    pub(crate) fn finish_calls(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
+        while let left @ 2.. = Arc::strong_count(&self.running) {
+            let limit = world.now() + ENDS_WITHIN;
+            while Arc::strong_count(&self.running) >= left {
+                if world.now() > limit {
+                    return Err(Failure::new(
+                        "hang",
+                        "an upload, or a call of a user or administrator, never ends",
+                    ));
+                }
+                world.run_for(Duration::from_millis(200));
+            }
+        }
+        self.violation().map_or(Ok(()), Err)?;
+        let this = self.clone();
+        world.call("c0", async move |client| match (&this.audit, &this.store) {
+            (Some(audit), _) => {
+                audit.lock().await.finish().await.map_err(|why| Failure::of_oracle("model", why))
+            }
+            (_, Some(store)) => {
+                store.lock().await.finish(&client).await.map_err(|why| Failure::of_oracle("store", why))
+            }
+            _ => Ok(()),
+        })
+    }
+
+    /// While a minority is down for good, events are sent and watches converge. `node` is up.
+    pub(crate) fn check_progress(self: &Arc<Self>, world: &mut World, node: &str) -> Result<(), Failure> {
+        if world.sound_nodes() != world.nodes() {
+            return Ok(());
+        }
+        let (this, node) = (self.clone(), node.to_owned());
+        world.call("c0", async move |client| {
+            if let Some(webhooks) = &this.webhooks {
+                webhooks
+                    .check_progress(client.oracles())
+                    .await
+                    .map_err(|why| Failure::of_oracle("events", why))?;
+            }
+            this.watchers.converge(&client.only(&node)).await.map_err(|why| Failure::of_oracle("watch", why))
+        })
     }
 
     pub(crate) fn violation(&self) -> Option<Failure> {
@@ -165,9 +256,11 @@ impl Actors {
 
     /// Once the cluster is healed, and before any further write makes up for a lost hint. It ends the watches.
     pub(crate) fn check_watchers(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
-        let (this, is_sound) = (self.clone(), world.sound_nodes() == world.nodes());
-        let checked = match is_sound && self.watchers.has_any() {
-            true => world.call("c0", async move |client| this.watchers.converge(&client.only("n0")).await),
+        let (this, must_serve, nodes) = (self.clone(), world.must_serve(), world.sound_nodes());
+        let checked = match must_serve && self.watchers.has_any() {
+            true => {
+                world.call("c0", async move |client| this.watchers.converge(&client.only(&nodes[0])).await)
+            }
             false => Ok(()),
         };
         self.watchers.end();
@@ -176,26 +269,25 @@ impl Actors {
 
     /// Once the replicas agree.
     pub(crate) fn check(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
-        let (this, is_sound) = (self.clone(), world.sound_nodes() == world.nodes());
-        let nodes = world.nodes();
-        if is_sound && self.undo.is_some() {
-            let this = self.clone();
+        let (this, must_serve, nodes) = (self.clone(), world.must_serve(), world.sound_nodes());
+        if must_serve && self.undo.is_some() {
+            let (this, nodes) = (self.clone(), nodes.clone());
             let checked = world.call("c0", async move |client| {
-                this.undo.as_ref().expect("it has one").check(&client.only("n0")).await
+                this.undo.as_ref().expect("it has one").check(&client.only(&nodes[0])).await
             });
             checked.map_err(|(oracle, sentence)| Failure::of_oracle(oracle, sentence))?;
         }
         world.call("c0", async move |client| {
             let (patient, of) =
-                (client.only("n0"), |oracle| move |sentence| Failure::of_oracle(oracle, sentence));
-            this.cold.check(&patient, is_sound).await.map_err(of("cold"))?;
+                (client.only(&nodes[0]), |oracle| move |sentence| Failure::of_oracle(oracle, sentence));
+            this.cold.check(&patient, must_serve).await.map_err(of("cold"))?;
             if let Some(released) = this.released {
-                cold::check_released(&patient, released, is_sound).await.map_err(of("cold"))?;
+                cold::check_released(&patient, released, must_serve).await.map_err(of("cold"))?;
             }
-            if let (Some(uploads), true) = (&this.uploads, is_sound) {
+            if let (Some(uploads), true) = (&this.uploads, must_serve) {
                 uploads.check_freed(&patient).await.map_err(of("multipart"))?;
             }
-            if let (Some(users), true) = (&this.users, is_sound) {
+            if let (Some(users), true) = (&this.users, must_serve) {
                 users.check(&client, &nodes).await.map_err(of("limits"))?;
             }
             Ok(())
@@ -214,8 +306,27 @@ async fn patiently<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F
     }
 }
 
+fn may_corrupt(plan: &Plan) -> bool {
+    matches!(plan.last_act, Some(LastAct::DamagedRecords | LastAct::Compaction | LastAct::LargeObjects))
+        || plan.faults.iter().any(|planned| match planned.fault {
+            Fault::Disk { fault, .. } => fault.destroys() || fault == DiskFault::ReadError,
+            _ => false,
+        })
+}
+
+/// Panics on an error that no fault of the plan explains.
+pub(crate) fn check_error(error: &Error) {
+    check_code(error.code().name(), error);
+}
+
+/// The same, by the code's name.
+pub(crate) fn check_code(code: &str, what: impl std::fmt::Display) {
+    let is_wrong = code == "internal" || code == "integrity" && !MAY_BE_CORRUPT.get();
+    assert!(!is_wrong, "no fault explains the error {code}: {what}");
+}
+
 fn may_pass(error: &Error) -> bool {
-    error.code().retryable() || *error.code() == holdfast::Code::OutcomeUnknown
+    error.code().retryable() || *error.code() == Code::OutcomeUnknown
 }
 
 async fn list(client: &Client, bucket: &str, prefix: &str, delimiter: &str) -> Result<Vec<Entry>, Error> {

@@ -22,7 +22,7 @@ const GONE: &str = "NoSuchUpload";
 const SKEW: Duration = Duration::from_secs(5);
 /// After the expiry. Less than a job may take.
 const FREED_WITHIN: Duration = Duration::from_secs(200);
-/// With a disk that has destroyed something, a request may never succeed.
+/// Where damage and an arbitrary layout leave no quorum, a request may never succeed.
 const ATTEMPTS_WITH_DAMAGE: usize = 8;
 
 pub(super) struct Uploads {
@@ -50,13 +50,15 @@ impl Uploads {
             }
             _ => Duration::ZERO,
         });
+        let jumps = if super::undo::trusts_clocks(plan) { Duration::ZERO } else { jumps.sum() };
         let expiry = Duration::from_millis(plan.upload_expiry_ms);
         let has_damage = plan.faults.iter().any(|planned| planned.fault.destroys());
+        let has_relayout = plan.faults.iter().any(|planned| matches!(planned.fault, Fault::Relayout { .. }));
         Self {
             nodes: plan.node_names(),
             expiry,
-            stays_for: expiry.saturating_sub(SKEW + jumps.sum::<Duration>()),
-            attempts: if has_damage { ATTEMPTS_WITH_DAMAGE } else { usize::MAX },
+            stays_for: expiry.saturating_sub(SKEW + jumps),
+            attempts: if has_damage && has_relayout { ATTEMPTS_WITH_DAMAGE } else { usize::MAX },
         }
     }
 
@@ -202,12 +204,17 @@ impl Uploads {
 
     /// `Some(None)`: there is no such object.
     async fn read(&self, client: &SimClient, key: &str) -> Option<Option<Bytes>> {
-        for _ in 0..self.attempts {
-            match client.only(&self.nodes[0]).get(BUCKET, key, GetOptions::default()).await {
+        for attempt in 0..self.attempts {
+            match client
+                .only(&self.nodes[attempt % self.nodes.len()])
+                .get(BUCKET, key, GetOptions::default())
+                .await
+            {
                 Ok(object) => return Some(Some(object.body)),
                 Err(error) if error.is_not_found() => return Some(None),
+                Err(error) if *error.code() == holdfast::Code::Integrity => super::check_error(&error),
                 Err(error) => {
-                    assert!(may_pass(&error) || self.attempts < usize::MAX, "{key} cannot be read: {error}");
+                    assert!(may_pass(&error), "{key} cannot be read: {error}");
                 }
             }
             sleep(Duration::from_millis(200)).await;

@@ -58,6 +58,7 @@ impl Owners {
             }
         };
         let state = &mut self.0.lock()[at];
+        let written = written.inspect_err(super::check_error);
         let code = written.as_ref().err().map(Error::code);
         state.deletes[user].1 += u32::from(is_delete && code != Some(&Code::OutcomeUnknown));
         fire("not-the-owner", u64::from(code == Some(&Code::Forbidden)));

@@ -47,19 +47,12 @@ impl Undo {
     /// `None`: the plan has no such operation, or cannot have one.
     pub(super) fn of(plan: &Plan) -> Option<Self> {
         let faults = || plan.faults.iter().map(|planned| &planned.fault);
-        let wrong_clocks = BTreeSet::from_iter(faults().filter_map(|fault| match fault {
-            Fault::ClockForward { node, .. }
-            | Fault::ClockBack { node, .. }
-            | Fault::ClockDrift { node, .. } => Some(node),
-            _ => None,
-        }));
-        let has_three = plan.nodes >= 3 && !faults().any(|fault| matches!(fault, Fault::Relayout { .. }));
         let is_possible = !plan.enforced
             && plan.released.is_none()
             && !faults().any(|fault| matches!(fault, Fault::Restore));
         (is_possible && plan.ops.iter().any(|op| op.verb == Verb::Undo)).then(|| Self {
             stacks: Mutex::default(),
-            trusts_clocks: wrong_clocks.len() <= usize::from(has_three),
+            trusts_clocks: trusts_clocks(plan),
             has_damage: faults().any(Fault::destroys),
         })
     }
@@ -83,10 +76,17 @@ impl Undo {
         match random.below(24) {
             _ if bytes > 1 << 20 => self.put(client, name, bytes, &mut random).await,
             0..8 => self.put(client, name, bytes, &mut random).await,
-            8..10 => drop(client.delete(bucket, key, DeleteOptions::default()).await),
+            8..10 => drop(
+                client.delete(bucket, key, DeleteOptions::default()).await.inspect_err(super::check_error),
+            ),
             10..12 => fire(
                 "undeleted",
-                client.undelete(bucket, key, VersionOptions::default()).await.is_ok().into(),
+                client
+                    .undelete(bucket, key, VersionOptions::default())
+                    .await
+                    .inspect_err(super::check_error)
+                    .is_ok()
+                    .into(),
             ),
             12 if bucket == FLIPPED => {
                 client.set_token(ADMIN_KEY).expect("it is plain text");
@@ -96,14 +96,22 @@ impl Undo {
                             bucket,
                             random.pick(&["versioning = true", "versioning = 'suspended'"]),
                         )
-                        .await,
+                        .await
+                        .inspect_err(super::check_error),
                 );
             }
             12 if random.one_in(2) => self.rewind(client, random.log_ms(1, 3_000)).await,
             12 => {
-                self.stack(name, |stack| stack.begin_purge(None, now()));
+                let index = self.stack(name, |stack| stack.begin_purge(None, now()));
                 let which = random.pick(&[Purge::Old, Purge::Trash, Purge::All]);
-                drop(client.purge(bucket, key, which, VersionOptions::default()).await);
+                if client
+                    .purge(bucket, key, which, VersionOptions::default())
+                    .await
+                    .inspect_err(super::check_error)
+                    .is_ok()
+                {
+                    self.stack(name, |stack| stack.end_purge(index, now()));
+                }
             }
             _ => {
                 let listed = self.list(client, name).await?.unwrap_or_default();
@@ -127,10 +135,18 @@ impl Undo {
         match random.below(10) {
             0 | 1 => return self.read(client, name, version).await.map(drop),
             2 => {
-                self.stack(name, |stack| stack.has_repeats = true);
+                self.stack(name, |stack| match id {
+                    "null" => stack.has_repeats = true,
+                    _ => stack.restored.push(version.info.hash),
+                });
                 fire(
                     "version-restored",
-                    client.restore_version(bucket, key, id, options).await.is_ok().into(),
+                    client
+                        .restore_version(bucket, key, id, options)
+                        .await
+                        .inspect_err(super::check_error)
+                        .is_ok()
+                        .into(),
                 );
             }
             3..6 if bucket == LOCKED => {
@@ -142,7 +158,7 @@ impl Undo {
                 );
                 (change.version_id, change.retention, change.legal_hold) =
                     (Some(id.to_owned()), (!is_hold).then_some(Some(retention)), is_hold.then_some(true));
-                if client.set_lock(bucket, key, change, options).await.is_ok()
+                if client.set_lock(bucket, key, change, options).await.inspect_err(super::check_error).is_ok()
                     && (is_hold || self.trusts_clocks)
                 {
                     fire("version-locked", 1);
@@ -152,7 +168,12 @@ impl Undo {
             }
             _ => {
                 self.stack(name, |stack| stack.begin_purge(Some(id), now()));
-                if client.purge(bucket, key, Purge::Version(id), options).await.is_ok() {
+                if client
+                    .purge(bucket, key, Purge::Version(id), options)
+                    .await
+                    .inspect_err(super::check_error)
+                    .is_ok()
+                {
                     fire("version-purged", 1);
                     self.stack(name, |stack| stack.on_purged(id, now()));
                 }
@@ -171,7 +192,7 @@ impl Undo {
             });
         };
         note(Duration::MAX, false);
-        match client.put(bucket, key, body, PutOptions::default()).await {
+        match client.put(bucket, key, body, PutOptions::default()).await.inspect_err(super::check_error) {
             Ok(_) => note(now(), false),
             Err(error) => note(Duration::MAX, *error.code() != Code::OutcomeUnknown),
         }
@@ -181,11 +202,14 @@ impl Undo {
         for name in KEYS.into_iter().filter(|(bucket, key)| *bucket == LOCKED && key.starts_with("doc")) {
             self.stack(name, |stack| stack.has_repeats = true);
         }
-        let Ok(mut rewinder) = client.rewind(LOCKED, "doc", unix_ms(now().saturating_sub(by)), false).await
+        let Ok(mut rewinder) = client
+            .rewind(LOCKED, "doc", unix_ms(now().saturating_sub(by)), false)
+            .await
+            .inspect_err(super::check_error)
         else {
             return;
         };
-        while let Ok(Some(page)) = rewinder.next_page().await {
+        while let Ok(Some(page)) = rewinder.next_page().await.inspect_err(super::check_error) {
             fire("key-rewound", page.changes.len() as u64);
         }
     }
@@ -208,7 +232,7 @@ impl Undo {
             self.stack(name, |stack| stack.check(listed, call, fate))
                 .map_err(|(oracle, why)| (oracle, format!("{bucket}/{key}: {why}")))?;
         }
-        Ok(listed)
+        Ok(listed.inspect_err(super::check_error))
     }
 
     async fn read(
@@ -225,7 +249,7 @@ impl Undo {
             Err(error) if *error.code() == Code::Integrity && !self.has_damage => {
                 Err((VERSIONS, format!("{bucket}/{key}: {error}")))
             }
-            read => Ok(read.map(drop)),
+            read => Ok(read.inspect_err(super::check_error).map(drop)),
         }
     }
 
@@ -275,6 +299,19 @@ impl Undo {
     fn stack<T>(&self, name: Name, change: impl FnOnce(&mut Stack) -> T) -> T {
         change(self.stacks.lock().entry(name).or_default())
     }
+}
+
+/// Whether each partition has a majority of right clocks.
+pub(super) fn trusts_clocks(plan: &Plan) -> bool {
+    let faults = || plan.faults.iter().map(|planned| &planned.fault);
+    let wrong_clocks = BTreeSet::from_iter(faults().filter_map(|fault| match fault {
+        Fault::ClockForward { node, .. } | Fault::ClockBack { node, .. } | Fault::ClockDrift { node, .. } => {
+            Some(node)
+        }
+        _ => None,
+    }));
+    let has_three = plan.nodes >= 3 && !faults().any(|fault| matches!(fault, Fault::Relayout { .. }));
+    wrong_clocks.len() <= usize::from(has_three)
 }
 
 /// By a right clock.

@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 use super::links::{self, Links, Session};
 use super::owners::{self, Owners};
 use super::settings::{Setting, Span};
-use super::{acls, list, patiently};
+use super::{list, patiently};
 use crate::client::SimClient;
 use crate::fired::fire;
 use crate::hooks;
@@ -130,17 +130,22 @@ impl Users {
             0 | 1 => {
                 let allowed = [(); 2].map(|()| !random.one_in(3));
                 let index = self.0.lock().rules.begin_write(allowed, began);
-                if admin.configure_bucket(BUCKET, &rules(index, allowed)).await.is_ok() {
+                if admin
+                    .configure_bucket(BUCKET, &rules(index, allowed))
+                    .await
+                    .inspect_err(super::check_error)
+                    .is_ok()
+                {
                     self.0.lock().rules.on_written(index, client.moment());
                 }
             }
             2 => {
                 let index = self.0.lock().issuer.begin_write((), began);
-                if admin.set_issuer(issuer(index)).await.is_ok() {
+                if admin.set_issuer(issuer(index)).await.inspect_err(super::check_error).is_ok() {
                     self.0.lock().issuer.on_written(index, client.moment());
                 }
             }
-            3 => drop(self.create_key(&admin).await),
+            3 => drop(self.create_key(&admin).await.inspect_err(super::check_error)),
             4 => {
                 let (at, id) = {
                     let keys = &mut self.0.lock().keys;
@@ -150,7 +155,7 @@ impl Users {
                     }
                     (at, keys[at].0.id.clone())
                 };
-                if admin.revoke_key(&id).await.is_ok() {
+                if admin.revoke_key(&id).await.inspect_err(super::check_error).is_ok() {
                     self.0.lock().keys[at].1.on_written(1, client.moment());
                 }
             }
@@ -164,17 +169,17 @@ impl Users {
         let (buckets, issuers, keys) = tokio::join!(admin.buckets(), admin.issuers(), admin.keys());
         let (span, model) = (Span { began, ended: client.moment() }, &mut *self.0.lock());
         let index_in = |text: Option<&str>| text?.split('#').nth(1)?.parse::<usize>().ok();
-        if let Ok(buckets) = buckets {
+        if let Ok(buckets) = buckets.inspect_err(super::check_error) {
             let config = buckets.iter().find(|bucket| bucket.name == BUCKET).map(|bucket| &*bucket.config);
             model.rules.on_read(index_in(config).ok_or("the bucket's rules are gone")?, span);
         }
-        if let Ok(issuers) = issuers {
+        if let Ok(issuers) = issuers.inspect_err(super::check_error) {
             model.issuer.on_read(
                 index_in(issuers.first().map(|issuer| &*issuer.audience)).ok_or("the issuer is gone")?,
                 span,
             );
         }
-        let Ok(listed) = keys else { return Ok(()) };
+        let Ok(listed) = keys.inspect_err(super::check_error) else { return Ok(()) };
         for (key, setting) in &mut model.keys[..known] {
             match listed.iter().any(|other| other.id == key.id) {
                 false if setting.len() == 1 => {
@@ -195,7 +200,7 @@ impl Users {
         };
         let folder = format!("users/{}/", USERS[owner]);
         let note = |what, began, result: Result<(), Error>| {
-            let is_served = match result.as_ref().map_err(Error::code) {
+            let is_served = match result.inspect_err(super::check_error).as_ref().map_err(Error::code) {
                 Ok(()) | Err(Code::NotFound | Code::QuotaExceeded) => true,
                 Err(Code::Unauthenticated | Code::Forbidden) => false,
                 Err(_) => return,
@@ -225,12 +230,7 @@ impl Users {
                 .await
                 .unwrap_or(Ok(()));
         }
-        if let (Caller::Key(at), true) = (caller, choice > 1 && of_links.one_in(4)) {
-            let key = self.0.lock().keys[at].0.clone();
-            return timeout(hangs_up_after, acls::call(client, BUCKET, &key, &mut of_links))
-                .await
-                .unwrap_or(Ok(()));
-        }
+
         let calling = async {
             match choice {
                 0 => watch(client, &user, folder, &note).await,
@@ -291,11 +291,11 @@ impl Users {
                 format!("the values {a} and {b} of {name} were each seen after the other"),
             ));
         }
-        let has_written = |call: &Call| call.is_served && ["put", "slow put", "delete"].contains(&call.what);
+        let is_write = |call: &Call| ["put", "slow put", "delete"].contains(&call.what);
         let wrong = model
             .calls
             .iter()
-            .find(|call| !model.explains(call) && (has_written(call) || !is_in_outage(call.span)))?;
+            .find(|call| !model.explains(call) && (is_write(call) || !is_in_outage(call.span)))?;
         let Call { caller, owner, what, span, is_served } = wrong;
         let verdict = if *is_served { "served without a grant" } else { "denied despite its grant" };
         Some(Failure::of_oracle(
@@ -341,10 +341,12 @@ impl Users {
                 .map_err(failed)?;
             // Until the lagging replica has them all.
             sleep(OUTAGE).await;
-            if patiently(|| put(client, user, &keys[0])).await.is_ok()
-                && patiently(|| put_another(client, user, &folder)).await.is_ok()
-            {
-                return Err(format!("{folder} takes puts beyond its quota through {node}"));
+            let beyond = match patiently(|| put(client, user, &keys[0])).await {
+                Ok(()) => patiently(|| put_another(client, user, &folder)).await,
+                refused => refused,
+            };
+            if !beyond.as_ref().is_err_and(|error| *error.code() == Code::QuotaExceeded) {
+                return Err(format!("puts beyond the quota of {folder} through {node} end with {beyond:?}"));
             }
         }
         Ok(())
@@ -423,18 +425,25 @@ fn rules(index: usize, allowed: [bool; 2]) -> String {
             "[[allow]]\nprefix = 'users/{{sub}}/'\nclaims = {{ sub = '{user}' }}\nverbs = {VERBS:?}\nquota = {quota}\n"
         )
     };
-    format!("#{index}#\n{}{}{}", acls::SETTINGS, owners::RULES, links::RULES)
-        + &users.map(rule).collect::<String>()
+    format!("#{index}#\n{}{}", owners::RULES, links::RULES) + &users.map(rule).collect::<String>()
 }
 
 fn issuer(index: usize) -> Issuer {
-    let (name, url) = ("default".to_owned(), "https://issuer.test".to_owned());
+    issuer_named("default", index)
+}
+
+pub(crate) fn issuer_named(name: &str, index: usize) -> Issuer {
+    let (name, url) = (name.to_owned(), format!("https://{name}.test"));
     Issuer { name, url, audience: format!("#{index}"), secret: format!("{index:032}"), ..Issuer::default() }
 }
 
 fn token(user: usize, secret: usize) -> String {
-    let Issuer { url, audience, secret, .. } = issuer(secret);
-    let claims = serde_json::json!({ "iss": url, "aud": audience, "sub": USERS[user], "exp": u32::MAX });
+    jwt(&issuer(secret), USERS[user], "")
+}
+
+pub(crate) fn jwt(Issuer { url, audience, secret, .. }: &Issuer, subject: &str, role: &str) -> String {
+    let claims =
+        serde_json::json!({ "iss": url, "aud": audience, "sub": subject, "role": role, "exp": u32::MAX });
     let signed = [r#"{"alg":"HS256"}"#.to_owned(), claims.to_string()]
         .map(|part| BASE64_URL_SAFE_NO_PAD.encode(part))
         .join(".");

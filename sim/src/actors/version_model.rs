@@ -19,14 +19,16 @@ pub(super) struct Stack {
     pub(super) puts: BTreeMap<[u8; 32], Put>,
     /// By id, except `null`.
     seen: BTreeMap<String, Seen>,
-    /// When purges began, with the id that each names. `None`: any.
-    purges: Vec<(Duration, Option<String>)>,
+    /// With the id that each names. `None`: any.
+    purges: Vec<(Span, Option<String>)>,
     /// When an acknowledged purge of this id ended.
     purged: BTreeMap<String, Duration>,
     /// From when to when a lock protects a version.
     locks: Vec<(String, Span)>,
-    /// A restore or a rewind may have repeated a body.
+    /// A rewind, or a restore of the null version, may have repeated any body.
     pub(super) has_repeats: bool,
+    /// The bodies that other restores may have repeated.
+    pub(super) restored: Vec<[u8; 32]>,
 }
 
 pub(super) struct Put {
@@ -51,8 +53,14 @@ pub(super) struct Fate {
 }
 
 impl Stack {
-    pub(super) fn begin_purge(&mut self, id: Option<&str>, now: Duration) {
-        self.purges.push((now, id.map(str::to_owned)));
+    pub(super) fn begin_purge(&mut self, id: Option<&str>, now: Duration) -> usize {
+        self.purges.push((Span { began: now, ended: Duration::MAX }, id.map(str::to_owned)));
+        self.purges.len() - 1
+    }
+
+    /// It is acknowledged, so it removes no later put.
+    pub(super) fn end_purge(&mut self, index: usize, now: Duration) {
+        self.purges[index].0.ended = now;
     }
 
     pub(super) fn on_purged(&mut self, id: &str, now: Duration) {
@@ -83,13 +91,14 @@ impl Stack {
                 ));
             }
         }
-        let may_be_purged = |id: Option<&str>| {
-            self.purges.iter().any(|(at, of)| *at < call.ended && (of.is_none() || of.as_deref() == id))
+        let may_be_purged = |id: Option<&str>, hash: &[u8; 32]| {
+            let written = self.puts[hash].span.began;
+            self.purges.iter().any(|(purge, of)| {
+                purge.began < call.ended && written <= purge.ended && (of.is_none() || of.as_deref() == id)
+            })
         };
         let oracle = if fate.stays_for == Duration::MAX { VERSIONS } else { RETENTION };
-        for (hash, put) in
-            self.puts.iter().filter(|(_, put)| put.span.ended < call.began && !fate.may_be_null)
-        {
+        for (hash, put) in self.puts.iter().filter(|(_, put)| put.span.ended < call.began) {
             let count = listed.iter().filter(|version| version.info.hash == *hash).count();
             let mut ids = self
                 .seen
@@ -97,8 +106,10 @@ impl Stack {
                 .filter(|(_, seen)| seen.hash == Some(*hash))
                 .map(|(id, _)| Some(id.as_str()))
                 .chain([None]);
-            let may_be_gone = ids.any(may_be_purged) || call.ended - put.span.began >= fate.stays_for;
-            if count == 0 && !may_be_gone || count > 1 && !self.has_repeats {
+            let may_be_gone = fate.may_be_null
+                || ids.any(|id| may_be_purged(id, hash))
+                || call.ended - put.span.began >= fate.stays_for;
+            if count == 0 && !may_be_gone || count > 1 && !self.has_repeats && !self.restored.contains(hash) {
                 return Err((
                     oracle,
                     format!("a put that was acknowledged at {:?} is listed {count} times", put.span.ended),
@@ -106,7 +117,7 @@ impl Stack {
             }
         }
         let is_lost = |(id, seen): &(&String, &Seen)| {
-            seen.hash.is_some() && seen.at < call.began && !has(id) && !may_be_purged(Some(id))
+            seen.at < call.began && !has(id) && seen.hash.is_some_and(|hash| !may_be_purged(Some(id), &hash))
         };
         match self.seen.iter().find(is_lost).filter(|_| fate.stays_for == Duration::MAX) {
             Some((id, _)) => Err((VERSIONS, format!("version {id} is gone, and nobody has purged it"))),
@@ -135,6 +146,7 @@ impl Stack {
     fn may_precede(&self, older: &VersionInfo, newer: &VersionInfo) -> bool {
         let span = |version: &VersionInfo| Some(self.puts.get(&version.info.hash)?.span);
         self.has_repeats
+            || self.restored.contains(&newer.info.hash)
             || span(older).zip(span(newer)).is_none_or(|(older, newer)| older.began <= newer.ended)
     }
 }

@@ -61,7 +61,7 @@ impl Watchers {
                     Ok(()) => *view.entries.lock() = Some(watcher.entries().values().cloned().collect()),
                     Err(error) if may_pass(&error) && view.entries.lock().is_none() => {}
                     // A damaged replica may be the only one that answers.
-                    Err(error) if *error.code() == holdfast::Code::Integrity => {}
+                    Err(error) if *error.code() == holdfast::Code::Integrity => super::check_error(&error),
                     Err(error) => return Err(format!("a watch of {bucket}/{prefix} ends: {error}")),
                 }
                 sleep(pause).await;

@@ -21,13 +21,14 @@ const IMPATIENT: &str = "impatient";
 /// Nobody listens at its URL, and it is deleted in the end.
 const DEAD: &str = "dead";
 /// Each with its bucket, and its only kind if it has one.
-const HOOKS: [(&str, &str, Option<&str>); 6] = [
+const HOOKS: [(&str, &str, Option<&str>); 7] = [
     ("all", BUCKET, None),
     (IMPATIENT, BUCKET, Some("created")),
     (DEAD, BUCKET, Some("deleted")),
     ("undo", "undo", None),
     ("flip", "flip", None),
     ("films", "films", None),
+    ("audit", crate::audit::BUCKETS[0], None),
 ];
 /// Retries have backed off, and a replica may wait for anti-entropy.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(250);
@@ -60,20 +61,20 @@ impl Webhooks {
         self.0.fail(0);
     }
 
-    /// Of a healed cluster. Where a disk has destroyed something, events may be out of reach.
+    /// Of a healed cluster. Where damage has left no quorum, events may be out of reach.
     pub(super) async fn check(
         &self,
         client: &Client,
         oracles: &Oracles,
-        is_sound: bool,
+        must_serve: bool,
     ) -> Result<(), String> {
         client.set_token(ADMIN_KEY).expect("it is plain text");
         let end = Instant::now() + DELIVERED_WITHIN;
         loop {
             let left = self
-                .compare(oracles)?
+                .compare(oracles, true)?
                 .or_else(|| Some(format!("{} keeps an event", oracles.key_with_events()?)));
-            match left.filter(|_| is_sound) {
+            match left.filter(|_| must_serve) {
                 None => return Ok(()),
                 Some(left) if Instant::now() > end => return Err(left),
                 Some(_) => drop(client.delete_hook(DEAD).await),
@@ -88,8 +89,21 @@ impl Webhooks {
         }
     }
 
-    /// Errors with an event that is of no write. Answers a write whose event was not taken yet.
-    fn compare(&self, oracles: &Oracles) -> Result<Option<String>, String> {
+    /// With a minority down: each write so far is sent, whether or not the receiver takes it.
+    pub(super) async fn check_progress(&self, oracles: &Oracles) -> Result<(), String> {
+        self.heal();
+        let end = Instant::now() + DELIVERED_WITHIN;
+        while let Some(left) = self.compare(oracles, false)? {
+            if Instant::now() > end {
+                return Err(format!("while a minority is down, {left}"));
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        Ok(())
+    }
+
+    /// Errors with an event that is of no write. Answers a write whose event is still missing.
+    fn compare(&self, oracles: &Oracles, must_be_taken: bool) -> Result<Option<String>, String> {
         let (mut taken, mut ids) = (BTreeMap::new(), BTreeMap::new());
         for (hook, bucket, only) in HOOKS.into_iter().filter(|(hook, ..)| *hook != DEAD) {
             for write in
@@ -123,7 +137,7 @@ impl Webhooks {
         }
         Ok(taken
             .into_iter()
-            .find(|(_, it)| *it != Some(true))
+            .find(|(_, it)| *it < Some(must_be_taken))
             .map(|(write, _)| format!("a write is never delivered: {write}")))
     }
 }

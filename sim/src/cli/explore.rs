@@ -9,6 +9,7 @@ use clap::{Args, ValueEnum};
 
 use super::{Done, farm, replay, write};
 use crate::farm::{Farm, Job};
+use crate::plan::Family;
 use crate::plan::Plan;
 use crate::report;
 use crate::shrink::shrink;
@@ -27,6 +28,12 @@ pub(super) struct Explore {
     /// `direct` is several times as fast; `wire` has HTTP/2 and TCP; `mixed` is a tenth of wire.
     #[arg(long, value_enum, default_value = "direct")]
     mode: Modes,
+    /// Only the seeds of this family.
+    #[arg(long, value_enum)]
+    family: Option<Family>,
+    /// Repeat each small plan at most this often, each time with a fault at another rare point of its run.
+    #[arg(long, default_value_t = 1)]
+    repeats: usize,
     /// Run every seed in two processes, and compare their traces.
     #[arg(long)]
     twice: bool,
@@ -95,11 +102,12 @@ impl Modes {
 
 impl Explore {
     pub(super) fn run(self) -> Done {
-        let farm = farm(self.workers)?;
+        let farm = Farm { repeats: self.repeats, ..farm(self.workers)? };
+        let mut seeds =
+            self.seeds.clone().filter(|seed| self.family.is_none_or(|family| family == Family::of(*seed)));
         let began = Instant::now();
         let times = if self.twice { 2 } else { 1 };
-        let jobs = self
-            .seeds
+        let jobs = seeds
             .clone()
             // Between seeds: the last one has both of its runs.
             .take_while(|_| self.minutes.is_none_or(|limit| began.elapsed() < limit))
@@ -135,8 +143,7 @@ impl Explore {
         }
         ended?;
         // Seeds are begun in order, and each run that was begun has ended.
-        let next = self.seeds.start + sum.runs / times as u64;
-        if next < self.seeds.end {
+        if let Some(next) = seeds.nth(sum.runs as usize / times) {
             say!(
                 "seeds {}..{next} have run; continue with --seeds {next}..{}",
                 self.seeds.start,
@@ -144,7 +151,7 @@ impl Explore {
             );
         }
         if let Some(seed) = sum.failures.keys().next().filter(|_| self.shrink_seconds > 0) {
-            self.make_small(&farm, self.job(*seed).plan())?;
+            self.make_small(&farm, Plan::read(&self.path_of(&self.job(*seed).plan(), ".json"))?)?;
         }
         Ok(sum.is_good())
     }

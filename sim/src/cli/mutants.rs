@@ -8,9 +8,8 @@ use serde::Serialize;
 
 use super::{Done, write};
 use crate::mutants::catalog::{Catalog, Mutant};
-use crate::mutants::hunt::{CLEAN_SEEDS, Hunter, Summary, Verdict};
+use crate::mutants::hunt::{Hunter, Summary, Verdict};
 use crate::mutants::tree::Tree;
-use crate::world::Mode;
 
 /// `mutants`.
 #[derive(Args)]
@@ -53,7 +52,7 @@ impl Mutants {
         let catalog = Catalog::read(root)?;
         let mut chosen = catalog.chosen(&self.names)?;
         if self.skip_survivors {
-            chosen.retain(|mutant| !mutant.survives && mutant.area != "held-out");
+            chosen.retain(|mutant| !mutant.survives && !mutant.area.starts_with("held-out"));
         }
         if self.list {
             catalog.all().iter().for_each(describe);
@@ -62,10 +61,11 @@ impl Mutants {
         let tree = Tree::of(root);
         let written = tree.write(&catalog)?;
         eprintln!("{written} files written to {}; building", tree.folder().display());
-        let hunter = Hunter::new(&tree.build()?, self.workers, self.seeds);
-        let sound = check_clean(&hunter, &chosen)?;
+        let mut hunter = Hunter::new(&tree.build()?, self.workers, self.seeds);
+        let mut sound = true;
         let mut verdicts = Vec::new();
         for mutant in chosen {
+            sound &= probe(&mut hunter, mutant)?;
             let began = Instant::now();
             let verdict = hunter.hunt(mutant, self.shrink)?;
             say!("{}  {:.1} s", line(&verdict), began.elapsed().as_secs_f64());
@@ -91,27 +91,31 @@ fn describe(mutant: &Mutant) {
     }
 }
 
-/// Whether the copy without a mistake passes, in each mode that is needed.
-fn check_clean(hunter: &Hunter, chosen: &[&Mutant]) -> Done {
-    let mut sound = true;
-    for mode in [Mode::Direct, Mode::Wire] {
-        if !chosen.iter().any(|mutant| mutant.mode == mode && mutant.act.is_none()) {
-            continue;
-        }
-        for (seed, failure) in hunter.check_clean(mode)? {
-            let first = failure.sentence.lines().next().unwrap_or_default();
-            say!("without a mutant, seed {seed} of {CLEAN_SEEDS} fails too: {}: {first}", failure.kind);
-            sound = false;
-        }
+/// Whether the copy without a mutant passes the plans that this one gets.
+fn probe(hunter: &mut Hunter, mutant: &Mutant) -> Done {
+    let Some(outcomes) = hunter.probe(mutant)? else { return Ok(true) };
+    say!(
+        "probed {} seeds in {} s of processor time",
+        outcomes.len(),
+        outcomes.values().map(|it| it.cpu_us).sum::<u64>() / 1_000_000
+    );
+    for (seed, failure) in
+        outcomes.iter().filter_map(|(seed, outcome)| Some((seed, outcome.failure.as_ref()?)))
+    {
+        say!(
+            "without a mutant, seed {seed} fails too: {}: {}",
+            failure.kind,
+            failure.sentence.lines().next().unwrap_or_default()
+        );
     }
-    Ok(sound)
+    Ok(outcomes.values().all(|outcome| outcome.failure.is_none()))
 }
 
 fn line(verdict: &Verdict) -> String {
-    let Verdict { name, area, kill, undecided, unsound, shrunk, .. } = verdict;
+    let Verdict { name, area, kill, reached, runs, differed, undecided, unsound, shrunk, .. } = verdict;
     let mut line = format!("{area:<9} {name:<40} ");
     match kill {
-        None => line += "SURVIVES",
+        None => line += &format!("SURVIVES: {reached} seeds reach it, {runs} were run, {differed} differed"),
         Some(kill) => {
             let sentence: String =
                 kill.sentence.lines().next().unwrap_or_default().chars().take(90).collect();

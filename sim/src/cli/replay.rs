@@ -63,7 +63,7 @@ pub(super) struct WritePlan {
 
 impl WritePlan {
     pub(super) fn run(self) -> Done {
-        say!("{}", Plan::random(self.seed, self.mode).text());
+        say!("{}", Plan::of_seed(self.seed, self.mode).text());
         Ok(true)
     }
 }

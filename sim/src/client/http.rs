@@ -110,7 +110,7 @@ impl SimClient {
         request: impl Fn() -> (request::Builder, Bytes),
         said: fn(&Response<Bytes>) -> Said,
     ) -> Option<Version> {
-        let names_operation = course.retry.is_some();
+        let (names_operation, began) = (course.retry.is_some(), self.history.moment());
         let ask = |Ask { node, op_id, limit, .. }: Ask| {
             let (mut head, body) = request();
             if names_operation {
@@ -119,8 +119,13 @@ impl SimClient {
             let path = head.uri_ref().expect("a request of plain parts").to_string();
             let request = head.uri(format!("{node}{path}")).body(body).expect("a request of plain parts");
             async move {
-                let answer = timeout(limit, self.web.exchange(&node, request)).await;
-                answer.ok().flatten().map_or(Said::Unknown, |answer| said(&answer))
+                let is_delete = request.method() == http::Method::DELETE;
+                let answer = timeout(limit, self.web.exchange(&node, request)).await.ok().flatten();
+                if is_delete && answer.as_ref().is_some_and(|it| it.status() == StatusCode::NO_CONTENT) {
+                    // It names no tombstone, but at some moment there was no object.
+                    self.history.add_read(&self.name, key, began, Seen::Unlisted);
+                }
+                answer.map_or(Said::Unknown, |answer| said(&answer))
             }
             .boxed()
         };
@@ -144,7 +149,12 @@ impl SimClient {
                 Seen::Found(tag(&answer), None)
             }
             StatusCode::NOT_FOUND => Seen::Absent(Fault::of(&answer).expect("errors are JSON").tombstone()),
-            _ => Seen::Unknown,
+            _ => {
+                if let Some(fault) = Fault::of(&answer) {
+                    crate::actors::check_code(&fault.code, "a plain read");
+                }
+                Seen::Unknown
+            }
         });
         let version = if let Seen::Found(version, _) = seen { Some(version) } else { None };
         self.history.end(op, seen);
@@ -187,6 +197,7 @@ fn deleted(answer: &Response<Bytes>) -> Said {
 
 fn refused(answer: &Response<Bytes>) -> Said {
     let Some(fault) = Fault::of(answer) else { return Said::Unknown };
+    crate::actors::check_code(&fault.code, "a plain write");
     match fault.code.as_str() {
         "condition-failed" => {
             assert_eq!(answer.status(), StatusCode::PRECONDITION_FAILED);

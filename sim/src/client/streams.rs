@@ -74,7 +74,10 @@ impl SimClient {
         let mut messages = match self.streams(node).get(request).await {
             Ok(answer) => answer.into_inner(),
             Err(status) => {
-                let not_found = holdfast::node_error(&status).map(Error::from).filter(Error::is_not_found);
+                let not_found = holdfast::node_error(&status)
+                    .map(Error::from)
+                    .inspect(crate::actors::check_error)
+                    .filter(Error::is_not_found);
                 return not_found.map_or(Seen::Unknown, |error| Seen::Absent(error.version()));
             }
         };

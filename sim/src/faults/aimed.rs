@@ -2,6 +2,7 @@
 //! particular steps of an operation; here each point, however brief or rare, has the same chance.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -10,12 +11,15 @@ use serde::{Deserialize, Serialize};
 use super::{Fault, Step};
 use crate::disk::{DiskFault, FileKind, Strike};
 use crate::net::current_host_name;
+use crate::plan::{DISK_ERRORS, Plan, PlannedFault};
 use crate::random::Random;
 use crate::world::{Reflex, World};
 
 /// Of all points, one fault aims at one in so many.
 const POINTS_ONE_IN: u64 = 20;
-/// And strikes at so many at most, once at each.
+/// A point that a run passes no more often is rare.
+const RARE_PASSES_MAX: u64 = 12;
+/// One fault strikes at so many at most, once at each.
 pub(crate) const STRIKES_MAX: usize = 4;
 
 /// What an aimed fault does to the node.
@@ -34,8 +38,30 @@ pub enum Blow {
     CutFromPeers,
 }
 
+impl Blow {
+    /// One of each kind, to pick from.
+    pub(crate) fn some(random: &mut Random) -> [Self; 6] {
+        let (changes, error) = (random.below(4), random.pick(&DISK_ERRORS));
+        [
+            Self::Kill,
+            Self::PowerLoss(changes),
+            Self::PowerLoss(changes),
+            Self::DiskError(error),
+            Self::Freeze,
+            Self::CutFromPeers,
+        ]
+    }
+}
+
+pub(super) enum Target {
+    /// The points that this salt chooses.
+    Some(u64),
+    /// This point, after so many passes.
+    One(String, u64),
+}
+
 struct Aim {
-    salt: u64,
+    target: Target,
     blow: Blow,
     lasts: Duration,
     struck: BTreeSet<&'static str>,
@@ -45,6 +71,8 @@ struct Aim {
 struct Aims {
     aims: Vec<Aim>,
     reflexes: Vec<Reflex>,
+    /// How often nodes have passed each point, while the plan's faults are on.
+    passes: Option<BTreeMap<&'static str, u64>>,
     /// For the run to follow up: node, point, blow and duration.
     hits: Vec<(String, &'static str, Blow, Duration)>,
 }
@@ -54,11 +82,38 @@ thread_local! {
 }
 
 /// From now until [`disarm`].
-pub(super) fn arm(world: &World, salt: u64, blow: Blow, lasts: Duration) {
+pub(super) fn arm(world: &World, target: Target, blow: Blow, lasts: Duration) {
     AIMS.with_borrow_mut(|aims| {
         aims.reflexes = world.reflexes();
-        aims.aims.push(Aim { salt, blow, lasts, struck: BTreeSet::new() });
+        aims.aims.push(Aim { target, blow, lasts, struck: BTreeSet::new() });
     });
+}
+
+/// Counts the passes of each point from now on.
+pub(crate) fn count() {
+    AIMS.with_borrow_mut(|aims| aims.passes = Some(BTreeMap::new()));
+}
+
+/// Ends the count, and answers the rare points.
+pub(crate) fn rare_points() -> Vec<(String, u64)> {
+    let passes = AIMS.with_borrow_mut(|aims| aims.passes.take()).into_iter().flatten();
+    passes
+        .filter(|(_, passes)| *passes <= RARE_PASSES_MAX)
+        .map(|(point, passes)| (point.to_owned(), passes))
+        .collect()
+}
+
+/// The plan again for each rare point that its run has passed, in a random order, with a fault or a long pause there.
+pub(crate) fn repeats(plan: Plan, mut rare: Vec<(String, u64)>) -> impl Iterator<Item = Plan> {
+    rare.sort_by_cached_key(|(point, _)| Random::new(plan.seed, point).bits());
+    rare.into_iter().map(move |(point, passes)| {
+        let (mut random, mut plan) = (Random::new(plan.seed, &point).fork("blow"), plan.clone());
+        let blows = [&Blow::some(&mut random)[..], &[Blow::Freeze]].concat();
+        let fault = Fault::AimedAt { point, nth: random.below(passes), blow: random.pick(&blows) };
+        plan.faults
+            .insert(0, PlannedFault { at_ms: 0, lasts_ms: random.pick(&[30, 300, 1_500, 3_000]), fault });
+        plan
+    })
 }
 
 pub(crate) fn disarm() {
@@ -67,11 +122,16 @@ pub(crate) fn disarm() {
 
 /// Within the process that has reached the point. It runs on only to the end of this poll.
 pub(crate) fn on_point(sentence: &'static str) {
-    AIMS.with_borrow_mut(|Aims { aims, reflexes, hits }| {
+    AIMS.with_borrow_mut(|Aims { aims, reflexes, hits, passes }| {
+        let Some(passes) = passes.as_mut().filter(|_| current_host_name().starts_with('n')) else { return };
+        let passes = *passes.entry(sentence).and_modify(|passes| *passes += 1).or_insert(1);
         let is_aimed = |aim: &&mut Aim| {
             aim.struck.len() < STRIKES_MAX
                 && !aim.struck.contains(sentence)
-                && Random::new(aim.salt, sentence).one_in(POINTS_ONE_IN)
+                && match &aim.target {
+                    Target::Some(salt) => Random::new(*salt, sentence).one_in(POINTS_ONE_IN),
+                    Target::One(point, nth) => point == sentence && passes > *nth,
+                }
         };
         let Some(aim) = aims.iter_mut().find(is_aimed) else { return };
         let Some(reflex) = reflexes.iter().find(|reflex| *reflex.node == *current_host_name()) else {

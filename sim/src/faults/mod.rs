@@ -4,6 +4,7 @@
 //! alone, so that taking one fault out of a plan leaves the others as they were.
 
 pub(crate) mod aimed;
+pub(crate) mod buggify;
 mod courses;
 mod step;
 mod text;
@@ -76,6 +77,10 @@ pub enum Fault {
     Stutter { node: String, on_ms: u64, off_ms: u64 },
     /// From now on, a node that reaches one of the coverage points that `salt` chooses gets this blow.
     Aimed { salt: u64, blow: Blow },
+    /// The node that passes this coverage point for the `nth` time from now, counted from 0, gets this blow.
+    AimedAt { point: String, nth: u64, blow: Blow },
+    /// Of a quarter of the kinds of backend calls and peer requests, some are delayed, fail or lose their answers.
+    Buggify { salt: u64, only_delays: bool },
     /// A client's program is gone in the middle of what it does.
     ClientVanishes { client: String },
 
@@ -168,6 +173,18 @@ impl Fault {
             )
     }
 
+    /// Whether every call still gets its answer, a moment later.
+    pub(crate) fn only_delays(&self) -> bool {
+        matches!(self, Self::Buggify { only_delays: true, .. } | Self::SlowLink { ms: ..=50, .. })
+    }
+
+    /// The exact model has one caller, who stays and knows the time, and a cluster that enforces access and keeps its data.
+    pub(crate) fn suits_the_model(&self) -> bool {
+        let is_clock =
+            matches!(self, Self::ClockForward { .. } | Self::ClockBack { .. } | Self::ClockDrift { .. });
+        !(is_clock || self.destroys() || self.is_upgrade() || matches!(self, Self::ClientVanishes { .. }))
+    }
+
     pub(crate) fn is_upgrade(&self) -> bool {
         matches!(self, Self::Upgrade { .. } | Self::RollingUpgrade)
     }
@@ -211,7 +228,8 @@ impl Fault {
             Self::Relayout { .. } => "relayout",
             Self::Move { .. } => "move",
             Self::Restore => "restore",
-            Self::Aimed { .. } => "aimed",
+            Self::Aimed { .. } | Self::AimedAt { .. } => "aimed",
+            Self::Buggify { .. } => "buggify",
             Self::RegistryStart { .. } => "registry-start",
             Self::RegistrySetBack => "registry-set-back",
             Self::NewDisk { .. } => "new-disk",
@@ -281,6 +299,8 @@ impl Fault {
                 vec![REGISTRY.to_owned()]
             }
             Self::KillAll
+            | Self::AimedAt { .. }
+            | Self::Buggify { .. }
             | Self::Aimed { .. }
             | Self::Restore
             | Self::RegistrySetBack
@@ -414,6 +434,12 @@ impl Fault {
                     cut_both(node, REGISTRY);
                 }
                 steps.push((at + Duration::from_millis(1), Step::Relayout));
+            }
+            Self::AimedAt { point, nth, blow } => {
+                steps.push((at, Step::AimAt(point.clone(), *nth, *blow, lasts)));
+            }
+            Self::Buggify { salt, only_delays } => {
+                during(Step::Buggify(Some((*salt, *only_delays))), Step::Buggify(None));
             }
             Self::Restore => during(Step::Archive, Step::Restore),
             Self::Move { to } => steps.push((at, Step::Move(to.clone()))),

@@ -83,6 +83,10 @@ pub enum Step {
     Move(Vec<String>),
     /// See [`super::Fault::Aimed`]; how long each blow lasts.
     Aim(u64, Blow, Duration),
+    /// See [`super::Fault::AimedAt`].
+    AimAt(String, u64, Blow, Duration),
+    /// See [`super::Fault::Buggify`]; `None` ends it.
+    Buggify(Option<(u64, bool)>),
     /// A client's load; see [`crate::workload::Storm`].
     Storm(crate::workload::Storm, String),
 }
@@ -163,7 +167,11 @@ impl Step {
                 world.restore();
             }
             Self::Move(to) => fire("move", u64::from(world.move_hot(to))),
-            Self::Aim(salt, blow, lasts) => aimed::arm(world, *salt, *blow, *lasts),
+            Self::Aim(salt, blow, lasts) => aimed::arm(world, aimed::Target::Some(*salt), *blow, *lasts),
+            Self::AimAt(point, nth, blow, lasts) => {
+                aimed::arm(world, aimed::Target::One(point.clone(), *nth), *blow, *lasts);
+            }
+            Self::Buggify(setting) => super::buggify::set(*setting),
             Self::Storm(..) => {}
         }
     }

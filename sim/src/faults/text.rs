@@ -73,6 +73,9 @@ impl fmt::Display for Fault {
             }
             Self::Restore => write!(f, "all data folders are archived, and restored at the end"),
             Self::Move { to } => write!(f, "the keys begin to move to {}", to.join(", ")),
+            Self::AimedAt { point, blow, .. } => write!(f, "{blow:?} strikes a node where {point}"),
+            Self::Buggify { only_delays: true, .. } => write!(f, "single calls are delayed"),
+            Self::Buggify { .. } => write!(f, "single calls are delayed, fail or lose their answers"),
             Self::Aimed { blow, .. } => {
                 write!(f, "nodes that reach certain coverage points are struck: {blow:?}")
             }

@@ -47,7 +47,11 @@ impl Stage<'_> {
             disk.set_fault(fault, None);
             self.settle()?;
             self.bytes_are_there()?;
-            if is_stored && has_struck && self.world.starts(&node) == starts {
+            // After a failed put, the change of names may have been the removal of its file.
+            if (is_stored || fault == DiskFault::SyncError)
+                && has_struck
+                && self.world.starts(&node) == starts
+            {
                 return Err(Failure::new(
                     "failed sync",
                     format!("{node} serves on although {what} of an upload has failed"),

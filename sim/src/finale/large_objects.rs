@@ -168,12 +168,11 @@ impl Stage<'_> {
     /// What was uploaded is not what the object is said to be.
     fn wrong_bytes(&mut self, node: &str) -> Result<(), Failure> {
         let (upload, through) = (UploadId(self.random.bits().into()), node.to_owned());
-        let [has_come, is_stored] = self.world.call("c0", move |client| async move {
-            let has_come =
-                client.write_chunk("wrong", upload, Bytes::from_static(b"some bytes"), &through).await;
-            [has_come, client.complete("wrong", upload, b"else bytes", &through).await]
+        let is_stored = self.world.call("c0", move |client| async move {
+            client.write_chunk("wrong", upload, Bytes::from_static(b"some bytes"), &through).await;
+            client.complete("wrong", upload, b"else bytes", &through).await
         });
-        if has_come && is_stored {
+        if is_stored {
             let why = format!("{node} stores an object whose bytes do not have its hash");
             return Err(Failure::new("wrong hash", why));
         }

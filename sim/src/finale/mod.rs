@@ -220,12 +220,7 @@ struct Took {
 impl Took {
     fn new(what: String, began: Instant, result: Result<(), Error>) -> Self {
         // Where so many others write the same key meanwhile, it does not remember this one: that is an answer too.
-        let answers = |code: &Code| {
-            matches!(
-                code,
-                Code::ConditionFailed(_) | Code::OutcomeUnknown | Code::StaleOpId(_) | Code::Fenced
-            )
-        };
+        let answers = |code: &Code| matches!(code, Code::ConditionFailed(_) | Code::OutcomeUnknown);
         let result = result.or_else(|error| if answers(error.code()) { Ok(()) } else { Err(error) });
         let time = began.elapsed();
         Self { what, began: hooks::now().saturating_sub(time), time, result }
@@ -400,7 +395,9 @@ async fn load(
                 (_, Kinds::Usual | Kinds::Refused) => {
                     ("put on condition", client.put(&key, Condition::IfAbsent, 100).await.map(drop))
                 }
-                (_, Kinds::OfNothing) => ("delete", client.delete(&key, Condition::Always).await.map(drop)),
+                (_, Kinds::OfNothing) => {
+                    ("delete", client.delete_plainly(&key, Condition::Always).await.map(drop))
+                }
             };
             Took::new(format!("a {what} of {key} by {}", client.name()), began, result)
         }

@@ -1,5 +1,6 @@
 //! Runs seeds against one mistake until one of them fails, and makes the failing plan small.
 
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -8,14 +9,15 @@ use serde::Serialize;
 
 use super::catalog::Mutant;
 use super::tree::CHOICE;
+use super::tree::PROBE;
 use crate::farm::{Farm, Job};
 use crate::plan::{Phase, Plan};
 use crate::run::{Failure, Outcome, UNDECIDED};
 use crate::shrink::{SMALL, shrink};
 use crate::world::Mode;
 
-/// Seeds with which the copy without a mistake must pass, before anything else is believed.
-pub const CLEAN_SEEDS: u64 = 64;
+/// Plans of a final phase that a mutant with an `act` gets.
+const ACT_SEEDS: u64 = 48;
 /// Real time that one shrinking may take.
 pub const SHRINK_WITHIN: Duration = Duration::from_secs(60);
 /// How often a shrunk plan is run again. It must fail each time.
@@ -28,10 +30,12 @@ pub struct Hunter {
     clean: Farm,
     /// Seeds that each mistake gets.
     seeds: u64,
+    /// The runs without a mutant, by their kind of plan and seed.
+    probed: BTreeMap<String, BTreeMap<u64, Outcome>>,
 }
 
 /// What became of one mistake.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Verdict {
     /// Its name.
     pub name: String,
@@ -41,6 +45,12 @@ pub struct Verdict {
     pub mode: Mode,
     /// How it was found; `None`: it survived.
     pub kill: Option<Kill>,
+    /// Seeds that reach its place.
+    pub reached: usize,
+    /// Those of them that were run with it: the others showed that it would decide the same.
+    pub runs: usize,
+    /// Those whose trace then differed, without a failure.
+    pub differed: usize,
     /// Seeds whose histories no checker judged.
     pub undecided: u64,
     /// Seeds that fail without the mistake too, and so say nothing of it.
@@ -56,6 +66,8 @@ pub struct Kill {
     pub seeds: u64,
     /// The seed that failed.
     pub seed: u64,
+    /// Processor seconds of all seeds up to it, without a mutant.
+    pub cpu_s: f64,
     /// What was violated.
     pub kind: String,
     /// What happened.
@@ -90,78 +102,63 @@ impl Hunter {
             clean.workers = workers;
         }
         clean.env = vec![(CHOICE.to_owned(), String::new())];
-        Self { clean, seeds }
+        Self { clean, seeds, probed: BTreeMap::new() }
     }
 
-    /// Runs the first seeds without a mistake. Gives those that fail all the same.
-    pub fn check_clean(&self, mode: Mode) -> io::Result<Vec<(u64, Failure)>> {
-        let mut failed = Vec::new();
-        let jobs = (0..CLEAN_SEEDS).map(|seed| Job::Seed(seed, mode));
-        self.clean.run_all(jobs, |job, outcome| {
-            failed.extend(real_failure(outcome).map(|failure| (job.seed(), failure)));
-            true
+    /// Runs the seeds without a mutant, unless that was done for this one's kind of plan. Gives the outcomes.
+    pub fn probe(&mut self, mutant: &Mutant) -> io::Result<Option<&BTreeMap<u64, Outcome>>> {
+        let Entry::Vacant(place) = self.probed.entry(kind_of(mutant)) else { return Ok(None) };
+        let (outcomes, seeds) = (
+            place.insert(BTreeMap::new()),
+            if mutant.act.is_some() { ACT_SEEDS.min(self.seeds) } else { self.seeds },
+        );
+        self.clean.run_all((0..seeds).map(|seed| job_for(mutant, seed)), |job, outcome| {
+            outcomes.insert(job.seed(), outcome).is_none()
         })?;
-        failed.sort_by_key(|(seed, _)| *seed);
-        Ok(failed)
+        Ok(Some(outcomes))
     }
 
-    /// Looks for one mistake.
+    /// Looks for one mistake, after [`Self::probe`].
     pub fn hunt(&self, mutant: &Mutant, shrinks: bool) -> io::Result<Verdict> {
-        let farm = self.farm_of(mutant);
-        let mut verdict = Verdict {
-            name: mutant.name.clone(),
-            area: mutant.area.clone(),
-            mode: mutant.mode,
-            kill: None,
-            undecided: 0,
-            unsound: Vec::new(),
-            shrunk: None,
+        let (farm, probed) = (self.farm_of(mutant), &self.probed[&kind_of(mutant)]);
+        let passing = |end: &str| {
+            let point = format!("{PROBE}{}{end}", mutant.name);
+            probed
+                .iter()
+                .filter(move |(_, clean)| clean.failure.is_none() && clean.reached.contains(&point))
+                .map(|(seed, _)| *seed)
         };
-        let mut next = 0;
-        while let Some((seed, failure)) = self.first_failure(&farm, mutant, next, &mut verdict)? {
-            // Whatever fails without the mistake as well is another one's, of the product or of the simulator.
-            let innocent = self.clean.run_one(job_for(mutant, seed), false)?;
-            if innocent.failure.is_some() {
-                verdict.unsound.push(seed);
-                next = seed + 1;
-                continue;
+        let (name, area) = (mutant.name.clone(), mutant.area.clone());
+        let mut verdict =
+            Verdict { name, area, mode: mutant.mode, reached: passing("").count(), ..Verdict::default() };
+        let mut failed = BTreeMap::new();
+        farm.run_all(passing(" differs").map(|seed| job_for(mutant, seed)), |job, outcome| {
+            verdict.runs += 1;
+            match outcome.failure {
+                // A checker that gives up says so. That is no kill.
+                Some(failure) if failure.kind == UNDECIDED => verdict.undecided += 1,
+                // The mutant may have chosen another repeat than the probe.
+                Some(_)
+                    if matches!(job, Job::Plan(_))
+                        && !self.clean.run_one(job.clone(), false).is_ok_and(|it| it.failure.is_none()) =>
+                {
+                    verdict.unsound.push(job.seed());
+                }
+                Some(failure) => drop(failed.insert(job.seed(), (job.plan(), failure))),
+                None => verdict.differed += usize::from(outcome.hash != probed[&job.seed()].hash),
             }
-            let Failure { kind, sentence, .. } = failure;
-            verdict.kill = Some(Kill { seeds: seed + 1, seed, kind, sentence });
-            if shrinks {
-                verdict.shrunk = self.small(&farm, job_for(mutant, seed).plan())?;
-            }
-            break;
+            failed.is_empty()
+        })?;
+        if let Some((seed, (plan, Failure { kind, sentence, .. }))) = failed.pop_first() {
+            let cpu_s = probed.range(..=seed).map(|(_, clean)| clean.cpu_us as f64 / 1e6).sum();
+            verdict.kill = Some(Kill { seeds: seed + 1, seed, cpu_s, kind, sentence });
+            verdict.shrunk = if shrinks { self.small(&farm, plan)? } else { None };
         }
         Ok(verdict)
     }
 
     fn farm_of(&self, mutant: &Mutant) -> Farm {
         Farm { env: vec![(CHOICE.to_owned(), mutant.name.clone())], ..self.clean.clone() }
-    }
-
-    /// The lowest seed from `next` on that fails. Several run at a time: those below it were begun before it, and have
-    /// ended too.
-    fn first_failure(
-        &self,
-        farm: &Farm,
-        mutant: &Mutant,
-        next: u64,
-        verdict: &mut Verdict,
-    ) -> io::Result<Option<(u64, Failure)>> {
-        let mut first: Option<(u64, Failure)> = None;
-        let undecided = &mut verdict.undecided;
-        let jobs = (next..self.seeds).map(|seed| job_for(mutant, seed));
-        farm.run_all(jobs, |job, outcome| {
-            *undecided += u64::from(has_given_up(&outcome));
-            if let Some(failure) = real_failure(outcome)
-                && first.as_ref().is_none_or(|(seed, _)| job.seed() < *seed)
-            {
-                first = Some((job.seed(), failure));
-            }
-            first.is_none()
-        })?;
-        Ok(first)
     }
 
     fn small(&self, farm: &Farm, plan: Plan) -> io::Result<Option<Small>> {
@@ -191,13 +188,8 @@ fn job_for(mutant: &Mutant, seed: u64) -> Job {
     mutant.act.map_or(Job::Seed(seed, mutant.mode), |act| Job::Plan(Box::new(Plan::of_act(seed, act))))
 }
 
-/// A checker that gives up says so. That is no answer, and no kill.
-fn has_given_up(outcome: &Outcome) -> bool {
-    outcome.failure.as_ref().is_some_and(|failure| failure.kind == UNDECIDED)
-}
-
-fn real_failure(outcome: Outcome) -> Option<Failure> {
-    if has_given_up(&outcome) { None } else { outcome.failure }
+fn kind_of(mutant: &Mutant) -> String {
+    format!("{:?} {:?}", mutant.mode, mutant.act)
 }
 
 /// What all verdicts add up to, against what was promised.
@@ -217,8 +209,8 @@ pub struct Summary {
     pub small_with_last_act: usize,
 }
 
-/// Half of the mistakes must be found within so many seeds.
-const MEDIAN_MAX: u64 = 4;
+/// Half of the mistakes must be found within one round of the families.
+const MEDIAN_MAX: u64 = 16;
 
 impl Summary {
     /// Adds up.
@@ -269,16 +261,9 @@ mod tests {
     use super::*;
 
     fn verdict(seeds: Option<u64>) -> Verdict {
-        let kill = |seeds| Kill { seeds, seed: seeds - 1, kind: String::new(), sentence: String::new() };
-        Verdict {
-            name: String::new(),
-            area: String::new(),
-            mode: Mode::Direct,
-            kill: seeds.map(kill),
-            undecided: 0,
-            unsound: Vec::new(),
-            shrunk: None,
-        }
+        let kill =
+            |seeds| Kill { seeds, seed: seeds - 1, cpu_s: 0.0, kind: String::new(), sentence: String::new() };
+        Verdict { kill: seeds.map(kill), ..Verdict::default() }
     }
 
     #[test]
@@ -287,7 +272,7 @@ mod tests {
         let kept = sum(&[Some(1), Some(4), Some(200)]);
         assert_eq!((kept.killed, kept.seeds_median, kept.is_kept()), (3, 4, true));
         assert!(!sum(&[Some(1), None]).is_kept());
-        assert!(!sum(&[Some(5), Some(5), Some(1)]).is_kept());
+        assert!(!sum(&[Some(17), Some(17), Some(1)]).is_kept());
         assert_eq!(sum(&[None]).seeds_median, 0);
     }
 }

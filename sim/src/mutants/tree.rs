@@ -12,6 +12,8 @@ use super::catalog::{CRATES, Catalog, CatalogError, Form, Mutant};
 
 /// Names the mistake that a process of the copy makes.
 pub const CHOICE: &str = "HOLDFAST_MUTANT";
+/// Begins the coverage points of the copy: `mutant NAME` where it is reached, and `mutant NAME differs` where it may act otherwise.
+pub(crate) const PROBE: &str = "mutant ";
 /// Folders of a crate that the copy does without.
 const LEFT_OUT: [&str; 7] = ["gallery", "tests", "benches", "examples", "report-check", "js", "target"];
 
@@ -218,17 +220,42 @@ fn mutate(source: &str, mutants: &[&Mutant]) -> Result<String, CatalogError> {
 }
 
 fn alternatives(original: &str, mutants: &[&Mutant]) -> String {
-    let in_core = |mutant: &Mutant| mutant.file.starts_with("core/");
-    let mut text = String::new();
-    for mutant in mutants {
-        let of = if in_core(mutant) { "crate" } else { "holdfast_core" };
-        text += &format!("if {of}::mutated({:?}) {{ {} }} else ", mutant.name, mutant.replace.trim());
+    let of = if mutants[0].file.starts_with("core/") { "crate" } else { "holdfast_core" };
+    let (mut text, mut probed) = (String::new(), original.to_owned());
+    for mutant @ Mutant { name, replace, .. } in mutants {
+        text += &format!("if {of}::mutated({name:?}) {{ {} }} else ", replace.trim());
+        let point = |condition, end| format!("{of}::sometimes!({condition}, \"{PROBE}{name}{end}\");");
+        probed = point("true", "")
+            + &match is_comparable(mutant) {
+                true => format!(
+                    "let other_ = {of}::mutated(\"\") && ({replace}); let own_ = {{ {probed} }}; {} own_",
+                    point("own_ != other_", " differs")
+                ),
+                false => point("true", " differs") + &probed,
+            };
     }
-    text += &format!("{{ {original} }}");
+    text += &format!("{{ {probed} }}");
     match mutants[0].form {
         Form::Expression => format!("({text})"),
         Form::Statement => text,
     }
+}
+
+/// Whether it replaces a condition by one that can be evaluated beside it: without a call, a move or arithmetic.
+fn is_comparable(Mutant { find, replace, form, .. }: &Mutant) -> bool {
+    const GETTERS: [&str; 6] = [".len()", ".is_empty()", ".is_some()", ".is_none()", ".is_ok()", ".is_err()"];
+    let is_condition = |text: &str| {
+        let outermost = text.split(['(', '{', '[']).next().unwrap_or_default();
+        !text.contains(['{', ';'])
+            && outermost
+                .split_whitespace()
+                .any(|word| ["true", "false", "==", "!=", "<", "<=", ">", ">=", "&&", "||"].contains(&word))
+    };
+    let bare = GETTERS.iter().fold(replace.replace(" || ", " "), |text, getter| text.replace(getter, ""));
+    *form == Form::Expression
+        && (is_condition(find) || is_condition(replace))
+        && !bare.contains(['(', '{', '[', '?', '-', '+', '/', '|'])
+        && !["await", "return", "break", "continue", " = "].iter().any(|word| bare.contains(word))
 }
 
 /// The files below a folder of `root`, by their path in it.
@@ -331,10 +358,15 @@ mod tests {
         let other = mutant("other", "a > b", "true", Form::Expression);
         let third = mutant("third", "f();", "", Form::Statement);
         let text = mutate("if a > b { f(); }", &[&third, &one, &other]).unwrap();
-        assert_eq!(
-            text,
-            r#"if (if crate::mutated("one") { false } else if crate::mutated("other") { true } else { a > b }) { if crate::mutated("third") {  } else { f(); } }"#
+        assert!(text.starts_with(
+            r#"if (if crate::mutated("one") { false } else if crate::mutated("other") { true } else {"#
+        ));
+        assert!(
+            text.contains(
+                r#"let own_ = { a > b }; crate::sometimes!(own_ != other_, "mutant one differs");"#
+            )
         );
+        assert!(text.ends_with(r#"crate::sometimes!(true, "mutant third differs");f(); } }"#), "{text}");
     }
 
     #[test]

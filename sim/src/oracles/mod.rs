@@ -41,6 +41,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
+use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::placement::Layout;
 use holdfast_core::record::{Object, Record};
 use holdfast_core::register::{Lost, Purge};
 use holdfast_core::term::{Ballot, Term};
@@ -227,6 +229,24 @@ struct OfNode {
 impl Witness for OfNode {
     fn is_watching(&self) -> bool {
         true
+    }
+
+    fn sees_copied(&self, layout: &Layout, partitions: &PartitionSet) {
+        let state = &mut *self.oracles.0.lock();
+        if let Some((name, chosen)) = state.not_copied(&self.host, layout, partitions) {
+            let sentence = state.with_names(&format!(
+                "{name}: {} reports its partition as copied, and lacks {chosen:?}",
+                self.host
+            ));
+            let (node, key) = (self.host.clone(), Some(name.to_string()));
+            state.violation.get_or_insert(Violation {
+                oracle: HANDED_OVER,
+                sentence,
+                node,
+                key,
+                at: hooks::now(),
+            });
+        }
     }
 
     fn sees(&self, fact: Fact<'_>) {

@@ -19,7 +19,7 @@ impl Oracles {
     pub fn replace_disk(&self, host: &str) {
         let mut state = self.0.lock();
         let host = state.hosts.entry(host.to_owned()).or_default();
-        (host.node, host.excused, host.has_forgotten) = (None, false, false);
+        (host.node, host.excused, host.misreads, host.has_forgotten) = (None, false, false, false);
     }
 
     /// What they know now, for [`Self::roll_back`].
@@ -155,9 +155,7 @@ impl State {
             replica.is_some_and(|replica| replica.held(name) >= ballot) || dropped >= Some(&ballot)
         };
         let voters = self.configs.voters(name.partition(), config);
-        let is_excused =
-            |node: &NodeId| self.hosts.values().any(|host| host.has_forgotten && host.node == Some(*node));
-        match voters.iter().find(|node| !has_it(node) && !is_excused(node)) {
+        match voters.iter().find(|node| !has_it(node)) {
             Some(node) => {
                 Err(wrong(PURGED, format!("drops the tombstone {ballot:?}, which {node:?} does not have")))
             }
@@ -189,14 +187,29 @@ impl State {
         Ok(())
     }
 
-    /// Whether the new replicas of partitions that have `moved` hold what was chosen: a majority of them. A disk that
-    /// forgets excuses everybody.
+    /// A record from before the move that `host` lacks, although it reports these partitions as copied.
+    pub(super) fn not_copied(
+        &self,
+        host: &str,
+        layout: &Layout,
+        partitions: &PartitionSet,
+    ) -> Option<(&ObjectName, Ballot)> {
+        let replica = self.replicas.get(&self.hosts.get(host)?.node?).filter(|_| !self.accepts_loss)?;
+        self.keys.iter().filter(|(_, key)| partitions.contains(key.partition())).find_map(|(name, key)| {
+            let chosen = key
+                .last_chosen()
+                .filter(|chosen| chosen.term.config < layout.partition(key.partition()).config)?;
+            (replica.held(name) < chosen).then_some((name, chosen))
+        })
+    }
+
+    /// Whether the new replicas of partitions that have `moved` hold what was chosen: a majority of them.
     pub(super) fn check_handed_over(
         &self,
         layout: &Layout,
         moved: &BTreeSet<Partition>,
     ) -> Result<(), Wrong> {
-        if moved.is_empty() || self.hosts.values().any(|host| host.has_forgotten) {
+        if moved.is_empty() {
             return Ok(());
         }
         for (name, key) in self.keys.iter().filter(|(_, key)| moved.contains(&key.partition())) {

@@ -11,7 +11,7 @@ use crate::workload::{PlannedOp, Verb, When};
 
 /// Small pages and streams need more round trips than a client in a hurry has time for.
 const TIMEOUT_MS_MIN: u64 = 2_000;
-const DISK_ERRORS: [DiskFault; 4] =
+pub(crate) const DISK_ERRORS: [DiskFault; 4] =
     [DiskFault::WriteError, DiskFault::SyncError, DiskFault::NameError, DiskFault::NoRoom];
 
 /// The parts that a plan has.
@@ -88,15 +88,7 @@ impl Breadth {
         let (counts, lasts_ms_max) =
             if plan.has(Phase::LastAct) { ([0, 0, 1, 2], 500) } else { ([0, 2, 3, 5], plan.time_ms) };
         for _ in 0..random.pick(&counts) {
-            let (changes, error) = (random.below(4), random.pick(&DISK_ERRORS));
-            let blows = [
-                Blow::Kill,
-                Blow::PowerLoss(changes),
-                Blow::PowerLoss(changes),
-                Blow::DiskError(error),
-                Blow::Freeze,
-                Blow::CutFromPeers,
-            ];
+            let blows = Blow::some(&mut random);
             let fault = Fault::Aimed { salt: random.below(1_000_000), blow: random.pick(&blows) };
             plan.faults.push(PlannedFault {
                 at_ms: random.below(plan.time_ms / 2),
@@ -138,7 +130,16 @@ impl Breadth {
                 } else {
                     plan.time_ms * 2 / 3
                 });
-                plan.ops.push(PlannedOp { client, at_ms, key, verb, condition: When::Always, bytes, seed });
+                plan.ops.push(PlannedOp {
+                    client,
+                    at_ms,
+                    key,
+                    verb,
+                    condition: When::Always,
+                    bytes,
+                    seed,
+                    call: None,
+                });
             }
         }
         plan.ops.sort_by_key(|op| op.at_ms);
@@ -146,7 +147,7 @@ impl Breadth {
 }
 
 /// The hot partitions go to three nodes, then to the others, and so on, while a receiver or two are in trouble.
-fn moves(plan: &Plan, mut random: Random) -> Vec<PlannedFault> {
+pub(super) fn moves(plan: &Plan, mut random: Random) -> Vec<PlannedFault> {
     let (mut nodes, mut faults, count) = (plan.node_names(), Vec::new(), 2 + random.below(3));
     for number in 0..count {
         nodes.rotate_left(3);
@@ -195,6 +196,6 @@ fn chain(plan: &Plan, mut random: Random) -> [PlannedFault; 2] {
     ]
 }
 
-fn log_ms(random: &mut Random, from: u64, to: u64) -> u64 {
+pub(super) fn log_ms(random: &mut Random, from: u64, to: u64) -> u64 {
     u64::try_from(random.log_ms(from, to).as_millis()).expect("seconds")
 }

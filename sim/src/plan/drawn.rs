@@ -1,4 +1,4 @@
-//! The plans of seeds: what each draws of all that can be simulated.
+//! Mixed plans: what each draws of all that can be simulated.
 
 use holdfast_core::placement::WAVE_DEFAULT;
 
@@ -16,14 +16,14 @@ const SHORTEST_MS: u64 = 1_500;
 const LONG_MS: u64 = 15_000;
 const LARGE_TIMEOUT_MS_MIN: u64 = 2_000;
 /// More than what a node with the largest log writes until it has checkpointed it.
-const RESERVE: u64 = 2 << 20;
+pub(super) const RESERVE: u64 = 2 << 20;
 /// Two of them can be left without anything.
 const NODES_TO_MOVE_TO: usize = 5;
 /// Operators have time.
 const OPERATORS_TIMEOUT_MS: u64 = 2_000;
 
 impl Plan {
-    /// The plan of a seed.
+    /// The mixed plan of a seed.
     pub fn random(seed: u64, mode: Mode) -> Self {
         let mut random = Random::new(seed, "plan");
         let latency_ms = random.pick(&[1, 1, 1, 2, 5]);
@@ -63,6 +63,7 @@ impl Plan {
             last_act: None,
             without: BTreeSet::new(),
             only: None,
+            partitions: 0,
             // Few, so that they are hot; sometimes more than a page of a listing.
             keys: random.pick(&[1, 1, 2, 3, 5, 5, 30]),
             time_ms: random.fork("time").pick(&[
@@ -180,7 +181,7 @@ impl Plan {
 
 /// What only large objects meet, at the time of one of them: a node loses power while chunks come in, or what it has of
 /// them rots.
-fn faults_of_uploads(plan: &Plan, mut random: Random) -> Vec<PlannedFault> {
+pub(super) fn faults_of_uploads(plan: &Plan, mut random: Random) -> Vec<PlannedFault> {
     let times: Vec<u64> = plan.ops.iter().filter(|op| op.is_large()).map(|op| op.at_ms).collect();
     if times.is_empty() {
         return Vec::new();
@@ -321,7 +322,7 @@ fn random_faults(plan: &Plan, is_contended: bool, mut random: Random) -> Vec<Pla
 /// Many change a key at the same time, a page among them, so that it soon forgets who did. For a moment no majority of
 /// the nodes reach each other, perhaps, or some of what they write finds no room, or one stands still or is killed. Of
 /// requests that are sent twice, one is refused then and the other is not.
-fn crowd(plan: &Plan, random: &mut Random) -> Vec<PlannedFault> {
+pub(super) fn crowd(plan: &Plan, random: &mut Random) -> Vec<PlannedFault> {
     let page = plan.client_names().pop().expect("there are clients");
     let at_ms = random.below(plan.time_ms / 2);
     let mut one = |client| PlannedFault {
@@ -370,7 +371,7 @@ const NEW_DISK: usize = 43;
 const DISK_KINDS: usize = NEW_DISK + 1;
 /// And those of [`RegistryFault`].
 const REGISTRY_KINDS: usize = DISK_KINDS + DiskFault::ALL.len();
-const KINDS: usize = REGISTRY_KINDS + RegistryFault::KINDS as usize;
+pub(super) const KINDS: usize = REGISTRY_KINDS + RegistryFault::KINDS as usize;
 
 fn disk_fault_of(kind: usize) -> Option<DiskFault> {
     DiskFault::ALL.get(kind.checked_sub(DISK_KINDS)?).copied()
@@ -394,7 +395,7 @@ fn random_disk_fault(fault: DiskFault, node: String, plan: &Plan, random: &mut R
     Fault::Disk { node, fault, files, one_in }
 }
 
-fn random_fault(kind: usize, plan: &Plan, random: &mut Random) -> Fault {
+pub(super) fn random_fault(kind: usize, plan: &Plan, random: &mut Random) -> Fault {
     let nodes = plan.node_names();
     let at = random.index(nodes.len());
     let node = nodes[at].clone();

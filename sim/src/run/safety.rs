@@ -13,6 +13,7 @@ impl Run<'_> {
         let ms = Duration::from_millis;
         let (begin, start, end) = (self.world.now(), self.world.instant(), ms(self.plan.time_ms));
         self.times.safety = begin;
+        aimed::count();
         for (number, client) in clients.iter().enumerate() {
             let ops = self.plan.ops.iter().filter(|op| op.client == number).cloned();
             let (beside, own): (Vec<_>, Vec<_>) = ops.partition(crate::workload::PlannedOp::is_of_actors);
@@ -40,6 +41,8 @@ impl Run<'_> {
             }
         }
         aimed::disarm();
+        self.rare = aimed::rare_points();
+        crate::faults::buggify::set(None);
     }
 
     fn take(&mut self, step: Step) {

@@ -44,6 +44,7 @@ pub const LAST: &[Edit] = &[
     |plan, _| plan.browsers = 0,
     |plan, _| plan.released = None,
     |plan, _| plan.limits = 0,
+    |plan, _| plan.hooks = false,
     |plan, _| plan.cold_keys = 0,
     |plan, _| plan.cold_keys /= 4,
 ];
@@ -124,7 +125,7 @@ fn drop_ops(plan: &mut Plan, random: &mut Random) {
     match random.below(10) {
         0 => plan.ops.retain(|op| op.key == one.key),
         1 => plan.ops.retain(|op| op.client != one.client),
-        2 => plan.ops.retain(|op| op.verb != one.verb),
+        2 => plan.ops.retain(|op| (op.verb, &op.call) != (one.verb, &one.call)),
         _ => thin(&mut plan.ops, random),
     }
 }
@@ -198,7 +199,7 @@ fn keep_between(plan: &mut Plan, from_ms: u64, to_ms: u64) {
 /// A piece of the plan of another seed, its last act or the time around one of its faults: a defect that shows often
 /// may show there in another way, which needs less.
 pub fn another(like: &Plan, random: &mut Random) -> Plan {
-    let mut plan = Plan { fsync: like.fsync, ..Plan::random(random.below(SEEDS), like.mode) };
+    let mut plan = Plan { fsync: like.fsync, ..Plan::of_seed(random.below(SEEDS), like.mode) };
     // Where nodes are hasty there is no last act.
     if !plan.is_hasty()
         && plan.has(Phase::LastAct)
@@ -239,8 +240,8 @@ fn change(plan: &mut Plan, whole: &Plan, freedom: Freedom, random: &mut Random) 
                     5 => (op.client, op.key) = (random.index(clients), random.index(keys)),
                     6 => op.condition = random.pick(&[When::Always, When::Absent, When::Present, When::Seen]),
                     _ => {
-                        let PlannedOp { verb, condition, bytes, .. } = random.pick(&whole.ops);
-                        (op.verb, op.condition, op.bytes) = (verb, condition, bytes);
+                        let PlannedOp { verb, condition, bytes, call, .. } = random.pick(&whole.ops);
+                        (op.verb, op.condition, op.bytes, op.call) = (verb, condition, bytes, call);
                     }
                 }
             }

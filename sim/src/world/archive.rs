@@ -92,7 +92,7 @@ impl World {
 }
 
 /// Copies files to a new disk, durably.
-pub(super) fn fill<'a>(disk: &SimDisk, files: impl Iterator<Item = (&'a str, &'a [u8])>) {
+pub(crate) fn fill<'a>(disk: &SimDisk, files: impl Iterator<Item = (&'a str, &'a [u8])>) {
     let folder = disk.attach();
     for (path, bytes) in files {
         let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);

@@ -169,6 +169,11 @@ impl World {
         )
     }
 
+    /// Whether the healed cluster must serve every key.
+    pub(crate) fn must_serve(&self) -> bool {
+        self.sound_nodes() == self.nodes() || !self.is_hopeless()
+    }
+
     /// The node that should lead a key, by the registry's layout.
     pub(crate) fn usual_leader(&self, key: &str) -> Option<String> {
         self.usual_leaders(key).into_iter().next()

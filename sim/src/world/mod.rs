@@ -8,6 +8,7 @@ mod harm;
 mod health;
 mod nodes;
 
+pub(crate) use archive::fill;
 pub(crate) use harm::Reflex;
 
 use std::collections::BTreeMap;

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use super::archive::fill;
 use super::{Job, World, WorldOptions, zone_of};
 use crate::ambient::WallClock;
+use crate::cluster_node::Door;
 use crate::cluster_node::{NodePlace, ProcessEnd, SCRUBS_EVERY, settings};
 use crate::disk::SimDisk;
 use crate::net::SimNet;
@@ -45,6 +46,7 @@ impl World {
             oracles: self.oracles.clone(),
             next_version: Arc::default(),
             tap: Arc::default(),
+            apis: Arc::default(),
             random,
             name: name.clone(),
         };
@@ -69,7 +71,17 @@ impl World {
         let net = SimNet::new(self.fabric.clone(), host);
         // The world's oracles know one disk for each node id. What clients see is checked all the same.
         let (name, end, oracles) = (name.to_owned(), Arc::default(), Oracles::new());
-        let place = NodePlace { name, host, disk, net, random, end, oracles, ..self.place(node).clone() };
+        let place = NodePlace {
+            name,
+            host,
+            disk,
+            net,
+            random,
+            end,
+            oracles,
+            apis: Arc::default(),
+            ..self.place(node).clone()
+        };
         let job = Job(Arc::default());
         let (result, end, fabric) = (job.0.clone(), place.end.clone(), self.fabric.clone());
         self.run_on(&self.fabric.start_process(host), async move {
@@ -97,6 +109,10 @@ impl World {
             let net = client.net();
             futures_util::future::join_all(taps.iter().map(|tap| tap.redeliver(&*net))).await;
         });
+    }
+
+    pub(crate) fn doors(&self) -> Vec<Door> {
+        self.nodes.values().cloned().map(Door).collect()
     }
 
     /// How many processes a node has had.

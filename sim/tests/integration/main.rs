@@ -10,7 +10,6 @@ mod a_lost_leader_is_replaced;
 mod a_lost_quorum_is_named;
 mod a_narrow_uplink_is_shared;
 mod a_pause_keeps_nobody_waiting;
-mod acknowledged_writes_survive;
 /// The example of the library's front page.
 mod an_application;
 mod cut_off_nodes_cost_no_operation;
@@ -18,7 +17,6 @@ mod deleted_keys_cost_little;
 mod deleted_keys_stay_deleted;
 mod disk_faults;
 mod events_outlast_their_receiver;
-mod every_node_serves_every_key;
 mod explore;
 mod health_is_true;
 mod large_clusters;

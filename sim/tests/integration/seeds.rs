@@ -8,6 +8,7 @@ use std::time::Duration;
 use sim::disk::{DiskFault, FileKind};
 use sim::farm::{Farm, Job};
 use sim::faults::Fault;
+use sim::plan::Family;
 use sim::plan::{Phase, Plan, PlannedFault};
 use sim::played::Played;
 use sim::shrink::edits::{FIRST, Freedom, LAST, another, vary};
@@ -19,11 +20,11 @@ use sim::{Mode, Random, isolate};
 const SEEDS_DIRECT: u64 = 288;
 const SEEDS_DIRECT_FULL: u64 = 1_000;
 const SEEDS_WIRE: u64 = 12;
-/// The first ones of each run in two processes, and their traces are compared.
-const COMPARED: u64 = 8;
+/// The first ones, which include every family, run in two processes, and their traces are compared.
+const COMPARED: u64 = 16;
 /// Walks of shrinking with the correct product, the runs of each, and the edits from one run to the next.
-const WALKS: u64 = 4;
-const STEPS: usize = 6;
+const WALKS: u64 = 16;
+const STEPS: usize = 3;
 const EDITS_A_STEP: usize = 3;
 /// The canary must be found within so many seeds.
 const CANARY_SEEDS: u64 = 16;
@@ -34,7 +35,7 @@ fn farm() -> Farm {
 
 /// The same seed gives the same trace in another process, and no seed fails.
 fn sweep(seeds: impl Iterator<Item = u64> + Send, mode: Mode, name: &str) {
-    let times = |seed| if seed < COMPARED { 2 } else { 1 };
+    let times = |seed| if seed < COMPARED && (mode == Mode::Direct || seed < 4) { 2 } else { 1 };
     let jobs = seeds.flat_map(|seed| std::iter::repeat_n(Job::Seed(seed, mode), times(seed)));
     let mut sum = Sum::default();
     let adding = |job: &Job, outcome| {
@@ -46,8 +47,9 @@ fn sweep(seeds: impl Iterator<Item = u64> + Send, mode: Mode, name: &str) {
     let seed = sum.failures.keys().chain(&sum.different).next();
     assert!(
         sum.is_good(),
-        "{sum}\nto look at it: cargo run --release -p sim -- plan --seed {0} --mode {name} > plan.json; cargo run --release -p sim -- replay plan.json",
-        seed.unwrap()
+        "{sum}\nto look at it: cargo run --release -p sim -- explore --seeds {}..{} --mode {name}",
+        seed.unwrap(),
+        seed.unwrap() + 1
     );
 }
 
@@ -67,7 +69,7 @@ macro_rules! shares {
 mod random_plans_in_direct_mode {
     use super::*;
 
-    shares!(a b c d e f g h i j k l);
+    shares!(a b c d e f g h i j k);
 }
 
 #[test]
@@ -160,6 +162,49 @@ fn a_failure_is_counted_in_its_run_and_becomes_small() {
 }
 
 #[test]
+fn a_store_that_does_not_sync_shrinks_to_a_few_calls_that_its_report_shows() {
+    let run = |plan: &Plan| farm().run_one(Job::Plan(Box::new(plan.clone())), true).unwrap();
+    let plans = (0..SEEDS_DIRECT)
+        .filter(|seed| Family::of(*seed) == Family::Store)
+        .map(|seed| Plan::of_seed(seed, Mode::Direct));
+    let plan = plans
+        .map(|plan| Plan { fsync: false, released: None, ..plan })
+        .find(|plan| run(plan).failure.is_some())
+        .unwrap();
+    assert!(run(&plan).record.unwrap().ops.iter().any(|op| op.guilty));
+    let small = shrink(&farm(), plan, Duration::from_secs(600)).unwrap().unwrap();
+    assert!(small.failure.kind == "oracle: store" && small.ops <= SMALL.1, "{small}");
+    let again = run(&Plan::parse(&small.plan.text()).unwrap());
+    assert_eq!(again.failure.unwrap().sentence, small.failure.sentence);
+    assert!(
+        again.record.unwrap().ops.iter().map(|op| Some(&op.action)).eq(small
+            .plan
+            .ops
+            .iter()
+            .map(|op| op.call.as_ref()))
+    );
+}
+
+#[test]
+fn every_excuse_quotes_the_readme() {
+    // Without the targets of links.
+    let readme = String::from_iter(
+        include_str!("../../../README.md").split("](").skip(1).map(|part| part.split_once(')').unwrap().1),
+    );
+    let readme = Vec::from_iter(readme.split_whitespace()).join(" ").replace('[', "");
+    let rows = Vec::from_iter(
+        include_str!("../../../docs/simulation-excuses.md")
+            .lines()
+            .filter(|line| line.starts_with("| "))
+            .skip(1),
+    );
+    assert!(!rows.is_empty());
+    for row in rows {
+        assert!(readme.contains(row.rsplit('"').nth(1).expect(row)), "{row}");
+    }
+}
+
+#[test]
 fn a_plan_without_phases_asks_for_what_it_says_and_no_more() {
     let fault = Fault::Burst { client: "c0".to_owned() };
     let plan = Plan {
@@ -179,8 +224,8 @@ fn a_plan_without_phases_asks_for_what_it_says_and_no_more() {
 fn what_shrinking_tries_passes() {
     for seed in isolate::chosen_seeds().unwrap_or(0..WALKS) {
         let mut random = Random::new(seed, "a walk");
-        let whole = Plan::random(seed, if seed % 10 == 9 { Mode::Wire } else { Mode::Direct });
-        let whole = if seed % 2 == 0 { whole } else { another(&whole, &mut random) };
+        let whole = Plan::of_seed(seed, if seed % 10 == 9 { Mode::Wire } else { Mode::Direct });
+        let whole = if seed % 4 != 3 { whole } else { another(&whole, &mut random) };
         let (mut plan, mut played) = (whole.clone(), Played::default());
         for _ in 0..STEPS {
             let mut next = plan.clone();
@@ -218,6 +263,7 @@ fn bad_plans_are_refused_with_the_reason() {
     assert_eq!(Plan::parse(&plan.text()).unwrap(), plan);
     refused(&plan.text()[..200], "damaged");
     refused(&plan.text().replace("\"nodes\"", "\"knots\""), "knots");
+    refused(&Plan::of_seed(12, Mode::Direct).text().replace("\"put\"", "\"putt\""), "no call");
     plan.nodes = 17;
     refused(&plan.text(), "17 nodes");
     plan.nodes = 3;

@@ -1,0 +1,183 @@
+//! Generators of signed URLs, signers and share links, and of the calls that their holders make.
+
+use std::collections::BTreeSet;
+
+use holdfast_core::access::View;
+use holdfast_core::error::Error;
+use holdfast_proto::v1;
+
+use super::model::{Name, Refusal};
+use super::rights::{Link, Role};
+use super::settings::{BOUND, Hours};
+use super::turn::Turn;
+use super::{Checked, PREFIXES, reads, writes};
+
+/// The caller's right to `verbs` on a key or prefix, as a link to the turn's key.
+fn delegate(turn: &Turn<'_>, scope: Name, verbs: &[&'static str], lasts: Hours) -> Result<Link, Refusal> {
+    let (model, maker) = (&turn.audit.model, turn.who.role);
+    let (rights, mut has_owner) = (model.rights(turn.who, scope), false);
+    for verb in verbs {
+        has_owner |= rights.to(verb)?.only.is_some() || !["read", "share"].contains(verb);
+    }
+    let rules = model
+        .settings(scope.0)
+        .allow
+        .iter()
+        .filter_map(|rule| Some((rule.audience.clone(), rights.covered_by(&rule.audience)?)));
+    Ok(Link {
+        token: String::new(),
+        name: turn.name,
+        verbs: verbs.to_vec(),
+        maker,
+        owner: model.owner(maker).filter(|_| has_owner),
+        rules: verbs.iter().any(|verb| !rights.is_in_scope(verb)).then(|| rules.collect()),
+        max_size: None,
+        end_hour: model.hour + lasts.0,
+        version: None,
+        hash: None,
+        share_id: None,
+    })
+}
+
+/// An anonymous caller's URL needs no token.
+fn keep(turn: &mut Turn<'_>, link: Result<Link, Refusal>, token: Result<String, Error>) -> Checked {
+    let expected = link.as_ref().map(|link| link.maker == Role::Anonymous).map_err(|refusal| *refusal);
+    turn.expect(
+        link.as_ref().map(|link| &link.verbs).ok(),
+        expected,
+        token.clone().map(|token| token.is_empty()),
+    )?;
+    let made = link.ok().zip(token.ok().filter(|token| !token.is_empty()));
+    turn.audit.model.links.extend(made.map(|(link, token)| Link { token, ..link }));
+    Ok(())
+}
+
+pub(super) async fn sign(turn: &mut Turn<'_>) -> Checked {
+    let (name, lasts, max_size) =
+        (turn.name, Hours::draw(&mut turn.random), turn.random.one_in(2).then_some(BOUND));
+    let verbs = turn.random.pick(&[
+        &["read"][..],
+        &["create"],
+        &["replace"],
+        &["create", "replace"],
+        &["read", "delete"],
+    ]);
+    let link = delegate(turn, name, verbs, lasts).map(|link| Link { max_size, ..link });
+    let request = v1::SignRequest {
+        bucket: name.0.into(),
+        key: name.1.into(),
+        verbs: verbs.iter().map(ToString::to_string).collect(),
+        expires_in_s: lasts.seconds(),
+        max_size: max_size.unwrap_or(0),
+        ..Default::default()
+    };
+    let real = ask!(turn, Read, [request], |s| s.api.sign(&s.context, request).await);
+    keep(turn, link, real.map(|signed| signed.token))
+}
+
+pub(super) async fn signer(turn: &mut Turn<'_>) -> Checked {
+    let (name, lasts, prefix) = (turn.name, Hours::draw(&mut turn.random), turn.random.pick(&PREFIXES));
+    let version =
+        turn.audit.model.stack(name).object().and_then(|item| item.version).filter(|_| turn.random.one_in(2));
+    let link = delegate(turn, Name(name.0, prefix), &["read"], lasts);
+    // Its holder can make a URL for any key.
+    let link = link.map(|link| Link {
+        version,
+        end_hour: if name.1.starts_with(prefix) { link.end_hour } else { 0 },
+        ..link
+    });
+    let request = v1::CreateSignerRequest {
+        bucket: name.0.into(),
+        prefix: prefix.into(),
+        expires_in_s: lasts.seconds(),
+        window_s: 60,
+    };
+    let real = ask!(turn, Read, [request], |s| s.api.create_signer(&s.context, request).await);
+    let view = View { version, ..View::default() };
+    let token = |it: v1::CreateSignerResponse| {
+        it.secret.first_chunk().map(|secret| format!("{}.{}", it.grant, view.mac(secret, name.1)))
+    };
+    keep(turn, link, real.map(|signer| token(signer).unwrap_or_default()))
+}
+
+pub(super) async fn share(turn: &mut Turn<'_>) -> Checked {
+    let (name, lasts, pin, model) =
+        (turn.name, Hours::draw(&mut turn.random), turn.random.one_in(2), &turn.audit.model);
+    let link = delegate(turn, name, &["share", "read"], lasts).and_then(|link| {
+        let shown = &model.stack(name).object().ok_or(Refusal::NotFound)?.shown;
+        link.verbs.iter().try_for_each(|verb| model.rights(turn.who, name).to(verb)?.covers(shown))?;
+        Ok(Link { hash: pin.then(|| shown.hash.clone()), ..link })
+    });
+    let request = v1::CreateShareRequest {
+        bucket: name.0.into(),
+        key: name.1.into(),
+        expires_in_s: lasts.seconds(),
+        pin,
+        ..Default::default()
+    };
+    let real = ask!(turn, Write, [request], |s| {
+        s.api
+            .shares()
+            .create(&s.context, v1::CreateShareRequest { request_id: s.request_id(), ..request })
+            .await
+    });
+    let share_id = real.as_ref().ok().map(|share| share.id.clone());
+    keep(turn, link.map(|link| Link { share_id, ..link }), real.map(|share| share.token))
+}
+
+pub(super) async fn list_shares(turn: &mut Turn<'_>) -> Checked {
+    let (who, bucket, prefix, model) =
+        (turn.who, turn.name.0, turn.random.pick(&PREFIXES), &turn.audit.model);
+    let live = model.links.iter().filter(|link| {
+        link.name.0 == bucket && link.name.1.starts_with(prefix) && link.end_hour > model.hour
+    });
+    let own = live
+        .filter(|link| [Role::Admin, link.maker].contains(&who.role))
+        .filter_map(|link| link.share_id.clone());
+    let allowed = Refusal::Denied
+        .unless(who.role != Role::Anonymous && model.rights(who, turn.name).admitted().is_ok());
+    let expected = allowed.map(|()| BTreeSet::from_iter(own));
+    let real = ask!(turn, Read, [], |s| {
+        let (mut ids, mut next) = (BTreeSet::new(), Some(String::new()));
+        while let Some(page_token) = next {
+            let request = v1::ListSharesRequest { bucket: bucket.into(), prefix: prefix.into(), page_token };
+            let page = s.api.shares().list(&s.context, request).await?;
+            ids.extend(page.shares.into_iter().map(|share| share.id));
+            next = Some(page.next_page_token).filter(|token| !token.is_empty());
+        }
+        Ok(ids)
+    });
+    turn.expect(prefix, expected, real)
+}
+
+pub(super) async fn revoke_share(turn: &mut Turn<'_>) -> Checked {
+    let (who, model) = (turn.who, &mut turn.audit.model);
+    let Some(at) = model.links.iter().rposition(|link| link.share_id.is_some() && !turn.random.one_in(4))
+    else {
+        return Ok(());
+    };
+    let (is_admitted, link) =
+        (model.rights(who, model.links[at].name).admitted().is_ok(), &mut model.links[at]);
+    let expected = Refusal::Denied
+        .unless(is_admitted && [Role::Admin, link.maker].contains(&who.role))
+        .map(|()| link.end_hour = 0);
+    let request =
+        v1::RevokeShareRequest { bucket: link.name.0.into(), id: link.share_id.clone().unwrap_or_default() };
+    let real = ask!(turn, Read, [request], |s| s.api.shares().revoke(&s.context, request).await);
+    turn.expect(request, expected, real.map(drop))
+}
+
+/// Mostly for what the link is meant.
+pub(super) async fn follow(turn: &mut Turn<'_>) -> Checked {
+    let (links, random) = (&turn.audit.model.links, &mut turn.random);
+    let Some((at, link)) = links.iter().enumerate().nth(random.index(links.len().max(1))) else {
+        return Ok(());
+    };
+    (turn.who.role, turn.name) = (Role::Link(at), if random.one_in(8) { turn.name } else { link.name });
+    match if random.one_in(6) { random.pick(&["read", "create", "delete"]) } else { random.pick(&link.verbs) }
+    {
+        "read" | "share" => reads::get(turn).await,
+        "delete" => writes::delete(turn).await,
+        _ => writes::put(turn).await,
+    }
+}

@@ -1,0 +1,139 @@
+//! One caller draws calls from the whole of `ObjectApi`, and each answer must equal that of an exact model.
+//!
+//! The calls go straight to a node's API, one after the other, so nothing is concurrent and nothing needs an excuse. A call whose
+//! outcome is unknown is retried under its op id. The model shares no decision with the product. Its time is whole hours, by which
+//! all clocks jump together, and every age ends in the middle of one.
+//!
+//! A new verb needs a function that draws its inputs and changes the model, and a row in [`CALLS`].
+
+/// Makes a call on a node, with a clone of each listed variable for each attempt.
+macro_rules! ask {
+    ($turn:ident, $kind:ident, [$($used:ident),*], |$session:ident| $call:expr) => {
+        $turn.ask($crate::audit::turn::Kind::$kind, &|$session| {
+            $(let $used = Clone::clone(&$used);)*
+            Box::pin(async move { $call })
+        })
+        .await
+    };
+}
+
+mod admin;
+mod links;
+mod listings;
+mod model;
+mod reads;
+mod rights;
+mod settings;
+mod stack;
+#[cfg(test)]
+mod tests;
+mod turn;
+mod uploads;
+mod versions;
+mod watches;
+mod writes;
+
+use futures_util::future::BoxFuture;
+
+use self::model::Model;
+use self::turn::Turn;
+use self::watches::Watch;
+use crate::cluster_node::Door;
+use crate::plan::Plan;
+use crate::random::Random;
+use crate::workload::PlannedOp;
+
+pub(crate) const BUCKETS: [&str; 2] = ["audit", "audit2"];
+/// One user's name begins the other's, and one key another.
+pub(crate) const KEYS: [&str; 6] = ["u/ann/a", "team/a", "u/ann/d/b", "u/anna/a", "team/a2", "team/d/c"];
+const PREFIXES: [&str; 7] = ["", "", "u/", "u/ann", "u/ann/", "team/", "team/a"];
+
+/// Errors with what differs from the model.
+type Checked = Result<(), String>;
+type Generator = for<'a, 'b> fn(&'a mut Turn<'b>) -> BoxFuture<'a, Checked>;
+
+macro_rules! calls {
+    ($($module:ident::$name:ident $weight:literal,)*) => {
+        /// Each generator with its name in plans, and its weight.
+        const CALLS: &[(&str, usize, Generator)] = &[$((stringify!($name), $weight, |turn| Box::pin($module::$name(turn)))),*];
+    };
+}
+
+calls! {
+    writes::put 16, writes::delete 8, writes::copy 3, writes::rename 3, writes::edit_head 3, writes::check_put 1, writes::outcome 1,
+    uploads::put_large 1, uploads::multipart 2,
+    reads::get 6, reads::get_version 3, reads::usage 2,
+    listings::list 3, listings::list_versions 3, listings::list_trash 2,
+    versions::restore 3, versions::undelete 3, versions::purge_version 4, versions::purge 2, versions::edit_version 6, versions::rewind 2,
+    links::sign 2, links::signer 1, links::share 2, links::list_shares 1, links::revoke_share 1, links::follow 6,
+    watches::watch 2,
+    admin::configure 4, admin::revoke_key 1, admin::next_hour 2,
+}
+
+/// The names of all calls, with their weights.
+pub(crate) fn calls() -> impl Iterator<Item = (&'static str, usize)> {
+    CALLS.iter().map(|(name, weight, _)| (*name, *weight))
+}
+
+/// The caller of one run.
+pub(crate) struct Audit {
+    model: Model,
+    doors: Vec<Door>,
+    watches: Vec<Watch>,
+    /// The plan only delays. Otherwise nothing is drawn that cannot be retried safely, nor quotas and ages, which are exact only
+    /// with all replicas in reach.
+    is_calm: bool,
+    keys: usize,
+    random: Random,
+}
+
+impl Audit {
+    pub(crate) fn new(plan: &Plan, doors: Vec<Door>) -> Self {
+        let is_calm = plan.faults.iter().all(|planned| planned.fault.only_delays());
+        let (keys, random) = (plan.keys.min(KEYS.len()), Random::new(plan.seed, "audit"));
+        Self { model: Model::default(), doors, watches: Vec::new(), is_calm, keys, random }
+    }
+
+    /// Before the first fault.
+    pub(crate) async fn prepare(&mut self) -> Checked {
+        let random = self.random;
+        admin::prepare(&mut Turn::new(self, 0, random)).await
+    }
+
+    /// One call, and a look at all that it has changed. Answers its key and what it was.
+    pub(crate) async fn step(&mut self, op: &PlannedOp, random: Random) -> (String, String, Checked) {
+        let (name, _, generator) =
+            CALLS.iter().find(|(name, ..)| op.call.as_deref() == Some(name)).expect("the plan was checked");
+        let mut turn = Turn::new(self, op.key, random);
+        turn.call = name;
+        turn.choose_caller();
+        let checked = async {
+            generator(&mut turn).await?;
+            turn.who = rights::Who::ADMIN;
+            admin::expire(&mut turn).await?;
+            for name in std::mem::take(&mut turn.audit.model.touched) {
+                reads::verify(&mut turn, name, false).await?;
+            }
+            if turn.random.one_in(3) { watches::converge(turn.audit).await } else { Ok(()) }
+        };
+        let checked = checked.await;
+        let told = turn.told.join("; ");
+        (
+            turn.name.real().to_string(),
+            told.clone(),
+            checked.map_err(|why| format!("{name} {:?}: {told}: {why}", turn.name)),
+        )
+    }
+
+    /// Of a healed cluster: every version with its bytes. It ends the watches.
+    pub(crate) async fn finish(&mut self) -> Checked {
+        watches::converge(self).await?;
+        self.watches.clear();
+        let (names, random) = (Vec::from_iter(self.model.stacks.keys().copied()), self.random.fork("finish"));
+        let mut turn = Turn::new(self, 0, random);
+        for name in names {
+            reads::verify(&mut turn, name, true).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,77 @@
+//! The model keeps up with the product: every verb and every bucket setting has a generator.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use node::objects::parse_bucket_config;
+use serde_json::Value;
+
+use super::settings::{Settings, VERBS};
+use crate::random::Random;
+
+/// Each type with verbs, and how a generator comes to it.
+const APIS: [(&str, &[&str]); 5] = [
+    ("ObjectApi", &["api"]),
+    ("VersionApi", &["versions", "versions(&s.context)", "versions(&s.context.renewed())"]),
+    ("Multipart", &["multipart()", "uploads"]),
+    ("Shares", &["shares()"]),
+    ("Watches", &["watches()"]),
+];
+/// Steps of other verbs, which front ends also take by themselves.
+const NO_VERBS: [&str; 3] = ["may", "policy", "before_refusal"];
+
+#[test]
+fn every_verb_has_a_generator() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let generators = fs::read_dir(root.join("sim/src/audit"))
+        .unwrap()
+        .map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
+    let generators = String::from_iter(generators).replace(char::is_whitespace, "");
+    let mut sources = crate::reach::product_sources(root).unwrap();
+    sources.retain(|path| path.starts_with(root.join("node/objects")));
+    let sources = String::from_iter(sources.iter().map(|path| fs::read_to_string(path).unwrap()));
+    for (api, receivers) in APIS {
+        let blocks = sources
+            .split("\nimpl")
+            .filter(|block| block.lines().next().unwrap().split([' ', '<']).any(|word| word == api));
+        let methods =
+            blocks.flat_map(|block| block.split("\n}").next().unwrap().split("pub async fn ").skip(1));
+        let verbs = Vec::from_iter(methods.filter_map(|method| method.split(['(', '<']).next()));
+        assert!(!verbs.is_empty(), "{api} was not found");
+        for verb in verbs.into_iter().filter(|verb| !NO_VERBS.contains(verb)) {
+            assert!(
+                receivers.iter().any(|it| generators.contains(&format!("{it}.{verb}("))),
+                "no generator calls {api}::{verb}"
+            );
+        }
+    }
+    assert_eq!(holdfast_core::access::Verb::ALL.map(|verb| verb.name()), VERBS);
+}
+
+#[test]
+fn every_bucket_setting_is_drawn() {
+    let drawn = Vec::from_iter(
+        (0..500).map(|seed| Settings::default().next(true, &mut Random::new(seed, "settings")).text()),
+    );
+    drawn.iter().for_each(|text| drop(parse_bucket_config(text).expect(text)));
+    for (table, pointer) in
+        [("", ""), ("[lock]", "/lock"), ("[[expire]]", "/expire/0"), ("[[allow]]", "/allow/0")]
+    {
+        // The parser names all that it knows.
+        let error = parse_bucket_config(&format!("{table}\nunknown = 1")).unwrap_err().message;
+        let names = Vec::from_iter(
+            error.split('`').skip(3).step_by(2).filter(|name| !name.contains('-') && *name != "id"),
+        );
+        assert!(names.len() > 1, "{error}");
+        for name in names {
+            let value = |text: &String| {
+                Some(text.parse::<Value>().unwrap().pointer(&format!("{pointer}/{name}"))?.to_string())
+            };
+            assert!(
+                BTreeSet::from_iter(drawn.iter().filter_map(value)).len() > 1,
+                "{table} {name} is not drawn"
+            );
+        }
+    }
+}
