@@ -60,7 +60,7 @@ impl PeerService {
                 if let Ok(node) = NodeId::from_slice(&wake.node) {
                     self.acceptor.hints.on_woken(node);
                 }
-                reply(Reply::Pong(self.cluster.peers.identity.pong()));
+                reply(self.pong());
             }
             Ask::ListQueue(asked) => reply(Reply::ListQueue(self.acceptor.backlog.list(&asked))),
             Ask::Read(read) => self.acceptor.on_read(read, reply),
@@ -105,9 +105,15 @@ impl PeerService {
             }
             // The transport and the maintenance workers answer these before they come here.
             Ask::Ping(_) | Ask::Leaving(_) | Ask::Census(_) | Ask::Report(_) => {
-                reply(Reply::Pong(self.cluster.peers.identity.pong()));
+                reply(self.pong());
             }
         }
+    }
+
+    /// With the time: after a pong without it, the asker takes this node's clock for untrusted.
+    fn pong(&self) -> Reply {
+        let unix_ms = self.cluster.own_clock.read().unwrap_or(0);
+        Reply::Pong(v1::Pong { unix_ms, ..self.cluster.peers.identity.pong() })
     }
 
     async fn on_forward(self: &Arc<Self>, asked: v1::Forward) -> v1::ForwardReply {
