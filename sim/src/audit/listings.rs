@@ -148,7 +148,7 @@ pub(super) async fn list_trash(turn: &mut Turn<'_>) -> Checked {
         Ok(scope.listed(deleted.filter_map(|(name, stack)| {
             let item =
                 stack.deleted().map(|at| &stack.items[at]).filter(|item| grant.covers(&item.shown).is_ok());
-            (item.is_some() || grant.only.is_none())
+            (item.is_some() || grant.only.is_none() && stack.items.len() > 1)
                 .then(|| (name, Vec::from_iter(item.map(|item| version_line(model, who, name, item)))))
         })))
     });
