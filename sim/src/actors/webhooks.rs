@@ -69,7 +69,8 @@ impl Webhooks {
         must_serve: bool,
     ) -> Result<(), String> {
         client.set_token(ADMIN_KEY).expect("it is plain text");
-        let end = Instant::now() + DELIVERED_WITHIN;
+        // The backoff has doubled for as long as the receiver failed.
+        let end = Instant::now() + DELIVERED_WITHIN + 2 * crate::hooks::now();
         loop {
             let left = self
                 .compare(oracles, true)?
