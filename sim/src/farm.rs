@@ -18,8 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::faults::aimed;
 use crate::hooks;
 use crate::panics;
-use crate::plan::Family;
-use crate::plan::Plan;
+use crate::plan::{Family, Plan};
 use crate::real_world;
 use crate::run::{Failure, OUT_OF_TIME, Outcome, run};
 use crate::trace::{Detail, Trace};
@@ -176,6 +175,7 @@ impl Worker {
                 }
                 (first.cpu_us, first.sim_ms) = (first.cpu_us + outcome.cpu_us, first.sim_ms + outcome.sim_ms);
                 first.hash += &outcome.hash;
+                *first.fired.entry("repeat-with-a-fault".to_owned()).or_default() += 1;
                 first.reached.extend(outcome.reached);
             }
         }

@@ -64,14 +64,14 @@ fn us(time: Duration) -> u64 {
 fn lanes(plan: &Plan) -> Vec<Lane> {
     let lanes = |names: Vec<String>, kind| names.into_iter().map(move |name| Lane { name, kind });
     lanes(plan.client_names(), LaneKind::Client)
-        .chain(lanes(plan.node_names(), LaneKind::Node))
+        .chain(lanes(plan.node_names(), LaneKind::Node).take(plan.world_options().nodes))
         .chain(lanes(vec![REGISTRY.to_owned()], LaneKind::Registry))
         .collect()
 }
 
 fn options(plan: &Plan) -> Vec<(String, String)> {
     [
-        ("nodes", plan.nodes.to_string()),
+        ("nodes", plan.world_options().nodes.to_string()),
         ("clients", plan.clients.to_string()),
         ("keys", plan.keys.to_string()),
         ("latency", format!("{} to {} ms", plan.latency_ms, plan.latency_ms + plan.jitter_ms)),
@@ -84,6 +84,10 @@ fn options(plan: &Plan) -> Vec<(String, String)> {
 
 fn verdict(failure: Option<&Failure>) -> Verdict {
     match failure {
+        // The model's further lines are its state, which `replay` prints.
+        Some(Failure { kind, sentence, .. }) if kind == "oracle: model" => {
+            Verdict { kind: kind.clone(), sentence: sentence.lines().take(1).collect() }
+        }
         Some(failure) => Verdict { kind: failure.kind.clone(), sentence: failure.sentence.clone() },
         None => Verdict {
             kind: Verdict::PASSED.to_owned(),

@@ -19,8 +19,7 @@ use crate::net::LinkOptions;
 use crate::random::Random;
 use crate::registry::RegistryFault;
 use crate::released::{self, Released};
-use crate::workload::Verb;
-use crate::workload::{PlannedOp, keys, random_ops};
+use crate::workload::{PlannedOp, Verb, keys, random_ops};
 use crate::world::{Mode, REGISTRY, WorldOptions};
 
 mod breadth;
@@ -362,8 +361,8 @@ impl Plan {
         }
         if let Some(op) = self.ops.iter().find(|op| op.client >= self.clients || op.key >= self.keys) {
             return Err(PlanError(format!(
-                "an operation of client {} on key {}: there is none",
-                op.client, op.key
+                "an operation of client {} on key {}: the plan has {} clients and {} keys, counted from 0",
+                op.client, op.key, self.clients, self.keys
             )));
         }
         Ok(())
@@ -371,20 +370,29 @@ impl Plan {
 
     /// The exact models know their calls, and what may happen beside them.
     fn check_calls(&self) -> Result<(), PlanError> {
-        let is_known = |op: &&PlannedOp| {
-            let is_named = |(name, _)| op.call.as_deref() == Some(name);
-            match op.verb {
-                Verb::Api => crate::audit::calls().any(is_named),
-                Verb::Store => crate::lone_store::CALLS.into_iter().any(is_named),
-                _ => op.call.is_none(),
+        for (at, op) in self.ops.iter().enumerate() {
+            let (calls, bytes_max) = match op.verb {
+                Verb::Api => (Vec::from_iter(crate::audit::calls().map(|call| call.0)), 0),
+                Verb::Store => (crate::lone_store::CALLS.map(|call| call.0).into(), 1 << 20),
+                _ => (Vec::new(), 1 << 30),
+            };
+            if !op.call.as_deref().map_or(calls.is_empty(), |call| calls.contains(&call)) {
+                return Err(PlanError(format!(
+                    "ops[{at}] names no call of its verb: `call` must be one of {calls:?}"
+                )));
             }
-        };
-        let why = if let Some(op) = self.ops.iter().find(|op| !is_known(op)) {
-            format!("{:?} has no call {:?}", op.verb, op.call)
+            if op.bytes > bytes_max {
+                return Err(PlanError(format!("ops[{at}]: its verb takes at most {bytes_max} `bytes`")));
+            }
+        }
+        let why = if self.has_verb(Verb::Api) && !self.enforced {
+            "the verb api needs `enforced`".to_owned()
         } else if self.has_verb(Verb::Api)
-            && !(self.enforced && self.faults.iter().all(|it| it.fault.suits_the_model()))
+            && let Some(at) = self.faults.iter().position(|it| !it.fault.suits_the_model())
         {
-            "the verb api needs access enforced, right clocks, intact disks, one version and a client that stays".to_owned()
+            format!(
+                "faults[{at}]: the verb api needs right clocks, intact disks, one version and a client that stays"
+            )
         } else if self.has_verb(Verb::Store)
             && !(self.faults.is_empty() && self.ops.iter().all(|op| op.verb == Verb::Store))
         {

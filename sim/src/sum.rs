@@ -30,6 +30,8 @@ pub struct Sum {
     pub failures: BTreeMap<u64, (String, String)>,
     /// Seeds whose two runs gave different traces.
     pub different: Vec<u64>,
+    /// Operations outside the register's history.
+    calls: usize,
     /// Of those of which the other run is not there yet.
     hashes: BTreeMap<u64, String>,
 }
@@ -41,6 +43,7 @@ impl Sum {
         self.sim_ms += outcome.sim_ms;
         self.cpu_us += outcome.cpu_us;
         self.ops += outcome.ops;
+        self.calls += outcome.played.unrecorded;
         self.settled += outcome.settled;
         self.recovery_ms = self.recovery_ms.max(outcome.recovery_ms);
         for (kind, times) in outcome.fired {
@@ -85,10 +88,10 @@ impl fmt::Display for Sum {
         )?;
         writeln!(
             f,
-            "{} operations, {} with an answer; slowest recovery {} ms",
-            self.ops, self.settled, self.recovery_ms
+            "{} operations, {} with an answer; {} calls of other workloads; slowest recovery {} ms",
+            self.ops, self.settled, self.calls, self.recovery_ms
         )?;
-        writeln!(f, "faults that had an effect: in so many runs, so often")?;
+        writeln!(f, "calls and faults that had an effect: in so many runs, so often")?;
         for (kind, (runs, times)) in &self.fired {
             writeln!(f, "  {kind:<26} {runs:>8} {times:>12}")?;
         }

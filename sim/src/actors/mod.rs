@@ -158,6 +158,11 @@ impl Actors {
                     ("model", checked)
                 }
                 (Verb::Store, ..) if let Some(mut store) = store => {
+                    if let Some((call, _)) =
+                        crate::lone_store::CALLS.iter().find(|(call, _)| op.call.as_deref() == Some(call))
+                    {
+                        crate::fired::fire(call, 1);
+                    }
                     ("store", store.step(&client, &op, random).await)
                 }
                 (Verb::Watch, ..) => ("watch", this.watchers.watch(&client, &key, random).await),
@@ -212,10 +217,15 @@ impl Actors {
             let limit = world.now() + ENDS_WITHIN;
             while Arc::strong_count(&self.running) >= left {
                 if world.now() > limit {
-                    return Err(Failure::new(
-                        "hang",
-                        "an upload, or a call of a user or administrator, never ends",
-                    ));
+                    let calls = self.history.calls().into_iter().enumerate();
+                    let (number, call) =
+                        calls.rev().find(|(_, call)| call.ended.is_none() && call.action != "watch").unzip();
+                    let why = format!(
+                        "{} never ends",
+                        call.map_or_else(|| "a call".to_owned(), |call| call.action)
+                    );
+                    number.inspect(|number| self.history.end_call(*number, String::new(), Err(why.clone())));
+                    return Err(Failure::new("hang", why));
                 }
                 world.run_for(Duration::from_millis(200));
             }
@@ -227,7 +237,14 @@ impl Actors {
                 audit.lock().await.finish().await.map_err(|why| Failure::of_oracle("model", why))
             }
             (_, Some(store)) => {
-                store.lock().await.finish(&client).await.map_err(|why| Failure::of_oracle("store", why))
+                let number = this.history.begin_call(client.name(), "final power loss".to_owned());
+                let checked = store.lock().await.finish(&client).await;
+                this.history.end_call(
+                    number,
+                    String::new(),
+                    checked.clone().map(|()| "as expected".to_owned()),
+                );
+                checked.map_err(|why| Failure::of_oracle("store", why))
             }
             _ => Ok(()),
         })

@@ -117,12 +117,9 @@ impl Audit {
             if turn.random.one_in(3) { watches::converge(turn.audit).await } else { Ok(()) }
         };
         let checked = checked.await;
-        let told = turn.told.join("; ");
-        (
-            turn.name.real().to_string(),
-            told.clone(),
-            checked.map_err(|why| format!("{name} {:?}: {told}: {why}", turn.name)),
-        )
+        let (key, told) = (turn.name.real().to_string(), turn.told.join("; "));
+        let checked = checked.map_err(|why| format!("{name} {key}: {why}\nrequests: {told}"));
+        (key, told, checked)
     }
 
     /// Of a healed cluster: every version with its bytes. It ends the watches.

@@ -134,8 +134,10 @@ impl<'a> Turn<'a> {
                 Ok(_) if std::mem::take(&mut repeats) => retry = true,
                 _ => return answer,
             }
-            self.told.push(format!("again after {:?}", answer.err().map(|error| error.code)));
-            self.told.dedup();
+            let again = answer
+                .map_or_else(|error| format!("again after {:?}", error.code), |_| "sent again".to_owned());
+            self.told.retain(|told| *told != again);
+            self.told.push(again);
             self.change_node();
             sleep(PAUSE).await;
         }
@@ -156,10 +158,11 @@ impl<'a> Turn<'a> {
             (Err(Refusal::Any), Err(refusal)) if refusal != Refusal::Unforeseen => Ok(()),
             (expected, real) if expected == real => Ok(()),
             (expected, real) => {
+                let real = said.map_or_else(|error| format!("{error:?}"), |()| format!("{real:?}"));
                 let model = &self.audit.model;
                 let (settings, stack) = (model.settings(self.name.0).text(), model.stack(self.name));
                 Err(format!(
-                    "the node says {real:?}, and the model {expected:?}\nsettings: {settings}\nafterwards: {:?}",
+                    "the node says {real}, and the model {expected:?}\nsettings: {settings}\nafterwards: {:?}",
                     stack.shown()
                 ))
             }

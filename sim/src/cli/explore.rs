@@ -9,8 +9,7 @@ use clap::{Args, ValueEnum};
 
 use super::{Done, farm, replay, write};
 use crate::farm::{Farm, Job};
-use crate::plan::Family;
-use crate::plan::Plan;
+use crate::plan::{Family, Plan};
 use crate::report;
 use crate::shrink::shrink;
 use crate::sum::Sum;
@@ -31,7 +30,7 @@ pub(super) struct Explore {
     /// Only the seeds of this family.
     #[arg(long, value_enum)]
     family: Option<Family>,
-    /// Repeat each small plan at most this often, each time with a fault at another rare point of its run.
+    /// Repeat each small plan at most this often, each time with a fault at another rare point of its run. Not `api` and `store`.
     #[arg(long, default_value_t = 1)]
     repeats: usize,
     /// Run every seed in two processes, and compare their traces.
@@ -105,6 +104,9 @@ impl Explore {
         let farm = Farm { repeats: self.repeats, ..farm(self.workers)? };
         let mut seeds =
             self.seeds.clone().filter(|seed| self.family.is_none_or(|family| family == Family::of(*seed)));
+        if seeds.clone().next().is_none() {
+            return Err("none of these seeds is of that family: any 16 in a row have one".into());
+        }
         let began = Instant::now();
         let times = if self.twice { 2 } else { 1 };
         let jobs = seeds
@@ -121,7 +123,9 @@ impl Explore {
                 let plan = job.plan();
                 let path = self.path_of(&plan, ".json");
                 match write(&path, &plan.text()) {
-                    Ok(()) => say!("seed {seed} failed: cargo run -p sim -- replay {}", path.display()),
+                    Ok(()) => {
+                        say!("seed {seed} failed: cargo run --release -p sim -- replay {}", path.display());
+                    }
                     Err(error) => eprintln!("seed {seed} failed; {error}"),
                 }
             }

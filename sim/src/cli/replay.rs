@@ -41,7 +41,7 @@ impl Replay {
             say!("no report or record: the run was terminated before they could be written");
         }
         let Some(failure) = outcome.failure else {
-            say!("passed: {} operations, trace {}", outcome.ops, outcome.hash);
+            say!("passed: {} operations, trace {}", outcome.ops + outcome.played.unrecorded, outcome.hash);
             return Ok(true);
         };
         failure.lines.iter().for_each(|line| say!("{line}"));

@@ -32,6 +32,11 @@ fn a_failure_is_kept_with_its_page() {
 }
 
 #[test]
+fn a_range_without_a_seed_of_the_family_is_refused() {
+    assert_eq!(explore(&["--family=api", "--seeds=3"]).status.code(), Some(2));
+}
+
+#[test]
 fn times_and_seeds_that_cannot_be_are_refused() {
     let minutes = ["-1", "0", "nan", "1e300", "soon"].map(|text| (format!("--minutes={text}"), "above 0"));
     let seeds = [("--seeds=x".to_owned(), "not a number"), ("--seeds=9..3".to_owned(), "empty seed range")];

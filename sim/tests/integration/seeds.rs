@@ -8,8 +8,7 @@ use std::time::Duration;
 use sim::disk::{DiskFault, FileKind};
 use sim::farm::{Farm, Job};
 use sim::faults::Fault;
-use sim::plan::Family;
-use sim::plan::{Phase, Plan, PlannedFault};
+use sim::plan::{Family, Phase, Plan, PlannedFault};
 use sim::played::Played;
 use sim::shrink::edits::{FIRST, Freedom, LAST, another, vary};
 use sim::shrink::{SMALL, shrink};
@@ -176,8 +175,10 @@ fn a_store_that_does_not_sync_shrinks_to_a_few_calls_that_its_report_shows() {
     assert!(small.failure.kind == "oracle: store" && small.ops <= SMALL.1, "{small}");
     let again = run(&Plan::parse(&small.plan.text()).unwrap());
     assert_eq!(again.failure.unwrap().sentence, small.failure.sentence);
+    let shown = again.record.unwrap().ops;
+    assert!(shown.last().unwrap().guilty);
     assert!(
-        again.record.unwrap().ops.iter().map(|op| Some(&op.action)).eq(small
+        shown.iter().take(small.plan.ops.len()).map(|op| Some(&op.action)).eq(small
             .plan
             .ops
             .iter()
@@ -264,6 +265,10 @@ fn bad_plans_are_refused_with_the_reason() {
     refused(&plan.text()[..200], "damaged");
     refused(&plan.text().replace("\"nodes\"", "\"knots\""), "knots");
     refused(&Plan::of_seed(12, Mode::Direct).text().replace("\"put\"", "\"putt\""), "no call");
+    refused(
+        &Plan::of_seed(14, Mode::Direct).text().replace("\"bytes\":3000", "\"bytes\":3000000"),
+        "`bytes`",
+    );
     plan.nodes = 17;
     refused(&plan.text(), "17 nodes");
     plan.nodes = 3;

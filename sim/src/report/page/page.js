@@ -41,7 +41,7 @@ function fillGuilty() {
   by("guilty").hidden = guilty.length === 0;
   by("to-guilty").hidden = guilty.length === 0;
   const several = guiltyKeys.size > 1;
-  if (!several && guilty.length > 0) by("guilty-head").append(" on key ", html("code", { title: guilty[0].keyText }, guilty[0].keyText));
+  if (!several && data.texts[guilty[0]?.key]) by("guilty-head").append(" on key ", html("code", { title: guilty[0].keyText }, guilty[0].keyText));
   by("guilty").querySelector("tbody").append(...guilty.map((op) => {
     const words = whenInWords(op);
     const when = html("td", { className: "when" }, words.when, " ", html("span", { className: "during" }, words.faults));
