@@ -189,11 +189,12 @@ impl<'p> Run<'p> {
             self.succeed(Phase::LastAct, "after the last act")?;
             self.is_lawful()?;
         }
+        // Before reads, which would remind the nodes of a forgotten event.
+        self.actors.check_events(&mut self.world)?;
         if self.plan.has(Phase::Reads) {
             self.read_everywhere()?;
             self.is_lawful()?;
         }
-        self.actors.check_events(&mut self.world)?;
         self.at_rest()?;
         self.replicas_are_equal()?;
         self.actors.check(&mut self.world)?;
