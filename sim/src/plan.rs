@@ -512,7 +512,8 @@ impl Plan {
     /// A receiver cannot follow a restore back in time, and the oracle must have seen every write.
     pub(crate) fn has_hooks(&self) -> bool {
         let is_restored = self.faults.iter().any(|planned| planned.fault == Fault::Restore);
-        self.hooks && self.released.is_none() && !is_restored && !self.has(Phase::LastAct)
+        let has_other_act = self.has(Phase::LastAct) && self.last_act != Some(LastAct::LastEvent);
+        self.hooks && self.released.is_none() && !is_restored && !has_other_act
     }
 
     fn security(&self) -> Security {

@@ -92,9 +92,31 @@ pub enum LastAct {
     FailedSyncs,
     /// Segments are compacted during writes, disk faults and bit rot.
     Compaction,
+    /// A node hangs under load.
+    Frozen,
+    /// A node stops while the registry's watches fail.
+    Stopped,
+    /// All nodes lose power just as a write with an event is acknowledged.
+    LastEvent,
 }
 
 impl LastAct {
+    /// Those that mutants name, each with the number of [plans of it alone](Plan::of_act) that the gate runs.
+    pub const SWEPT: [(Self, u64); 12] = [
+        (Self::Compaction, 8),
+        (Self::DamagedRecords, 2),
+        (Self::DeposedInTheMiddle, 12),
+        (Self::FailedSyncs, 8),
+        (Self::Frozen, 24),
+        (Self::HungWhileNobodyAnswers, 8),
+        (Self::LastEvent, 8),
+        (Self::PurgeRaces, 16),
+        (Self::ReturningPartition, 24),
+        (Self::SentTwice, 4),
+        (Self::Stopped, 12),
+        (Self::TwoOperators, 4),
+    ];
+
     /// Those for clients with so much time.
     pub(crate) fn for_timeout(timeout: Duration) -> Vec<Self> {
         let mut acts = vec![
@@ -153,6 +175,9 @@ pub(crate) fn play(world: &mut World, plan: &Plan, mut random: Random) -> Result
         Some(LastAct::ReturningPartition) => return stage.returning_partition(),
         Some(LastAct::FailedSyncs) => return stage.failed_syncs(),
         Some(LastAct::Compaction) => return stage.compaction(),
+        Some(LastAct::Frozen) => return stage.frozen(),
+        Some(LastAct::Stopped) => return stage.stopped(),
+        Some(LastAct::LastEvent) => return stage.last_event(),
         None => {}
     }
     match act {

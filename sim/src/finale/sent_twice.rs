@@ -11,9 +11,9 @@ use crate::client::Course;
 use crate::run::Failure;
 use crate::workload::key_name;
 
-/// How long a request may take; its copy comes when that is nearly over.
+/// How long a request may take; a node refuses it a little sooner, and its copy comes before that.
 const LIMIT: Duration = Duration::from_secs(8);
-const COPY_AFTER: Duration = Duration::from_millis(7_500);
+const COPY_AFTER: Duration = Duration::from_secs(6);
 const REFUSED_AFTER: Duration = Duration::from_millis(8_500);
 
 impl Stage<'_> {
@@ -21,6 +21,9 @@ impl Stage<'_> {
     pub(super) fn sent_twice(mut self) -> Result<(), Failure> {
         if plays("refused before its copy") {
             self.refused_before_its_copy();
+        }
+        if plays("copy refused") {
+            self.copy_refused();
         }
         if plays("copied when refused") {
             self.copied_when_refused(false);
@@ -51,6 +54,22 @@ impl Stage<'_> {
         self.world.run_for(FROZEN_WITHIN + REFUSED_AFTER + self.messages());
         self.world.rejoin(&node);
         self.world.wait(job);
+    }
+
+    /// A put takes effect unheard. Its copy finds no majority.
+    fn copy_refused(&mut self) {
+        let (node, clients) = (self.node(), self.plan.client_names());
+        let at = node.clone();
+        let put = self.world.call("c0", async move |client| {
+            let put = client.copies(&key_name(0), Condition::Always, &at, LIMIT).await?;
+            client.send_unheard(&put).await;
+            Some(put)
+        });
+        let Some(put) = put else { return };
+        self.world.isolate(&node, &Vec::from_iter(clients.iter().map(String::as_str)));
+        self.world.run_for(PATIENCE);
+        self.world.call("c0", async move |client| client.send_heard(&put).await);
+        self.world.rejoin(&node);
     }
 
     /// A put is refused since there is an object. Its copy comes when there is none any more.

@@ -53,6 +53,14 @@ impl Stage<'_> {
         Ok(())
     }
 
+    /// Nothing touches the key again, so only the nodes' own scan can find its event.
+    pub(super) fn last_event(self) -> Result<(), Failure> {
+        self.world.call("c0", async |client| drop(client.put("last", Condition::Always, 0).await));
+        self.world.nodes().iter().for_each(|node| self.world.power_loss(node));
+        self.world.nodes().iter().for_each(|node| self.world.restart(node));
+        Ok(())
+    }
+
     /// Puts of one key by clients of another make, each through one of these nodes, which pass them on.
     fn one_by_one(&mut self, through: &[String], lasts: Duration, limit: Duration) -> Load {
         let clients = self.plan.client_names();

@@ -8,16 +8,13 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::catalog::Mutant;
-use super::tree::CHOICE;
-use super::tree::PROBE;
+use super::tree::{CHOICE, PROBE};
 use crate::farm::{Farm, Job};
-use crate::plan::{Phase, Plan};
+use crate::plan::{LastAct, Phase, Plan};
 use crate::run::{Failure, Outcome, UNDECIDED};
 use crate::shrink::{SMALL, shrink};
 use crate::world::Mode;
 
-/// Plans of a final phase that a mutant with an `act` gets.
-const ACT_SEEDS: u64 = 48;
 /// Real time that one shrinking may take.
 pub const SHRINK_WITHIN: Duration = Duration::from_secs(60);
 /// How often a shrunk plan is run again. It must fail each time.
@@ -108,10 +105,9 @@ impl Hunter {
     /// Runs the seeds without a mutant, unless that was done for this one's kind of plan. Gives the outcomes.
     pub fn probe(&mut self, mutant: &Mutant) -> io::Result<Option<&BTreeMap<u64, Outcome>>> {
         let Entry::Vacant(place) = self.probed.entry(kind_of(mutant)) else { return Ok(None) };
-        let (outcomes, seeds) = (
-            place.insert(BTreeMap::new()),
-            if mutant.act.is_some() { ACT_SEEDS.min(self.seeds) } else { self.seeds },
-        );
+        let swept = LastAct::SWEPT.into_iter().find(|(act, _)| mutant.act == Some(*act));
+        let (outcomes, seeds) =
+            (place.insert(BTreeMap::new()), swept.map_or(self.seeds, |(_, seeds)| seeds.min(self.seeds)));
         self.clean.run_all((0..seeds).map(|seed| job_for(mutant, seed)), |job, outcome| {
             outcomes.insert(job.seed(), outcome).is_none()
         })?;

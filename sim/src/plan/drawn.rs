@@ -147,12 +147,16 @@ impl Plan {
         let mut plan = Self {
             time_ms: 1,
             keys: 1,
+            hooks: act == LastAct::LastEvent,
             faults: Vec::new(),
             ops: Vec::new(),
             without: [Phase::Liveness].into(),
             ..Self::random(seed, Mode::Direct)
         };
         plan.focus(act);
+        if act == LastAct::Frozen {
+            (plan.keys, plan.clients) = (5, 3);
+        }
         plan
     }
 
@@ -167,9 +171,12 @@ impl Plan {
         (self.latency_ms, self.jitter_ms) = (1, self.jitter_ms.min(2));
         (self.join_delay_ms, self.out_after_ms) = (join_delay_ms(), PATIENT_MS);
         (self.nodes, self.upload_expiry_ms) = match act {
-            LastAct::Compaction | LastAct::FailedSyncs => (3, 10_000),
             LastAct::PurgeRaces => (4, 1_000),
-            _ => (NODES_TO_MOVE_TO, 1_000),
+            LastAct::DamagedRecords => (4, 10_000),
+            LastAct::ReturningPartition | LastAct::MissedALayout | LastAct::TwoOperators => {
+                (NODES_TO_MOVE_TO, 1_000)
+            }
+            _ => (3, 10_000),
         };
     }
 

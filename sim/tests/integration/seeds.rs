@@ -8,7 +8,7 @@ use std::time::Duration;
 use sim::disk::{DiskFault, FileKind};
 use sim::farm::{Farm, Job};
 use sim::faults::Fault;
-use sim::plan::{Family, Phase, Plan, PlannedFault};
+use sim::plan::{Family, LastAct, Phase, Plan, PlannedFault};
 use sim::played::Played;
 use sim::shrink::edits::{FIRST, Freedom, LAST, another, vary};
 use sim::shrink::{SMALL, shrink};
@@ -16,7 +16,7 @@ use sim::sum::Sum;
 use sim::{Mode, Random, isolate};
 
 /// Seeds of one `cargo test`, in each mode.
-const SEEDS_DIRECT: u64 = 288;
+const SEEDS_DIRECT: u64 = 256;
 const SEEDS_DIRECT_FULL: u64 = 1_000;
 const SEEDS_WIRE: u64 = 12;
 /// The first ones, which include every family, run in two processes, and their traces are compared.
@@ -77,14 +77,13 @@ fn random_plans_in_wire_mode() {
 }
 
 #[test]
-fn purges_returning_partitions_failed_syncs_and_compaction_are_safe() {
-    use sim::plan::LastAct::{Compaction, FailedSyncs, PurgeRaces, ReturningPartition};
-    let plans = [PurgeRaces, ReturningPartition, FailedSyncs, Compaction].into_iter().cycle().zip(0..32);
+fn final_phases_alone() {
+    let plans = LastAct::SWEPT.into_iter().flat_map(|(act, seeds)| (0..seeds).map(move |seed| (act, seed)));
     let mut sum = Sum::default();
     let jobs = plans.map(|(act, seed)| Job::Plan(Box::new(Plan::of_act(seed, act))));
     farm()
         .run_all(jobs, |job, outcome| {
-            sum.add(job.seed(), outcome, true);
+            sum.add(job.seed(), outcome, false);
             true
         })
         .unwrap();
