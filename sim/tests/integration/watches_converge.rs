@@ -9,11 +9,9 @@ use holdfast::{Condition, Entry, ListOptions, PutOptions, WatchOptions};
 use parking_lot::Mutex;
 use sim::client::BUCKET;
 use sim::{Mode, World, WorldOptions, scenario};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 const SECOND: Duration = Duration::from_secs(1);
-/// A dead stream is noticed after 25 s, and the last hint may come from anti-entropy.
-const CONVERGES_WITHIN: Duration = Duration::from_secs(100);
 
 #[derive(Clone)]
 struct View {
