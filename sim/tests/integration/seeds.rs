@@ -73,7 +73,7 @@ mod random_plans_in_direct_mode {
 
 #[test]
 fn random_plans_in_wire_mode() {
-    sweep(0..SEEDS_WIRE, Mode::Wire, "wire");
+    sweep(0..if isolate::is_full() { SEEDS_WIRE } else { SEEDS_WIRE / 2 }, Mode::Wire, "wire");
 }
 
 #[test]
@@ -222,7 +222,9 @@ fn a_plan_without_phases_asks_for_what_it_says_and_no_more() {
 /// Otherwise shrinking would make failures of its own. Each walk goes on from what has passed, down to small plans.
 #[test]
 fn what_shrinking_tries_passes() {
-    for seed in isolate::chosen_seeds().unwrap_or(0..WALKS) {
+    for seed in
+        isolate::chosen_seeds().unwrap_or(if isolate::is_full() { 0..WALKS } else { 3 * WALKS / 4..WALKS })
+    {
         let mut random = Random::new(seed, "a walk");
         let whole = Plan::of_seed(seed, if seed % 10 == 9 { Mode::Wire } else { Mode::Direct });
         let whole = if seed % 4 != 3 { whole } else { another(&whole, &mut random) };
