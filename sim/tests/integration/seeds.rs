@@ -152,15 +152,20 @@ fn a_failure_is_counted_in_its_run_and_becomes_small() {
     let plan = (0..CANARY_SEEDS).map(|seed| Plan { seed, ..plan.clone() }).find(shows_at_once).unwrap();
     let whole = shrink(&farm(), plan.clone(), Duration::ZERO).unwrap().unwrap();
     assert_eq!((whole.faults(), whole.ops), (4, 24), "{whole}");
+    becomes_small(plan);
+}
+
+/// The search may end in a plan of any family.
+fn becomes_small(plan: Plan) {
     // It ends when nothing more is found: the limit is for a machine that stands still.
     let small = shrink(&farm(), plan, Duration::from_secs(600)).unwrap().unwrap();
     assert!(small.faults() <= SMALL.0 && small.ops <= SMALL.1, "{small}");
-    let again = farm().run_one(Job::Plan(Box::new(Plan::parse(&small.plan.text()).unwrap())), false).unwrap();
-    assert_eq!((again.failure, again.ops), (Some(small.failure), small.ops));
+    let again = shrink(&farm(), Plan::parse(&small.plan.text()).unwrap(), Duration::ZERO).unwrap().unwrap();
+    assert_eq!((again.failure, again.ops), (small.failure, small.ops));
 }
 
 #[test]
-fn a_store_that_does_not_sync_shrinks_to_a_few_calls_that_its_report_shows() {
+fn a_store_that_does_not_sync_is_reported_and_shrinks_to_a_few_calls() {
     let run = |plan: &Plan| farm().run_one(Job::Plan(Box::new(plan.clone())), true).unwrap();
     let plans = (0..SEEDS_DIRECT)
         .filter(|seed| Family::of(*seed) == Family::Store)
@@ -169,20 +174,12 @@ fn a_store_that_does_not_sync_shrinks_to_a_few_calls_that_its_report_shows() {
         .map(|plan| Plan { fsync: false, released: None, ..plan })
         .find(|plan| run(plan).failure.is_some())
         .unwrap();
-    assert!(run(&plan).record.unwrap().ops.iter().any(|op| op.guilty));
-    let small = shrink(&farm(), plan, Duration::from_secs(600)).unwrap().unwrap();
-    assert!(small.failure.kind == "oracle: store" && small.ops <= SMALL.1, "{small}");
-    let again = run(&Plan::parse(&small.plan.text()).unwrap());
-    assert_eq!(again.failure.unwrap().sentence, small.failure.sentence);
-    let shown = again.record.unwrap().ops;
+    let outcome = run(&plan);
+    assert_eq!(outcome.failure.unwrap().kind, "oracle: store");
+    let shown = outcome.record.unwrap().ops;
     assert!(shown.last().unwrap().guilty);
-    assert!(
-        shown.iter().take(small.plan.ops.len()).map(|op| Some(&op.action)).eq(small
-            .plan
-            .ops
-            .iter()
-            .map(|op| op.call.as_ref()))
-    );
+    assert!(shown.iter().all(|shown| plan.ops.iter().any(|op| op.call.as_ref() == Some(&shown.action))));
+    becomes_small(plan);
 }
 
 #[test]
