@@ -15,6 +15,8 @@ use crate::run::{Failure, Outcome, UNDECIDED};
 use crate::shrink::{SMALL, shrink};
 use crate::world::Mode;
 
+/// Seeds that [`Hunter::check_clean`] runs.
+pub const CLEAN_SEEDS: u64 = 64;
 /// Real time that one shrinking may take.
 pub const SHRINK_WITHIN: Duration = Duration::from_secs(60);
 /// How often a shrunk plan is run again. It must fail each time.
@@ -102,6 +104,16 @@ impl Hunter {
         Self { clean, seeds, probed: BTreeMap::new() }
     }
 
+    /// Runs the first seeds without a mutant. Gives those that fail all the same.
+    pub fn check_clean(&self, mode: Mode) -> io::Result<Vec<(u64, Failure)>> {
+        let mut failed = BTreeMap::new();
+        self.clean.run_all((0..CLEAN_SEEDS).map(|seed| Job::Seed(seed, mode)), |job, outcome| {
+            failed.extend(outcome.failure.filter(|it| it.kind != UNDECIDED).map(|it| (job.seed(), it)));
+            true
+        })?;
+        Ok(Vec::from_iter(failed))
+    }
+
     /// Runs the seeds without a mutant, unless that was done for this one's kind of plan. Gives the outcomes.
     pub fn probe(&mut self, mutant: &Mutant) -> io::Result<Option<&BTreeMap<u64, Outcome>>> {
         let Entry::Vacant(place) = self.probed.entry(kind_of(mutant)) else { return Ok(None) };
@@ -114,9 +126,14 @@ impl Hunter {
         Ok(Some(outcomes))
     }
 
-    /// Looks for one mistake, after [`Self::probe`].
+    /// Looks for one mistake. After [`Self::probe`], mutants share the runs without one.
     pub fn hunt(&self, mutant: &Mutant, shrinks: bool) -> io::Result<Verdict> {
-        let (farm, probed) = (self.farm_of(mutant), &self.probed[&kind_of(mutant)]);
+        let Some(probed) = self.probed.get(&kind_of(mutant)) else {
+            let mut hunter = self.clone();
+            hunter.probe(mutant)?;
+            return hunter.hunt(mutant, shrinks);
+        };
+        let farm = self.farm_of(mutant);
         let passing = |end: &str| {
             let point = format!("{PROBE}{}{end}", mutant.name);
             probed
@@ -205,8 +222,8 @@ pub struct Summary {
     pub small_with_last_act: usize,
 }
 
-/// Half of the mistakes must be found within one round of the families.
-const MEDIAN_MAX: u64 = 16;
+/// Half of the mistakes must be found within so many seeds.
+const MEDIAN_MAX: u64 = 4;
 
 impl Summary {
     /// Adds up.
@@ -268,7 +285,7 @@ mod tests {
         let kept = sum(&[Some(1), Some(4), Some(200)]);
         assert_eq!((kept.killed, kept.seeds_median, kept.is_kept()), (3, 4, true));
         assert!(!sum(&[Some(1), None]).is_kept());
-        assert!(!sum(&[Some(17), Some(17), Some(1)]).is_kept());
+        assert!(!sum(&[Some(5), Some(5), Some(1)]).is_kept());
         assert_eq!(sum(&[None]).seeds_median, 0);
     }
 }
