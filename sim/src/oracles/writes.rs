@@ -34,13 +34,17 @@ impl Oracles {
 
     /// A key that still has events in its outbox, or is an entry of a queue.
     pub(crate) fn key_with_events(&self) -> Option<ObjectName> {
+        let state = self.0.lock();
         let has_events = |(name, key): &(&ObjectName, &Key)| {
-            let record = key.last_chosen().map(|ballot| key.record(ballot));
-            record.is_some_and(|it| {
+            let Some(chosen) = key.last_chosen() else { return false };
+            // By what the replicas hold: a leader may crash before it learns that its acknowledgement is chosen.
+            let held =
+                state.replicas.values().map(|replica| replica.held(name)).filter(|held| *held >= chosen);
+            held.map(|ballot| key.record(ballot)).any(|it| {
                 !it.outbox.is_empty() || name.key.as_str().starts_with("events/") && it.object().is_some()
             })
         };
-        self.0.lock().keys.iter().find(has_events).map(|(name, _)| name.clone())
+        state.keys.iter().find(has_events).map(|(name, _)| name.clone())
     }
 }
 
