@@ -201,14 +201,15 @@ impl Actors {
         let Some(webhooks) = &self.webhooks else { return Ok(()) };
         webhooks.heal();
         let (this, must_serve, nodes) = (self.clone(), world.must_serve(), world.sound_nodes());
-        let checked = world.call("c0", async move |client| {
+        let job = world.spawn("c0", async move |client| {
             this.webhooks
                 .as_ref()
                 .expect("it has them")
                 .check(&client.only(&nodes[0]), client.oracles(), must_serve)
                 .await
         });
-        checked.map_err(|sentence| Failure::of_oracle("events", sentence))
+        world.drive_until(world.now() + webhooks::delivered_within(), || job.is_done());
+        world.wait(job).map_err(|sentence| Failure::of_oracle("events", sentence))
     }
 
     /// Waits for all operations but watches, and then compares the exact models as a whole.

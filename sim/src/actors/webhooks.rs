@@ -33,6 +33,11 @@ const HOOKS: [(&str, &str, Option<&str>); 7] = [
 /// Retries have backed off, and a replica may wait for anti-entropy.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(250);
 
+/// The backoff has doubled for as long as the receiver failed.
+pub(super) fn delivered_within() -> Duration {
+    DELIVERED_WITHIN + 2 * crate::hooks::now()
+}
+
 #[derive(Default)]
 pub(super) struct Webhooks(Receiver);
 
@@ -69,8 +74,7 @@ impl Webhooks {
         must_serve: bool,
     ) -> Result<(), String> {
         client.set_token(ADMIN_KEY).expect("it is plain text");
-        // The backoff has doubled for as long as the receiver failed.
-        let end = Instant::now() + DELIVERED_WITHIN + 2 * crate::hooks::now();
+        let end = Instant::now() + delivered_within();
         loop {
             let left = self
                 .compare(oracles, true)?
