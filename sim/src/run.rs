@@ -4,6 +4,7 @@
 //! every client must succeed soon. At last everything is healed, the cluster must become whole, every key is read, and
 //! what clients saw is checked.
 
+mod convergence;
 mod outcome;
 mod safety;
 mod usage;
@@ -20,9 +21,8 @@ use tokio::time::Instant;
 use crate::actors::{self, Actors};
 use crate::checks::{self, GUILTY_MAX};
 use crate::client::BUCKET;
-use crate::cluster_node::Door;
 use crate::faults::{Fault, aimed};
-use crate::finale::{self, LastAct};
+use crate::finale;
 use crate::fired::fire;
 use crate::history::Op;
 use crate::hooks;
@@ -33,8 +33,7 @@ use crate::played::{self, Played, plays};
 use crate::random::Random;
 use crate::released::Released;
 use crate::trace::Trace;
-use crate::workload::Verb;
-use crate::workload::{PlannedOp, Program, keys};
+use crate::workload::{PlannedOp, Program, Verb, keys};
 use crate::world::{Job, World, zone_of};
 use outcome::NOT_LINEARIZABLE;
 pub use outcome::{Failure, Outcome};
@@ -46,18 +45,11 @@ const LIVE_WITHIN: Duration = Duration::from_secs(5);
 const WHOLE_WITHIN: Duration = Duration::from_secs(30);
 /// Nor one where partitions go on moving.
 pub(crate) const SETTLED_WITHIN: Duration = Duration::from_secs(90);
-/// Nodes compare what they hold every 30 s.
-const EQUAL_WITHIN: Duration = Duration::from_secs(100);
 /// Nor one whose nodes are not all registered again. A change that a watch kept to itself is seen when the registry is
 /// listed again, after 30 s.
 const REGISTERED_WITHIN: Duration = Duration::from_secs(45);
-/// An operation lives as long as its deadline says, a minute at most.
-const AT_REST_WITHIN: Duration = Duration::from_secs(70);
 /// Nodes look so often, a few times over, which uploads have expired.
 pub(crate) const SWEPT_WITHIN: Duration = Duration::from_secs(15);
-/// Where a client has vanished in the middle of a plain `PUT`, nodes go on with it for so long, and keep its bytes
-/// after that for as long as any others.
-const GIVEN_UP_WITHIN: Duration = Duration::from_secs(600);
 /// Keys that every client must write and read then, at most.
 const LIVE_KEYS: usize = 5;
 /// A client's operation that is not over by then hangs.
@@ -456,94 +448,6 @@ impl<'p> Run<'p> {
             Ok::<_, String>(())
         });
         told.map_err(|why| Failure::new("liveness", format!("a read on the healed cluster fails: {why}")))
-    }
-
-    /// Nobody asks for anything any more: soon no node has anything under way. What is never given back runs out some
-    /// day.
-    fn at_rest(&mut self) -> Result<(), Failure> {
-        let nodes = self.world.sound_nodes();
-        let job = self.world.spawn("c0", move |client| async move {
-            for node in nodes {
-                let rests = |status: holdfast::ClusterStatus| status.operations + status.repairs == 0;
-                while !client.status_of(&node).await.is_ok_and(rests) {
-                    tokio::time::sleep(Duration::from_millis(500)).await;
-                }
-            }
-        });
-        if self.world.drive_until(self.world.now() + AT_REST_WITHIN, || job.is_done()) {
-            return Ok(());
-        }
-        let why = format!(
-            "some node still has operations or repairs under way {} s after the last",
-            AT_REST_WITHIN.as_secs()
-        );
-        Err(Failure::new("not at rest", why))
-    }
-
-    /// A memory budget without requests holds nothing.
-    fn budgets_are_free(&mut self) -> Result<(), Failure> {
-        let limit = self.world.now() + GIVEN_UP_WITHIN;
-        while let Some(held) = self.world.doors().iter().find_map(Door::held_budget) {
-            if self.world.now() > limit {
-                return Err(Failure::of_oracle("budgets", format!("{held} without a request")));
-            }
-            self.world.run_for(Duration::from_secs(1));
-        }
-        Ok(())
-    }
-
-    /// Nobody reads or writes: what a replica has missed comes all the same.
-    fn replicas_are_equal(&mut self) -> Result<(), Failure> {
-        let limit = self.world.now() + EQUAL_WITHIN;
-        while let Some(unequal) = self.world.unequal_replicas() {
-            if self.world.now() > limit {
-                return Err(Failure::new(
-                    "replicas differ",
-                    format!("{unequal} {} s after the last operation", EQUAL_WITHIN.as_secs()),
-                ));
-            }
-            self.world.run_for(Duration::from_secs(1));
-        }
-        Ok(())
-    }
-
-    /// Long after the last operation every node has the bytes of large objects that its records name, and no others.
-    fn gives_space_back(&mut self) -> Result<(), Failure> {
-        let in_the_end = self.plan.last_act == Some(LastAct::LargeObjects);
-        if !in_the_end && !self.plan.ops.iter().any(PlannedOp::is_large) {
-            return Ok(());
-        }
-        self.world.run_for(Duration::from_millis(self.plan.upload_expiry_ms) + SWEPT_WITHIN);
-        let limit = self.world.now() + GIVEN_UP_WITHIN;
-        while let Some(why) = self.world.needless_bytes() {
-            if self.world.now() > limit {
-                return Err(Failure::new("needless bytes", why));
-            }
-            self.world.run_for(Duration::from_secs(1));
-        }
-        self.world.lacking_bytes().map_or(Ok(()), |why| Err(Failure::new("lacking bytes", why)))
-    }
-
-    /// Whatever a whole cluster has been through, a scrub comes to its verdict. Last, since it would mend what the other
-    /// checks look for.
-    fn scrub_ends(&mut self) -> Result<(), Failure> {
-        let is_sound = self.world.sound_nodes() == self.world.nodes();
-        if !is_sound || !self.random.fork("scrub").one_in(4) || self.world.who_says_whole().is_none() {
-            return Ok(());
-        }
-        let told = self.world.call("c0", async |client| {
-            let (scrub, limit) = (client.raw().scrub(), Instant::now() + EQUAL_WITHIN);
-            loop {
-                match scrub.ask().await {
-                    Ok(status) if status.is_sound => return Ok(()),
-                    told if Instant::now() > limit => return Err(format!("{told:?}")),
-                    _ => tokio::time::sleep(Duration::from_millis(500)).await,
-                }
-            }
-        });
-        told.map_err(|told| {
-            Failure::new("liveness", format!("a scrub of the healed cluster does not end: {told}"))
-        })
     }
 
     /// What follows on a violation may take long, and tells nothing.

@@ -1,0 +1,108 @@
+//! What must hold of an idle, healed cluster: equal replicas, and no leaked work, memory or space.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Failure, Run, SWEPT_WITHIN};
+use crate::cluster_node::Door;
+use crate::finale::LastAct;
+use crate::workload::PlannedOp;
+
+/// Nodes compare what they hold every 30 s.
+const EQUAL_WITHIN: Duration = Duration::from_secs(100);
+/// An operation lives as long as its deadline says, a minute at most.
+const AT_REST_WITHIN: Duration = Duration::from_secs(70);
+/// Where a client has vanished in the middle of a plain `PUT`, nodes go on with it for so long, and keep its bytes
+/// after that for as long as any others.
+const GIVEN_UP_WITHIN: Duration = Duration::from_secs(600);
+
+impl Run<'_> {
+    /// Nobody asks for anything any more: soon no node has anything under way. What is never given back runs out some
+    /// day.
+    pub(super) fn at_rest(&mut self) -> Result<(), Failure> {
+        let nodes = self.world.sound_nodes();
+        let job = self.world.spawn("c0", move |client| async move {
+            for node in nodes {
+                let rests = |status: holdfast::ClusterStatus| status.operations + status.repairs == 0;
+                while !client.status_of(&node).await.is_ok_and(rests) {
+                    tokio::time::sleep(Duration::from_millis(500)).await;
+                }
+            }
+        });
+        if self.world.drive_until(self.world.now() + AT_REST_WITHIN, || job.is_done()) {
+            return Ok(());
+        }
+        let why = format!(
+            "some node still has operations or repairs under way {} s after the last",
+            AT_REST_WITHIN.as_secs()
+        );
+        Err(Failure::new("not at rest", why))
+    }
+
+    /// A memory budget without requests holds nothing.
+    pub(super) fn budgets_are_free(&mut self) -> Result<(), Failure> {
+        let limit = self.world.now() + GIVEN_UP_WITHIN;
+        while let Some(held) = self.world.doors().iter().find_map(Door::held_budget) {
+            if self.world.now() > limit {
+                return Err(Failure::of_oracle("budgets", format!("{held} without a request")));
+            }
+            self.world.run_for(Duration::from_secs(1));
+        }
+        Ok(())
+    }
+
+    /// Nobody reads or writes: what a replica has missed comes all the same.
+    pub(super) fn replicas_are_equal(&mut self) -> Result<(), Failure> {
+        let limit = self.world.now() + EQUAL_WITHIN;
+        while let Some(unequal) = self.world.unequal_replicas() {
+            if self.world.now() > limit {
+                return Err(Failure::new(
+                    "replicas differ",
+                    format!("{unequal} {} s after the last operation", EQUAL_WITHIN.as_secs()),
+                ));
+            }
+            self.world.run_for(Duration::from_secs(1));
+        }
+        Ok(())
+    }
+
+    /// Long after the last operation every node has the bytes of large objects that its records name, and no others.
+    pub(super) fn gives_space_back(&mut self) -> Result<(), Failure> {
+        let in_the_end = self.plan.last_act == Some(LastAct::LargeObjects);
+        if !in_the_end && !self.plan.ops.iter().any(PlannedOp::is_large) {
+            return Ok(());
+        }
+        self.world.run_for(Duration::from_millis(self.plan.upload_expiry_ms) + SWEPT_WITHIN);
+        let limit = self.world.now() + GIVEN_UP_WITHIN;
+        while let Some(why) = self.world.needless_bytes() {
+            if self.world.now() > limit {
+                return Err(Failure::new("needless bytes", why));
+            }
+            self.world.run_for(Duration::from_secs(1));
+        }
+        self.world.lacking_bytes().map_or(Ok(()), |why| Err(Failure::new("lacking bytes", why)))
+    }
+
+    /// Whatever a whole cluster has been through, a scrub comes to its verdict. Last, since it would mend what the other
+    /// checks look for.
+    pub(super) fn scrub_ends(&mut self) -> Result<(), Failure> {
+        let is_sound = self.world.sound_nodes() == self.world.nodes();
+        if !is_sound || !self.random.fork("scrub").one_in(4) || self.world.who_says_whole().is_none() {
+            return Ok(());
+        }
+        let told = self.world.call("c0", async |client| {
+            let (scrub, limit) = (client.raw().scrub(), Instant::now() + EQUAL_WITHIN);
+            loop {
+                match scrub.ask().await {
+                    Ok(status) if status.is_sound => return Ok(()),
+                    told if Instant::now() > limit => return Err(format!("{told:?}")),
+                    _ => tokio::time::sleep(Duration::from_millis(500)).await,
+                }
+            }
+        });
+        told.map_err(|told| {
+            Failure::new("liveness", format!("a scrub of the healed cluster does not end: {told}"))
+        })
+    }
+}
