@@ -128,9 +128,12 @@ fn unfinished_uploads_count_over_restarts_until_an_operator_aborts_them() {
             let owners = |node: &holdfast_tests::node::Node| {
                 std::fs::read_to_string(node.options().data.join("upload-owners"))
             };
-            // A chunk is acknowledged by two replicas, and the third may miss it.
-            let has_all = |node: &&_| owners(node).is_ok_and(|text| text.lines().count() == 5);
-            bed.cluster.nodes.iter().filter(has_all).count() >= 2
+            // Two replicas acknowledge a chunk, and each upload may have another two.
+            let stored = Vec::from_iter(bed.cluster.nodes.iter().flat_map(owners));
+            (0..4).all(|upload| {
+                let line = format!(" {MIB} b/{FOLDER}{upload}\n");
+                stored.iter().filter(|text| text.contains(&line)).count() >= 2
+            })
         })
         .await;
         for node in &mut bed.cluster.nodes {
