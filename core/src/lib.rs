@@ -35,6 +35,7 @@ pub mod placement;
 pub mod record;
 pub mod register;
 pub mod sometimes;
+pub mod system_table;
 pub mod term;
 pub mod upload;
 pub mod usage;

@@ -1,0 +1,85 @@
+//! The hidden records of the cluster. Each kind has a prefix in the reserved bucket, and they are replicated as objects are.
+
+use alloc::string::String;
+
+use crate::error::Invalid;
+use crate::events::QUEUES;
+use crate::ids::{BucketName, ObjectName, SETTINGS_KEY, SYSTEM_BUCKET};
+
+/// One kind of hidden record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SystemTable {
+    /// Begins its keys. No table's prefix begins another's.
+    pub prefix: &'static str,
+    reserve: Reserve,
+}
+
+/// How much of a full disk's reserve a new record may use.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Reserve {
+    /// It is refused.
+    Nothing,
+    /// Deletes need such records. The other half is for purges.
+    Half,
+    /// A full disk must not keep an access key valid.
+    All,
+}
+
+impl SystemTable {
+    /// Buckets, access keys, issuers and hooks.
+    pub const SETTINGS: Self = Self { prefix: SETTINGS_KEY, reserve: Reserve::All };
+    /// The [queues](crate::events::Queue) of webhooks.
+    pub const EVENTS: Self = Self { prefix: QUEUES, reserve: Reserve::Half };
+    /// The state of multipart uploads.
+    pub const UPLOADS: Self = Self { prefix: "uploads/", reserve: Reserve::Nothing };
+    /// Their parts.
+    pub const PARTS: Self = Self { prefix: "parts/", reserve: Reserve::Nothing };
+    /// Share links.
+    pub const SHARES: Self = Self { prefix: "shares/", reserve: Reserve::Nothing };
+    /// The leases of renames.
+    pub const RENAMES: Self = Self { prefix: "renames/", reserve: Reserve::Nothing };
+
+    const ALL: [Self; 6] =
+        [Self::SETTINGS, Self::EVENTS, Self::UPLOADS, Self::PARTS, Self::SHARES, Self::RENAMES];
+
+    /// The reserved bucket.
+    pub fn bucket() -> BucketName {
+        BucketName::new(SYSTEM_BUCKET).expect("it is a valid name")
+    }
+
+    /// `None` for a user's object.
+    pub fn of(name: &ObjectName) -> Option<Self> {
+        let key = (name.bucket.as_str() == SYSTEM_BUCKET).then_some(name.key.as_str())?;
+        Self::ALL.into_iter().find(|table| key.starts_with(table.prefix))
+    }
+
+    /// The key of a row, or the prefix of several.
+    pub fn key(self, row: &str) -> String {
+        [self.prefix, row].concat()
+    }
+
+    /// The register of a row. Errors if that is no valid key.
+    pub fn name(self, row: &str) -> Result<ObjectName, Invalid> {
+        ObjectName::new(SYSTEM_BUCKET, &self.key(row))
+    }
+}
+
+impl Reserve {
+    /// For a put to this register.
+    pub fn of(name: &ObjectName) -> Self {
+        SystemTable::of(name).map_or(Self::Nothing, |table| table.reserve)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_belongs_to_its_own_table_and_a_users_key_to_none() {
+        for table in SystemTable::ALL {
+            assert_eq!(SystemTable::of(&table.name("x").unwrap()), Some(table));
+            assert_eq!(SystemTable::of(&ObjectName::new("b", &table.key("x")).unwrap()), None);
+        }
+    }
+}
