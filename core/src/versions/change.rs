@@ -7,7 +7,8 @@ use alloc::sync::Arc;
 use super::{DefaultRetention, Entry, Lock, Numbers, PendingEdit, Retention, VersionId, Versioning};
 use crate::access::Acl;
 use crate::attribute::Attribute;
-use crate::record::Object;
+use crate::history::History;
+use crate::record::{Object, Record, State};
 use crate::term::{Ballot, Version};
 
 /// One atomic change of a key's versions.
@@ -134,6 +135,22 @@ pub enum Refusal {
     Outdated,
 }
 
+impl Change {
+    /// Whether a put or a delete does the same, on a key without versions.
+    pub fn is_plain(&self) -> bool {
+        match self {
+            Self::Write { object, keep } => {
+                let is_version = Attribute::VERSION_ID.of(&object.headers).is_some()
+                    || object.is_marker()
+                    || Lock::of(&object.headers).is_set();
+                keep.versioning == Versioning::Off && !is_version
+            }
+            Self::Delete(keep) => keep.versioning == Versioning::Off,
+            _ => false,
+        }
+    }
+}
+
 impl Edit {
     /// Changes a version's stored headers.
     pub fn apply(&self, headers: &mut BTreeMap<String, String>) {
@@ -153,6 +170,20 @@ impl Edit {
 }
 
 impl Changed {
+    /// Of a put that has written this object.
+    pub fn of(version: Version, object: &Object) -> Self {
+        Self { modified_unix_ms: Some(object.modified_unix_ms), ..Self::new(version, VersionId::of(object)) }
+    }
+
+    /// The record that a write of `object` has made, without its body. `now_unix_ms` serves if it has been replaced since.
+    pub fn record_of(&self, object: &Object, now_unix_ms: impl FnOnce() -> u64) -> Record {
+        let brought = Some(object.modified_unix_ms).filter(|unix_ms| *unix_ms > 0);
+        let modified_unix_ms = self.modified_unix_ms.or(brought).unwrap_or_else(now_unix_ms);
+        let mut object = Object { body: None, modified_unix_ms, ..object.clone() };
+        self.id.set(&mut object);
+        Record::new(self.version, State::Object(object), History::default())
+    }
+
     /// With nothing removed.
     pub fn new(version: Version, id: VersionId) -> Self {
         Self { version, id, modified_unix_ms: None, removed: 0, unneeded: Numbers::default() }

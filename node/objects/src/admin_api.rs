@@ -10,17 +10,17 @@ use holdfast_proto::v1;
 use crate::access::authorizer::Authorizer;
 use crate::access::editor::SettingsEditor;
 use crate::access::{AccessOptions, Fetch};
+use crate::backend::Backend;
 use crate::context::RequestContext;
 use crate::initial_buckets::{self, InitialBucket};
 use crate::multipart::UnfinishedUploads;
 use crate::object_api::ObjectApi;
 use crate::usage::bucket_totals::{BucketTotals, BucketUsage};
 use crate::versions::expirer::Expirer;
-use crate::writer::Writer;
 
 /// The only way from a front end to the cluster's state.
 pub struct AdminApi {
-    writer: Writer,
+    backend: Arc<dyn Backend>,
     authorizer: Arc<Authorizer>,
     fetch: Option<Fetch>,
     warning: String,
@@ -36,15 +36,12 @@ impl AdminApi {
     /// On the backend of `objects`, which was made with the same `access`.
     pub fn new(objects: &ObjectApi, access: Option<&AccessOptions>) -> Self {
         Self {
-            writer: objects.writer.clone(),
+            backend: objects.backend.clone(),
             authorizer: objects.authorizer.clone(),
             fetch: access.map(|access| access.fetch.clone()),
             warning: access.and_then(|access| access.warning.clone()).unwrap_or_default(),
-            bucket_totals: Arc::new(BucketTotals::new(
-                objects.writer.backend.clone(),
-                objects.authorizer.clone(),
-            )),
-            uploads: UnfinishedUploads::new(objects.writer.clone()),
+            bucket_totals: Arc::new(BucketTotals::new(objects.backend.clone(), objects.authorizer.clone())),
+            uploads: UnfinishedUploads::new(objects.backend.clone()),
             expirer: objects.expirer(),
             last_scrub: AtomicU64::new(0),
             is_creating_buckets: AtomicBool::new(false),
@@ -53,12 +50,12 @@ impl AdminApi {
 
     /// The nodes and the placement, which every client needs; `None` until there is a layout.
     pub fn topology(&self) -> Option<v1::TopologyResponse> {
-        self.writer.backend.topology()
+        self.backend.topology()
     }
 
     /// Errors unless this node can serve.
     pub fn ready(&self) -> Result<(), Error> {
-        self.writer.backend.ready()?;
+        self.backend.ready()?;
         match self.is_creating_buckets.load(Ordering::Relaxed) {
             true => Err(Error::new(Code::Unavailable, "this node is creating the buckets of its settings")),
             false => Ok(()),
@@ -67,14 +64,14 @@ impl AdminApi {
 
     /// Whether every partition has a quorum, not counting this node if it `is_leaving`.
     pub fn has_quorums(&self, is_leaving: bool) -> bool {
-        self.writer.backend.extensions().has_quorums(is_leaving)
+        self.backend.has_quorums(is_leaving)
     }
 
     /// The worker that creates these buckets unless they exist. The node is not ready until it ends.
     pub fn bucket_creator(self: Arc<Self>, buckets: Vec<InitialBucket>) -> impl Future<Output = ()> {
         self.is_creating_buckets.store(true, Ordering::Relaxed);
         async move {
-            initial_buckets::create(&buckets, &self.authorizer.settings, &self.writer).await;
+            initial_buckets::create(&buckets, &self.authorizer.settings, &self.backend).await;
             self.is_creating_buckets.store(false, Ordering::Relaxed);
         }
     }
@@ -89,7 +86,7 @@ impl AdminApi {
         Ok(v1::StatusResponse {
             access_warning: self.warning.clone(),
             settings_bytes: self.authorizer.settings.last_known().bytes as u64,
-            ..self.writer.backend.status(with_places).await
+            ..self.backend.status(with_places).await
         })
     }
 
@@ -142,7 +139,7 @@ impl AdminApi {
         if self.last_scrub.swap(id, Ordering::Relaxed) != id {
             context.principal.log_action("scrub", &id.to_string());
         }
-        self.writer.backend.scrub(id).await
+        self.backend.scrub(id).await
     }
 
     /// Plans a layout change and, unless it is a dry run, applies it.
@@ -157,7 +154,7 @@ impl AdminApi {
                 .principal
                 .log_action("change layout", &format!("{change:?}").chars().take(1000).collect::<String>());
         }
-        self.writer.backend.change_layout(change).await
+        self.backend.change_layout(change).await
     }
 
     /// As [`SettingsEditor::list_buckets`]. Any page may list those of an open cluster, as it may their objects.
@@ -174,7 +171,7 @@ impl AdminApi {
         Ok(SettingsEditor {
             context,
             authorizer: &self.authorizer,
-            writer: &self.writer,
+            backend: &self.backend,
             fetch: self.fetch.as_ref(),
         })
     }

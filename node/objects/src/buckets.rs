@@ -3,6 +3,7 @@
 //! A bucket exists if it has a record in the settings, or an object: native puts need no record.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use holdfast_core::access::{Acl, Action, BucketPolicy, Caller, Verb, decide};
 use holdfast_core::error::{Code, Error};
@@ -19,9 +20,9 @@ use crate::access::public_config::PublicEdit;
 use crate::access::settings::{Document, StoredBucket};
 use crate::access::settings_store::FRESH_FOR;
 use crate::access::undo_config::UndoEdit;
+use crate::backend::Backend;
 use crate::context::RequestContext;
 use crate::shares::store::ShareStore;
-use crate::writer::Writer;
 
 /// Records that can be made here. A data key must not be able to fill the settings.
 const BUCKETS_MAX: usize = 1000;
@@ -46,8 +47,12 @@ pub struct Exposure {
 }
 
 impl<'a> Buckets<'a> {
-    pub(crate) fn new(context: &'a RequestContext, authorizer: &'a Authorizer, writer: &'a Writer) -> Self {
-        Self { context, authorizer, editor: SettingsEditor { context, authorizer, writer, fetch: None } }
+    pub(crate) fn new(
+        context: &'a RequestContext,
+        authorizer: &'a Authorizer,
+        backend: &'a Arc<dyn Backend>,
+    ) -> Self {
+        Self { context, authorizer, editor: SettingsEditor { context, authorizer, backend, fetch: None } }
     }
 
     /// The buckets in the scope of the caller's key.
@@ -131,7 +136,7 @@ impl<'a> Buckets<'a> {
             Some(_) => self.authorizer.check_editor(self.context),
         };
         self.editor.change("delete bucket", bucket.as_str(), &self.request_id(), &remove).await?;
-        ShareStore(self.editor.writer.clone()).remove_all(bucket).await
+        ShareStore(self.editor.backend.clone()).remove_all(bucket).await
     }
 
     /// A document on the bucket, from the cached settings. It is not authorized: CORS preflights have no caller.
@@ -286,7 +291,7 @@ impl<'a> Buckets<'a> {
             let created = StoredBucket {
                 region: region.to_owned(),
                 config: config.to_owned(),
-                created_unix_ms: self.editor.writer.ambient.unix_ms(),
+                created_unix_ms: self.editor.backend.ambient().unix_ms(),
                 ..StoredBucket::default()
             };
             match document.buckets.insert(bucket.to_string(), created) {
@@ -311,7 +316,7 @@ impl<'a> Buckets<'a> {
     }
 
     fn request_id(&self) -> [u8; 16] {
-        self.editor.writer.fresh_upload_id().to_bytes()
+        self.editor.backend.fresh_upload_id().to_bytes()
     }
 }
 

@@ -36,3 +36,8 @@ impl RequestContext {
         self.until(Instant::now() + DEADLINE_DEFAULT)
     }
 }
+
+/// The deadline of one step of a longer job.
+pub(crate) fn soon() -> Instant {
+    Instant::now() + DEADLINE_DEFAULT
+}

@@ -22,14 +22,13 @@ use tokio::time::{Instant, timeout_at};
 use crate::access::authorizer::{Authorizer, Intent};
 use crate::access::open_uploads::OpenUploads;
 use crate::access::reach::Reach;
+use crate::backend::Backend;
 use crate::context::{DEADLINE_DEFAULT, RequestContext};
 use crate::local_copy::LocalCopy;
 use crate::rename_lease::RenameLease;
-use crate::request::Head;
-use crate::request::{Put, object_of, op_id};
+use crate::request::{Head, Put, object_of, op_id};
 use crate::stream_writer::StreamedPut;
 use crate::usage::quota::{Growth, Step};
-use crate::writer::Writer;
 
 /// Chunks that a node copies at a time, of all objects; more wait for their turn.
 const CHUNKS_MAX: usize = 32;
@@ -73,7 +72,7 @@ impl CopyObject {
 
 /// Copies and renames objects.
 pub(crate) struct Copier {
-    writer: Writer,
+    backend: Arc<dyn Backend>,
     authorizer: Arc<Authorizer>,
     open_uploads: Arc<OpenUploads>,
     /// Bounds the chunks in flight, of all copies.
@@ -81,8 +80,12 @@ pub(crate) struct Copier {
 }
 
 impl Copier {
-    pub(crate) fn new(writer: Writer, authorizer: Arc<Authorizer>, open_uploads: Arc<OpenUploads>) -> Self {
-        Self { writer, authorizer, open_uploads, copied: Semaphore::new(CHUNKS_MAX) }
+    pub(crate) fn new(
+        backend: Arc<dyn Backend>,
+        authorizer: Arc<Authorizer>,
+        open_uploads: Arc<OpenUploads>,
+    ) -> Self {
+        Self { backend, authorizer, open_uploads, copied: Semaphore::new(CHUNKS_MAX) }
     }
 
     /// What somebody else writes to the old key meanwhile stays.
@@ -96,7 +99,7 @@ impl Copier {
         let deadline = context.deadline;
         let version = match (copy.from_version, copy.op) {
             (Some(version), _) => version,
-            (None, None) => self.writer.backend.head(copy.from.clone(), deadline).await?.version,
+            (None, None) => self.backend.head(copy.from.clone(), deadline).await?.version,
             // The try that took effect may have copied an older version than a later one finds.
             (None, Some(_)) => {
                 return Err(
@@ -106,13 +109,12 @@ impl Copier {
         };
         let copy = CopyObject { from_version: Some(version), ..copy };
         let policy = &self.authorizer.write_policy(context, &copy.from).await?;
-        let _lease = RenameLease::take(&self.writer, (&copy.from, version), copy.op, deadline).await?;
+        let _lease = RenameLease::take(&self.backend, (&copy.from, version), copy.op, deadline).await?;
         let record = self.copy(&copy, read, Some(delete), context).await?;
         sometimes!("a rename has made its copy");
         // Its condition makes it the same however often it comes, so it needs no op id of the client's.
-        let remove = |condition| {
-            self.writer.delete_kept(&copy.from, (None, false), condition, (policy, false), deadline)
-        };
+        let remove =
+            |condition| self.backend.delete(&copy.from, (None, false), condition, (policy, false), deadline);
         match delete.guard(&copy.from, Condition::IfVersion(version), false, deadline, remove).await {
             // Either way the key holds another object now.
             Err(error) if !matches!(error.code, Code::ConditionFailed(_) | Code::Forbidden) => {
@@ -133,9 +135,12 @@ impl Copier {
         context: &RequestContext,
     ) -> Result<Record, Error> {
         let deadline = context.deadline;
+        // An earlier attempt may have come further.
+        let settle =
+            |refusal| self.backend.settle(&copy.to, copy.op.filter(|_| copy.retry), refusal, deadline);
         let source = match self.source(copy, read, delete, deadline).await {
             Ok(source) => source,
-            Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
+            Err(refusal) => return settle(refusal).await,
         };
         let object = object_of(&source)?;
         let intent = Intent {
@@ -154,7 +159,7 @@ impl Copier {
         };
         let permit = match self.authorizer.check_write(context, intent, Some(growth)).await {
             Ok(permit) => permit,
-            Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
+            Err(refusal) => return settle(refusal).await,
         };
         let (condition, account) = (permit.condition, self.authorizer.account(&context.principal));
         let upload = match body {
@@ -163,7 +168,7 @@ impl Copier {
                 // A retry has to fence the tries before it.
                 if !copy.retry {
                     permit.reach.pin(&copy.to, condition, deadline).await?;
-                    self.writer
+                    self.backend
                         .check_condition(&copy.to, condition, deadline)
                         .await
                         .map_err(permit.name_cause())?;
@@ -173,7 +178,7 @@ impl Copier {
                 }
                 match self.copy_bytes(copy, &body, upload, deadline).await {
                     Ok(upload) => Some((upload, object.size)),
-                    Err(refusal) => return self.copied_before(copy, refusal, deadline).await,
+                    Err(refusal) => return settle(refusal).await,
                 }
             }
         };
@@ -198,14 +203,7 @@ impl Copier {
             condition,
             object: new_object(head, object, upload),
         };
-        let (writer, policy) = (self.writer.clone(), permit.policy.clone());
-        let written = permit
-            .put(put, deadline, move |put| {
-                let (writer, policy) = (writer.clone(), policy.clone());
-                async move { writer.put_kept(put, policy, deadline).await }
-            })
-            .await;
-        let written = written.map_err(|error| match error.code {
+        let written = permit.put(&self.backend, put, deadline).await.map_err(|error| match error.code {
             // What a replica lacks of the bytes is copied once more.
             Code::Invalid | Code::ChecksumMismatch if upload.is_some() => not_yet(&error.message),
             _ => error,
@@ -222,13 +220,13 @@ impl Copier {
         }
         // Another try may have been the one that took effect, and have found another object: an earlier one, or a later
         // one that has overtaken this.
-        let record = match self.writer.written(&copy.to, written.version, deadline).await {
+        let record = match self.backend.written(&copy.to, written.version, deadline).await {
             // It cannot be shown. With the version given, all tries have found the same.
             Err(_) if !copy.retry || copy.from_version.is_some() => return Ok(written),
             record => record?,
         };
         if let Some((upload, _)) = upload {
-            self.writer.give_up_if_spare(&copy.to, upload, &record).await;
+            self.backend.give_up_if_spare(&copy.to, upload, &record).await;
         }
         Ok(record)
     }
@@ -243,7 +241,7 @@ impl Copier {
     ) -> Result<Record, Error> {
         let (StreamedPut { name, op, retry, condition, mut head }, deadline) = (put, context.deadline);
         let checked = async {
-            let record = self.writer.backend.get(name.clone(), deadline).await?;
+            let record = self.backend.get(name.clone(), deadline).await?;
             read.check(&name, &record)?;
             if !condition.holds(Some(record.version)) {
                 return Err(Error::new(
@@ -256,8 +254,7 @@ impl Copier {
                 Intent { name: &name, condition, size: old.size, content_type: Some(&head.content_type) };
             // A version that is kept counts beside the new one.
             let is_versioned = self.authorizer.write_policy(context, &name).await?.has_versions();
-            let shares_body = old.upload.is_some()
-                && self.writer.backend.extensions().feature_level() >= FeatureLevel::PINS;
+            let shares_body = old.upload.is_some() && self.backend.feature_level() >= FeatureLevel::PINS;
             let growth = is_versioned.then(|| Growth { shares_body, ..Step::Body.into() });
             let permit = self.authorizer.check_write(context, intent, growth).await?;
             permit.reach.check(&name, &record)?;
@@ -266,14 +263,9 @@ impl Copier {
             let object = new_object(head, old, old.upload.zip(Some(old.size)));
             Ok((Put { name: name.clone(), op, retry, condition, object }, permit))
         };
-        match (checked.await, op) {
-            (Err(refusal), Some(op)) if retry && !refusal.code.is_transient() => {
-                self.writer.written_before(&name, op, refusal, deadline).await
-            }
-            (checked, _) => {
-                let (put, permit) = checked?;
-                self.writer.put_kept(put, permit.policy.clone(), deadline).await
-            }
+        match checked.await {
+            Ok((put, permit)) => self.backend.put(put, &permit.policy, deadline).await,
+            Err(refusal) => self.backend.settle(&name, op.filter(|_| retry), refusal, deadline).await,
         }
     }
 
@@ -285,28 +277,13 @@ impl Copier {
         delete: Option<&Reach>,
         deadline: Instant,
     ) -> Result<Record, Error> {
-        let record = self.writer.backend.get(copy.from.clone(), deadline).await?;
+        let record = self.backend.get(copy.from.clone(), deadline).await?;
         [read].into_iter().chain(delete).try_for_each(|reach| reach.check(&copy.from, &record))?;
         if copy.from_version.is_some_and(|version| version != record.version) {
             let message = "the object to be copied has changed: its version does not match";
             return Err(Error::new(Code::ConditionFailed(Some(record.version)), message));
         }
         Ok(record)
-    }
-
-    /// There is nothing to copy, or no room. An earlier try may have come further.
-    async fn copied_before(
-        &self,
-        copy: &CopyObject,
-        refusal: Error,
-        deadline: Instant,
-    ) -> Result<Record, Error> {
-        match copy.op {
-            Some(op) if copy.retry && !refusal.code.is_transient() => {
-                self.writer.written_before(&copy.to, op, refusal, deadline).await
-            }
-            _ => Err(refusal),
-        }
     }
 
     /// Has the new key's replicas take over a large object's bytes: the upload that they are in then.
@@ -339,7 +316,7 @@ impl Copier {
         let mut seed = [0; 16];
         match copy.op {
             Some(op) => seed = op.to_bytes(),
-            None => self.writer.ambient.random(&mut seed),
+            None => self.backend.ambient().random(&mut seed),
         }
         let mut hasher = blake3::Hasher::new();
         hasher.update(&seed).update(version.to_text().as_bytes()).update(copy.from.key.as_str().as_bytes());
@@ -357,11 +334,11 @@ impl Copier {
         upload: UploadId,
         deadline: Instant,
     ) -> Result<(), Error> {
-        let there = self.writer.backend.uploaded(to.clone(), upload, deadline).await?;
+        let there = self.backend.uploaded(to.clone(), upload, deadline).await?;
         sometimes!(!there.is_empty(), "a copy goes on where an earlier try was");
         let chunks = 0..body.shape().chunks();
         let missing = chunks.filter(|index| !there.iter().any(|range| range.contains(index)));
-        let local = &LocalCopy::new(self.writer.backend.extensions(), to, upload);
+        let local = &LocalCopy::new(&*self.backend, to, upload);
         let copy = |index| async move {
             let closed = |_| Error::new(Code::Unavailable, "this node is stopping");
             let _turn = self.copied.acquire().await.map_err(closed)?;
@@ -370,9 +347,9 @@ impl Copier {
             }
             // Whoever cannot go on gives its turn to others.
             let deadline = deadline.min(Instant::now() + DEADLINE_DEFAULT);
-            let bytes = self.writer.backend.read_chunk(body, index, deadline).await?.bytes;
+            let bytes = self.backend.read_chunk(body, index, deadline).await?.bytes;
             let chunk = NewChunk { index, bytes, hash: None };
-            self.writer.backend.write_chunk(to.clone(), upload, chunk, deadline).await
+            self.backend.write_chunk(to.clone(), upload, chunk, deadline).await
         };
         stream::iter(missing).map(copy).buffer_unordered(CHUNKS).try_for_each(|_| async { Ok(()) }).await
     }
@@ -381,7 +358,7 @@ impl Copier {
     async fn give_up_after(&self, copy: &CopyObject, upload: UploadId, error: &Error) {
         let goes_on = error.code.is_transient() && copy.op.is_some();
         if !goes_on && error.code != Code::OutcomeUnknown {
-            self.writer.give_up(&copy.to, upload).await;
+            self.backend.give_up(&copy.to, upload).await;
         }
     }
 }

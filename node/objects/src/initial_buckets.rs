@@ -13,8 +13,8 @@ use crate::access::editor::has_objects;
 use crate::access::settings::{Document, StoredBucket};
 use crate::access::settings_store::{FRESH_FOR, SettingsStore};
 use crate::access::{AUDIT, invalid};
+use crate::backend::Backend;
 use crate::context::DEADLINE_DEFAULT;
-use crate::writer::Writer;
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
@@ -45,8 +45,12 @@ impl FromStr for InitialBucket {
 }
 
 /// Creates those that do not exist, as soon as the cluster serves. Nothing that an administrator has set is undone.
-pub(crate) async fn create(buckets: &[InitialBucket], settings: &Arc<SettingsStore>, writer: &Writer) {
-    while let Err(error) = attempt(buckets, settings, writer).await {
+pub(crate) async fn create(
+    buckets: &[InitialBucket],
+    settings: &Arc<SettingsStore>,
+    backend: &Arc<dyn Backend>,
+) {
+    while let Err(error) = attempt(buckets, settings, backend).await {
         if !error.code.is_transient() && error.code != Code::OutcomeUnknown {
             return tracing::error!(%error, "the setting buckets cannot be applied");
         }
@@ -57,7 +61,7 @@ pub(crate) async fn create(buckets: &[InitialBucket], settings: &Arc<SettingsSto
 async fn attempt(
     buckets: &[InitialBucket],
     settings: &Arc<SettingsStore>,
-    writer: &Writer,
+    backend: &Arc<dyn Backend>,
 ) -> Result<(), Error> {
     let deadline = || Instant::now() + DEADLINE_DEFAULT;
     let known = settings.read(deadline()).await?;
@@ -66,7 +70,7 @@ async fn attempt(
         let (name, is_public) = (it.name.as_str(), !it.config.is_empty());
         // A native put makes a bucket without settings, and its objects must stay private.
         let exists = known.document.buckets.contains_key(name)
-            || is_public && has_objects(writer, &it.name, deadline()).await?;
+            || is_public && has_objects(backend, &it.name, deadline()).await?;
         if !exists {
             missing.push(it);
         } else if is_public && !known.policy(name).public_read {
@@ -80,7 +84,7 @@ async fn attempt(
         for InitialBucket { name, config } in &missing {
             let created = StoredBucket {
                 config: (*config).to_owned(),
-                created_unix_ms: writer.ambient.unix_ms(),
+                created_unix_ms: backend.ambient().unix_ms(),
                 ..StoredBucket::default()
             };
             document.buckets.entry(name.to_string()).or_insert(created);
@@ -90,7 +94,7 @@ async fn attempt(
     let names = Vec::from_iter(missing.iter().map(|it| it.name.as_str())).join(",");
     let log =
         move || tracing::info!(target: AUDIT, buckets = names, "created the buckets of the node's settings");
-    settings.update(&writer.fresh_upload_id().to_bytes(), deadline(), &add, log).await?;
+    settings.update(&backend.fresh_upload_id().to_bytes(), deadline(), &add, log).await?;
     sleep(FRESH_FOR).await;
     Ok(())
 }

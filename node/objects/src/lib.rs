@@ -4,6 +4,7 @@
 mod access;
 mod admin_api;
 mod admission;
+mod backend;
 mod backend_call;
 mod buckets;
 mod byte_count;
@@ -26,6 +27,7 @@ mod rename_lease;
 mod request;
 mod shares;
 mod stream_writer;
+mod system_rows;
 mod usage;
 mod versions;
 mod watch;
@@ -58,7 +60,7 @@ pub use node_replication::{Deleted, Mutation, NewChunk, NewObject, OutcomeAnswer
 pub use node_storage::{LargeBody, Proved};
 pub use object_api::ObjectApi;
 pub use opened::Opened;
-pub use operations::{Extensions, Operations};
+pub use operations::{EngineCalls, Extensions, Operations};
 pub use page_token::{PAGE_TOKEN_BYTES_MAX, decode_page_token, encode_page_token};
 pub use principal::{Principal, network_of};
 pub use request::{

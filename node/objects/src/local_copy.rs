@@ -6,11 +6,11 @@ use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{ObjectName, UploadId};
 use node_storage::LargeBody;
 
-use crate::operations::Extensions;
+use crate::backend::Backend;
 
 /// One attempt to fill one upload.
 pub(crate) struct LocalCopy<'a> {
-    backend: &'a dyn Extensions,
+    backend: &'a dyn Backend,
     name: &'a ObjectName,
     upload: UploadId,
     /// After one failure the rest is sent: an older or slow replica would cost every chunk double work, or a timeout.
@@ -18,16 +18,16 @@ pub(crate) struct LocalCopy<'a> {
 }
 
 impl<'a> LocalCopy<'a> {
-    pub(crate) fn new(backend: &'a dyn Extensions, name: &'a ObjectName, upload: UploadId) -> Self {
+    pub(crate) fn new(backend: &'a dyn Backend, name: &'a ObjectName, upload: UploadId) -> Self {
         Self { backend, name, upload, has_failed: AtomicBool::new(false) }
     }
 
-    /// See [`Extensions::copy_chunk`].
+    /// See [`crate::Extensions::copy_chunk`].
     pub(crate) async fn chunk(&self, from: (&LargeBody, u64), index: u64) -> Option<Hash> {
         if self.has_failed.load(Relaxed) {
             return None;
         }
-        let hash = self.backend.copy_chunk(from, self.name, self.upload, index).await;
+        let hash = self.backend.copy_chunk(from, (self.name, self.upload, index)).await;
         self.has_failed.fetch_or(hash.is_none(), Relaxed);
         hash
     }

@@ -30,33 +30,31 @@ use crate::access::reach::Reach;
 use crate::access::redact::redact;
 use crate::admission::Budgets;
 use crate::admission::limiter::{Admission, Limiter};
+use crate::backend::{Backend, backend_of};
 use crate::buckets::Buckets;
 use crate::context::RequestContext;
 use crate::copier::{Copier, CopyObject};
 use crate::hooks::Hooks;
 use crate::images::{ImageSettings, Images};
 use crate::multipart::Multipart;
-use crate::operations::{Backend, Operations};
+use crate::operations::Operations;
 use crate::principal::Principal;
 use crate::request::Put;
 use crate::shares::Shares;
 use crate::shares::store::ShareStore;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
-use crate::usage::quota::Growth;
-use crate::usage::quota::Step;
+use crate::usage::quota::{Growth, Step};
 use crate::versions::VersionApi;
 use crate::versions::current_uploads::CurrentUploads;
 use crate::versions::expirer::Expirer;
 use crate::watch::Watches;
-use crate::writer::Writer;
 
 const WRITES: &[Verb] = &[Verb::Create, Verb::Replace];
 
 /// The only way from a front end to objects.
 pub struct ObjectApi {
-    backend: Arc<dyn Backend>,
     pub(crate) authorizer: Arc<Authorizer>,
-    pub(crate) writer: Writer,
+    pub(crate) backend: Arc<dyn Backend>,
     copier: Copier,
     streams: Arc<StreamWriter>,
     multipart: Multipart,
@@ -77,31 +75,29 @@ impl ObjectApi {
         ambient: Arc<dyn Ambient>,
         access: Option<&AccessOptions>,
     ) -> Self {
-        let backend: Arc<dyn Backend> = Arc::new(operations);
-        let writer = Writer { backend: backend.clone(), ambient };
-        let authorizer = Arc::new(Authorizer::new(&writer, access));
+        let backend = backend_of(operations, ambient);
+        let authorizer = Arc::new(Authorizer::new(&backend, access));
         let limits = access.map(|access| access.limits).unwrap_or_default();
         let open_uploads = Arc::new(OpenUploads::new(backend.clone(), limits.uploads));
-        let streams = Arc::new(StreamWriter::new(writer.clone()));
+        let streams = Arc::new(StreamWriter::new(backend.clone()));
         let budgets = Budgets::new(authorizer.is_enforced);
         let limiter = Arc::new(Limiter::new(limits, budgets.queue.clone()));
         Self {
-            copier: Copier::new(writer.clone(), authorizer.clone(), open_uploads.clone()),
-            multipart: Multipart::new(writer.clone(), authorizer.clone(), streams.clone()),
+            copier: Copier::new(backend.clone(), authorizer.clone(), open_uploads.clone()),
+            multipart: Multipart::new(backend.clone(), authorizer.clone(), streams.clone()),
             streams,
             images: Images::new(ImageSettings::default(), Blocking::Threads),
-            shares: Shares::new(ShareStore(writer.clone()), authorizer.clone(), limiter.clone()),
+            shares: Shares::new(ShareStore(backend.clone()), authorizer.clone(), limiter.clone()),
             hooks: access
-                .and_then(|access| Hooks::new(&writer, authorizer.settings.clone(), access))
+                .and_then(|access| Hooks::new(&backend, authorizer.settings.clone(), access))
                 .map(Arc::new),
             limiter,
-            watches: Arc::new(Watches::new(writer.clone(), authorizer.clone(), budgets.watches.clone())),
+            watches: Arc::new(Watches::new(backend.clone(), authorizer.clone(), budgets.watches.clone())),
             budgets,
             open_uploads,
             current_uploads: CurrentUploads::new(),
-            backend,
             authorizer,
-            writer,
+            backend,
         }
     }
 
@@ -141,7 +137,7 @@ impl ObjectApi {
             };
             match authenticator.identify(token, read, admit).await {
                 Ok(identity) => {
-                    let left_ms = identity.expires_unix_ms.saturating_sub(self.writer.ambient.unix_ms());
+                    let left_ms = identity.expires_unix_ms.saturating_sub(self.backend.ambient().unix_ms());
                     principal.expire_in(std::time::Duration::from_millis(left_ms));
                     trail::note(|notes| notes.caller.clone_from(&identity.label));
                     principal.identity = Some(identity);
@@ -169,7 +165,7 @@ impl ObjectApi {
     pub fn allow_attributes(&self, principal: &mut Principal) -> Result<(), Error> {
         self.authorizer.check_admin(&RequestContext::new(principal.clone()))?;
         self.backend.ready()?;
-        if self.backend.extensions().feature_level() < FeatureLevel::USAGE {
+        if self.backend.feature_level() < FeatureLevel::USAGE {
             return Err(Error::new(
                 Code::Invalid,
                 "backup and restore need feature level 3: upgrade every node first",
@@ -216,7 +212,7 @@ impl ObjectApi {
 
     /// Whether every member declares an encrypted volume.
     pub fn is_encrypted(&self) -> bool {
-        self.backend.extensions().is_encrypted()
+        self.backend.is_encrypted()
     }
 
     /// Logs a request whose signature the front end has refused.
@@ -250,12 +246,12 @@ impl ObjectApi {
     }
 
     pub(crate) fn expirer(&self) -> Expirer {
-        Expirer { writer: self.writer.clone(), settings: self.authorizer.settings.clone() }
+        Expirer { backend: self.backend.clone(), settings: self.authorizer.settings.clone() }
     }
 
     /// The calls on buckets that S3 needs.
     pub fn buckets<'a>(&'a self, context: &'a RequestContext) -> Buckets<'a> {
-        Buckets::new(context, &self.authorizer, &self.writer)
+        Buckets::new(context, &self.authorizer, &self.backend)
     }
 
     /// Charges the items of a batch to its caller's rate.
@@ -303,7 +299,7 @@ impl ObjectApi {
         };
         self.check_op_id(context, &put.name, put.op).await?;
         self.authorizer.record_owner(&context.principal, &mut put.object.headers);
-        let record = self.writer.put_permitted(permit, put, context.deadline).await?;
+        let record = permit.put(&self.backend, put, context.deadline).await?;
         if let Some((account, upload)) = self.authorizer.account(&context.principal).zip(upload) {
             self.open_uploads.on_ended(account, upload).await;
         }
@@ -392,7 +388,7 @@ impl ObjectApi {
         if put.retry || permit.limit.is_none() {
             return Ok(());
         }
-        self.writer
+        self.backend
             .check_condition(&put.name, permit.condition, context.deadline)
             .await
             .map_err(permit.name_cause())
@@ -410,7 +406,7 @@ impl ObjectApi {
             .check_write(context, Intent { name, condition, size: 0, content_type: None }, None)
             .await?;
         permit.reach.pin(name, permit.condition, context.deadline).await?;
-        self.writer.check_condition(name, permit.condition, context.deadline).await
+        self.backend.check_condition(name, permit.condition, context.deadline).await
     }
 
     /// Deletes an object. Without `op` the node makes an op id.
@@ -451,8 +447,7 @@ impl ObjectApi {
         self.check_op_id(context, &name, op).await?;
         trail::note(|notes| notes.deletes += 1);
         let keep = (&self.authorizer.write_policy(context, &name).await?, marks_absent);
-        let delete =
-            |condition| self.writer.delete_kept(&name, (op, retry), condition, keep, context.deadline);
+        let delete = |condition| self.backend.delete(&name, (op, retry), condition, keep, context.deadline);
         reach.guard(&name, condition, retry, context.deadline, delete).await
     }
 
@@ -469,15 +464,14 @@ impl ObjectApi {
         self.copier.rename(copy, &read, &delete, context).await
     }
 
-    /// Settles what became of `op`. That writes a fence, so it needs a right to change the key.
+    /// Settles what became of `op`.
     pub async fn outcome(
         &self,
         context: &RequestContext,
         name: ObjectName,
         op: OpId,
     ) -> Result<OutcomeAnswer, Error> {
-        self.check(context, &name, &[Verb::Create, Verb::Replace, Verb::Delete]).await?;
-        self.check_op_id(context, &name, Some(op)).await?;
+        self.check_fence(context, &name, op).await?;
         self.backend.outcome(name, op, context.deadline).await
     }
 
@@ -487,7 +481,8 @@ impl ObjectApi {
         context: &RequestContext,
         request: v1::SignRequest,
     ) -> Result<v1::SignResponse, Error> {
-        crate::access::signer::sign(&self.authorizer, context, request, self.writer.ambient.unix_ms()).await
+        crate::access::signer::sign(&self.authorizer, context, request, self.backend.ambient().unix_ms())
+            .await
     }
 
     /// Gives the caller a secret with which it signs URLs that read under a prefix.
@@ -500,14 +495,14 @@ impl ObjectApi {
             &self.authorizer,
             context,
             request,
-            self.writer.ambient.unix_ms(),
+            self.backend.ambient().unix_ms(),
         )
         .await
     }
 
     /// A random upload id.
     pub fn fresh_upload_id(&self) -> UploadId {
-        self.writer.fresh_upload_id()
+        self.backend.fresh_upload_id()
     }
 
     /// Errors unless the cluster's feature level allows these stored headers.
@@ -537,7 +532,7 @@ impl ObjectApi {
         self.check(context, &copy.to, WRITES).await?;
         if copy.from.bucket != copy.to.bucket {
             // A retry could reach an older node, whose refusal would hide that this attempt took effect.
-            let checked = self.backend.extensions().feature_level().check_copy_between_buckets();
+            let checked = self.backend.feature_level().check_copy_between_buckets();
             checked.map_err(|invalid| Error::owned(Code::Unavailable, invalid.to_string()))?;
         }
         self.check_op_id(context, &copy.to, copy.op).await.map(|()| read)
@@ -555,8 +550,14 @@ impl ObjectApi {
         else {
             return Err(refusal);
         };
-        let version = self.outcome(context, name.clone(), op).await?.or(refusal)?;
-        self.writer.written(name, version, context.deadline).await
+        self.check_fence(context, name, op).await?;
+        self.backend.settle(name, retried, refusal, context.deadline).await
+    }
+
+    /// A fence is a write, so it needs a right to change the key.
+    async fn check_fence(&self, context: &RequestContext, name: &ObjectName, op: OpId) -> Result<(), Error> {
+        self.check(context, name, &[Verb::Create, Verb::Replace, Verb::Delete]).await?;
+        self.check_op_id(context, name, Some(op)).await
     }
 
     pub(crate) async fn check_op_id(
@@ -566,6 +567,6 @@ impl ObjectApi {
         op: Option<OpId>,
     ) -> Result<(), Error> {
         let is_user = self.authorizer.account(&context.principal).is_some();
-        self.writer.check_op_id(name, op, is_user, context.deadline).await
+        self.backend.check_op_id(name, op, is_user, context.deadline).await
     }
 }

@@ -114,11 +114,11 @@ impl Opened {
 
 /// Keeps the body's file until the result is dropped. Socket buffers hold megabytes, so a slow client's reads are minutes apart.
 fn hold(api: &ObjectApi, body: Arc<LargeBody>) -> Workers {
-    let (backend, mut holder) = (api.writer.backend.clone(), Workers::default());
+    let (backend, mut holder) = (api.backend.clone(), Workers::default());
     holder.spawn(async move {
         loop {
             tokio::time::sleep(HOLD_EVERY).await;
-            backend.extensions().hold(&body);
+            backend.hold(&body);
         }
     });
     holder

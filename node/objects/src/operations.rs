@@ -1,7 +1,6 @@
-//! The backend beneath the two APIs. The engine implements it; front-end tests use an in-memory one.
+//! The traits that a [`Backend`](crate::backend::Backend) is made from. The engine implements them; front-end tests use an in-memory store.
 //!
-//! [`Operations`] is released, so its calls are fixed. One list declares them, and macros derive the trait, its object-safe
-//! form and the engine's implementation. A new call goes on [`Extensions`].
+//! [`Operations`] and [`Extensions`] are released, so their calls are fixed. A new call goes on [`EngineCalls`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -19,6 +18,7 @@ use holdfast_core::versions::{Change, Changed};
 use holdfast_proto::v1;
 use node_replication::{
     ChangeFeed, Deleted, EventStore, Mutation, NewChunk, NewObject, OutcomeAnswer, UsageReader, VersionStore,
+    Write,
 };
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
@@ -88,6 +88,19 @@ pub trait Extensions: Send + Sync {
     ) -> BoxFuture<'_, Result<Changed, Error>> {
         Box::pin(ready(Err(Error::new(Code::Invalid, "this backend keeps no versions"))))
     }
+
+    /// `None`: the backend is a released program's.
+    #[doc(hidden)]
+    fn engine(&self) -> Option<&dyn EngineCalls> {
+        None
+    }
+}
+
+/// The calls that only the engine has.
+#[doc(hidden)]
+#[async_trait::async_trait]
+pub trait EngineCalls: Send + Sync {
+    async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error>;
 }
 
 impl Extensions for () {}
@@ -139,24 +152,6 @@ macro_rules! declare {
         pub trait Operations: Clone + Send + Sync + 'static {
             $(method!([fn $call(&self, $($argument: $type),*) -> impl Future<Output = $answer> + Send] $($answered)?);)*
             $(method!([fn $get(&self, $($parameter: $of),*) -> $value] $($default)?);)*
-        }
-
-        /// [`Operations`] as a trait object, so that the APIs and the front ends are not generic and compile once.
-        #[async_trait::async_trait]
-        pub(crate) trait Backend: Send + Sync {
-            $(async fn $call(&self, $($argument: $type),*) -> $answer;)*
-            $(fn $get(&self, $($parameter: $of),*) -> $value;)*
-        }
-
-        #[async_trait::async_trait]
-        impl<O: Operations> Backend for O {
-            $(async fn $call(&self, $($argument: $type),*) -> $answer {
-                let call = std::pin::pin!(Operations::$call(self, $($argument),*));
-                crate::backend_call::call(stringify!($call), call).await
-            })*
-            $(fn $get(&self, $($parameter: $of),*) -> $value {
-                Operations::$get(self, $($parameter),*)
-            })*
         }
     };
 }

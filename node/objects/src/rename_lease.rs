@@ -3,26 +3,26 @@
 //! The lease is the register `renames/HASH` in the reserved bucket. It protects no data: after a crash or with a wrong clock, two
 //! renames may still both copy the object.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::ids::{ObjectName, OpId, SYSTEM_BUCKET};
+use holdfast_core::ids::{ObjectName, OpId};
+use holdfast_core::system_table::SystemTable;
 use holdfast_core::term::Version;
 use node_env::tasks;
 use tokio::time::{Instant, sleep};
 
-use crate::context::{DEADLINE_DEFAULT, DEADLINE_MAX};
+use crate::backend::Backend;
+use crate::context::{DEADLINE_MAX, soon};
 use crate::request::{Head, object_of};
-use crate::stream_writer::{StreamedPut, Trailer};
-use crate::writer::Writer;
 
-pub(crate) const RENAMES: &str = "renames/";
 const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// Dropping it ends the lease.
 pub(crate) struct RenameLease {
-    writer: Writer,
+    backend: Arc<dyn Backend>,
     register: ObjectName,
     version: Version,
 }
@@ -30,20 +30,20 @@ pub(crate) struct RenameLease {
 impl RenameLease {
     /// Waits for the lease on this version, which all attempts of `op` share. `None`: the version is gone, or the disks are full.
     pub(crate) async fn take(
-        writer: &Writer,
+        backend: &Arc<dyn Backend>,
         (source, version): (&ObjectName, Version),
         op: Option<OpId>,
         deadline: Instant,
     ) -> Result<Option<Self>, Error> {
-        let key = format!("{RENAMES}{}", blake3::hash(format!("{version} {source}").as_bytes()));
+        let row = blake3::hash(format!("{version} {source}").as_bytes()).to_hex();
         let (register, holder) = (
-            ObjectName::new(SYSTEM_BUCKET, &key)?,
-            op.unwrap_or_else(|| writer.fresh_op(OpId::default())).to_string(),
+            SystemTable::RENAMES.name(&row)?,
+            op.unwrap_or_else(|| backend.fresh_op(OpId::default())).to_string(),
         );
         let taken = async {
             while Instant::now() + POLL_EVERY < deadline {
-                writer.check_condition(source, Condition::IfVersion(version), deadline).await?;
-                if let Some(version) = try_take(writer, &register, &holder, deadline).await? {
+                backend.check_condition(source, Condition::IfVersion(version), deadline).await?;
+                if let Some(version) = try_take(backend, &register, &holder, deadline).await? {
                     return Ok(version);
                 }
                 sleep(POLL_EVERY).await;
@@ -51,7 +51,7 @@ impl RenameLease {
             Err(Error::new(Code::Unavailable, "another rename of this object is under way"))
         };
         match taken.await {
-            Ok(version) => Ok(Some(Self { writer: writer.clone(), register, version })),
+            Ok(version) => Ok(Some(Self { backend: backend.clone(), register, version })),
             Err(Error { code: Code::ConditionFailed(_) | Code::DiskFull, .. }) => Ok(None),
             Err(error) => {
                 Err(Error::owned(Code::Unavailable, format!("the rename has not begun: {}", error.message)))
@@ -62,13 +62,13 @@ impl RenameLease {
 
 /// The register's version. `None`: another rename has the lease.
 async fn try_take(
-    writer: &Writer,
+    backend: &Arc<dyn Backend>,
     register: &ObjectName,
     holder: &str,
     deadline: Instant,
 ) -> Result<Option<Version>, Error> {
-    let now_ms = writer.clock(register).stamp_unix_ms;
-    let condition = match writer.backend.head(register.clone(), deadline).await {
+    let now_ms = backend.clock(register).stamp_unix_ms;
+    let condition = match backend.head(register.clone(), deadline).await {
         Err(error) if error.code == Code::NotFound => Condition::IfAbsent,
         record => {
             let record = record?;
@@ -85,9 +85,7 @@ async fn try_take(
     let until_ms =
         now_ms.saturating_add(deadline.saturating_duration_since(Instant::now()).as_millis() as u64);
     let head = Head { metadata: [(holder.to_owned(), until_ms.to_string())].into(), ..Head::default() };
-    let put = StreamedPut::new(register.clone(), condition, head)
-        .with_body(bytes::Bytes::new(), Trailer::default())?;
-    match writer.put(put, deadline).await {
+    match backend.put_row(register.clone(), condition, head, "", deadline).await {
         Err(Error { code: Code::ConditionFailed(_), .. }) => Ok(None),
         written => Ok(Some(written?.version)),
     }
@@ -95,10 +93,8 @@ async fn try_take(
 
 impl Drop for RenameLease {
     fn drop(&mut self) {
-        let (writer, register, held) =
-            (self.writer.clone(), self.register.clone(), Condition::IfVersion(self.version));
-        tasks::spawn(async move {
-            writer.delete(register, None, held, false, Instant::now() + DEADLINE_DEFAULT).await
-        });
+        let (backend, register, held) =
+            (self.backend.clone(), self.register.clone(), Condition::IfVersion(self.version));
+        tasks::spawn(async move { backend.delete_row(register, held, soon()).await });
     }
 }

@@ -1,6 +1,7 @@
 //! Stores a body that arrives as one stream of unknown length.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,10 +22,10 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::access::authorizer::WritePermit;
+use crate::backend::Backend;
 use crate::context::{DEADLINE_DEFAULT, DEADLINE_MAX};
 use crate::request::{Head, Put, Uploaded, damaged_body, new_object, new_upload, object_too_large};
 use crate::usage::quota::{Growth, Step};
-use crate::writer::Writer;
 
 /// Chunks of one stream that are being written at a time.
 const WRITES: usize = 4;
@@ -95,14 +96,14 @@ pub(crate) fn seal_timeout(size: u64) -> Duration {
 
 /// Turns streams into uploads.
 pub(crate) struct StreamWriter {
-    writer: Writer,
+    backend: Arc<dyn Backend>,
     /// See [`WRITES_BEHIND`].
     behind: Semaphore,
 }
 
 impl StreamWriter {
-    pub(crate) fn new(writer: Writer) -> Self {
-        Self { writer, behind: Semaphore::new(WRITES_BEHIND) }
+    pub(crate) fn new(backend: Arc<dyn Backend>) -> Self {
+        Self { backend, behind: Semaphore::new(WRITES_BEHIND) }
     }
 
     /// See [`crate::ObjectApi::put_body`]. `admit` judges each chunk and then the commit, given the size so far. What has
@@ -114,14 +115,16 @@ impl StreamWriter {
         trailer: impl FnOnce() -> Trailer,
         admit: impl Fn(u64, Growth<'static>) -> A + Sync,
     ) -> Result<Record, Error> {
-        let (writer, id) = (&self.writer, self.writer.fresh_upload_id());
-        let mut upload = Unnamed { writer: writer.clone(), upload: Some((put.name.clone(), id)) };
+        let (backend, id) = (&self.backend, self.backend.fresh_upload_id());
+        let mut upload = Unnamed { backend: backend.clone(), upload: Some((put.name.clone(), id)) };
         let outcome = self.put_upload(put, id, pieces, trailer, admit).await;
         let name = upload.upload.take().expect("it was set above").0;
         // Before the answer, so that the client's next write does not meet these bytes in its quota.
         if outcome.as_ref().is_err_and(|error| error.code != Code::OutcomeUnknown) {
-            let writer = writer.clone();
-            drop(timeout(ABORT_WAIT_MAX, tasks::spawn(async move { writer.give_up(&name, id).await })).await);
+            let backend = backend.clone();
+            drop(
+                timeout(ABORT_WAIT_MAX, tasks::spawn(async move { backend.give_up(&name, id).await })).await,
+            );
         }
         outcome
     }
@@ -134,7 +137,7 @@ impl StreamWriter {
         trailer: impl FnOnce() -> Trailer,
         admit: impl Fn(u64, Growth<'static>) -> A + Sync,
     ) -> Result<Record, Error> {
-        let (StreamedPut { name, op, retry, mut head, .. }, writer) = (put, &self.writer);
+        let (StreamedPut { name, op, retry, mut head, .. }, backend) = (put, &self.backend);
         let admit_chunk = |index, bytes| {
             admit(
                 index * CHUNK_BYTES + bytes,
@@ -145,8 +148,8 @@ impl StreamWriter {
         let uploaded = match (self.write_chunks(&name, upload, pieces, &[], admit_chunk).await, op) {
             (Err(refusal), Some(op)) if retry && refusal.code == Code::DiskFull => {
                 let record =
-                    writer.written_before(&name, op, refusal, Instant::now() + DEADLINE_DEFAULT).await?;
-                writer.give_up_if_spare(&name, upload, &record).await;
+                    backend.settle(&name, Some(op), refusal, Instant::now() + DEADLINE_DEFAULT).await?;
+                backend.give_up_if_spare(&name, upload, &record).await;
                 return Ok(record);
             }
             (uploaded, _) => uploaded?,
@@ -159,7 +162,7 @@ impl StreamWriter {
         sometimes!("a streamed put has written its chunks");
         let permit = admit(uploaded.size, Step::Commit.into()).await?;
         let put = Put { name, op, retry, condition: permit.condition, object: new_upload(head, uploaded) };
-        writer.put_permitted(permit, put, Instant::now() + seal_timeout(uploaded.size)).await
+        permit.put(backend, put, Instant::now() + seal_timeout(uploaded.size)).await
     }
 
     /// Writes the chunks of an upload. Each piece is 1 MiB, but for the last. Those that are `present` are only hashed;
@@ -189,7 +192,7 @@ impl StreamWriter {
             let write = || async {
                 let _permit = admit(index, len).await?;
                 let deadline = Instant::now() + DEADLINE_MAX;
-                self.writer.backend.write_chunk(name.clone(), upload, chunk.clone(), deadline).await
+                self.backend.write_chunk(name.clone(), upload, chunk.clone(), deadline).await
             };
             Ok((len, with_retries(write).await?))
         };
@@ -218,7 +221,7 @@ async fn with_retries<F: Future<Output = Result<Hash, Error>>>(write: impl Fn() 
 
 /// An upload that is given up when this is dropped: also where the client goes, and nobody goes on with its request.
 struct Unnamed {
-    writer: Writer,
+    backend: Arc<dyn Backend>,
     upload: Option<(ObjectName, UploadId)>,
 }
 
@@ -227,8 +230,8 @@ impl Drop for Unnamed {
         if let Some((name, upload)) = self.upload.take()
             && Handle::try_current().is_ok()
         {
-            let writer = self.writer.clone();
-            tasks::spawn(async move { writer.give_up(&name, upload).await });
+            let backend = self.backend.clone();
+            tasks::spawn(async move { backend.give_up(&name, upload).await });
         }
     }
 }

@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::error::{Code, Error, Invalid};
-use holdfast_core::head::{HasHead as _, Head};
+use holdfast_core::head::HasHead as _;
 use holdfast_core::history::History;
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::{Object, Record, State};
+use holdfast_core::term::Version;
+use holdfast_core::versions::Changed;
 use holdfast_proto::convert::{
     condition_from_wire, condition_to_wire, hash_from_slice, info_from_wire, info_to_wire, optional_version,
     upload_from_wire, upload_to_wire,
@@ -16,7 +18,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::forward::Operation as Wire;
 use holdfast_proto::v1::forward_reply::Result as WireResult;
 
-use crate::mutation::{Deleted, Mutation, NewObject, OutcomeAnswer};
+use crate::mutation::{Deleted, Mutation, NewObject, OutcomeAnswer, Write};
 use crate::router::{Done, Operation};
 
 /// What arrived from a peer.
@@ -24,6 +26,8 @@ use crate::router::{Done, Operation};
 pub(crate) enum Arrived {
     /// For the key's leader.
     Operation(Operation),
+    /// The same, to be answered as a put or a delete.
+    Plain(Write),
     /// A linearizable read, for any replica.
     Get { head_only: bool },
 }
@@ -39,66 +43,7 @@ pub(crate) fn request(
     let key = name.key.as_str().to_owned();
     let mut head_only = false;
     let operation = match operation {
-        Operation::Put { op, condition, retry, object } => {
-            let (op_id, hash) = (op.to_bytes().to_vec().into(), object.hash.to_vec().into());
-            let (condition, retry, head) =
-                (condition_to_wire(*condition), *retry || astray, Head::of(object));
-            match object.upload {
-                Some((upload, size)) => {
-                    let upload = upload_to_wire(Some(upload));
-                    let complete = v1::CompleteRequest {
-                        bucket,
-                        key,
-                        op_id,
-                        condition,
-                        hash,
-                        retry,
-                        upload,
-                        size,
-                        ..Default::default()
-                    };
-                    Wire::Complete(complete.with_head(head))
-                }
-                None => {
-                    let body = object.body.clone();
-                    Wire::Put(
-                        v1::PutRequest {
-                            bucket,
-                            key,
-                            op_id,
-                            condition,
-                            hash,
-                            retry,
-                            body,
-                            ..Default::default()
-                        }
-                        .with_head(head),
-                    )
-                }
-            }
-        }
-        Operation::Delete { op, condition, retry } => Wire::Delete(v1::DeleteRequest {
-            bucket,
-            key,
-            op_id: op.to_bytes().to_vec().into(),
-            condition: condition_to_wire(*condition),
-            retry: *retry || astray,
-            to_life: None,
-            attempt: 0,
-        }),
-        Operation::Change(Mutation { op, condition, retry }, change, notice) => {
-            let (op_id, condition) = (op.to_bytes().to_vec().into(), condition_to_wire(*condition));
-            let request = v1::VersionRequest {
-                bucket,
-                key,
-                op_id,
-                condition,
-                retry: *retry || astray,
-                ..Default::default()
-            };
-            let notice = notice.as_deref().map(Into::into);
-            Wire::Change(Box::new(v1::VersionChange { notice, ..v1::VersionChange::new(request, change) }))
-        }
+        Operation::Write(write) => write_to_wire(bucket, key, write, astray),
         Operation::Ack(through) => Wire::Ack(v1::AckEvents { bucket, key, through: Some((*through).into()) }),
         Operation::Inspect => Wire::Inspect(v1::GetRequest { bucket, key, ..v1::GetRequest::default() }),
         Operation::Outcome { op } => {
@@ -111,6 +56,38 @@ pub(crate) fn request(
         Operation::Renew => Wire::Renew(v1::GetRequest { bucket, key, ..v1::GetRequest::default() }),
     };
     v1::Forward { operation: Some(operation), timeout_ms: millis(patience), hops, head_only }
+}
+
+/// A plain write goes as the message that every release knows.
+fn write_to_wire(bucket: String, key: String, write: &Write, astray: bool) -> Wire {
+    let Mutation { op, condition, retry } = write.mutation;
+    let (op_id, condition, retry) =
+        (op.to_bytes().to_vec().into(), condition_to_wire(condition), retry || astray);
+    if !write.is_plain() {
+        let request = v1::VersionRequest { bucket, key, op_id, condition, retry, ..Default::default() };
+        let notice = write.notice.as_deref().map(Into::into);
+        return Wire::Change(Box::new(v1::VersionChange {
+            notice,
+            ..v1::VersionChange::new(request, &write.change)
+        }));
+    }
+    let Some(mut object) = write.object().map(|object| NewObject::of(object)) else {
+        return Wire::Delete(v1::DeleteRequest {
+            bucket,
+            key,
+            op_id,
+            condition,
+            retry,
+            ..Default::default()
+        });
+    };
+    let (head, hash, body) = (object.take_head(), object.hash.to_vec().into(), object.body);
+    let Some((upload, size)) = object.upload else {
+        let put = v1::PutRequest { bucket, key, op_id, condition, hash, retry, body, ..Default::default() };
+        return Wire::Put(put.with_head(head));
+    };
+    let body = v1::CompleteRequest { upload: upload_to_wire(Some(upload)), size, hash, ..Default::default() };
+    Wire::Complete(v1::CompleteRequest { bucket, key, op_id, condition, retry, ..body }.with_head(head))
 }
 
 /// A read passed on by a node that holds no replica of the key.
@@ -130,17 +107,18 @@ fn millis(duration: Duration) -> u32 {
 /// What a peer asks, checked.
 pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Invalid> {
     let head_only = forward.head_only;
+    let mutation = |op: &[u8], condition, retry| {
+        Ok::<_, Invalid>(Mutation {
+            op: OpId::from_slice(op)?,
+            condition: condition_from_wire(Option::as_ref(&condition))?,
+            retry,
+        })
+    };
     match forward.operation.ok_or(Invalid::new("a forward without an operation"))? {
         Wire::Put(mut put) => {
             let name = ObjectName::stored(&put.bucket, &put.key)?;
             let object = NewObject::new(put.take_head(), put.body, None, hash_from_slice(&put.hash)?);
-            let operation = Operation::Put {
-                op: OpId::from_slice(&put.op_id)?,
-                condition: condition_from_wire(put.condition.as_ref())?,
-                retry: put.retry,
-                object,
-            };
-            Ok((name, Arrived::Operation(operation)))
+            Ok((name, Arrived::Plain(Write::put(mutation(&put.op_id, put.condition, put.retry)?, &object))))
         }
         Wire::Complete(mut complete) => {
             let name = ObjectName::stored(&complete.bucket, &complete.key)?;
@@ -151,22 +129,13 @@ pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
                 Some((upload, complete.size)),
                 hash,
             );
-            let operation = Operation::Put {
-                op: OpId::from_slice(&complete.op_id)?,
-                condition: condition_from_wire(complete.condition.as_ref())?,
-                retry: complete.retry,
-                object,
-            };
-            Ok((name, Arrived::Operation(operation)))
+            let mutation = mutation(&complete.op_id, complete.condition, complete.retry)?;
+            Ok((name, Arrived::Plain(Write::put(mutation, &object))))
         }
         Wire::Delete(delete) => {
             let name = ObjectName::stored(&delete.bucket, &delete.key)?;
-            let operation = Operation::Delete {
-                op: OpId::from_slice(&delete.op_id)?,
-                condition: condition_from_wire(delete.condition.as_ref())?,
-                retry: delete.retry,
-            };
-            Ok((name, Arrived::Operation(operation)))
+            let mutation = mutation(&delete.op_id, delete.condition, delete.retry)?;
+            Ok((name, Arrived::Plain(Write::delete(mutation))))
         }
         Wire::Ack(ack) => {
             let through =
@@ -176,10 +145,8 @@ pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
         Wire::Change(mut change) => {
             let notice = change.notice.take().map(|notice| notice.try_into().map(Arc::new)).transpose()?;
             let (request, change) = change.checked()?;
-            let (op, condition) =
-                (OpId::from_slice(&request.op_id)?, condition_from_wire(request.condition.as_ref())?);
-            let operation =
-                Operation::Change(Mutation { op, condition, retry: request.retry }, change, notice);
+            let mutation = mutation(&request.op_id, request.condition, request.retry)?;
+            let operation = Operation::Write(Write { mutation, change, notice });
             Ok((ObjectName::stored(&request.bucket, &request.key)?, Arrived::Operation(operation)))
         }
         Wire::Inspect(get) => {
@@ -200,10 +167,25 @@ pub(crate) fn arrived(forward: v1::Forward) -> Result<(ObjectName, Arrived), Inv
     }
 }
 
-/// The answer to a peer.
-pub(crate) fn reply(name: &ObjectName, put: bool, done: Result<Done, Error>) -> v1::ForwardReply {
+/// The answer to [`Arrived::Plain`]. `object`: that of a put.
+pub(crate) fn plain_reply(
+    name: &ObjectName,
+    object: Option<&Object>,
+    done: Result<Done, Error>,
+    now_unix_ms: impl FnOnce() -> u64,
+) -> v1::ForwardReply {
+    let result = match object {
+        Some(object) => done.and_then(Done::changed).map(|changed| {
+            WireResult::Put(v1::PutResponse { info: info(name, &changed.record_of(object, now_unix_ms)) })
+        }),
+        None => Deleted::of(done.and_then(Done::changed)).map(|it| WireResult::Delete(it.to_wire())),
+    };
+    v1::ForwardReply { result: Some(result.unwrap_or_else(|error| WireResult::Error((&error).into()))) }
+}
+
+/// Any other answer to a peer.
+pub(crate) fn reply(name: &ObjectName, done: Result<Done, Error>) -> v1::ForwardReply {
     let result = match done {
-        Ok(Done::Record(record)) if put => WireResult::Put(v1::PutResponse { info: info(name, &record) }),
         Ok(Done::Record(record)) => {
             let object = record.object();
             WireResult::Get(v1::GetResponse {
@@ -213,14 +195,14 @@ pub(crate) fn reply(name: &ObjectName, put: bool, done: Result<Done, Error>) -> 
                 ..v1::GetResponse::default()
             })
         }
-        Ok(Done::Deleted(deleted)) => WireResult::Delete(deleted.to_wire()),
+
         Ok(Done::Outcome(outcome)) => WireResult::Outcome(outcome_to_wire(outcome)),
         Ok(Done::Renewed) => WireResult::Renewed(v1::Renewed {}),
-        Ok(Done::Changed(changed)) => WireResult::Changed((*changed).into()),
+        Ok(Done::Changed(changed)) => WireResult::Changed(changed.into()),
         Ok(Done::Inspected(record)) => {
             WireResult::Inspected(v1::Inspected { record: record.as_ref().map(Into::into) })
         }
-        Ok(Done::HasVersions) => unreachable!("the router hands it to the reviser"),
+
         Err(error) => WireResult::Error((&error).into()),
     };
     v1::ForwardReply { result: Some(result) }
@@ -235,21 +217,20 @@ pub(crate) fn result(
     let with_body = matches!(operation, Operation::Resolve { head_only: false });
     match (operation, reply.result) {
         (_, Some(WireResult::Error(error))) => Err(Error::try_from(error)?),
-        (Operation::Put { .. }, Some(WireResult::Put(put))) => {
-            Ok(Done::Record(record(name, put.info, None, None)?))
+        (Operation::Write(_), Some(WireResult::Put(put))) => {
+            let (version, object) = head(name, put.info)?;
+            Ok(Done::Changed(Changed::of(version, &object)))
         }
-        (Operation::Delete { .. }, Some(WireResult::Delete(delete))) => {
+        (Operation::Write(_), Some(WireResult::Delete(delete))) => {
             let version = optional_version(&delete.version)?;
-            Ok(Done::Deleted(Deleted { found: delete.deleted, version }))
+            Deleted { found: delete.deleted, version }.into_written().map(Done::Changed)
         }
         (Operation::Outcome { .. }, Some(WireResult::Outcome(outcome))) => {
             Ok(Done::Outcome(outcome_from_wire(&outcome)?))
         }
         (Operation::Resolve { .. }, Some(WireResult::Get(get))) => get_result(name, with_body, get),
         (Operation::Renew | Operation::Ack(_), Some(WireResult::Renewed(_))) => Ok(Done::Renewed),
-        (Operation::Change(..), Some(WireResult::Changed(changed))) => {
-            Ok(Done::Changed(Box::new(changed.try_into()?)))
-        }
+        (Operation::Write(_), Some(WireResult::Changed(changed))) => Ok(Done::Changed(changed.try_into()?)),
         (Operation::Inspect, Some(WireResult::Inspected(found))) => {
             Ok(Done::Inspected(found.record.map(Record::try_from).transpose()?))
         }
@@ -261,7 +242,9 @@ pub(crate) fn result(
 pub(crate) fn get_result(name: &ObjectName, with_body: bool, get: v1::GetResponse) -> Result<Done, Error> {
     let upload = upload_from_wire(&get.upload)?;
     let body = (with_body && upload.is_none()).then_some(get.body);
-    Ok(Done::Record(record(name, get.info, upload, body)?))
+    let (version, object) = head(name, get.info)?;
+    let state = State::Object(Object { upload, body, ..object });
+    Ok(Done::Record(Record::new(version, state, History::default())))
 }
 
 /// What clients are told of an object.
@@ -269,18 +252,12 @@ pub(crate) fn info(name: &ObjectName, record: &Record) -> Option<v1::ObjectInfo>
     Some(info_to_wire(&name.key, record.version, record.object()?))
 }
 
-fn record(
-    name: &ObjectName,
-    info: Option<v1::ObjectInfo>,
-    upload: Option<UploadId>,
-    body: Option<bytes::Bytes>,
-) -> Result<Record, Invalid> {
+fn head(name: &ObjectName, info: Option<v1::ObjectInfo>) -> Result<(Version, Object), Invalid> {
     let info = info.ok_or(Invalid::new("a peer answered without the object's head"))?;
     if info.key != name.key.as_str() {
         return Err(Invalid::new("a peer answered for another key"));
     }
-    let (version, object) = info_from_wire(info)?;
-    Ok(Record::new(version, State::Object(Object { upload, body, ..object }), History::default()))
+    info_from_wire(info)
 }
 
 fn outcome_to_wire(outcome: OutcomeAnswer) -> v1::OutcomeResponse {

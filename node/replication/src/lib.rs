@@ -55,7 +55,7 @@ pub use events::backlog::{Backlog, TAKEOVER_MS};
 pub use events::lane::Lane;
 pub use inventory::digest_of;
 pub use lister::Lister;
-pub use mutation::{Deleted, Mutation, NewObject, OutcomeAnswer};
+pub use mutation::{Deleted, Mutation, NewObject, OutcomeAnswer, Write};
 pub use pacer::CopyPacer;
 pub use peer_service::PeerService;
 pub use promise::Promise;

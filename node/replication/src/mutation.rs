@@ -6,14 +6,48 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::events::Notice;
 use holdfast_core::head::Head;
 use holdfast_core::headers::MODIFIED_ATTRIBUTE;
 use holdfast_core::history::History;
 use holdfast_core::ids::{OpId, UploadId};
 use holdfast_core::record::{Object, Record, State};
-use holdfast_core::term::Version;
-use holdfast_core::versions::{Change, Changed, Keep};
+use holdfast_core::term::{Ballot, Version};
+use holdfast_core::versions::{Change, Changed, Keep, VersionId};
 use holdfast_proto::v1;
+
+/// One write to a key, as it travels from the object API to the key's leader.
+#[derive(Clone, Debug)]
+pub struct Write {
+    /// Its identity and condition.
+    pub mutation: Mutation,
+    /// What it does.
+    pub change: Change,
+    /// The hooks that get its event.
+    pub notice: Option<Arc<Notice>>,
+}
+
+impl Write {
+    /// A put that keeps and announces nothing.
+    pub fn put(mutation: Mutation, object: &NewObject) -> Self {
+        Self { mutation, change: object.to_change(Keep::default()), notice: None }
+    }
+
+    /// The same for a delete.
+    pub fn delete(mutation: Mutation) -> Self {
+        Self { mutation, change: Change::Delete(Keep::default()), notice: None }
+    }
+
+    /// Whether it needs neither versions nor events, so that nodes of every release can make it.
+    pub fn is_plain(&self) -> bool {
+        self.notice.is_none() && self.change.is_plain()
+    }
+
+    /// The object that it adds.
+    pub fn object(&self) -> Option<&Arc<Object>> {
+        if let Change::Write { object, .. } = &self.change { Some(object) } else { None }
+    }
+}
 
 /// An object to be put, as it came from the client.
 #[derive(Clone, Debug)]
@@ -42,7 +76,22 @@ impl NewObject {
         Self { content_type, metadata, headers, body, upload, hash }
     }
 
-    pub(crate) fn to_object(&self, modified_unix_ms: u64) -> Object {
+    /// The inverse of [`Self::to_object`] with a time of 0.
+    pub fn of(object: &Object) -> Self {
+        let mut head = Head::of(object);
+        if object.modified_unix_ms > 0 {
+            head.headers.insert(MODIFIED_ATTRIBUTE.to_owned(), object.modified_unix_ms.to_string());
+        }
+        Self::new(
+            head,
+            object.body.clone().unwrap_or_default(),
+            object.upload.zip(Some(object.size)),
+            object.hash,
+        )
+    }
+
+    /// With this time, unless it brings one from a backup.
+    pub fn to_object(&self, modified_unix_ms: u64) -> Object {
         let ((upload, size), mut head) = (self.upload.unzip(), Head::of(self));
         let restored_unix_ms = head.headers.remove(MODIFIED_ATTRIBUTE).and_then(|time| time.parse().ok());
         let size = size.unwrap_or(self.body.len() as u64);
@@ -63,10 +112,7 @@ impl NewObject {
 
     /// The record that such a change has written, without its body. `now_unix_ms` serves if it has been replaced since.
     pub fn to_written(&self, changed: &Changed, now_unix_ms: u64) -> Record {
-        let mut object = Object { body: None, ..self.to_object(now_unix_ms) };
-        object.modified_unix_ms = changed.modified_unix_ms.unwrap_or(object.modified_unix_ms);
-        changed.id.set(&mut object);
-        Record::new(changed.version, State::Object(object), History::default())
+        changed.record_of(&self.to_object(0), || now_unix_ms)
     }
 }
 
@@ -91,6 +137,25 @@ pub struct Deleted {
 }
 
 impl Deleted {
+    /// From the result of its [`Write`].
+    pub fn of(written: Result<Changed, Error>) -> Result<Self, Error> {
+        match written {
+            Ok(changed) => Ok(Self { found: true, version: Some(changed.version) }),
+            Err(Error { code: Code::NotFound, tombstone, .. }) => {
+                Ok(Self { found: false, version: tombstone.map(|version| *version) })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The inverse of [`Self::of`].
+    pub fn into_written(self) -> Result<Changed, Error> {
+        match self.found {
+            true => Ok(Changed::new(self.version.unwrap_or(Version(Ballot::ZERO)), VersionId::Null)),
+            false => Err(Error::not_found(self.version)),
+        }
+    }
+
     /// As clients and peers are told.
     pub fn to_wire(self) -> v1::DeleteResponse {
         let version = self.version.map(|version| version.to_text()).unwrap_or_default();

@@ -131,17 +131,21 @@ impl PeerService {
         if self.cluster.peers.is_leaving() {
             sometimes!("a request is passed on to a node that is stopping");
             let error = Error::new(Code::Unavailable, "this node is stopping");
-            return forward::reply(&name, false, Err(error));
+            return forward::reply(&name, Err(error));
         }
         match arrived {
             Arrived::Operation(operation) => {
-                let put = matches!(operation, Operation::Put { .. });
-                let done = self.router.route(&name, &operation, hops, deadline).await;
-                forward::reply(&name, put, done)
+                forward::reply(&name, self.router.route(&name, &operation, hops, deadline).await)
+            }
+            Arrived::Plain(write) => {
+                let object = write.object().cloned();
+                let done = self.router.route(&name, &Operation::Write(write), hops, deadline).await;
+                let now_unix_ms = || self.cluster.clock(name.partition()).stamp_unix_ms;
+                forward::plain_reply(&name, object.as_deref(), done, now_unix_ms)
             }
             Arrived::Get { head_only } => {
                 let record = self.reader.read(&name, head_only, hops, deadline).await;
-                forward::reply(&name, false, record.map(Done::Record))
+                forward::reply(&name, record.map(Done::Record))
             }
         }
     }

@@ -5,25 +5,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::events::{Notice, Queue};
+use holdfast_core::events::Notice;
 use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
 use holdfast_core::record::{BODY_BYTES_MAX, Record};
-use holdfast_core::register::{Answer, Attempt, Request};
+use holdfast_core::register::{Answer, Request};
 use holdfast_core::sometimes;
+use holdfast_core::system_table::Reserve;
 use holdfast_core::term::Ballot;
-use holdfast_core::versions::{Change, Changed, Keep};
+use holdfast_core::versions::{Change, Changed, Clock, Keep};
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView, no_layout};
-use node_storage::store::{Room, Store, StoreError};
+use node_storage::store::{Room, Store};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::audit::Audit;
 use crate::copies::{CopyReader, HEDGE_AFTER};
 use crate::forward;
-use crate::mutation::{Deleted, Mutation, NewObject, OutcomeAnswer};
+use crate::mutation::{Deleted, Mutation, NewObject, OutcomeAnswer, Write};
 use crate::proposer::Proposer;
 use crate::versions::reviser::Reviser;
 
@@ -43,18 +43,7 @@ const RETRY_PAUSE: (Duration, Duration) = (Duration::from_millis(2), Duration::f
 /// What a key's leader is asked.
 #[derive(Clone, Debug)]
 pub(crate) enum Operation {
-    Put {
-        op: OpId,
-        condition: Condition,
-        retry: bool,
-        object: NewObject,
-    },
-    Delete {
-        op: OpId,
-        condition: Condition,
-        retry: bool,
-    },
-    Change(Mutation, Change, Option<Arc<Notice>>),
+    Write(Write),
     /// Remove the events up to this ballot from the outbox.
     Ack(Ballot),
     Outcome {
@@ -73,17 +62,13 @@ impl Operation {
     /// How long a peer may take for it, with the body that comes or goes.
     pub(crate) fn forward_patience(&self) -> Duration {
         let body_bytes = match self {
-            Self::Put { object, .. } => object.body.len(),
-            Self::Resolve { head_only: false } | Self::Renew | Self::Ack(_) => BODY_BYTES_MAX,
-            // The body that it saves or brings back, and its own.
-            Self::Change(_, Change::Write { object, .. }, _) => {
-                BODY_BYTES_MAX + object.body.as_ref().map_or(0, |body| body.len())
+            Self::Write(write) => {
+                let own = write.object().and_then(|object| object.body.as_ref()).map_or(0, |body| body.len());
+                // It may also save a body, or bring one back.
+                own + if write.is_plain() { 0 } else { BODY_BYTES_MAX }
             }
-            Self::Change(..) => BODY_BYTES_MAX,
-            Self::Delete { .. }
-            | Self::Outcome { .. }
-            | Self::Inspect
-            | Self::Resolve { head_only: true } => 0,
+            Self::Resolve { head_only: false } | Self::Renew | Self::Ack(_) => BODY_BYTES_MAX,
+            Self::Outcome { .. } | Self::Inspect | Self::Resolve { head_only: true } => 0,
         };
         FORWARD_PATIENCE + Duration::from_millis(body_bytes as u64 / BODY_BYTES_PER_MS)
     }
@@ -93,15 +78,19 @@ impl Operation {
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant, reason = "nearly always a record, which a box would allocate for")]
 pub(crate) enum Done {
-    /// The record that was written or found, without history.
+    /// The record that was found, without history.
     Record(Record),
-    Deleted(Deleted),
+
     Outcome(OutcomeAnswer),
     Renewed,
-    Changed(Box<Changed>),
+    Changed(Changed),
     Inspected(Option<Record>),
-    /// It is a change of versions, or has met a key with some: it is for the [`Reviser`]. Only the leader sees this.
-    HasVersions,
+}
+
+impl Done {
+    pub(crate) fn changed(self) -> Result<Changed, Error> {
+        if let Self::Changed(changed) = self { Ok(changed) } else { Err(unexpected()) }
+    }
 }
 
 enum Target {
@@ -121,7 +110,12 @@ pub struct Router {
 }
 
 impl Router {
-    /// Writes an object. Answers the head of the new record.
+    /// Has the key's leader make a write. A delete of nothing errors with `NotFound`, and an outdated change with `ConditionFailed`.
+    pub async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error> {
+        self.route(name, &Operation::Write(write), 0, deadline).await?.changed()
+    }
+
+    /// [`Self::write`] of an object. Answers the head of the new record.
     pub async fn put(
         &self,
         name: &ObjectName,
@@ -129,28 +123,21 @@ impl Router {
         object: NewObject,
         deadline: Instant,
     ) -> Result<Record, Error> {
-        let Mutation { op, condition, retry } = mutation;
-        match self.route(name, &Operation::Put { op, condition, retry, object }, 0, deadline).await? {
-            Done::Record(record) => Ok(record),
-            _ => Err(unexpected()),
-        }
+        let changed = self.write(name, Write::put(mutation, &object), deadline).await?;
+        Ok(object.to_written(&changed, self.cluster.clock(name.partition()).stamp_unix_ms))
     }
 
-    /// Writes a tombstone.
+    /// [`Self::write`] of a tombstone.
     pub async fn delete(
         &self,
         name: &ObjectName,
         mutation: Mutation,
         deadline: Instant,
     ) -> Result<Deleted, Error> {
-        let Mutation { op, condition, retry } = mutation;
-        match self.route(name, &Operation::Delete { op, condition, retry }, 0, deadline).await? {
-            Done::Deleted(deleted) => Ok(deleted),
-            _ => Err(unexpected()),
-        }
+        Deleted::of(self.write(name, Write::delete(mutation), deadline).await)
     }
 
-    /// Changes a key's versions. A delete of nothing errors with `NotFound`, and an outdated change with `ConditionFailed`.
+    /// [`Self::write`], from its parts.
     pub async fn change(
         &self,
         name: &ObjectName,
@@ -159,10 +146,7 @@ impl Router {
         notice: Option<Arc<Notice>>,
         deadline: Instant,
     ) -> Result<Changed, Error> {
-        match self.route(name, &Operation::Change(mutation, change, notice), 0, deadline).await? {
-            Done::Changed(changed) => Ok(*changed),
-            _ => Err(unexpected()),
-        }
+        self.write(name, Write { mutation, change, notice }, deadline).await
     }
 
     /// Settles what became of `op`, fencing it if it has not taken effect.
@@ -197,19 +181,16 @@ impl Router {
         let mut patience = operation.forward_patience();
         // Many others wait for the same key.
         let mut crowded = false;
-        let changes =
-            matches!(operation, Operation::Put { .. } | Operation::Delete { .. } | Operation::Change(..));
+        let changes = matches!(operation, Operation::Write(_));
         // Whether a try with this op id may still be on its way somewhere.
         let mut astray = false;
         while Instant::now() < deadline {
             let Some(view) = self.cluster.view() else { return Err(no_layout()) };
             let ended = match self.target(&view, partition, &avoid, hops) {
-                Target::Here => match self.lead_here(name, operation, astray, deadline).await {
-                    Ok(Done::HasVersions) => {
-                        Box::pin(self.revise_here(name, operation, astray, deadline)).await
-                    }
-                    ended => ended,
-                },
+                Target::Here if let Operation::Write(write) = operation => {
+                    self.reviser.carry_out(self, name, write, astray, deadline).await.map(Done::Changed)
+                }
+                Target::Here => self.lead_here(name, operation, deadline).await,
                 Target::Peer(node) => {
                     let limit = patience.min(deadline - Instant::now());
                     let ask =
@@ -342,7 +323,7 @@ impl Router {
     }
 
     /// Whether it is for want of room that no majority of a partition's voters takes a new object.
-    pub(crate) async fn is_full(&self, partition: Partition) -> bool {
+    async fn is_full(&self, partition: Partition) -> bool {
         let Some(view) = self.cluster.view() else { return false };
         let quorum = view.quorum(partition);
         let answers = |node| node == self.cluster.me || self.cluster.peers.links.is_healthy(node);
@@ -370,90 +351,37 @@ impl Router {
         !quorum.is_majority(|node| with_room.contains(&Some(node)))
     }
 
-    /// Saved versions and queued events may use the first half of the reserve, since deletes need them. The rest is for purges.
-    pub(crate) async fn is_out_of_room(&self, partition: Partition) -> bool {
-        self.store.is_full() && *self.store.room().borrow() == Room::Scarce && self.is_full(partition).await
-    }
-
-    /// A plain put or delete comes here if its sender's settings are stale.
-    async fn revise_here(
-        &self,
-        name: &ObjectName,
-        operation: &Operation,
-        astray: bool,
-        deadline: Instant,
-    ) -> Result<Done, Error> {
-        let (mutation, change) = match *operation {
-            Operation::Change(mutation, ref change, _) => (mutation, change.clone()),
-            Operation::Put { op, condition, retry, ref object } => {
-                (Mutation { op, condition, retry }, object.to_change(Keep::default()))
-            }
-            Operation::Delete { op, condition, retry } => {
-                (Mutation { op, condition, retry }, Change::Delete(Keep::default()))
-            }
-            _ => return Err(unexpected()),
-        };
-        let mutation = Mutation { retry: mutation.retry || astray, ..mutation };
-        let notice = if let Operation::Change(.., notice) = operation { notice.as_ref() } else { None };
-        match (operation, self.reviser.carry_out(self, name, (mutation, &change, notice), deadline).await) {
-            (Operation::Put { object, .. }, Ok(changed)) => Ok(Done::Record(
-                object.to_written(&changed, self.cluster.clock(name.partition()).stamp_unix_ms),
-            )),
-            (Operation::Delete { .. }, Ok(changed)) => {
-                Ok(Done::Deleted(Deleted { found: true, version: Some(changed.version) }))
-            }
-            (Operation::Delete { .. }, Err(Error { code: Code::NotFound, tombstone, .. })) => {
-                Ok(Done::Deleted(Deleted { found: false, version: tombstone.map(|version| *version) }))
-            }
-            (_, changed) => changed.map(Box::new).map(Done::Changed),
+    /// Whether a new record of a partition is refused for lack of space.
+    pub(crate) async fn lacks_room(&self, partition: Partition, reserve: Reserve) -> bool {
+        match reserve {
+            Reserve::All => false,
+            Reserve::Half if !self.store.is_full() || *self.store.room().borrow() != Room::Scarce => false,
+            Reserve::Half | Reserve::Nothing => self.is_full(partition).await,
         }
     }
 
-    /// One request to this node's leader, without any step in side registers.
+    /// Errors if a change needs a time that the replicas' clocks do not give. Settings and plain deletes need none.
+    pub fn check_clock(&self, name: &ObjectName, change: &Change, is_plain: bool) -> Result<Clock, Error> {
+        let clock = self.cluster.clock(name.partition());
+        match change {
+            Change::Write { keep, .. } if !name.is_settings() => self.cluster.check_clock(clock, *keep)?,
+            Change::Delete(_) if !is_plain => self.cluster.check_clock(clock, Keep::default())?,
+            _ => {}
+        }
+        Ok(clock)
+    }
+
+    /// One request to this node's leader, other than a write.
     pub(crate) async fn lead_here(
         &self,
         name: &ObjectName,
         operation: &Operation,
-        astray: bool,
         deadline: Instant,
     ) -> Result<Done, Error> {
-        let partition = name.partition();
-        let clock = self.cluster.clock(partition);
-        if matches!(operation, Operation::Put { .. }) && !name.is_settings() {
-            self.cluster.check_clock(clock, Keep::default())?;
-        }
-        let unix_ms = clock.stamp_unix_ms;
-        let is_full = match operation {
-            Operation::Put { .. } if Queue::of(name).is_some() => self.is_out_of_room(partition).await,
-            // The bytes of a large one are there already.
-            Operation::Put { object, .. } if object.upload.is_none() && !name.is_settings() => {
-                self.is_full(partition).await
-            }
-            _ => false,
-        };
+        let unix_ms = self.cluster.clock(name.partition()).stamp_unix_ms;
         let request = match operation {
-            Operation::Put { op, retry, .. } if is_full => {
-                sometimes!("a put is refused because most of its key's replicas have no room");
-                if !retry && !astray {
-                    return Err(StoreError::DiskFull.into());
-                }
-                // An earlier try may have taken effect. If it has not, it never will.
-                Request::Outcome { op: *op, unix_ms }
-            }
-            Operation::Put { op, condition, retry, object } => Request::Put {
-                op: *op,
-                condition: *condition,
-                attempt: attempt(*retry || astray),
-                object: Arc::new(object.to_object(unix_ms)),
-            },
-            Operation::Delete { op, condition, retry } => Request::Delete {
-                op: *op,
-                condition: *condition,
-                attempt: attempt(*retry || astray),
-                unix_ms,
-            },
             Operation::Outcome { op } => Request::Outcome { op: *op, unix_ms },
-            Operation::Change(..) => return Ok(Done::HasVersions),
+            Operation::Write(_) => return Err(unexpected()),
             Operation::Resolve { .. } | Operation::Inspect => Request::Resolve,
             Operation::Renew => Request::Renew { unix_ms },
             Operation::Ack(through) => {
@@ -465,29 +393,14 @@ impl Router {
             }
         };
         match self.proposer.lead(name, request, deadline).await {
-            Answer::Put { version, modified_unix_ms } => {
-                let Operation::Put { object, .. } = operation else { return Err(unexpected()) };
-                self.audit.tell_acknowledged(name, version);
-                Ok(Done::Record(object.to_head(version, modified_unix_ms.unwrap_or(unix_ms))))
-            }
-            Answer::Deleted { found, version } => Ok(Done::Deleted(Deleted { found, version })),
             Answer::Committed(version) => {
                 self.audit.tell_acknowledged(name, version);
-                Ok(match operation {
-                    Operation::Put { object, .. } => Done::Record(object.to_head(version, unix_ms)),
-                    _ => Done::Outcome(OutcomeAnswer::Committed(version)),
-                })
+                Ok(Done::Outcome(OutcomeAnswer::Committed(version)))
             }
-            Answer::Fenced => match operation {
-                Operation::Put { .. } => Err(StoreError::DiskFull.into()),
-                _ => Ok(Done::Outcome(OutcomeAnswer::Fenced)),
-            },
-            Answer::Forgotten => match operation {
-                Operation::Put { op, .. } => Err(refused(Code::StaleOpId(*op))),
-                _ => Ok(Done::Outcome(OutcomeAnswer::Unknown)),
-            },
+            Answer::Fenced => Ok(Done::Outcome(OutcomeAnswer::Fenced)),
+            Answer::Forgotten => Ok(Done::Outcome(OutcomeAnswer::Unknown)),
             Answer::Renewed => Ok(Done::Renewed),
-            Answer::HasVersions => Ok(Done::HasVersions),
+
             Answer::Chosen(held) if matches!(operation, Operation::Inspect) => {
                 Ok(Done::Inspected(held.map(|(_, record)| record.head())))
             }
@@ -533,10 +446,6 @@ impl Router {
 }
 
 pub(crate) const CROWDED: &str = "too many operations are queued on this key: retry later";
-
-pub(crate) fn attempt(again: bool) -> Attempt {
-    if again { Attempt::Again } else { Attempt::Only }
-}
 
 pub(crate) fn refused(code: Code) -> Error {
     let message = match &code {

@@ -91,7 +91,7 @@ impl Authenticator {
             .chain(options.root.as_ref().map(|root| &root.secret))
             .map(root)
             .collect();
-        let (ambient, issuer_keys) = (shares.0.ambient.clone(), KeyCache::new(options.fetch.clone()));
+        let (ambient, issuer_keys) = (shares.0.ambient().clone(), KeyCache::new(options.fetch.clone()));
         Some(Self {
             data_key,
             settings,

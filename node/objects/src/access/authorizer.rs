@@ -12,7 +12,7 @@ use holdfast_core::access::{
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::ids::{BucketName, ObjectName, SYSTEM_BUCKET};
 use holdfast_core::record::Record;
 use node_env::tasks;
 use node_env::trail::{self, Stage, timed};
@@ -23,15 +23,15 @@ use crate::access::authenticator::Authenticator;
 use crate::access::pages::{AdminOrigins, FOREIGN_PAGE, foreign_page};
 use crate::access::reach::Reach;
 use crate::access::settings::Snapshot;
-use crate::access::settings_store::{SYSTEM_BUCKET, SettingsStore};
+use crate::access::settings_store::SettingsStore;
 use crate::access::{AUDIT, AccessOptions, invalid};
-use crate::context::RequestContext;
-use crate::operations::Backend;
+use crate::backend::Backend;
+use crate::context::{RequestContext, soon};
 use crate::principal::Principal;
 use crate::request::Put;
 use crate::shares::store::ShareStore;
 use crate::usage::quota::{Growth, Quotas, Reservation};
-use crate::writer::{WritePolicy, Writer};
+use crate::writer::WritePolicy;
 
 /// Denials that one node logs per second.
 const LOGGED_PER_S: u32 = 50;
@@ -73,13 +73,15 @@ impl WritePermit {
         |error| limit.filter(|_| matches!(error.code, Code::ConditionFailed(_))).map_or(error, |limit| *limit)
     }
 
-    /// Has `write` make the put, as it is permitted.
-    pub(crate) async fn put<F: Future<Output = Result<Record, Error>> + Send + 'static>(
+    /// Makes the put, as it is permitted.
+    pub(crate) async fn put(
         self,
+        backend: &Arc<dyn Backend>,
         put: Put,
         deadline: Instant,
-        write: impl Fn(Put) -> F + Send + Sync + 'static,
     ) -> Result<Record, Error> {
+        let (backend, policy) = (backend.clone(), self.policy.clone());
+        let write = move |put| put_uploaded(backend.clone(), put, policy.clone(), deadline);
         let (put, reach) = (Put { condition: self.condition, ..put }, self.reach.clone());
         let written = match reach.is_all() {
             true => write(put).boxed(),
@@ -111,6 +113,27 @@ impl WritePermit {
     }
 }
 
+/// Makes an upload an object. An attempt before this one may have done so with an upload of its own: then this one
+/// is given up, and nobody waits for that.
+async fn put_uploaded(
+    backend: Arc<dyn Backend>,
+    put: Put,
+    policy: WritePolicy,
+    deadline: Instant,
+) -> Result<Record, Error> {
+    let repeated = put.object.upload.filter(|_| put.retry).map(|(upload, _)| (put.name.clone(), upload));
+    let record = backend.put(put, &policy, deadline).await?;
+    if let Some((name, upload)) = repeated {
+        let version = record.version;
+        tasks::spawn(async move {
+            if let Ok(written) = backend.written(&name, version, soon()).await {
+                backend.give_up_if_spare(&name, upload, &written).await;
+            }
+        });
+    }
+    Ok(record)
+}
+
 /// Decides for [`crate::ObjectApi`] and [`crate::AdminApi`].
 pub(crate) struct Authorizer {
     pub(crate) is_enforced: bool,
@@ -127,24 +150,24 @@ pub(crate) struct Authorizer {
 }
 
 impl Authorizer {
-    pub(crate) fn new(writer: &Writer, options: Option<&AccessOptions>) -> Self {
+    pub(crate) fn new(backend: &Arc<dyn Backend>, options: Option<&AccessOptions>) -> Self {
         let is_enforced = options.is_some_and(|options| options.is_enforced);
         let settings = Arc::new(SettingsStore::new(
-            writer.clone(),
+            backend.clone(),
             options.and_then(|options| options.data_key.clone()),
             is_enforced,
         ));
         Self {
             is_enforced,
-            backend: writer.backend.clone(),
+            backend: backend.clone(),
             authenticator: options.and_then(|options| {
-                Authenticator::new(options, settings.clone(), ShareStore(writer.clone()))
+                Authenticator::new(options, settings.clone(), ShareStore(backend.clone()))
             }),
             settings,
             follows_settings: options.is_some(),
             admin_origins: options.map(|options| options.admin_origins.clone()).unwrap_or_default(),
             foreign_page: foreign_page(),
-            quotas: Quotas::new(writer.backend.clone()),
+            quotas: Quotas::new(backend.clone()),
             log_rate: Mutex::default(),
             started: Instant::now(),
         }
@@ -256,7 +279,7 @@ impl Authorizer {
     }
 
     fn records_owners(&self) -> bool {
-        self.backend.extensions().feature_level() >= Attribute::OWNER.level
+        self.backend.feature_level() >= Attribute::OWNER.level
     }
 
     /// Errors unless the caller has one of `verbs` on the key, perhaps only for its own objects.
@@ -414,7 +437,7 @@ impl Authorizer {
     }
 
     fn is_foreign_page(&self, principal: &Principal) -> bool {
-        !self.is_enforced && self.admin_origins.is_foreign(principal, self.backend.extensions())
+        !self.is_enforced && self.admin_origins.is_foreign(principal, &*self.backend)
     }
 
     /// Logs a refusal.

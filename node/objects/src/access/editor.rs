@@ -1,10 +1,12 @@
 //! An administrator's changes to buckets, access keys and issuers. access.proto describes each call.
 
+use std::sync::Arc;
+
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::access::{DEFAULT_ISSUER, Review, review};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::ids::{BucketName, KEY_BYTES_MAX};
+use holdfast_core::ids::{BucketName, KEY_BYTES_MAX, SYSTEM_BUCKET};
 use holdfast_core::listing::{Keys, Query};
 use holdfast_proto::v1;
 use parking_lot::Mutex;
@@ -19,12 +21,12 @@ use crate::access::data_key::DataKey;
 use crate::access::explain::explain;
 use crate::access::issuer::StoredIssuer;
 use crate::access::settings::{Document, StoredBucket, StoredKey};
-use crate::access::settings_store::{FRESH_FOR, SYSTEM_BUCKET};
+use crate::access::settings_store::FRESH_FOR;
 use crate::access::undo_config::dated_rules;
 use crate::access::{Fetch, invalid};
+use crate::backend::Backend;
 use crate::context::RequestContext;
 use crate::shares::store::ShareStore;
-use crate::writer::Writer;
 
 const KEY_NAME_BYTES_MAX: usize = 128;
 /// Buckets that are checked for an object at a time.
@@ -34,7 +36,7 @@ const PROBES: usize = 16;
 pub struct SettingsEditor<'a> {
     pub(crate) context: &'a RequestContext,
     pub(crate) authorizer: &'a Authorizer,
-    pub(crate) writer: &'a Writer,
+    pub(crate) backend: &'a Arc<dyn Backend>,
     pub(crate) fetch: Option<&'a Fetch>,
 }
 
@@ -42,7 +44,7 @@ impl SettingsEditor<'_> {
     /// The created buckets and those that hold an object, by name.
     pub async fn list_buckets(&self) -> Result<v1::ListBucketsResponse, Error> {
         let mut buckets = self.document().await?.buckets;
-        let mut others = self.writer.backend.buckets(self.context.deadline).await?;
+        let mut others = self.backend.buckets(self.context.deadline).await?;
         others.retain(|name| name.as_str() != SYSTEM_BUCKET && !buckets.contains_key(name.as_str()));
         let probes = stream::iter(others)
             .map(|name| async move { Ok::<_, Error>(self.has_objects(&name).await?.then_some(name)) });
@@ -68,13 +70,13 @@ impl SettingsEditor<'_> {
                     format!("bucket {name} already exists"),
                 ));
             }
-            let created_unix_ms = created.unwrap_or_else(|| self.writer.ambient.unix_ms());
+            let created_unix_ms = created.unwrap_or_else(|| self.backend.ambient().unix_ms());
             let bucket = document.buckets.entry(name.clone()).or_default();
             let [old, policy] = bucket.configure(config.clone())?;
             bucket.created_unix_ms = created_unix_ms;
             let issuers: Vec<_> = document.issuers.keys().map(String::as_str).collect();
             let mut review = review(&old, &policy, &issuers);
-            review.warnings.extend(dated_rules(&policy.undo, self.writer.ambient.unix_ms()));
+            review.warnings.extend(dated_rules(&policy.undo, self.backend.ambient().unix_ms()));
             if created.is_none() {
                 review.changes.insert(0, format!("created bucket {name}"));
             }
@@ -101,7 +103,7 @@ impl SettingsEditor<'_> {
                 removed(document.buckets.remove(&name), "bucket")
             })
             .await?;
-        ShareStore(self.writer.clone()).remove_all(&BucketName::new(&name)?).await.map(|()| changed)
+        ShareStore(self.backend.clone()).remove_all(&BucketName::new(&name)?).await.map(|()| changed)
     }
 
     /// Creates an access key.
@@ -112,7 +114,7 @@ impl SettingsEditor<'_> {
     /// The same, with given S3 credentials. Importing the same key again changes nothing.
     pub async fn import_key(&self, request: v1::ImportKeyRequest) -> Result<v1::CreateKeyResponse, Error> {
         let v1::ImportKeyRequest { request_id, key, access_key_id, secret_access_key } = request;
-        if self.writer.backend.extensions().feature_level() < FeatureLevel::USAGE {
+        if self.backend.feature_level() < FeatureLevel::USAGE {
             return Err(invalid("importing a key needs feature level 3: upgrade every node first"));
         }
         let credentials = Credentials::new(&access_key_id, &secret_access_key)?;
@@ -143,7 +145,7 @@ impl SettingsEditor<'_> {
             prefix,
             verbs,
             s3,
-            created_unix_ms: self.writer.ambient.unix_ms(),
+            created_unix_ms: self.backend.ambient().unix_ms(),
         };
         key.caller()?;
         // From the request, so that a retry gives the same key.
@@ -252,8 +254,12 @@ impl SettingsEditor<'_> {
         request: v1::ExportSettingsRequest,
     ) -> Result<v1::ExportedSettings, Error> {
         self.check_attributes()?;
-        let export =
-            Export::of(self.document().await?, &request.bucket, self.data_key().ok(), &*self.writer.ambient);
+        let export = Export::of(
+            self.document().await?,
+            &request.bucket,
+            self.data_key().ok(),
+            &**self.backend.ambient(),
+        );
         Ok(v1::ExportedSettings { json: serde_json::to_string(&export).expect("it is text and numbers") })
     }
 
@@ -269,7 +275,7 @@ impl SettingsEditor<'_> {
             overwrites: request.overwrite,
             data_key: self.data_key().ok(),
             is_enforced: self.authorizer.is_enforced,
-            salt: self.writer.fresh_upload_id().0 as u64,
+            salt: self.backend.fresh_upload_id().0 as u64,
         };
         let imported = export.import(&mut self.document().await?, &target);
         if request.dry_run || !imported.items.iter().any(|item| item.restored) {
@@ -292,8 +298,8 @@ impl SettingsEditor<'_> {
 
     /// Below feature level 3 there are no backups, and no older node may meet the field.
     fn remember_removal(&self, document: &mut Document, name: String) {
-        if self.writer.backend.extensions().feature_level() >= FeatureLevel::USAGE {
-            remember_removal(document, name, self.writer.ambient.unix_ms());
+        if self.backend.feature_level() >= FeatureLevel::USAGE {
+            remember_removal(document, name, self.backend.ambient().unix_ms());
         }
     }
 
@@ -338,7 +344,7 @@ impl SettingsEditor<'_> {
     }
 
     pub(crate) async fn has_objects(&self, bucket: &BucketName) -> Result<bool, Error> {
-        has_objects(self.writer, bucket, self.context.deadline).await
+        has_objects(self.backend, bucket, self.context.deadline).await
     }
 
     fn data_key(&self) -> Result<&DataKey, Error> {
@@ -351,16 +357,16 @@ impl SettingsEditor<'_> {
 
 /// Old versions and delete markers count.
 pub(crate) async fn has_objects(
-    writer: &Writer,
+    backend: &Arc<dyn Backend>,
     bucket: &BucketName,
     deadline: Instant,
 ) -> Result<bool, Error> {
     let mut after = None;
     loop {
         let query = Query::new(bucket.clone(), "", None, after.as_deref(), 1)?;
-        let page = match writer.backend.extensions().versions() {
+        let page = match backend.versions() {
             Some(versions) => versions.list(query.of(Keys::Versioned), deadline).await?.0,
-            None => writer.backend.list(query, deadline).await?,
+            None => backend.list(query, deadline).await?,
         };
         after = page.next_after;
         if !page.objects.is_empty() || after.is_none() {

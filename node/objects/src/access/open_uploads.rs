@@ -10,7 +10,7 @@ use holdfast_core::ids::{ObjectName, UploadId};
 use quick_cache::sync::Cache;
 use tokio::time::Instant;
 
-use crate::operations::Backend;
+use crate::backend::Backend;
 
 /// An upload that was idle for this long gives way to its owner's new one.
 const ABANDONED_AFTER: Duration = Duration::from_secs(600);

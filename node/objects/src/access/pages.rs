@@ -4,7 +4,7 @@ use holdfast_core::access::{Caller, Verb};
 use holdfast_core::error::{Code, Error};
 
 use crate::access::bucket_config::Origin;
-use crate::operations::Extensions;
+use crate::backend::Backend;
 use crate::principal::Principal;
 
 pub(crate) const FOREIGN_PAGE: Error = Error::new(
@@ -25,7 +25,7 @@ impl AdminOrigins {
     }
 
     /// Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost, so DNS rebinding cannot pass for the console.
-    pub(crate) fn is_foreign(&self, principal: &Principal, cluster: &dyn Extensions) -> bool {
+    pub(crate) fn is_foreign(&self, principal: &Principal, cluster: &dyn Backend) -> bool {
         let is_trusted = |origin| {
             self.0.iter().any(|listed| listed == origin || listed == "*") || cluster.advertises(origin)
         };

@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::access::invalid;
 use crate::access::settings::{Document, Snapshot};
 use crate::access::settings_store::SettingsStore;
+use crate::writer::WritePolicy;
 
 /// Changes that are remembered, to recognize their retries.
 const REQUESTS_MAX: usize = 256;
@@ -113,8 +114,14 @@ impl Batch {
 async fn commit(lock: Arc<Mutex<Option<Batch>>>, store: Arc<SettingsStore>) {
     let mut open = lock.lock().await;
     let Some(Batch { base, document, deadline, on_written, outcome }) = open.take() else { return };
-    let written =
-        async { store.writer.put(store.put_of(&document, base.version)?, deadline).await.map(drop) }.await;
+    let written = async {
+        store
+            .backend
+            .put(store.put_of(&document, base.version)?, &WritePolicy::default(), deadline)
+            .await
+            .map(drop)
+    }
+    .await;
     if written.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {
         on_written.into_iter().for_each(|log| log());
     }

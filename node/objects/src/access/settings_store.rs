@@ -9,9 +9,10 @@ use std::time::Duration;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::ids::{ObjectName, SETTINGS_KEY};
+use holdfast_core::ids::ObjectName;
 use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_core::sometimes;
+use holdfast_core::system_table::SystemTable;
 use holdfast_core::term::Version;
 use node_env::tasks;
 use node_env::trail::{Stage, timed};
@@ -22,10 +23,8 @@ use crate::access::data_key::DataKey;
 use crate::access::settings::{Document, Snapshot};
 use crate::access::settings_batch::{Batches, Change};
 use crate::access::settings_level::check_level;
+use crate::backend::Backend;
 use crate::request::{Put, check_head, new_object, object_of};
-use crate::writer::Writer;
-
-pub(crate) use holdfast_core::ids::SYSTEM_BUCKET;
 
 /// An older snapshot is refreshed in the background.
 const REFRESH_AFTER: Duration = Duration::from_millis(500);
@@ -44,7 +43,7 @@ const UNCONFIRMED: Error = Error::new(
 
 /// Reads, caches and changes the settings.
 pub(crate) struct SettingsStore {
-    pub(super) writer: Writer,
+    pub(super) backend: Arc<dyn Backend>,
     data_key: Option<DataKey>,
     is_enforced: bool,
 
@@ -73,18 +72,18 @@ fn is_within(at: Option<Instant>, age: Duration) -> bool {
 }
 
 impl SettingsStore {
-    pub(crate) fn new(writer: Writer, data_key: Option<DataKey>, is_enforced: bool) -> Self {
+    pub(crate) fn new(backend: Arc<dyn Backend>, data_key: Option<DataKey>, is_enforced: bool) -> Self {
         // Anybody could write settings while the cluster was open: a secured one starts with a register of its own.
-        let key = data_key.as_ref().map_or(SETTINGS_KEY.to_owned(), |key| {
-            format!("{SETTINGS_KEY}-{}", &key.mac("holdfast settings name", b"").to_hex()[..16])
+        let row = data_key.as_ref().map_or(String::new(), |key| {
+            format!("-{}", &key.mac("holdfast settings name", b"").to_hex()[..16])
         });
         let snapshot =
             Arc::new(Snapshot::new(None, Document::default(), None).expect("there is nothing to parse"));
         Self {
-            writer,
+            backend,
             data_key,
             is_enforced,
-            name: ObjectName::new(SYSTEM_BUCKET, &key).expect("both are plain"),
+            name: SystemTable::SETTINGS.name(&row).expect("it is plain"),
             cached: watch::Sender::new(Cached {
                 snapshot,
                 read_at: None,
@@ -166,7 +165,7 @@ impl SettingsStore {
         let mut cached = self.cached.subscribe();
         let refreshed = async {
             while !is_fresh(&cached.borrow_and_update()) {
-                self.writer.backend.ready()?;
+                self.backend.ready()?;
                 self.refresh_soon();
                 // A client's last attempts must be answered in time, or it cannot tell that nothing was written.
                 if deadline < arrived + READ_TIMEOUT && is_within(cached.borrow().failed_at, 2 * READ_TIMEOUT)
@@ -247,7 +246,7 @@ impl SettingsStore {
 
     /// A linearizable read.
     pub(crate) async fn read(&self, deadline: Instant) -> Result<Arc<Snapshot>, Error> {
-        let (backend, known) = (&self.writer.backend, self.last_known());
+        let (backend, known) = (&self.backend, self.last_known());
         let version = match backend.head(self.name.clone(), deadline).await {
             Err(error) if error.code == Code::NotFound => None,
             head => Some(head?.version),
@@ -284,13 +283,13 @@ impl SettingsStore {
     }
 
     pub(super) fn put_of(&self, document: &Document, version: Option<Version>) -> Result<Put, Error> {
-        let level = self.writer.backend.extensions().feature_level();
+        let level = self.backend.feature_level();
         if level < FeatureLevel::SUPPORTED {
             check_level(&serde_json::to_value(document).expect("it is text and numbers"), level)?;
         }
         let mut body = serde_json::to_vec(document).expect("it is text and numbers");
         if let Some(key) = &self.data_key {
-            body = key.seal(body, &*self.writer.ambient);
+            body = key.seal(body, &**self.backend.ambient());
         }
         if body.len() > BODY_BYTES_MAX {
             return Err(Error::new(

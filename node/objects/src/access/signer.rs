@@ -77,7 +77,7 @@ pub(crate) async fn create_signer(
 /// Errors unless every node enforces all that a URL can carry.
 pub(crate) fn check_level(authorizer: &Authorizer) -> Result<(), Error> {
     authorizer.backend.ready()?;
-    if authorizer.backend.extensions().feature_level() >= FeatureLevel::USAGE {
+    if authorizer.backend.feature_level() >= FeatureLevel::USAGE {
         return Ok(());
     }
     Err(invalid(
@@ -131,7 +131,7 @@ pub(crate) async fn delegate<'a>(
         owner: signer.owner.clone().filter(|_| needs_owner),
         ..LinkToken::default()
     };
-    if authorizer.backend.extensions().feature_level() >= FeatureLevel::PINS {
+    if authorizer.backend.feature_level() >= FeatureLevel::PINS {
         link.seal_owner(&authenticator.data_key);
     }
     Ok(Some((link, &authenticator.data_key)))

@@ -132,7 +132,7 @@ impl HookApi<'_> {
         let (queues, deadline) = (&self.hooks.queues, self.editor.context.deadline);
         let replay = |queue: Queue, id| async move {
             let Some(mut entry) = queues.read(queue, id, deadline).await? else { return Ok(false) };
-            let now_unix_ms = queues.writer.clock(&queue.entry(id)).stamp_unix_ms;
+            let now_unix_ms = queues.backend.clock(&queue.entry(id)).stamp_unix_ms;
             (entry.wait, entry.stored.since_unix_ms, entry.stored.attempts) =
                 (Wait::default(), now_unix_ms, 0);
             queues.save(&entry, Queue::pending(queue.hook), deadline).await.map(|()| true)
@@ -217,10 +217,10 @@ impl HookApi<'_> {
     }
 
     fn random(&self) -> u128 {
-        self.editor.writer.fresh_upload_id().0
+        self.editor.backend.fresh_upload_id().0
     }
 
     fn now_unix_ms(&self) -> u64 {
-        self.editor.writer.ambient.unix_ms()
+        self.editor.backend.ambient().unix_ms()
     }
 }

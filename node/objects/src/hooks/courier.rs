@@ -14,10 +14,11 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::hook::StoredHook;
+use super::payload;
 use super::queues::{Entry, Queues};
 use super::sender::Sender;
-use super::{payload, soon};
 use crate::access::settings_store::SettingsStore;
+use crate::context::soon;
 
 const REQUESTS_AT_ONCE: usize = 16;
 /// After a failure of the cluster, not of the receiver.
@@ -104,7 +105,7 @@ impl Courier {
         let (stored, began) = (&mut entry.stored, Instant::now());
         let age_ms = self
             .queues
-            .writer
+            .backend
             .clock(&self.queue.entry(entry.id))
             .past_unix_ms
             .saturating_sub(stored.since_unix_ms);
@@ -125,7 +126,7 @@ impl Courier {
             age_ms,
         };
         let mut random = [0];
-        self.queues.writer.ambient.random(&mut random);
+        self.queues.backend.ambient().random(&mut random);
         let verdict = attempted.verdict(1000 * hook.retry_for_s, random[0]);
         self.breaker.lock().on_attempted(attempted);
         self.sender.count(hook.id, verdict != Verdict::Delivered);

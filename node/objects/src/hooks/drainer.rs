@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::queues::Queues;
-use super::soon;
+use crate::context::soon;
 
 /// Each acknowledgement may hold a body of 1 MiB.
 const KEYS_AT_ONCE: usize = 128;

@@ -16,12 +16,11 @@ use std::time::Duration;
 
 use holdfast_core::events::Queue;
 use node_env::Workers;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::access::AccessOptions;
 use crate::access::settings_store::SettingsStore;
-use crate::context::DEADLINE_DEFAULT;
-use crate::writer::Writer;
+use crate::backend::Backend;
 use courier::Courier;
 use drainer::Drainer;
 use queues::Queues;
@@ -55,9 +54,13 @@ pub struct HookStats {
 
 impl Hooks {
     /// `None`: the backend records no events.
-    pub(crate) fn new(writer: &Writer, settings: Arc<SettingsStore>, access: &AccessOptions) -> Option<Self> {
-        let queues = Queues { writer: writer.clone(), events: writer.backend.extensions().events()? };
-        let sender = Arc::new(Sender::new(access, writer.ambient.clone()));
+    pub(crate) fn new(
+        backend: &Arc<dyn Backend>,
+        settings: Arc<SettingsStore>,
+        access: &AccessOptions,
+    ) -> Option<Self> {
+        let queues = Queues { backend: backend.clone(), events: backend.events()? };
+        let sender = Arc::new(Sender::new(access, backend.ambient().clone()));
         Some(Self { settings, drainer: Drainer::new(queues.clone()), queues, sender })
     }
 
@@ -68,7 +71,7 @@ impl Hooks {
 
     pub(crate) fn stats(&self) -> HookStats {
         let (lanes, now_unix_ms) =
-            (self.queues.events.backlog.queues(), self.queues.writer.ambient.unix_ms());
+            (self.queues.events.backlog.queues(), self.queues.backend.ambient().unix_ms());
         let age_ms =
             |since: Option<u64>| since.map_or(0, |unix_ms| now_unix_ms.saturating_sub(unix_ms).max(1));
         let mut stats =
@@ -126,8 +129,4 @@ impl Hooks {
             changes.changed().await.expect("the settings are held here");
         }
     }
-}
-
-fn soon() -> Instant {
-    Instant::now() + DEADLINE_DEFAULT
 }

@@ -7,20 +7,20 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::events::{Event, EventId, HookId, Queue, Wait};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::listing::Query;
+use holdfast_core::system_table::SystemTable;
 use holdfast_core::term::Version;
 use holdfast_proto::v1;
 use node_replication::EventStore;
 use prost::Message as _;
 use tokio::time::Instant;
 
+use crate::backend::Backend;
 use crate::request::{Head, object_of};
-use crate::stream_writer::{StreamedPut, Trailer};
-use crate::writer::Writer;
 
 /// For any caller.
 #[derive(Clone)]
 pub(super) struct Queues {
-    pub(super) writer: Writer,
+    pub(super) backend: Arc<dyn Backend>,
     pub(super) events: Arc<EventStore>,
 }
 
@@ -79,14 +79,12 @@ impl Queues {
         if to == entry.queue {
             return Ok(());
         }
-        unless_overtaken(
-            self.writer.delete(entry.queue.entry(entry.id), None, unchanged, false, deadline).await,
-        )
+        unless_overtaken(self.backend.delete_row(entry.queue.entry(entry.id), unchanged, deadline).await)
     }
 
     /// Whether it was there.
     pub(super) async fn remove(&self, queue: Queue, id: EventId, deadline: Instant) -> Result<bool, Error> {
-        Ok(self.writer.delete(queue.entry(id), None, Condition::Always, false, deadline).await?.found)
+        self.backend.delete_row(queue.entry(id), Condition::Always, deadline).await
     }
 
     /// Up to `limit` ids from `from` on, and where the next page begins. Some may have left the queue.
@@ -105,16 +103,15 @@ impl Queues {
         let ObjectName { bucket, key: after } = queue.entry(EventId(gap.0.saturating_sub(1)));
         let query = Query::new(bucket, &queue.prefix(), None, Some(after.as_str()), limit - ids.len())?;
         let (listing, id_of) =
-            (self.writer.backend.list(query, deadline).await?, |key: &str| Some(Queue::of_key(key)?.1));
+            (self.backend.list(query, deadline).await?, |key: &str| Some(Queue::of_key(key)?.1));
         ids.extend(listing.objects.iter().filter_map(|(key, ..)| id_of(key.as_str())));
         Ok((ids, listing.next_after.as_deref().and_then(id_of).map(EventId::next)))
     }
 
     /// `None`: it is not known by the deadline.
     pub(super) async fn count(&self, queue: Queue, deadline: Instant) -> Option<u64> {
-        let (usage, bucket) =
-            (self.writer.backend.extensions().usage()?, queue.entry(EventId::default()).bucket);
-        Some(usage.total(&bucket, &queue.prefix(), deadline).await.ok()?.0.usage.objects)
+        let usage = self.backend.usage()?;
+        Some(usage.total(&SystemTable::bucket(), &queue.prefix(), deadline).await.ok()?.0.usage.objects)
     }
 
     async fn put(
@@ -125,12 +122,8 @@ impl Queues {
         wait: Wait,
         deadline: Instant,
     ) -> Result<(), Error> {
-        let put = StreamedPut::new(name, condition, Head { metadata: wait.to_metadata(), ..Head::default() });
-        unless_overtaken(
-            self.writer
-                .put(put.with_body(stored.encode_to_vec().into(), Trailer::default())?, deadline)
-                .await,
-        )
+        let head = Head { metadata: wait.to_metadata(), ..Head::default() };
+        unless_overtaken(self.backend.put_row(name, condition, head, stored.encode_to_vec(), deadline).await)
     }
 }
 

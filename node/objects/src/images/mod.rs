@@ -19,12 +19,13 @@ use node_storage::LargeBody;
 use tokio::time::{Instant, timeout};
 
 use crate::admission::Charge;
+use crate::backend::Backend;
 use crate::context::RequestContext;
 use crate::object_api::ObjectApi;
 use crate::opened::Opened;
-use crate::operations::Backend;
 use crate::request::object_of;
 use cache::Variants;
+
 pub use cache::{ImageStats, Variant};
 use pool::{Pool, STOPPING};
 

@@ -14,9 +14,10 @@ use node_replication::NewObject;
 use tokio::time::Instant;
 
 use super::Completion;
-use super::ledger::{Ledger, MultipartUpload, Slot, State, no_such_upload, soon};
+use super::ledger::{Ledger, MultipartUpload, Slot, State, no_such_upload};
 use super::part_reader::PartReader;
 use crate::access::authorizer::WritePermit;
+use crate::context::soon;
 use crate::local_copy::LocalCopy;
 use crate::request::{Head, Put, new_object, new_upload};
 use crate::stream_writer::{StreamWriter, seal_timeout};
@@ -59,7 +60,7 @@ impl Completer<'_> {
                     let attempted = self.attempt(upload).await;
                     // The copy may have taken the space that recording its failure needs.
                     if was_open && attempted.as_ref().is_err_and(|error| error.code == Code::DiskFull) {
-                        self.ledger.writer.give_up(&name, copy).await;
+                        self.ledger.backend.give_up(&name, copy).await;
                     }
                     if let Some(record) = attempted? {
                         return Ok(record.object().and_then(numbered_id));
@@ -72,7 +73,7 @@ impl Completer<'_> {
 
     /// The object, if it has put it. If not, the upload's record tells how to go on.
     async fn attempt(&self, upload: MultipartUpload) -> Result<Option<Record>, Error> {
-        let (writer, name, copy) = (&self.ledger.writer, upload.name.clone(), self.copy_id(&upload));
+        let (backend, name, copy) = (&self.ledger.backend, upload.name.clone(), self.copy_id(&upload));
         let attributes = || self.completion.attributes.clone();
         let object = match self.assemble(&upload, copy).await {
             Ok(object) => object,
@@ -86,7 +87,7 @@ impl Completer<'_> {
             (OpId(op), upload)
         } else {
             // Once the id is recorded, nobody can tell a stale one from one that took effect long ago.
-            let op = writer.fresh_op(writer.floor_of(&name, soon()).await?);
+            let op = backend.fresh_op(backend.floor_of(&name, soon()).await?);
             let committing = State::Committing { op: op.0, fingerprint: copy.0, attributes: attributes() };
             match self.ledger.advance(upload.clone(), committing).await? {
                 Some(upload) => (op, upload),
@@ -95,8 +96,7 @@ impl Completer<'_> {
         };
         sometimes!("a completion has recorded its op id");
         let put = Put { name: name.clone(), op: Some(op), retry: true, condition: self.condition, object };
-        let written =
-            writer.put_kept(put, self.policy.clone(), Instant::now() + seal_timeout(self.size)).await;
+        let written = backend.put(put, self.policy, Instant::now() + seal_timeout(self.size)).await;
         let Err(error) = written else {
             sometimes!("a completion has put its object");
             // If this fails, a retry or the sweeper finds the op id in the key's history.
@@ -126,7 +126,7 @@ impl Completer<'_> {
             Err(error) => error.code == Code::NotFound,
         };
         if is_spare {
-            self.ledger.writer.give_up(&name, copy).await;
+            self.ledger.backend.give_up(&name, copy).await;
         }
         refusal.filter(|_| stands).map_or(Ok(()), Err)
     }
@@ -138,13 +138,13 @@ impl Completer<'_> {
     async fn assemble(&self, upload: &MultipartUpload, copy: UploadId) -> Result<NewObject, Error> {
         let mut head = self.head.clone();
         head.headers.extend(self.completion.attributes.clone());
-        let backend = &*self.ledger.writer.backend;
+        let backend = &*self.ledger.backend;
         let parts = PartReader { backend, slot: self.slot, parts: &self.completion.parts };
         if self.size <= BODY_BYTES_MAX as u64 {
             return new_object(head, parts.whole().await?, None);
         }
         let present = backend.uploaded(upload.name.clone(), copy, soon()).await?;
-        let local = LocalCopy::new(backend.extensions(), &upload.name, copy);
+        let local = LocalCopy::new(backend, &upload.name, copy);
         let chunks = parts.pieces(&local, &present);
         // The completion was admitted as a whole.
         let admit = |_, _| future::ok(WritePermit::internal());

@@ -4,29 +4,28 @@
 //! compare-and-swap: open, committing, then completed or open again. Aborting deletes an open one.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, UploadId};
-use holdfast_core::listing::{LIST_LIMIT_MAX, Listing, Query};
+use holdfast_core::listing::Listing;
 use holdfast_core::record::Object;
+use holdfast_core::system_table::SystemTable;
 use holdfast_core::term::Version;
 use node_env::tasks;
 use node_replication::OutcomeAnswer;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
 
 use super::Parts;
-use crate::access::settings_store::SYSTEM_BUCKET;
-use crate::context::DEADLINE_DEFAULT;
+use crate::backend::Backend;
+use crate::context::soon;
 use crate::request::{Head, object_of};
-use crate::stream_writer::{StreamedPut, Trailer};
-use crate::writer::Writer;
 
-pub(super) const UPLOADS: &str = "uploads/";
-pub(super) const PARTS: &str = "parts/";
+pub(super) const UPLOADS: &str = SystemTable::UPLOADS.prefix;
+pub(super) const PARTS: &str = SystemTable::PARTS.prefix;
 /// The attribute of an unfinished upload's record that shows its key to a listing.
 const OPEN_KEY: &str = "s3:key";
 /// Parts that are deleted at a time.
@@ -82,7 +81,7 @@ pub(super) enum State {
 /// Reads and changes those registers, for any caller.
 #[derive(Clone)]
 pub(super) struct Ledger {
-    pub(super) writer: Writer,
+    pub(super) backend: Arc<dyn Backend>,
 }
 
 impl Slot {
@@ -91,12 +90,11 @@ impl Slot {
     }
 
     pub(super) fn part(&self, number: u32) -> ObjectName {
-        ObjectName::new(SYSTEM_BUCKET, &format!("{PARTS}{}/{number:05}", self.0))
-            .expect("a slot is short and plain")
+        SystemTable::PARTS.name(&format!("{}/{number:05}", self.0)).expect("a slot is short and plain")
     }
 
     pub(super) fn record(&self) -> ObjectName {
-        ObjectName::new(SYSTEM_BUCKET, &format!("{UPLOADS}{}", self.0)).expect("a slot is short and plain")
+        SystemTable::UPLOADS.name(&self.0).expect("a slot is short and plain")
     }
 
     /// From what follows [`UPLOADS`] or [`PARTS`] in a key.
@@ -140,8 +138,8 @@ impl Ledger {
     pub(super) async fn create(&self, name: &ObjectName, head: Head) -> Result<UploadId, Error> {
         let id = UploadId(
             OpId::from_parts(
-                self.writer.clock(name).stamp_unix_ms,
-                *self.writer.fresh_upload_id().to_bytes().first_chunk().expect("an id is longer"),
+                self.backend.clock(name).stamp_unix_ms,
+                *self.backend.fresh_upload_id().to_bytes().first_chunk().expect("an id is longer"),
             )
             .0,
         );
@@ -157,7 +155,7 @@ impl Ledger {
     }
 
     pub(super) async fn load(&self, slot: &Slot) -> Result<MultipartUpload, Error> {
-        let record = match self.writer.backend.get(slot.record(), soon()).await {
+        let record = match self.backend.get(slot.record(), soon()).await {
             Err(error) if error.code == Code::NotFound => return Err(no_such_upload()),
             record => record?,
         };
@@ -212,13 +210,13 @@ impl Ledger {
         let State::Committing { op, attributes, fingerprint } = upload.stored.state.clone() else {
             return Ok(());
         };
-        match self.writer.backend.outcome(upload.name.clone(), OpId(op), soon()).await? {
+        match self.backend.outcome(upload.name.clone(), OpId(op), soon()).await? {
             OutcomeAnswer::Committed(_) => {
                 self.advance(upload, State::Completed { attributes }).await.map(drop)
             }
             OutcomeAnswer::Fenced => {
                 self.advance(upload.clone(), State::Open).await?;
-                self.writer.give_up(&upload.name, UploadId(fingerprint)).await;
+                self.backend.give_up(&upload.name, UploadId(fingerprint)).await;
                 Ok(())
             }
             OutcomeAnswer::Unknown => {
@@ -246,8 +244,8 @@ impl Ledger {
     /// Deletes this version of the record, and then the parts. `false`: it has changed.
     pub(super) async fn remove(&self, upload: &MultipartUpload) -> Result<bool, Error> {
         match self
-            .writer
-            .delete(upload.slot.record(), None, Condition::IfVersion(upload.version), false, soon())
+            .backend
+            .delete_row(upload.slot.record(), Condition::IfVersion(upload.version), soon())
             .await
         {
             Err(Error { code: Code::ConditionFailed(_), .. }) => return Ok(false),
@@ -256,7 +254,7 @@ impl Ledger {
         if upload.result().is_none() {
             // A completion that was cut off has most likely copied all parts. Any other copy expires.
             if let Ok(parts) = self.parts(&upload.slot).await {
-                self.writer.give_up(&upload.name, upload.copy_id(&parts)).await;
+                self.backend.give_up(&upload.name, upload.copy_id(&parts)).await;
             }
             self.delete_parts_soon(&upload.slot);
         }
@@ -280,7 +278,7 @@ impl Ledger {
     }
 
     pub(super) async fn delete_parts(&self, slot: &Slot) -> Result<(), Error> {
-        let delete = |number| self.writer.delete(slot.part(number), None, Condition::Always, false, soon());
+        let delete = |number| self.backend.delete_row(slot.part(number), Condition::Always, soon());
         stream::iter(self.parts(slot).await?.into_keys())
             .map(delete)
             .buffer_unordered(DELETES)
@@ -312,14 +310,7 @@ impl Ledger {
     pub(super) fn pages(&self, prefix: String) -> BoxStream<'_, Result<Listing, Error>> {
         stream::try_unfold((prefix, Some(String::new())), move |(prefix, after)| async move {
             let Some(after) = after else { return Ok(None) };
-            let query = Query::new(
-                BucketName::new(SYSTEM_BUCKET)?,
-                &prefix,
-                Some("/"),
-                Some(&after),
-                LIST_LIMIT_MAX,
-            )?;
-            let mut page = self.writer.backend.list(query, soon()).await?;
+            let mut page = self.backend.rows(&prefix, &after, soon()).await?;
             let after = page.next_after.take();
             Ok(Some((page, (prefix, after))))
         })
@@ -332,22 +323,15 @@ impl Ledger {
             head.headers.insert(OPEN_KEY.to_owned(), stored.key.clone());
         }
         let body = serde_json::to_vec(stored).expect("it is text and numbers");
-        let put =
-            StreamedPut::new(slot.record(), condition, head).with_body(body.into(), Trailer::default())?;
-        Ok(self.writer.put(put, soon()).await?.version)
+        Ok(self.backend.put_row(slot.record(), condition, head, body, soon()).await?.version)
     }
 }
 
 /// The bucket and prefix under which the parts of a bucket's uploads are stored.
 pub(crate) fn parts_of_bucket(bucket: &BucketName) -> (BucketName, String) {
-    (BucketName::new(SYSTEM_BUCKET).expect("it is a valid name"), format!("{PARTS}{bucket}:"))
+    (SystemTable::bucket(), format!("{PARTS}{bucket}:"))
 }
 
 pub(super) fn no_such_upload() -> Error {
     Error::new(Code::NotFound, "there is no such upload: it was completed or aborted, or has expired")
-}
-
-/// The deadline of one step.
-pub(super) fn soon() -> Instant {
-    Instant::now() + DEADLINE_DEFAULT
 }

@@ -24,13 +24,14 @@ use holdfast_core::versions::VersionId;
 
 use crate::access::authorizer::{Authorizer, Intent, WritePermit};
 use crate::access::invalid;
-use crate::context::RequestContext;
+use crate::backend::Backend;
+use crate::context::{RequestContext, soon};
 use crate::request::{Head, object_too_large};
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Step};
-use crate::writer::Writer;
+use crate::writer::WritePolicy;
 use completer::Completer;
-use ledger::{Ledger, Slot, no_such_upload, soon};
+use ledger::{Ledger, Slot, no_such_upload};
 
 pub(crate) use ledger::parts_of_bucket;
 pub use ledger::{MultipartUpload, OpenUpload};
@@ -60,8 +61,12 @@ pub struct Multipart {
 }
 
 impl Multipart {
-    pub(crate) fn new(writer: Writer, authorizer: Arc<Authorizer>, streams: Arc<StreamWriter>) -> Self {
-        Self { ledger: Ledger { writer }, authorizer, streams }
+    pub(crate) fn new(
+        backend: Arc<dyn Backend>,
+        authorizer: Arc<Authorizer>,
+        streams: Arc<StreamWriter>,
+    ) -> Self {
+        Self { ledger: Ledger { backend }, authorizer, streams }
     }
 
     /// Starts an upload of an object with this head.
@@ -134,8 +139,8 @@ impl Multipart {
         let record = match body {
             NewBody::Whole(body) => {
                 let permit = admit(body.len() as u64, Step::Body.into()).await?;
-                let (put, writer) = (put.with_body(body, trailer())?, self.ledger.writer.clone());
-                permit.during(async move { writer.put(put, soon()).await }).await?
+                let (put, backend) = (put.with_body(body, trailer())?, self.ledger.backend.clone());
+                permit.during(async move { backend.put(put, &WritePolicy::default(), soon()).await }).await?
             }
             NewBody::Chunks(chunks) => self.streams.put(put, chunks, trailer, admit).await?,
         };

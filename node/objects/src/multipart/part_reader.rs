@@ -12,10 +12,11 @@ use holdfast_core::upload::Chunk;
 use node_storage::LargeBody;
 
 use super::Parts;
-use super::ledger::{Slot, soon};
+use super::ledger::Slot;
 use crate::access::invalid;
+use crate::backend::Backend;
+use crate::context::soon;
 use crate::local_copy::LocalCopy;
-use crate::operations::Backend;
 use crate::request::object_of;
 use crate::stream_writer::Piece;
 

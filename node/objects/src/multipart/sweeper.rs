@@ -26,7 +26,7 @@ async fn expire_uploads(ledger: &Ledger, expiry: Duration) -> Result<(), Error> 
     });
     while let Some((slot, modified_unix_ms)) = records.try_next().await? {
         let before_unix_ms =
-            ledger.writer.clock(&slot.record()).past_unix_ms.saturating_sub(expiry.as_millis() as u64);
+            ledger.backend.clock(&slot.record()).past_unix_ms.saturating_sub(expiry.as_millis() as u64);
         if modified_unix_ms < before_unix_ms {
             log(expire(ledger, &slot, before_unix_ms).await);
         }

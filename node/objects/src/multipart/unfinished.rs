@@ -1,5 +1,7 @@
 //! An operator's view of unfinished uploads: the chunked ones on the replicas, and the multipart ones in the ledger.
 
+use std::sync::Arc;
+
 use futures_util::{StreamExt as _, TryStreamExt as _, future};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
@@ -12,7 +14,7 @@ use tokio::time::Instant;
 use super::ledger::{Ledger, OpenUpload, Slot};
 use crate::access::authorizer::check_not_reserved;
 use crate::access::invalid;
-use crate::writer::Writer;
+use crate::backend::Backend;
 
 /// Multipart uploads whose parts are listed at a time.
 const LISTINGS: usize = 16;
@@ -23,8 +25,8 @@ pub(crate) struct UnfinishedUploads {
 }
 
 impl UnfinishedUploads {
-    pub(crate) fn new(writer: Writer) -> Self {
-        Self { ledger: Ledger { writer } }
+    pub(crate) fn new(backend: Arc<dyn Backend>) -> Self {
+        Self { ledger: Ledger { backend } }
     }
 
     /// Of more multipart uploads than one answer holds, it measures the oldest.
@@ -36,7 +38,7 @@ impl UnfinishedUploads {
         let (bucket, prefix) = (&BucketName::new(&request.bucket)?, request.prefix.clone());
         check_not_reserved(bucket)?;
         Query::new(bucket.clone(), &prefix, None, None, 1)?;
-        let reader = self.ledger.writer.backend.extensions().usage().ok_or_else(|| {
+        let reader = self.ledger.backend.usage().ok_or_else(|| {
             invalid(format!(
                 "listing uploads needs feature level {}: upgrade every node first",
                 FeatureLevel::USAGE
@@ -66,7 +68,7 @@ impl UnfinishedUploads {
         let (name, id): (_, UploadId) = (ObjectName::new(&upload.bucket, &upload.key)?, upload.id.parse()?);
         check_not_reserved(&name.bucket)?;
         if !upload.multipart {
-            return self.ledger.writer.backend.abort(name, id, deadline).await;
+            return self.ledger.backend.abort(name, id, deadline).await;
         }
         match async { self.ledger.abort(self.ledger.load_for(&name, id).await?).await }.await {
             Ok(()) => self.ledger.delete_parts(&Slot::new(&name.bucket, id)).await,
@@ -84,7 +86,7 @@ impl UnfinishedUploads {
             key: upload.key,
             id: upload.id.to_string(),
             bytes: parts.values().map(|part| part.size).sum(),
-            idle_ms: self.ledger.writer.ambient.unix_ms().saturating_sub(used_unix_ms),
+            idle_ms: self.ledger.backend.ambient().unix_ms().saturating_sub(used_unix_ms),
             multipart: true,
         })
     }

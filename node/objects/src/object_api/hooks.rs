@@ -15,7 +15,7 @@ impl ObjectApi {
     pub fn hooks<'a>(&'a self, context: &'a RequestContext) -> Result<HookApi<'a>, Error> {
         self.authorizer.check_editor(context)?;
         let editor =
-            SettingsEditor { context, authorizer: &self.authorizer, writer: &self.writer, fetch: None };
+            SettingsEditor { context, authorizer: &self.authorizer, backend: &self.backend, fetch: None };
         Ok(HookApi {
             hooks: self.hooks.as_ref().ok_or_else(|| invalid("this backend records no events"))?,
             editor,

@@ -57,7 +57,7 @@ impl ObjectApi {
 
     /// The seconds for which a browser may reuse a response to a signed URL or a share link. `None`: it is neither.
     pub fn cacheable_s(&self, principal: &Principal) -> Option<u64> {
-        principal.cacheable_s(self.writer.ambient.unix_ms())
+        principal.cacheable_s(self.backend.ambient().unix_ms())
     }
 
     /// As [`Self::get`], without the body.

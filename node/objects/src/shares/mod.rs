@@ -57,7 +57,7 @@ impl Shares {
     ) -> Result<v1::Share, Error> {
         let v1::CreateShareRequest { request_id, bucket, key, version, expires_in_s, image, pin } = request;
         let (name, mut view) = (ObjectName::new(&bucket, &key)?, parse_view(&version, &image)?);
-        let (authorizer, principal, backend) = (&self.authorizer, &context.principal, &self.store.0.backend);
+        let (authorizer, principal, backend) = (&self.authorizer, &context.principal, &self.store.0);
         // First, because no rule can have the verb before that.
         check_level(authorizer)?;
         let delegated = delegate(authorizer, context, &name.bucket, &key, &[Verb::Share, Verb::Read]).await?;
@@ -67,7 +67,7 @@ impl Shares {
             return Err(invalid("a share link expires within ten years, or never"));
         }
         // An older node would ignore the pin, and would not find a keyed id among its creator's.
-        let has_pins = backend.extensions().feature_level() >= FeatureLevel::PINS;
+        let has_pins = backend.feature_level() >= FeatureLevel::PINS;
         let [keyed, unkeyed] = self.id_starts(principal);
         let start = if has_pins { keyed } else { unkeyed }
             + &blake3::hash(&request_id.to_bytes()).to_hex()[..ID_DIGITS[1]];
@@ -90,7 +90,7 @@ impl Shares {
             view.version = (!pinned).then_some(record.version);
         }
         self.make_space(context, &name.bucket).await?;
-        let expires = (expires_in_s > 0).then(|| self.store.0.ambient.unix_ms() + 1000 * expires_in_s);
+        let expires = (expires_in_s > 0).then(|| self.store.0.ambient().unix_ms() + 1000 * expires_in_s);
         // Without an authority, a link that was made while access was open opens nothing later.
         let rights = delegated.map(|(rights, _)| rights).unwrap_or_default();
         let authority = principal.identity.as_deref().map(lasting_authority).unwrap_or_default();
@@ -124,7 +124,7 @@ impl Shares {
             token => decode_page_token(&scope, &request.prefix, "", token)?,
         };
         let Page { shares, next_after } = self.page(context, &bucket, &starts, &after).await?;
-        let now_unix_ms = self.store.0.ambient.unix_ms();
+        let now_unix_ms = self.store.0.ambient().unix_ms();
         let shares = shares
             .into_iter()
             .filter(|(_, share)| share.key.starts_with(&request.prefix) && !has_expired(share, now_unix_ms))

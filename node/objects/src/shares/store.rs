@@ -5,6 +5,7 @@
 //! delayed request cannot revive a revoked link.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -13,9 +14,9 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, ObjectName, SYSTEM_BUCKET};
-use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
 use holdfast_core::record::Object;
 use holdfast_core::sometimes;
+use holdfast_core::system_table::SystemTable;
 use holdfast_proto::v1;
 use node_env::tasks;
 use parking_lot::Mutex;
@@ -25,14 +26,12 @@ use tokio::time::{Instant, sleep};
 use crate::access::data_key::DataKey;
 use crate::access::link::LinkToken;
 use crate::access::settings_store::FRESH_FOR;
-use crate::context::DEADLINE_DEFAULT;
-use crate::rename_lease::RENAMES;
+use crate::backend::Backend;
+use crate::context::soon;
 use crate::request::{Head, object_of};
-use crate::stream_writer::{StreamedPut, Trailer};
-use crate::writer::Writer;
 
 pub(crate) const SHARE_PREFIX: &str = "hfl_";
-const SHARES: &str = "shares/";
+
 const REMOVED_AT_ONCE: usize = 32;
 const SWEEP_EVERY: Duration = Duration::from_secs(3600);
 /// An expired link is deleted this much later, so that a node with a fast clock deletes none early.
@@ -40,7 +39,7 @@ const KEPT_EXPIRED_MS: u64 = 7 * 86_400_000;
 
 /// Reads and changes those registers, for any caller.
 #[derive(Clone)]
-pub(crate) struct ShareStore(pub(crate) Writer);
+pub(crate) struct ShareStore(pub(crate) Arc<dyn Backend>);
 
 /// The link of one request.
 #[derive(Debug)]
@@ -61,7 +60,7 @@ pub(super) struct Page {
 
 /// The register's key of a link, or with a part of an id the prefix of several.
 pub(super) fn key_of(bucket: &BucketName, id: &str) -> String {
-    format!("{SHARES}{bucket}:{id}")
+    SystemTable::SHARES.key(&format!("{bucket}:{id}"))
 }
 
 /// `hfl_ID_MAC`. The MAC keeps the id from being a secret, and spares the lookup for a made-up token.
@@ -85,7 +84,7 @@ impl ShareStore {
     /// A linearizable read. Errors with `Unauthenticated` if it was revoked.
     pub(crate) async fn find(&self, bucket: &BucketName, id: &str) -> Result<(LinkToken, FoundShare), Error> {
         let (name, at) = (name_of(&key_of(bucket, id))?, Mutex::new(Instant::now()));
-        let record = self.0.backend.get(name.clone(), soon()).await.map_err(as_revoked)?;
+        let record = self.0.get(name.clone(), soon()).await.map_err(as_revoked)?;
         let rights = LinkToken::decode(object_of(&record)?.body.as_deref().unwrap_or_default());
         let rights = rights.map_err(|_| Error::new(Code::Integrity, "the share link's record is corrupt"))?;
         let hash = rights.hash.first_chunk().copied();
@@ -96,7 +95,7 @@ impl ShareStore {
     pub(crate) async fn confirm(&self, found: &FoundShare) -> Result<(), Error> {
         let now = Instant::now();
         if now >= *found.at.lock() + FRESH_FOR {
-            self.0.backend.head(found.name.clone(), soon()).await.map_err(as_revoked)?;
+            self.0.head(found.name.clone(), soon()).await.map_err(as_revoked)?;
             *found.at.lock() = now;
         }
         Ok(())
@@ -120,15 +119,16 @@ impl ShareStore {
         let mut head = Head { metadata, ..Head::default() };
         Attribute::OWNER.set(&mut head.headers, Some(&*share.creator).filter(|creator| !creator.is_empty()));
         let key = key_of(bucket, &share.id);
-        let put = StreamedPut::new(name_of(&key)?, Condition::IfAbsent, head);
-        let record =
-            self.0.put(put.with_body(rights.encode_to_vec().into(), Trailer::default())?, deadline).await?;
+        let record = self
+            .0
+            .put_row(name_of(&key)?, Condition::IfAbsent, head, rights.encode_to_vec(), deadline)
+            .await?;
         Ok(v1::Share { created_unix_ms: object_of(&record)?.modified_unix_ms, ..share.clone() })
     }
 
     /// Whether there was one.
     pub(super) async fn remove(&self, key: &str, deadline: Instant) -> Result<bool, Error> {
-        Ok(self.0.delete(name_of(key)?, None, Condition::Always, false, deadline).await?.found)
+        self.0.delete_row(name_of(key)?, Condition::Always, deadline).await
     }
 
     /// Revokes the links of a deleted bucket, which would otherwise open the files of the next one with its name.
@@ -149,8 +149,7 @@ impl ShareStore {
     }
 
     pub(super) async fn page(&self, prefix: &str, after: &str, deadline: Instant) -> Result<Page, Error> {
-        let query = Query::new(BucketName::new(SYSTEM_BUCKET)?, prefix, None, Some(after), LIST_LIMIT_MAX)?;
-        let listing = self.0.backend.list(query, deadline).await?;
+        let listing = self.0.rows(prefix, after, deadline).await?;
         let shares =
             listing.objects.into_iter().map(|(key, _, head)| (key.to_string(), shown(key.as_str(), head)));
         Ok(Page { shares: shares.collect(), next_after: listing.next_after })
@@ -158,7 +157,7 @@ impl ShareStore {
 
     /// A time that a majority's clocks have reached.
     pub(super) fn past_unix_ms(&self) -> Result<u64, Error> {
-        Ok(self.0.clock(&name_of(SHARES)?).past_unix_ms)
+        Ok(self.0.clock(&SystemTable::SHARES.name("")?).past_unix_ms)
     }
 
     /// Deletes expired links, and the leases of renames that crashed. Every node does, since the deletes need no agreement.
@@ -173,14 +172,14 @@ impl ShareStore {
 
     async fn sweep_once(&self) -> Result<(), Error> {
         let before_unix_ms = self.past_unix_ms()?.saturating_sub(KEPT_EXPIRED_MS);
-        for (key, lease) in self.page(RENAMES, "", soon()).await?.shares {
+        for (key, lease) in self.page(SystemTable::RENAMES.prefix, "", soon()).await?.shares {
             if lease.created_unix_ms < before_unix_ms {
                 self.remove(&key, soon()).await?;
             }
         }
         let mut next = Some(String::new());
         while let Some(after) = next {
-            let page = self.page(SHARES, &after, soon()).await?;
+            let page = self.page(SystemTable::SHARES.prefix, &after, soon()).await?;
             for (key, _) in page.shares.iter().filter(|(_, share)| has_expired(share, before_unix_ms)) {
                 self.remove(key, soon()).await?;
             }
@@ -225,8 +224,4 @@ fn shown(register: &str, mut head: Object) -> v1::Share {
 
 fn name_of(key: &str) -> Result<ObjectName, Error> {
     Ok(ObjectName::new(SYSTEM_BUCKET, key)?)
-}
-
-fn soon() -> Instant {
-    Instant::now() + DEADLINE_DEFAULT
 }

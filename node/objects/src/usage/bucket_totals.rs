@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use holdfast_core::ids::BucketName;
+use holdfast_core::ids::{BucketName, SYSTEM_BUCKET};
 use holdfast_core::usage::Usage;
 use node_env::tasks;
 use parking_lot::Mutex;
@@ -13,8 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::meters::Scope;
 use crate::access::authorizer::Authorizer;
-use crate::access::settings_store::SYSTEM_BUCKET;
-use crate::operations::Backend;
+use crate::backend::Backend;
 
 /// Each is a set of time series. Created buckets come first.
 const BUCKETS_MAX: usize = 1000;
@@ -62,8 +61,7 @@ impl BucketTotals {
         let (now, this) = (Instant::now(), self.clone());
         let is_due = {
             let mut state = self.state.lock();
-            let is_due =
-                state.next_at.is_none_or(|at| at <= now) && self.backend.extensions().usage().is_some();
+            let is_due = state.next_at.is_none_or(|at| at <= now) && self.backend.usage().is_some();
             if is_due {
                 state.next_at = Some(now + 2 * ROUND_TIMEOUT);
             }

@@ -17,9 +17,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::access::new_cache;
+use crate::backend::Backend;
 use crate::context::DEADLINE_DEFAULT;
 use crate::multipart::parts_of_bucket;
-use crate::operations::Backend;
 
 /// Totals in use are refreshed in the background at this age, and not used at five times that.
 const REFRESH_AFTER: Duration = Duration::from_secs(2);
@@ -119,8 +119,7 @@ impl Meters {
     pub(crate) fn is_recent(&self, cell: &Cell) -> bool {
         let Some(Counted { at, listed_in, .. }) = cell.state.borrow().counted else { return false };
         let age = at.elapsed();
-        let is_recent =
-            age < USABLE_FOR || listed_in.is_some() && self.backend.extensions().usage().is_none();
+        let is_recent = age < USABLE_FOR || listed_in.is_some() && self.backend.usage().is_none();
         if is_recent && age >= REFRESH_AFTER.max(REST_FACTOR * listed_in.unwrap_or_default()) {
             self.begin_refresh(cell);
         }
@@ -129,7 +128,7 @@ impl Meters {
 
     /// Like [`Self::refresh`], but does not wait for a slow listing. Answers whether the totals are fresh.
     pub(crate) async fn refresh_for_write(&self, cell: &Cell, deadline: Instant) -> Result<bool, Error> {
-        if self.backend.extensions().usage().is_some() {
+        if self.backend.usage().is_some() {
             return self.refresh(cell, deadline).await.map(|()| true);
         }
         let deadline = deadline.min(Instant::now() + ATTEMPT_TIMEOUT);
@@ -190,7 +189,7 @@ impl Meters {
 /// Also answers among how many nodes the remaining quota is shared.
 async fn count(backend: &dyn Backend, scope: &Scope) -> Result<(Usage, usize, Counted), Error> {
     let began = Instant::now();
-    let Some(reader) = backend.extensions().usage() else {
+    let Some(reader) = backend.usage() else {
         let usage = list(backend, scope).await?;
         // Shares would take many more listings.
         return Ok((

@@ -20,7 +20,7 @@ use super::meters::{Cell, Meters, Scope};
 use super::rivals::Rivals;
 use crate::access::authorizer::Intent;
 use crate::access::reach::Reach;
-use crate::operations::Backend;
+use crate::backend::Backend;
 
 /// How often a write looks again whether other uploads have given way, and the pause between. Then its client retries.
 const YIELD_LOOKS_MAX: u32 = 5;

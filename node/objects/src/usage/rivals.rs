@@ -9,7 +9,7 @@ use holdfast_proto::v1;
 use tokio::time::Instant;
 
 use super::quota::{Growth, Step};
-use crate::operations::Backend;
+use crate::backend::Backend;
 
 /// The listing waits this long for a node that hangs.
 const LIST_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ impl Rivals {
         deadline: Instant,
     ) -> Self {
         let mut rivals = Self::default();
-        let Some(reader) = backend.extensions().usage() else { return rivals };
+        let Some(reader) = backend.usage() else { return rivals };
         let request = v1::ListUploadsRequest { bucket: name.bucket.to_string(), prefix: prefix.to_owned() };
         let listed = reader.uploads(request, deadline.min(Instant::now() + LIST_WAIT_MAX)).await;
         let own_id = growth.upload.map(|id| id.to_string());

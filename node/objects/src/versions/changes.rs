@@ -253,10 +253,7 @@ impl VersionApi<'_> {
             Intent { name: &name, condition, size: object.size, content_type: Some(&head.content_type) };
         let permit = self.authorizer.check_write(self.context, intent, Some(Step::Body.into())).await?;
         let object = new_object(head, object, object.upload.zip(Some(object.size)));
-        self.api
-            .writer
-            .put_permitted(permit, Put { name, op, retry, condition, object }, self.context.deadline)
-            .await
+        permit.put(&self.api.backend, Put { name, op, retry, condition, object }, self.context.deadline).await
     }
 
     async fn check_removable(
@@ -266,7 +263,7 @@ impl VersionApi<'_> {
         reaches: &[Reach],
         bypasses_governance: bool,
     ) -> Result<(), Error> {
-        let (reader, past_unix_ms) = (&self.reader()?, self.api.writer.clock(&key.name).past_unix_ms);
+        let (reader, past_unix_ms) = (&self.reader()?, self.api.backend.clock(&key.name).past_unix_ms);
         if numbers.len() > CHECKED_VERSIONS_MAX {
             let hint = "purge them by id, or with an expiry rule";
             return Err(invalid(format!(
@@ -316,7 +313,7 @@ impl VersionApi<'_> {
         let policy = &self.authorizer.write_policy(self.context, name).await?;
         match self
             .api
-            .writer
+            .backend
             .change(name, (*op, *retry), condition, change, policy, self.context.deadline)
             .await
         {
@@ -336,12 +333,8 @@ impl VersionApi<'_> {
             (Err(refusal), Some(op))
                 if !refusal.code.is_transient() && !matches!(refusal.code, Code::StaleOpId(_)) =>
             {
-                let outcome = self
-                    .api
-                    .writer
-                    .backend
-                    .outcome(operation.name.clone(), op, self.context.deadline)
-                    .await?;
+                let outcome =
+                    self.api.backend.outcome(operation.name.clone(), op, self.context.deadline).await?;
                 outcome.or(refusal).map(Err)
             }
             (result, _) => result.map(Ok),
@@ -355,7 +348,7 @@ impl VersionApi<'_> {
     ) -> Result<Record, Error> {
         match self.settle(operation, result).await? {
             Ok(record) => Ok(record),
-            Err(version) => self.api.writer.written(&operation.name, version, self.context.deadline).await,
+            Err(version) => self.api.backend.written(&operation.name, version, self.context.deadline).await,
         }
     }
 

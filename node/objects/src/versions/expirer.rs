@@ -26,10 +26,10 @@ use crate::access::bucket_config::parse_bucket_config;
 use crate::access::invalid;
 use crate::access::settings::Snapshot;
 use crate::access::settings_store::SettingsStore;
-use crate::context::DEADLINE_DEFAULT;
+use crate::backend::Backend;
+use crate::context::soon;
 use crate::multipart::UnfinishedUploads;
 use crate::request::list_query;
-use crate::writer::Writer;
 
 /// An idle node learns of new rules within this time.
 const POLL_EVERY: Duration = Duration::from_secs(30);
@@ -46,13 +46,13 @@ const PAGE_TIME: Duration = Duration::from_secs(1);
 /// Expires for any caller.
 #[derive(Clone)]
 pub(crate) struct Expirer {
-    pub(crate) writer: Writer,
+    pub(crate) backend: Arc<dyn Backend>,
     pub(crate) settings: Arc<SettingsStore>,
 }
 
 /// One pass over some keys, under one policy.
 struct Pass<'a> {
-    writer: &'a Writer,
+    backend: &'a Arc<dyn Backend>,
     reader: &'a Reader,
     policy: &'a UndoPolicy,
     mode: Mode<'a>,
@@ -85,7 +85,7 @@ impl Expirer {
         loop {
             let mut changes = self.settings.changes();
             let mut pause = POLL_EVERY;
-            if let Ok(reader) = Reader::new(&self.writer.backend) {
+            if let Ok(reader) = Reader::new(&self.backend) {
                 let settings = self.settings.current().await.unwrap_or_else(|_| self.settings.last_known());
                 let policies =
                     Vec::from_iter(settings.policies().filter(|(_, it)| it.undo.rules().next().is_some()));
@@ -128,9 +128,9 @@ impl Expirer {
             Some(config) => parse_bucket_config(&config)?.undo,
             None => settings.policy(&bucket).undo.clone(),
         };
-        let (reader, name) = (&Reader::new(&self.writer.backend)?, query.bucket().clone());
+        let (reader, name) = (&Reader::new(&self.backend)?, query.bucket().clone());
         let pass = Pass {
-            writer: &self.writer,
+            backend: &self.backend,
             reader,
             policy,
             mode: if dry_run { Mode::DryRun(ahead_ms) } else { Mode::Delete(&settings) },
@@ -172,7 +172,7 @@ impl Expirer {
 
     async fn expire_bucket(&self, reader: &Reader, name: &str, policy: &UndoPolicy) -> Result<(), Error> {
         let (bucket, mut expired) = (&BucketName::new(name)?, 0);
-        let suggest = Pass { writer: &self.writer, reader, policy, mode: Mode::Suggest };
+        let suggest = Pass { backend: &self.backend, reader, policy, mode: Mode::Suggest };
         for prefix in outermost(policy.rules().map(|rule| &*rule.prefix)) {
             let mut after = Some(String::new());
             while let Some(from) = after {
@@ -212,7 +212,7 @@ impl Expirer {
         for names in names.chunks(16 * KEYS_AT_ONCE) {
             let settings = self.settings.read(soon()).await?;
             let pass = &Pass {
-                writer: &self.writer,
+                backend: &self.backend,
                 reader,
                 policy: &settings.policy(bucket.as_str()).undo,
                 mode: Mode::Delete(&settings),
@@ -268,12 +268,14 @@ impl Pass<'_> {
         let removed = async {
             if let Some(trim) = trim {
                 sometimes!("versions are found to have expired");
-                self.writer.change(&key.name, (None, false), Condition::Always, trim, policy, soon()).await?;
+                self.backend
+                    .change(&key.name, (None, false), Condition::Always, trim, policy, soon())
+                    .await?;
             }
             if step.deletes_object {
                 sometimes!("an object is found to have expired");
                 let condition = Condition::IfVersion(key.current.version);
-                self.writer.delete_kept(&key.name, (None, false), condition, (policy, false), soon()).await?;
+                self.backend.delete(&key.name, (None, false), condition, (policy, false), soon()).await?;
             }
             Ok(())
         };
@@ -320,9 +322,9 @@ impl Pass<'_> {
     }
 
     async fn uploads(&self, bucket: &BucketName, scope: &str) -> Result<Vec<Expired>, Error> {
-        let (uploads, mut expired) = (UnfinishedUploads::new(self.writer.clone()), Vec::new());
+        let (uploads, mut expired) = (UnfinishedUploads::new(self.backend.clone()), Vec::new());
         let clock = self.clock(&of_bucket(bucket));
-        let now_unix_ms = self.writer.clock(&of_bucket(bucket)).stamp_unix_ms;
+        let now_unix_ms = self.backend.clock(&of_bucket(bucket)).stamp_unix_ms;
         for prefix in outermost(
             self.policy.rules().filter(|rule| rule.uploads_after_ms.is_some()).map(|rule| &*rule.prefix),
         ) {
@@ -366,7 +368,7 @@ impl Pass<'_> {
 
     fn clock(&self, name: &ObjectName) -> Clock {
         let (clock, ahead_ms) =
-            (self.writer.clock(name), if let Mode::DryRun(ms) = self.mode { ms } else { 0 });
+            (self.backend.clock(name), if let Mode::DryRun(ms) = self.mode { ms } else { 0 });
         Clock { past_unix_ms: clock.past_unix_ms.saturating_add(ahead_ms), ..clock }
     }
 }
@@ -395,8 +397,4 @@ fn outermost<'a>(prefixes: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let mut prefixes = Vec::from_iter(BTreeSet::from_iter(prefixes));
     prefixes.dedup_by(|inner, outer| inner.starts_with(*outer));
     prefixes
-}
-
-fn soon() -> Instant {
-    Instant::now() + DEADLINE_DEFAULT
 }

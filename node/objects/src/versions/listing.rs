@@ -194,7 +194,7 @@ impl VersionApi<'_> {
         listing.prefixes.dedup();
         let next = listing.next_after.map(|after| encode_page_token(&bucket, &prefix, delimiter, &after));
         let next = next.map(|token| {
-            seal.iter().fold(token, |token, seal| seal.seal_text(token, &*self.api.writer.ambient))
+            seal.iter().fold(token, |token, seal| seal.seal_text(token, &**self.api.backend.ambient()))
         });
         Ok(v1::ListTrashResponse {
             entries: entries.into_iter().flatten().collect(),

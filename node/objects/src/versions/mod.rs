@@ -7,11 +7,9 @@ mod listing;
 mod reader;
 mod rewind;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_core::access::{Caller, Verb};
-use holdfast_core::attribute::Attribute;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId};
 use holdfast_core::record::Object;
@@ -92,7 +90,7 @@ impl<'a> VersionApi<'a> {
 
     /// Whether the cluster's feature level has versions.
     pub fn is_supported(&self) -> bool {
-        self.api.writer.backend.extensions().versions().is_some()
+        self.api.backend.versions().is_some()
     }
 
     /// The id of the delete marker that is current, if one is. For a caller whose read has found no object.
@@ -164,7 +162,7 @@ impl<'a> VersionApi<'a> {
             )));
         }
         match retention.map(|retention| retention.until_unix_ms) {
-            Some(until) if until <= self.api.writer.clock(name).stamp_unix_ms => {
+            Some(until) if until <= self.api.backend.clock(name).stamp_unix_ms => {
                 Err(invalid("the retention date is in the past"))
             }
             Some(until) if until > RETENTION_UNIX_MS_MAX => {
@@ -204,7 +202,7 @@ impl<'a> VersionApi<'a> {
     }
 
     fn reader(&self) -> Result<Reader, Error> {
-        Reader::new(&self.api.writer.backend)
+        Reader::new(&self.api.backend)
     }
 }
 
@@ -230,12 +228,6 @@ fn of_bucket(bucket: &BucketName) -> ObjectName {
 fn object_entry(entry: Entry) -> Result<Entry, Error> {
     let refusal = Error::new(Code::Invalid, "this version is a delete marker, which has no contents");
     if entry.is_marker() { Err(refusal) } else { Ok(entry) }
-}
-
-/// Whether a put of this object must go through the key's versions, whatever the bucket's settings say.
-pub(crate) fn is_of_versions(headers: &BTreeMap<String, String>) -> bool {
-    [Attribute::VERSION_ID, Attribute::MARKER].iter().any(|it| it.of(headers).is_some())
-        || Lock::of(headers).is_set()
 }
 
 /// The id of a version that a write has added. `None`: it is the null version.

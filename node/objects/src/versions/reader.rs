@@ -14,7 +14,7 @@ use node_replication::{VersionStore, lost_version};
 use tokio::time::Instant;
 
 use crate::access::invalid;
-use crate::operations::Backend;
+use crate::backend::Backend;
 
 /// Reads of one version that may each lose a race with its removal or promotion.
 const ATTEMPTS_MAX: u32 = 8;
@@ -68,7 +68,7 @@ impl Found {
 impl Reader {
     /// Errors below feature level 3.
     pub(super) fn new(backend: &Arc<dyn Backend>) -> Result<Self, Error> {
-        let Some(store) = backend.extensions().versions() else {
+        let Some(store) = backend.versions() else {
             backend.ready()?;
             return Err(invalid("versions need cluster feature level 3: upgrade every node first"));
         };

@@ -39,7 +39,7 @@ impl VersionApi<'_> {
         self.check_listing(&query).await?;
         let (reader, began) = (&self.reader()?, Instant::now());
         self.check_enabled(query.bucket()).await?;
-        let began_unix_ms = self.api.writer.clock(&of_bucket(query.bucket())).stamp_unix_ms;
+        let began_unix_ms = self.api.backend.clock(&of_bucket(query.bucket())).stamp_unix_ms;
         if unix_ms > began_unix_ms + AHEAD_MS_MAX || unix_ms == 0 {
             return Err(invalid("the time to go back to is missing, or in the future"));
         }
@@ -88,7 +88,7 @@ impl VersionApi<'_> {
         };
         let (name, deadline) = (&key.name.clone(), self.context.deadline);
         if key.current.object.modified_unix_ms
-            > self.api.writer.clock(name).stamp_unix_ms.saturating_add(SKEW_MS_MAX)
+            > self.api.backend.clock(name).stamp_unix_ms.saturating_add(SKEW_MS_MAX)
         {
             return Err(invalid(
                 "a wrong clock has dated this object in the future, so its state at that time is unknown",

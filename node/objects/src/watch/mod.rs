@@ -16,8 +16,8 @@ use tokio::time::{sleep, timeout};
 use crate::access::authorizer::Authorizer;
 use crate::access::{invalid, unauthenticated};
 use crate::admission::Budget;
+use crate::backend::Backend;
 use crate::context::RequestContext;
-use crate::writer::Writer;
 use reader::Reader;
 use session::Session;
 
@@ -29,7 +29,7 @@ const HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
 
 /// The watches of one node.
 pub struct Watches {
-    writer: Writer,
+    backend: Arc<dyn Backend>,
     authorizer: Arc<Authorizer>,
     reader: Reader,
     budget: Budget,
@@ -38,11 +38,11 @@ pub struct Watches {
 }
 
 impl Watches {
-    pub(crate) fn new(writer: Writer, authorizer: Arc<Authorizer>, budget: Budget) -> Self {
+    pub(crate) fn new(backend: Arc<dyn Backend>, authorizer: Arc<Authorizer>, budget: Budget) -> Self {
         Self {
             budget,
             reader: Reader::new(authorizer.clone()),
-            writer,
+            backend,
             authorizer,
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             is_stopping: SetOnce::new(),
@@ -67,7 +67,7 @@ impl Watches {
         let valid_for = Duration::from_millis(
             identity
                 .map_or(u64::MAX, |identity| identity.expires_unix_ms)
-                .saturating_sub(self.writer.ambient.unix_ms()),
+                .saturating_sub(self.backend.ambient().unix_ms()),
         );
         let (session, refusals) = Session::begin(self.clone(), context, request).await?;
         // Boxed: a channel allocates room for 32 messages, however few it holds.

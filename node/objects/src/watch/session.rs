@@ -88,11 +88,8 @@ impl Session {
                 Err(error) => refusals.push(refusal(&context, number, error)?),
             }
         }
-        let feed = watches
-            .writer
-            .backend
-            .changes()
-            .ok_or(Error::new(Code::Invalid, "this node cannot be watched"))?;
+        let feed =
+            watches.backend.changes().ok_or(Error::new(Code::Invalid, "this node cannot be watched"))?;
         let charge = watches.budget.charge(&context.principal);
         let session = Self { subscription: feed.subscribe(queries), charge, watches, context, scopes };
         if !session.scopes.is_empty() {
@@ -170,7 +167,7 @@ impl Session {
                     {
                         sometimes!("a watch lists again");
                         let mut random = [0; 8];
-                        self.watches.writer.ambient.random(&mut random);
+                        self.watches.backend.ambient().random(&mut random);
                         sleep(Duration::from_millis(u64::from_le_bytes(random) % RELIST_SPREAD_MS)).await;
                     }
                     reserve(PAGE_ENTRIES.get()).await?;

@@ -10,8 +10,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::events::{EventId, QUEUES, Queue};
-use holdfast_core::ids::{BucketName, NodeId, ObjectName, Partition, SYSTEM_BUCKET};
+use holdfast_core::ids::{NodeId, ObjectName, Partition};
 use holdfast_core::record::Record;
+use holdfast_core::system_table::SystemTable;
 use holdfast_core::term::Ballot;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
@@ -203,8 +204,7 @@ impl EventStore {
 
 /// Reads one entry of each.
 fn stored_queues(store: &Store) -> Result<Vec<Queue>, StoreError> {
-    let (bucket, mut queues) =
-        (BucketName::new(SYSTEM_BUCKET).expect("it is a valid name"), Vec::<Queue>::new());
+    let (bucket, mut queues) = (SystemTable::bucket(), Vec::<Queue>::new());
     loop {
         let past = queues.last().map(|queue| queue.prefix());
         let page =

@@ -1,18 +1,18 @@
-//! A leader's change of a key's versions: it asks the register, takes the steps that are needed in side registers, and asks
-//! again. A crash between them leaves only a copy that nobody sees.
+//! A leader's write. A plain one is a single request to the register. Where versions are kept it takes the steps that are needed
+//! in side registers, and asks again. A crash between them leaves only a copy that nobody sees.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use holdfast_core::error::{Code, Error};
-use holdfast_core::events::Notice;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::{Object, Record, State};
-use holdfast_core::register::{Answer, ChangeRequest, Request};
+use holdfast_core::register::{Answer, Attempt, ChangeRequest, Request};
 use holdfast_core::sometimes;
-use holdfast_core::versions::Versioning;
+use holdfast_core::system_table::Reserve;
 use holdfast_core::versions::{
-    Change, Changed, Entry, Lock, Needs, Prepared, RANGES_MAX, Refusal, RetentionMode, Save, VersionId,
+    Change, Changed, Clock, Entry, Lock, Needs, Prepared, RANGES_MAX, Refusal, RetentionMode, Save,
+    VersionId, Versioning,
 };
 use node_storage::LargeBody;
 use node_storage::store::StoreError;
@@ -21,8 +21,8 @@ use tokio::time::{Instant, sleep};
 use super::turns::Turns;
 use crate::blobs::replicator::BlobReplicator;
 use crate::events::backlog::Backlog;
-use crate::mutation::Mutation;
-use crate::router::{CROWDED, Done, Operation, Router, attempt, refused};
+use crate::mutation::{Deleted, Mutation, Write};
+use crate::router::{CROWDED, Done, Operation, Router, refused};
 
 /// A write waits this long for room in the key's outbox, and looks this often. Draining takes three quorum rounds.
 const OUTBOX_WAIT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(10));
@@ -41,6 +41,10 @@ struct Steps<'a> {
     router: &'a Router,
     replicator: &'a BlobReplicator,
     name: &'a ObjectName,
+    write: &'a Write,
+    attempt: Attempt,
+    /// It goes to the register as a put or a delete.
+    is_plain: bool,
     deadline: Instant,
 }
 
@@ -54,72 +58,81 @@ impl Reviser {
         &self,
         router: &Router,
         name: &ObjectName,
-        (mutation, change, notice): (Mutation, &Change, Option<&Arc<Notice>>),
+        write: &Write,
+        astray: bool,
         deadline: Instant,
     ) -> Result<Changed, Error> {
-        let Mutation { op, condition, retry } = mutation;
+        let (Write { mutation: Mutation { op, retry, .. }, change, notice }, partition) =
+            (write, name.partition());
         let take_turn =
-            || async { self.turns.take(name, op, deadline).await.ok_or(Error::new(Code::Timeout, CROWDED)) };
-        // A write that only has hooks takes no steps. In the leader's own queue, refusals share a quorum round.
-        let is_plain = matches!(change, Change::Write { keep, .. } | Change::Delete(keep) if keep.versioning == Versioning::Off);
-        let mut turn = if is_plain { None } else { Some(take_turn().await?) };
-        let steps = Steps { router, replicator: &self.replicator, name, deadline };
+            || async { self.turns.take(name, *op, deadline).await.ok_or(Error::new(Code::Timeout, CROWDED)) };
+        // A write that keeps nothing takes no steps. In the leader's own queue, refusals share a quorum round.
+        let keeps_nothing = matches!(change, Change::Write { keep, .. } | Change::Delete(keep) if keep.versioning == Versioning::Off);
+        let mut turn = if keeps_nothing { None } else { Some(Box::pin(take_turn()).await?) };
+        let attempt = if *retry || astray { Attempt::Again } else { Attempt::Only };
+        let mut steps = Steps {
+            router,
+            replicator: &self.replicator,
+            name,
+            write,
+            attempt,
+            is_plain: write.is_plain(),
+            deadline,
+        };
         let (mut prepared, mut began) = (None, Instant::now());
-        let is_new_body =
-            matches!(change, Change::Write { object, .. } if object.upload.is_none() && !object.is_marker());
-        if is_new_body && router.is_full(name.partition()).await {
-            return steps.refuse_for_room(mutation, change).await;
+        // The bytes of a large object are there already.
+        let is_new_body = write.object().is_some_and(|object| object.upload.is_none() && !object.is_marker());
+        if is_new_body && router.lacks_room(partition, Reserve::of(name)).await {
+            return Box::pin(steps.refuse_for_room()).await;
         }
         while Instant::now() < deadline {
-            let clock = router.cluster.clock(name.partition());
-            match change {
-                Change::Write { keep, .. } => router.cluster.check_clock(clock, *keep)?,
-                Change::Delete(_) => router.cluster.check_clock(clock, Default::default())?,
-                _ => {}
-            }
-            let request = ChangeRequest {
-                op,
-                attempt: attempt(retry),
-                condition,
-                change: change.clone(),
-                clock,
-                level: router.cluster.peers.identity.gate.level(),
-                prepared: prepared.clone(),
-                notice: notice.cloned(),
-            };
-            prepared = match router.proposer.lead(name, Request::Change(Box::new(request)), deadline).await {
-                Answer::Needs(_) | Answer::OutboxFull if turn.is_none() => {
-                    (turn, began) = (Some(take_turn().await?), Instant::now());
-                    None
-                }
-                Answer::Needs(needs)
-                    if needs.save.is_some() && router.is_out_of_room(name.partition()).await =>
-                {
-                    return steps.refuse_for_room(mutation, change).await;
-                }
-                Answer::Needs(needs) => Some(steps.prepare(*needs).await.map_err(not_done)?),
-                Answer::Changed(changed) => {
-                    debug_assert!(
-                        changed.removed <= changed.unneeded.len() + 1,
-                        "each removed version but the current one had a copy"
-                    );
-                    router.audit.tell_acknowledged(name, changed.version);
-                    if notice.is_some() {
-                        // The own disk may be slower than the quorum.
-                        self.backlog.on_stored(name, changed.version.0, Some(0));
+            let clock = router.check_clock(name, change, steps.is_plain)?;
+            prepared =
+                match router.proposer.lead(name, steps.request(clock, prepared.clone()), deadline).await {
+                    Answer::Put { version, modified_unix_ms } if write.object().is_some() => {
+                        router.audit.tell_acknowledged(name, version);
+                        return Ok(Changed { modified_unix_ms, ..Changed::new(version, VersionId::Null) });
                     }
-                    return Ok(*changed);
-                }
-                Answer::OutboxFull if began.elapsed() < OUTBOX_WAIT.0 => {
-                    self.backlog.outboxes.hurry(name);
-                    sleep(OUTBOX_WAIT.1).await;
-                    prepared
-                }
-                Answer::OutboxFull => return Err(Error::new(Code::Overloaded, OUTBOX_FULL)),
-                Answer::Deleted { version, .. } => return Err(Error::not_found(version)),
-                Answer::NotChanged(refusal) => return Err(error_of(refusal)),
-                other => return Err(router.failure(name, other)),
-            };
+                    Answer::Deleted { found, version } if write.object().is_none() => {
+                        return Deleted { found, version }.into_written();
+                    }
+                    // The key has versions from earlier settings.
+                    Answer::HasVersions => {
+                        steps.is_plain = false;
+                        None
+                    }
+                    Answer::Needs(_) | Answer::OutboxFull if turn.is_none() => {
+                        (turn, began) = (Some(Box::pin(take_turn()).await?), Instant::now());
+                        None
+                    }
+                    Answer::Needs(needs)
+                        if needs.save.is_some() && router.lacks_room(partition, Reserve::Half).await =>
+                    {
+                        return Box::pin(steps.refuse_for_room()).await;
+                    }
+                    Answer::Needs(needs) => Some(Box::pin(steps.prepare(*needs)).await.map_err(not_done)?),
+                    Answer::Changed(changed) => {
+                        debug_assert!(
+                            changed.removed <= changed.unneeded.len() + 1,
+                            "each removed version but the current one had a copy"
+                        );
+                        router.audit.tell_acknowledged(name, changed.version);
+                        if notice.is_some() {
+                            // The own disk may be slower than the quorum.
+                            self.backlog.on_stored(name, changed.version.0, Some(0));
+                        }
+                        return Ok(*changed);
+                    }
+                    Answer::OutboxFull if began.elapsed() < OUTBOX_WAIT.0 => {
+                        self.backlog.outboxes.hurry(name);
+                        sleep(OUTBOX_WAIT.1).await;
+                        prepared
+                    }
+                    Answer::OutboxFull => return Err(Error::new(Code::Overloaded, OUTBOX_FULL)),
+
+                    Answer::NotChanged(refusal) => return Err(error_of(refusal)),
+                    other => return Err(router.failure(name, other)),
+                };
             sometimes!("a change of versions has taken its steps, and is not decided yet");
         }
         Err(Error::new(Code::Unavailable, "the key kept changing while its versions were prepared"))
@@ -127,6 +140,27 @@ impl Reviser {
 }
 
 impl Steps<'_> {
+    fn request(&self, clock: Clock, prepared: Option<Prepared>) -> Request {
+        let (Mutation { op, condition, .. }, attempt, unix_ms) =
+            (self.write.mutation, self.attempt, clock.stamp_unix_ms);
+        match self.write.change.clone() {
+            Change::Write { mut object, .. } if self.is_plain => {
+                if object.modified_unix_ms == 0 {
+                    Arc::make_mut(&mut object).modified_unix_ms = unix_ms;
+                }
+                Request::Put { op, condition, attempt, object }
+            }
+            Change::Delete(_) if self.is_plain => Request::Delete { op, condition, attempt, unix_ms },
+            change => {
+                let (level, notice) =
+                    (self.router.cluster.peers.identity.gate.level(), self.write.notice.clone());
+                let request =
+                    ChangeRequest { op, attempt, condition, change, clock, level, prepared, notice };
+                Request::Change(Box::new(request))
+            }
+        }
+    }
+
     async fn prepare(&self, Needs { revision, save, read, promotes }: Needs) -> Result<Prepared, Error> {
         match save {
             Some(Save::Current(entry)) => {
@@ -194,10 +228,7 @@ impl Steps<'_> {
     }
 
     async fn resolve(&self, name: &ObjectName, with_body: bool) -> Result<Option<Record>, Error> {
-        match self
-            .router
-            .lead_here(name, &Operation::Resolve { head_only: !with_body }, false, self.deadline)
-            .await
+        match self.router.lead_here(name, &Operation::Resolve { head_only: !with_body }, self.deadline).await
         {
             Ok(Done::Record(record)) => Ok(Some(record)),
             Err(error) if error.code != Code::NotFound => Err(error),
@@ -206,35 +237,30 @@ impl Steps<'_> {
     }
 
     /// An earlier attempt may have taken effect. If it has not, it never will.
-    async fn refuse_for_room(&self, mutation: Mutation, change: &Change) -> Result<Changed, Error> {
-        sometimes!("a change of versions is refused for want of room");
-        let refusal = match change {
+    async fn refuse_for_room(&self) -> Result<Changed, Error> {
+        sometimes!(self.is_plain, "a put is refused because most of its key's replicas have no room");
+        sometimes!(!self.is_plain, "a change of versions is refused for want of room");
+        let refusal = match self.write.change {
             Change::Write { .. } => StoreError::DiskFull.into(),
             _ => Error::new(
                 Code::DiskFull,
                 "the disks are full, and this bucket keeps what it deletes: purge versions instead",
             ),
         };
-        if !mutation.retry {
+        if self.attempt == Attempt::Only {
             return Err(refusal);
         }
-        let (Mutation { op, condition, .. }, clock) =
-            (mutation, self.router.cluster.clock(self.name.partition()));
+        let (op, clock) = (self.write.mutation.op, self.router.cluster.clock(self.name.partition()));
         let settle = Request::Outcome { op, unix_ms: clock.stamp_unix_ms };
-        let again = ChangeRequest {
-            op,
-            attempt: attempt(true),
-            condition,
-            change: change.clone(),
-            clock,
-            level: self.router.cluster.peers.identity.gate.level(),
-            prepared: None,
-            notice: None,
-        };
+
         let answer = match self.router.proposer.lead(self.name, settle, self.deadline).await {
+            Answer::Committed(version) if self.is_plain => {
+                self.router.audit.tell_acknowledged(self.name, version);
+                return Ok(Changed::new(version, VersionId::Null));
+            }
             // The history answers it, with the id that it got.
             Answer::Committed(_) => {
-                self.router.proposer.lead(self.name, Request::Change(Box::new(again)), self.deadline).await
+                self.router.proposer.lead(self.name, self.request(clock, None), self.deadline).await
             }
             other => other,
         };

@@ -2,7 +2,7 @@
 
 mod operations;
 mod readiness;
-mod versions;
+mod write;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,9 +17,7 @@ use holdfast_core::headers::check_stored;
 use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
-use holdfast_core::sometimes;
-use holdfast_core::term::{Term, Version};
-use holdfast_core::versions::Keep;
+use holdfast_core::term::Term;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
@@ -30,7 +28,7 @@ use node_env::trace::Tracer;
 use node_env::{Ambient, Env, Workers};
 use node_maintenance::{Maintenance, MaintenanceOptions};
 use node_objects::{LargeBody, Proved};
-use node_replication::{CopyPacer, Replication};
+use node_replication::{CopyPacer, Replication, Write};
 use node_storage::store::Store;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
@@ -169,36 +167,8 @@ impl Engine {
         object: NewObject,
         deadline: Instant,
     ) -> Result<Record, Error> {
-        let _admitted = self.admit()?;
-        self.check_headers(&object.headers)?;
-        self.check_clock(&name, Keep::default())?;
-        if let Some((upload, size)) = object.upload {
-            let body = LargeBody { name: name.clone(), upload, size, hash: object.hash };
-            if let Some(version) = Box::pin(self.seal(body, mutation, deadline)).await? {
-                return Ok(object.to_head(version, self.ambient.unix_ms()));
-            }
-        }
-        let _timed = self.timed();
-        self.replication.router.put(&name, mutation, object, deadline).await
-    }
-
-    /// Makes a body durable before its put. Answers a version if an earlier attempt has written it, and it is gone since.
-    async fn seal(
-        &self,
-        body: LargeBody,
-        mutation: Mutation,
-        deadline: Instant,
-    ) -> Result<Option<Version>, Error> {
-        let Err(refusal) = self.replication.replicator.seal_everywhere(&body, deadline).await else {
-            return Ok(None);
-        };
-        if !mutation.retry || refusal.code.is_transient() {
-            return Err(refusal);
-        }
-        // Bytes that are gone, or have no room now, may have been an object's: then an earlier attempt took effect.
-        let version = self.outcome(body.name, mutation.op, deadline).await?.or(refusal)?;
-        sometimes!("a large object was replaced before the retry of its put");
-        Ok(Some(version))
+        let changed = self.write(&name, Write::put(mutation, &object), deadline).await?;
+        Ok(object.to_written(&changed, self.ambient.unix_ms()))
     }
 
     /// Errors unless every node would keep these headers.
@@ -215,9 +185,7 @@ impl Engine {
         mutation: Mutation,
         deadline: Instant,
     ) -> Result<Deleted, Error> {
-        let _admitted = self.admit()?;
-        let _timed = self.timed();
-        self.replication.router.delete(&name, mutation, deadline).await
+        Deleted::of(self.write(&name, Write::delete(mutation), deadline).await)
     }
 
     /// The whole object, linearizable. `NotFound` when there is none.
@@ -350,15 +318,6 @@ impl Engine {
         self.cluster.peers.leave();
         self.readiness.update();
         self.replication.proposer.step_down();
-    }
-
-    /// The leader checks too, but its refusal is retried until the deadline, and so may not reach the client.
-    fn check_clock(&self, name: &ObjectName, keep: Keep) -> Result<(), Error> {
-        if name.is_settings() {
-            Ok(())
-        } else {
-            self.cluster.check_clock(self.cluster.clock(name.partition()), keep)
-        }
     }
 
     fn timed(&self) -> Timed<'_> {

@@ -16,9 +16,10 @@ use holdfast_core::versions::{Change, Changed};
 use holdfast_proto::v1;
 use node_env::trail::{Stage, timed};
 use node_objects::{
-    Deleted, Extensions, LargeBody, Mutation, NewChunk, NewObject, Operations, OutcomeAnswer, Proved,
+    Deleted, EngineCalls, Extensions, LargeBody, Mutation, NewChunk, NewObject, Operations, OutcomeAnswer,
+    Proved,
 };
-use node_replication::{ChangeFeed, EventStore, UsageReader, VersionStore};
+use node_replication::{ChangeFeed, EventStore, UsageReader, VersionStore, Write};
 use tokio::time::Instant;
 
 use crate::engine::Engine;
@@ -135,6 +136,17 @@ impl Extensions for Engine {
         notice: Option<Arc<Notice>>,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Changed, Error>> {
-        Box::pin(self.change_versions(name, mutation, change, notice, deadline))
+        Box::pin(async move { self.write(&name, Write { mutation, change, notice }, deadline).await })
+    }
+
+    fn engine(&self) -> Option<&dyn EngineCalls> {
+        Some(self)
+    }
+}
+
+#[async_trait::async_trait]
+impl EngineCalls for Engine {
+    async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error> {
+        self.write(name, write, deadline).await
     }
 }
