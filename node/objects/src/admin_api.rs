@@ -9,6 +9,7 @@ use holdfast_proto::v1;
 
 use crate::access::authorizer::Authorizer;
 use crate::access::editor::SettingsEditor;
+use crate::access::settings_store::SettingsStore;
 use crate::access::{AccessOptions, Fetch};
 use crate::backend::Backend;
 use crate::context::RequestContext;
@@ -22,6 +23,7 @@ use crate::versions::expirer::Expirer;
 pub struct AdminApi {
     backend: Arc<dyn Backend>,
     authorizer: Arc<Authorizer>,
+    settings: Arc<SettingsStore>,
     fetch: Option<Fetch>,
     warning: String,
     bucket_totals: Arc<BucketTotals>,
@@ -38,9 +40,14 @@ impl AdminApi {
         Self {
             backend: objects.backend.clone(),
             authorizer: objects.authorizer.clone(),
+            settings: objects.settings.clone(),
             fetch: access.map(|access| access.fetch.clone()),
             warning: access.and_then(|access| access.warning.clone()).unwrap_or_default(),
-            bucket_totals: Arc::new(BucketTotals::new(objects.backend.clone(), objects.authorizer.clone())),
+            bucket_totals: Arc::new(BucketTotals::new(
+                objects.backend.clone(),
+                objects.settings.clone(),
+                objects.permits.clone(),
+            )),
             uploads: UnfinishedUploads::new(objects.backend.clone()),
             expirer: objects.expirer(),
             last_scrub: AtomicU64::new(0),
@@ -71,7 +78,7 @@ impl AdminApi {
     pub fn bucket_creator(self: Arc<Self>, buckets: Vec<InitialBucket>) -> impl Future<Output = ()> {
         self.is_creating_buckets.store(true, Ordering::Relaxed);
         async move {
-            initial_buckets::create(&buckets, &self.authorizer.settings, &self.backend).await;
+            initial_buckets::create(&buckets, &self.settings, &self.backend).await;
             self.is_creating_buckets.store(false, Ordering::Relaxed);
         }
     }
@@ -85,7 +92,7 @@ impl AdminApi {
         self.check_monitor(context)?;
         Ok(v1::StatusResponse {
             access_warning: self.warning.clone(),
-            settings_bytes: self.authorizer.settings.last_known().bytes as u64,
+            settings_bytes: self.settings.last_known().bytes as u64,
             ..self.backend.status(with_places).await
         })
     }
@@ -159,21 +166,14 @@ impl AdminApi {
 
     /// As [`SettingsEditor::list_buckets`]. Any page may list those of an open cluster, as it may their objects.
     pub async fn list_buckets(&self, context: &RequestContext) -> Result<v1::ListBucketsResponse, Error> {
-        let mut context = context.clone();
-        context.principal.origin = None;
-        self.settings(&context)?.list_buckets().await
+        self.settings(&self.authorizer.for_any_page(context))?.list_buckets().await
     }
 
     /// The calls on buckets, keys and issuers. They need an admin key as soon as the node has secrets, also while access
     /// to objects is still open.
     pub fn settings<'a>(&'a self, context: &'a RequestContext) -> Result<SettingsEditor<'a>, Error> {
         self.authorizer.check_editor(context)?;
-        Ok(SettingsEditor {
-            context,
-            authorizer: &self.authorizer,
-            backend: &self.backend,
-            fetch: self.fetch.as_ref(),
-        })
+        Ok(SettingsEditor::new(context, &self.authorizer, self.fetch.as_ref()))
     }
 
     fn check_monitor(&self, context: &RequestContext) -> Result<(), Error> {

@@ -18,10 +18,11 @@ use crate::access::editor::SettingsEditor;
 use crate::access::invalid;
 use crate::access::public_config::PublicEdit;
 use crate::access::settings::{Document, StoredBucket};
-use crate::access::settings_store::FRESH_FOR;
+use crate::access::settings_store::{FRESH_FOR, SettingsStore};
 use crate::access::undo_config::UndoEdit;
 use crate::backend::Backend;
 use crate::context::RequestContext;
+use crate::object_api::ObjectApi;
 use crate::shares::store::ShareStore;
 
 /// Records that can be made here. A data key must not be able to fill the settings.
@@ -32,6 +33,8 @@ const ATTRIBUTE_BYTES_MAX: usize = 32 << 10;
 pub struct Buckets<'a> {
     context: &'a RequestContext,
     authorizer: &'a Authorizer,
+    settings: &'a SettingsStore,
+    backend: &'a Arc<dyn Backend>,
     editor: SettingsEditor<'a>,
 }
 
@@ -49,10 +52,15 @@ pub struct Exposure {
 impl<'a> Buckets<'a> {
     pub(crate) fn new(
         context: &'a RequestContext,
-        authorizer: &'a Authorizer,
-        backend: &'a Arc<dyn Backend>,
+        ObjectApi { authorizer, settings, backend, .. }: &'a ObjectApi,
     ) -> Self {
-        Self { context, authorizer, editor: SettingsEditor { context, authorizer, backend, fetch: None } }
+        Self {
+            context,
+            authorizer,
+            settings,
+            backend,
+            editor: SettingsEditor::new(context, authorizer, None),
+        }
     }
 
     /// The buckets in the scope of the caller's key.
@@ -114,7 +122,7 @@ impl<'a> Buckets<'a> {
 
     /// The region that it was created in, if one was named. Tell only those whom [`Self::exists`] may be told.
     pub async fn region(&self, bucket: &BucketName) -> Result<Option<String>, Error> {
-        let settings = self.authorizer.settings.read(self.context.deadline).await?;
+        let settings = self.settings.read(self.context.deadline).await?;
         Ok(settings
             .document
             .buckets
@@ -136,7 +144,7 @@ impl<'a> Buckets<'a> {
             Some(_) => self.authorizer.check_editor(self.context),
         };
         self.editor.change("delete bucket", bucket.as_str(), &self.request_id(), &remove).await?;
-        ShareStore(self.editor.backend.clone()).remove_all(bucket).await
+        ShareStore(self.backend.clone()).remove_all(bucket).await
     }
 
     /// A document on the bucket, from the cached settings. It is not authorized: CORS preflights have no caller.
@@ -187,7 +195,7 @@ impl<'a> Buckets<'a> {
         if self.authorizer.is_enforced && !is_its_key {
             self.authorizer.check_role(self.context, &Caller::Admin)?;
         }
-        Ok(self.authorizer.settings.read(self.context.deadline).await?.policy(bucket.as_str()).clone())
+        Ok(self.settings.read(self.context.deadline).await?.policy(bucket.as_str()).clone())
     }
 
     /// From the cached settings. Tell only a caller who has passed another check on the key.
@@ -207,7 +215,7 @@ impl<'a> Buckets<'a> {
 
     /// Its settings for versions, locks and expiry, linearizable. Tell only those whom [`Self::exists`] may be told.
     pub async fn undo_policy(&self, bucket: &BucketName) -> Result<UndoPolicy, Error> {
-        Ok(self.authorizer.settings.read(self.context.deadline).await?.policy(bucket.as_str()).undo.clone())
+        Ok(self.settings.read(self.context.deadline).await?.policy(bucket.as_str()).undo.clone())
     }
 
     /// Rewrites one of those, and sets or removes the document `source` with it. Needs an administrator. Errors with
@@ -283,7 +291,7 @@ impl<'a> Buckets<'a> {
     async fn has_record(&self, bucket: &BucketName) -> Result<bool, Error> {
         let has = |document: &Document| document.buckets.contains_key(bucket.as_str());
         Ok(has(&self.authorizer.settings_for(&self.context.principal, bucket).await?.document)
-            || has(&self.authorizer.settings.read(self.context.deadline).await?.document))
+            || has(&self.settings.read(self.context.deadline).await?.document))
     }
 
     async fn add_record(&self, bucket: &BucketName, region: &str, config: &str) -> Result<(), Error> {
@@ -291,7 +299,7 @@ impl<'a> Buckets<'a> {
             let created = StoredBucket {
                 region: region.to_owned(),
                 config: config.to_owned(),
-                created_unix_ms: self.editor.backend.ambient().unix_ms(),
+                created_unix_ms: self.backend.ambient().unix_ms(),
                 ..StoredBucket::default()
             };
             match document.buckets.insert(bucket.to_string(), created) {
@@ -316,7 +324,7 @@ impl<'a> Buckets<'a> {
     }
 
     fn request_id(&self) -> [u8; 16] {
-        self.editor.backend.fresh_upload_id().to_bytes()
+        self.backend.fresh_upload_id().to_bytes()
     }
 }
 

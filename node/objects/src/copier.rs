@@ -25,6 +25,7 @@ use crate::access::reach::Reach;
 use crate::backend::Backend;
 use crate::context::{DEADLINE_DEFAULT, RequestContext};
 use crate::local_copy::LocalCopy;
+use crate::permits::Permits;
 use crate::rename_lease::RenameLease;
 use crate::request::{Head, Put, object_of, op_id};
 use crate::stream_writer::StreamedPut;
@@ -74,6 +75,7 @@ impl CopyObject {
 pub(crate) struct Copier {
     backend: Arc<dyn Backend>,
     authorizer: Arc<Authorizer>,
+    permits: Arc<Permits>,
     open_uploads: Arc<OpenUploads>,
     /// Bounds the chunks in flight, of all copies.
     copied: Semaphore,
@@ -82,10 +84,16 @@ pub(crate) struct Copier {
 impl Copier {
     pub(crate) fn new(
         backend: Arc<dyn Backend>,
-        authorizer: Arc<Authorizer>,
+        permits: Arc<Permits>,
         open_uploads: Arc<OpenUploads>,
     ) -> Self {
-        Self { backend, authorizer, open_uploads, copied: Semaphore::new(CHUNKS_MAX) }
+        Self {
+            backend,
+            authorizer: permits.authorizer.clone(),
+            permits,
+            open_uploads,
+            copied: Semaphore::new(CHUNKS_MAX),
+        }
     }
 
     /// What somebody else writes to the old key meanwhile stays.
@@ -108,7 +116,7 @@ impl Copier {
             }
         };
         let copy = CopyObject { from_version: Some(version), ..copy };
-        let policy = &self.authorizer.write_policy(context, &copy.from).await?;
+        let policy = &self.permits.write_policy(context, &copy.from).await?;
         let _lease = RenameLease::take(&self.backend, (&copy.from, version), copy.op, deadline).await?;
         let record = self.copy(&copy, read, Some(delete), context).await?;
         sometimes!("a rename has made its copy");
@@ -157,7 +165,7 @@ impl Copier {
             moved: delete.map(|_| &copy.from).filter(|from| from.bucket == copy.to.bucket),
             ..Step::Body.into()
         };
-        let permit = match self.authorizer.check_write(context, intent, Some(growth)).await {
+        let permit = match self.permits.check_write(context, intent, Some(growth)).await {
             Ok(permit) => permit,
             Err(refusal) => return settle(refusal).await,
         };
@@ -253,10 +261,10 @@ impl Copier {
             let intent =
                 Intent { name: &name, condition, size: old.size, content_type: Some(&head.content_type) };
             // A version that is kept counts beside the new one.
-            let is_versioned = self.authorizer.write_policy(context, &name).await?.has_versions();
+            let is_versioned = self.permits.write_policy(context, &name).await?.has_versions();
             let shares_body = old.upload.is_some() && self.backend.feature_level() >= FeatureLevel::PINS;
             let growth = is_versioned.then(|| Growth { shares_body, ..Step::Body.into() });
-            let permit = self.authorizer.check_write(context, intent, growth).await?;
+            let permit = self.permits.check_write(context, intent, growth).await?;
             permit.reach.check(&name, &record)?;
             let is_kept = |name: &str| is_attribute(name) && !replaced.iter().any(|other| other.name == name);
             head.headers.extend(old.headers.clone().into_iter().filter(|(name, _)| is_kept(name)));

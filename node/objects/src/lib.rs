@@ -22,6 +22,7 @@ mod object_api;
 mod opened;
 mod operations;
 mod page_token;
+mod permits;
 mod principal;
 mod rename_lease;
 mod request;

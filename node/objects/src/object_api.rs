@@ -13,7 +13,6 @@ use holdfast_core::access::{Verb, View};
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
@@ -28,6 +27,7 @@ use crate::access::credentials::S3Key;
 use crate::access::open_uploads::OpenUploads;
 use crate::access::reach::Reach;
 use crate::access::redact::redact;
+use crate::access::settings_store::SettingsStore;
 use crate::admission::Budgets;
 use crate::admission::limiter::{Admission, Limiter};
 use crate::backend::{Backend, backend_of};
@@ -38,12 +38,13 @@ use crate::hooks::Hooks;
 use crate::images::{ImageSettings, Images};
 use crate::multipart::Multipart;
 use crate::operations::Operations;
+use crate::permits::Permits;
 use crate::principal::Principal;
 use crate::request::Put;
 use crate::shares::Shares;
 use crate::shares::store::ShareStore;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
-use crate::usage::quota::{Growth, Step};
+use crate::usage::quota::{Growth, Quotas, Step};
 use crate::versions::VersionApi;
 use crate::versions::current_uploads::CurrentUploads;
 use crate::versions::expirer::Expirer;
@@ -53,7 +54,9 @@ const WRITES: &[Verb] = &[Verb::Create, Verb::Replace];
 
 /// The only way from a front end to objects.
 pub struct ObjectApi {
+    pub(crate) settings: Arc<SettingsStore>,
     pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) permits: Arc<Permits>,
     pub(crate) backend: Arc<dyn Backend>,
     copier: Copier,
     streams: Arc<StreamWriter>,
@@ -76,26 +79,31 @@ impl ObjectApi {
         access: Option<&AccessOptions>,
     ) -> Self {
         let backend = backend_of(operations, ambient);
-        let authorizer = Arc::new(Authorizer::new(&backend, access));
+        let (data_key, is_enforced) =
+            access.map(|it| (it.data_key.clone(), it.is_enforced)).unwrap_or_default();
+        let settings = Arc::new(SettingsStore::new(backend.clone(), data_key, is_enforced));
+        let authorizer = Arc::new(Authorizer::new(&backend, settings.clone(), access));
+        let permits =
+            Arc::new(Permits { authorizer: authorizer.clone(), quotas: Quotas::new(backend.clone()) });
         let limits = access.map(|access| access.limits).unwrap_or_default();
         let open_uploads = Arc::new(OpenUploads::new(backend.clone(), limits.uploads));
         let streams = Arc::new(StreamWriter::new(backend.clone()));
         let budgets = Budgets::new(authorizer.is_enforced);
         let limiter = Arc::new(Limiter::new(limits, budgets.queue.clone()));
         Self {
-            copier: Copier::new(backend.clone(), authorizer.clone(), open_uploads.clone()),
-            multipart: Multipart::new(backend.clone(), authorizer.clone(), streams.clone()),
+            copier: Copier::new(backend.clone(), permits.clone(), open_uploads.clone()),
+            multipart: Multipart::new(backend.clone(), permits.clone(), streams.clone()),
             streams,
             images: Images::new(ImageSettings::default(), Blocking::Threads),
             shares: Shares::new(ShareStore(backend.clone()), authorizer.clone(), limiter.clone()),
-            hooks: access
-                .and_then(|access| Hooks::new(&backend, authorizer.settings.clone(), access))
-                .map(Arc::new),
+            hooks: access.and_then(|access| Hooks::new(&backend, settings.clone(), access)).map(Arc::new),
             limiter,
             watches: Arc::new(Watches::new(backend.clone(), authorizer.clone(), budgets.watches.clone())),
             budgets,
             open_uploads,
             current_uploads: CurrentUploads::new(),
+            settings,
+            permits,
             authorizer,
             backend,
         }
@@ -127,52 +135,13 @@ impl ObjectApi {
         read: Option<&(ObjectName, View)>,
         slots: u32,
     ) -> Result<Admission, Error> {
-        let mut refused = None;
-        if let Some((authenticator, token)) = self.authorizer.authenticator.as_ref().zip(token) {
-            // Until its signature is verified a JWT has no user, so the work is charged to a second account of the address.
-            let sender = &*principal;
-            let admit = |user: Option<u128>| async move {
-                let Some(address) = self.authorizer.account(sender) else { return Ok(None) };
-                self.limiter.admit(sender, !user.unwrap_or(address), 1).await
-            };
-            match authenticator.identify(token, read, admit).await {
-                Ok(identity) => {
-                    let left_ms = identity.expires_unix_ms.saturating_sub(self.backend.ambient().unix_ms());
-                    principal.expire_in(std::time::Duration::from_millis(left_ms));
-                    trail::note(|notes| notes.caller.clone_from(&identity.label));
-                    principal.identity = Some(identity);
-                }
-                Err(Error { code: Code::Unauthenticated, .. })
-                    if let Err(stale) = self.authorizer.settings.check_knows_all() =>
-                {
-                    refused = Some(stale);
-                }
-                Err(error) => refused = Some(error).filter(|_| self.authorizer.is_enforced),
-            }
-        }
-        let admission = match (self.authorizer.account(principal), refused) {
-            (None, None) => Ok(None),
-            (Some(account), None) => self.limiter.admit(principal, account, slots).await,
-            (account, Some(error)) => {
-                account.map_or(Ok(()), |account| self.limiter.charge(principal, account, 1)).and(Err(error))
-            }
-        };
-        admission.map_err(|error| self.authorizer.logged(principal, error))
+        self.authorizer.admit(&self.limiter, principal, token, read, slots).await
     }
 
     /// Lets an administrator's request see and set attributes, as a backup must. An older node would leave them out
     /// silently, so this needs feature level 3.
     pub fn allow_attributes(&self, principal: &mut Principal) -> Result<(), Error> {
-        self.authorizer.check_admin(&RequestContext::new(principal.clone()))?;
-        self.backend.ready()?;
-        if self.backend.feature_level() < FeatureLevel::USAGE {
-            return Err(Error::new(
-                Code::Invalid,
-                "backup and restore need feature level 3: upgrade every node first",
-            ));
-        }
-        principal.has_attributes = true;
-        Ok(())
+        self.authorizer.allow_attributes(principal)
     }
 
     /// The memory budgets, which front ends charge their requests to.
@@ -191,7 +160,7 @@ impl ObjectApi {
         context: &RequestContext,
         request: v1::UsageRequest,
     ) -> Result<v1::UsageResponse, Error> {
-        crate::usage::usage(&self.authorizer, context, request).await
+        crate::usage::usage(&self.permits, context, request).await
     }
 
     /// The key with this S3 access key id. Where access is not enforced, any other id is its own secret.
@@ -246,12 +215,12 @@ impl ObjectApi {
     }
 
     pub(crate) fn expirer(&self) -> Expirer {
-        Expirer { backend: self.backend.clone(), settings: self.authorizer.settings.clone() }
+        Expirer { backend: self.backend.clone(), settings: self.settings.clone() }
     }
 
     /// The calls on buckets that S3 needs.
     pub fn buckets<'a>(&'a self, context: &'a RequestContext) -> Buckets<'a> {
-        Buckets::new(context, &self.authorizer, &self.backend)
+        Buckets::new(context, self)
     }
 
     /// Charges the items of a batch to its caller's rate.
@@ -287,10 +256,10 @@ impl ObjectApi {
             content_type: Some(&put.object.content_type),
         };
         let step = if upload.is_some() { Step::Commit } else { Step::Body };
-        let shares_body = context.principal.has_attributes
+        let shares_body = context.principal.has_attributes()
             && Box::pin(self.is_current_body(context, &put.name, upload)).await;
         let growth = Growth { shares_body, ..step.into() };
-        let permit = match self.authorizer.check_write(context, intent, Some(growth)).await {
+        let permit = match self.permits.check_write(context, intent, Some(growth)).await {
             Ok(permit) => permit,
             Err(refusal) => {
                 return Box::pin(self.settle(context, &put.name, put.op.filter(|_| put.retry), refusal))
@@ -333,11 +302,11 @@ impl ObjectApi {
             (put.name.clone(), put.head.content_type.clone(), put.op.filter(|_| put.retry));
         let intent =
             Intent { name: &name, condition: put.condition, size: 0, content_type: Some(&content_type) };
-        self.authorizer.check_write(&context.renewed(), intent, None).await?;
+        self.permits.check_write(&context.renewed(), intent, None).await?;
         self.check_op_id(&context.renewed(), &name, put.op).await?;
         self.authorizer.record_owner(&context.principal, &mut put.head.headers);
         let admit = |size, growth| async move {
-            self.authorizer.check_write(&context.renewed(), Intent { size, ..intent }, Some(growth)).await
+            self.permits.check_write(&context.renewed(), Intent { size, ..intent }, Some(growth)).await
         };
         match self.streams.put(put, pieces, trailer, admit).await {
             Err(refusal) => self.settle(&context.renewed(), &name, retried, refusal).await,
@@ -384,7 +353,7 @@ impl ObjectApi {
         // An earlier attempt may have met the size limit or used the quota up. Only the put finds that out.
         let intent = if put.retry { Intent { size: 0, ..intent } } else { intent };
         let growth = (!put.retry).then(|| Step::Announce.into());
-        let permit = self.authorizer.check_write(context, intent, growth).await?;
+        let permit = self.permits.check_write(context, intent, growth).await?;
         if put.retry || permit.limit.is_none() {
             return Ok(());
         }
@@ -402,7 +371,7 @@ impl ObjectApi {
         condition: Condition,
     ) -> Result<(), Error> {
         let permit = self
-            .authorizer
+            .permits
             .check_write(context, Intent { name, condition, size: 0, content_type: None }, None)
             .await?;
         permit.reach.pin(name, permit.condition, context.deadline).await?;
@@ -446,7 +415,7 @@ impl ObjectApi {
         let reach = self.authorizer.reach(context, &name, Verb::Delete).await?;
         self.check_op_id(context, &name, op).await?;
         trail::note(|notes| notes.deletes += 1);
-        let keep = (&self.authorizer.write_policy(context, &name).await?, marks_absent);
+        let keep = (&self.permits.write_policy(context, &name).await?, marks_absent);
         let delete = |condition| self.backend.delete(&name, (op, retry), condition, keep, context.deadline);
         reach.guard(&name, condition, retry, context.deadline, delete).await
     }

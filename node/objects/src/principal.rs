@@ -152,6 +152,18 @@ impl Principal {
         if self.has_attributes { take_attributes(headers) } else { BTreeMap::new() }
     }
 
+    pub(crate) fn identity(&self) -> Option<&Identity> {
+        self.identity.as_deref()
+    }
+
+    pub(crate) fn origin(&self) -> Option<&str> {
+        self.origin.as_deref()
+    }
+
+    pub(crate) fn has_attributes(&self) -> bool {
+        self.has_attributes
+    }
+
     pub(crate) fn caller(&self) -> &Caller {
         self.identity.as_ref().map_or(&Caller::Anonymous, |identity| &identity.caller)
     }

@@ -21,9 +21,9 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::access::authorizer::WritePermit;
 use crate::backend::Backend;
 use crate::context::{DEADLINE_DEFAULT, DEADLINE_MAX};
+use crate::permits::WritePermit;
 use crate::request::{Head, Put, Uploaded, damaged_body, new_object, new_upload, object_too_large};
 use crate::usage::quota::{Growth, Step};
 

@@ -5,9 +5,12 @@ use std::sync::Arc;
 use holdfast_core::access::{Caller, View};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
+use holdfast_core::term::Version;
 use jsonwebtoken::dangerous::insecure_decode;
 use node_env::Ambient;
 use node_env::trail::{Stage, timed};
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
 
 use crate::access::credentials::{Credentials, S3Key};
 use crate::access::data_key::DataKey;
@@ -16,7 +19,7 @@ use crate::access::jwt::{Verified, claims_bytes, verify_jwt};
 use crate::access::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken};
 use crate::access::settings::{Document, Snapshot};
 use crate::access::settings_store::SettingsStore;
-use crate::access::{AccessOptions, invalid, unauthenticated};
+use crate::access::{AccessOptions, invalid, unauthenticated, weighed_cache};
 use crate::admission::limiter::Admission;
 use crate::principal::Identity;
 use crate::shares::store::{SHARE_PREFIX, ShareStore, verified_id};
@@ -31,6 +34,10 @@ const ALTERED: Error =
     Error::new(Code::Unauthenticated, "the signed URL was altered, or is not from this cluster");
 /// A verified token is trusted for this long, unless it expires or the settings change.
 const VERIFIED_FOR_MS: u64 = 60_000;
+
+/// The memory for verified tokens, which holds about this many ordinary ones.
+const VERIFIED_BYTES_MAX: usize = 32 << 20;
+const VERIFIED_TOKENS: usize = 10_000;
 
 /// The bearer token of the access key with this id.
 pub(crate) fn key_token(data_key: &DataKey, id: &str) -> String {
@@ -51,6 +58,19 @@ pub(crate) fn lasting_authority(creator: &Identity) -> String {
     }
 }
 
+/// A token's identity, until when it need not be verified again, and the settings that it was verified under.
+type Known = (Arc<Identity>, u64, Option<Version>);
+
+/// Weighs a verified token by its memory: users can edit some of their claims.
+#[derive(Clone)]
+struct ByBytes;
+
+impl Weighter<[u8; 32], Known> for ByBytes {
+    fn weight(&self, _: &[u8; 32], (identity, ..): &Known) -> u64 {
+        identity.bytes() as u64
+    }
+}
+
 /// Verifies tokens.
 pub(crate) struct Authenticator {
     pub(crate) data_key: DataKey,
@@ -60,6 +80,7 @@ pub(crate) struct Authenticator {
     pub(crate) shares: ShareStore,
     /// By their tokens' hashes.
     roots: Vec<(blake3::Hash, Arc<Identity>)>,
+    verified: Cache<[u8; 32], Known, ByBytes>,
     root: Option<Credentials>,
     is_exposed: bool,
 }
@@ -99,6 +120,7 @@ impl Authenticator {
             issuer_keys,
             shares,
             roots,
+            verified: weighed_cache(VERIFIED_TOKENS, VERIFIED_BYTES_MAX, ByBytes),
             root: options.root.clone(),
             is_exposed: options.is_exposed,
         })
@@ -152,10 +174,11 @@ impl Authenticator {
             };
             return self.check_authority(&identity, &settings.document).map(|()| Arc::new(identity));
         }
-        let known = match settings.verified.get(hash.as_bytes()) {
-            Some((identity, until)) if now < until => return Ok(identity),
-            known => known.map(|(identity, _)| identity.id),
-        };
+        let known =
+            match self.verified.get(hash.as_bytes()).filter(|(.., version)| *version == settings.version) {
+                Some((identity, until, _)) if now < until => return Ok(identity),
+                known => known.map(|(identity, ..)| identity.id),
+            };
         let (identity, expires) = if token.starts_with(KEY_PREFIX) {
             (self.access_key(token, &settings)?, u64::MAX)
         } else if token.starts_with(LINK_PREFIX) {
@@ -173,7 +196,8 @@ impl Authenticator {
         };
         self.check_authority(&identity, &settings.document)?;
         let identity = Arc::new(Identity { expires_unix_ms: expires, ..identity });
-        settings.verified.insert(hash.into(), (identity.clone(), expires.min(now + VERIFIED_FOR_MS)));
+        self.verified
+            .insert(hash.into(), (identity.clone(), expires.min(now + VERIFIED_FOR_MS), settings.version));
         Ok(identity)
     }
 

@@ -1,21 +1,20 @@
 //! Checks each call against the current settings, and logs denials.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use holdfast_core::access::{
-    Action, Caller, Denial, ImageDenial, Permit, TokenBucket, Verb, decide, decide_image, depends_on_acl,
-    restrict, restricting_limit,
+    Action, Caller, Denial, ImageDenial, Permit, TokenBucket, Verb, View, decide, decide_image,
+    depends_on_acl, restrict, restricting_limit,
 };
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName, SYSTEM_BUCKET};
-use holdfast_core::record::Record;
-use node_env::tasks;
-use node_env::trail::{self, Stage, timed};
+use holdfast_core::image::ImageOptions;
+use node_env::trail;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -25,13 +24,11 @@ use crate::access::reach::Reach;
 use crate::access::settings::Snapshot;
 use crate::access::settings_store::SettingsStore;
 use crate::access::{AUDIT, AccessOptions, invalid};
+use crate::admission::limiter::{Admission, Limiter};
 use crate::backend::Backend;
-use crate::context::{RequestContext, soon};
+use crate::context::RequestContext;
 use crate::principal::Principal;
-use crate::request::Put;
 use crate::shares::store::ShareStore;
-use crate::usage::quota::{Growth, Quotas, Reservation};
-use crate::writer::WritePolicy;
 
 /// Denials that one node logs per second.
 const LOGGED_PER_S: u32 = 50;
@@ -45,96 +42,20 @@ pub(crate) struct Intent<'a> {
     pub(crate) content_type: Option<&'a str>,
 }
 
-/// An allowed write. It holds its room in the quotas until it is dropped.
-pub(crate) struct WritePermit {
+/// What the access rules ask of a write.
+pub(crate) struct AllowedWrite {
     /// It must be made under this condition, and within this reach.
     pub(crate) condition: Condition,
     pub(crate) reach: Reach,
     /// The refusal by a size or type limit that `condition` enforces.
     pub(crate) limit: Option<Box<Error>>,
-    pub(crate) policy: WritePolicy,
-    reservations: Vec<Reservation>,
+    /// Each a limit in bytes, and the length of the key's prefix that it is on.
+    pub(crate) quotas: [Option<(u64, usize)>; 3],
+    /// Those that decided.
+    pub(crate) settings: Arc<Snapshot>,
 }
 
-impl WritePermit {
-    /// For a write to the reserved bucket, on behalf of a call that was checked.
-    pub(crate) fn internal() -> Self {
-        let (reach, policy) = (Reach::default(), WritePolicy::default());
-        Self { condition: Condition::Always, reach, limit: None, policy, reservations: Vec::new() }
-    }
-
-    pub(crate) fn has_quota(&self) -> bool {
-        !self.reservations.is_empty()
-    }
-
-    /// Turns a failure of its condition into the limit that the condition enforces, if there is one.
-    pub(crate) fn name_cause(&self) -> impl FnOnce(Error) -> Error + use<> {
-        let limit = self.limit.clone();
-        |error| limit.filter(|_| matches!(error.code, Code::ConditionFailed(_))).map_or(error, |limit| *limit)
-    }
-
-    /// Makes the put, as it is permitted.
-    pub(crate) async fn put(
-        self,
-        backend: &Arc<dyn Backend>,
-        put: Put,
-        deadline: Instant,
-    ) -> Result<Record, Error> {
-        let (backend, policy) = (backend.clone(), self.policy.clone());
-        let write = move |put| put_uploaded(backend.clone(), put, policy.clone(), deadline);
-        let (put, reach) = (Put { condition: self.condition, ..put }, self.reach.clone());
-        let written = match reach.is_all() {
-            true => write(put).boxed(),
-            false => Box::pin(async move {
-                reach
-                    .guard(&put.name, put.condition, put.retry, deadline, |condition| {
-                        write(Put { condition, ..put.clone() })
-                    })
-                    .await
-            }),
-        };
-        let name_cause = self.name_cause();
-        self.during(written).await.map_err(name_cause)
-    }
-
-    /// Keeps the room until the write has ended, also if its caller hangs up: the write goes on then.
-    pub(crate) async fn during<T: Send + 'static>(
-        self,
-        write: impl Future<Output = Result<T, Error>> + Send + 'static,
-    ) -> Result<T, Error> {
-        if !self.has_quota() {
-            return write.await;
-        }
-        let written = tasks::spawn(trail::carried(async move {
-            let _permit = self;
-            write.await
-        }));
-        written.await.unwrap_or(Err(Error::new(Code::OutcomeUnknown, "the node is stopping")))
-    }
-}
-
-/// Makes an upload an object. An attempt before this one may have done so with an upload of its own: then this one
-/// is given up, and nobody waits for that.
-async fn put_uploaded(
-    backend: Arc<dyn Backend>,
-    put: Put,
-    policy: WritePolicy,
-    deadline: Instant,
-) -> Result<Record, Error> {
-    let repeated = put.object.upload.filter(|_| put.retry).map(|(upload, _)| (put.name.clone(), upload));
-    let record = backend.put(put, &policy, deadline).await?;
-    if let Some((name, upload)) = repeated {
-        let version = record.version;
-        tasks::spawn(async move {
-            if let Ok(written) = backend.written(&name, version, soon()).await {
-                backend.give_up_if_spare(&name, upload, &written).await;
-            }
-        });
-    }
-    Ok(record)
-}
-
-/// Decides for [`crate::ObjectApi`] and [`crate::AdminApi`].
+/// Decides for the object and admin APIs.
 pub(crate) struct Authorizer {
     pub(crate) is_enforced: bool,
     pub(crate) backend: Arc<dyn Backend>,
@@ -144,19 +65,19 @@ pub(crate) struct Authorizer {
     follows_settings: bool,
     admin_origins: AdminOrigins,
     foreign_page: Caller,
-    pub(crate) quotas: Quotas,
+
     log_rate: Mutex<TokenBucket>,
     started: Instant,
 }
 
 impl Authorizer {
-    pub(crate) fn new(backend: &Arc<dyn Backend>, options: Option<&AccessOptions>) -> Self {
+    pub(crate) fn new(
+        backend: &Arc<dyn Backend>,
+        settings: Arc<SettingsStore>,
+        options: Option<&AccessOptions>,
+    ) -> Self {
         let is_enforced = options.is_some_and(|options| options.is_enforced);
-        let settings = Arc::new(SettingsStore::new(
-            backend.clone(),
-            options.and_then(|options| options.data_key.clone()),
-            is_enforced,
-        ));
+
         Self {
             is_enforced,
             backend: backend.clone(),
@@ -167,10 +88,80 @@ impl Authorizer {
             follows_settings: options.is_some(),
             admin_origins: options.map(|options| options.admin_origins.clone()).unwrap_or_default(),
             foreign_page: foreign_page(),
-            quotas: Quotas::new(backend.clone()),
+
             log_rate: Mutex::default(),
             started: Instant::now(),
         }
+    }
+
+    /// Authenticates a request, and charges it to its caller. See `ObjectApi::admit_read`.
+    pub(crate) async fn admit(
+        &self,
+        limiter: &Limiter,
+        principal: &mut Principal,
+        token: Option<&str>,
+        read: Option<&(ObjectName, View)>,
+        slots: u32,
+    ) -> Result<Admission, Error> {
+        let mut refused = None;
+        if let Some((authenticator, token)) = self.authenticator.as_ref().zip(token) {
+            // Until its signature is verified a JWT has no user, so the work is charged to a second account of the address.
+            let sender = &*principal;
+            let admit = |user: Option<u128>| async move {
+                let Some(address) = self.account(sender) else { return Ok(None) };
+                limiter.admit(sender, !user.unwrap_or(address), 1).await
+            };
+            match authenticator.identify(token, read, admit).await {
+                Ok(identity) => {
+                    let left_ms = identity.expires_unix_ms.saturating_sub(self.backend.ambient().unix_ms());
+                    principal.expire_in(std::time::Duration::from_millis(left_ms));
+                    trail::note(|notes| notes.caller.clone_from(&identity.label));
+                    principal.identity = Some(identity);
+                }
+                Err(Error { code: Code::Unauthenticated, .. })
+                    if let Err(stale) = self.settings.check_knows_all() =>
+                {
+                    refused = Some(stale);
+                }
+                Err(error) => refused = Some(error).filter(|_| self.is_enforced),
+            }
+        }
+        let admission = match (self.account(principal), refused) {
+            (None, None) => Ok(None),
+            (Some(account), None) => limiter.admit(principal, account, slots).await,
+            (account, Some(error)) => {
+                account.map_or(Ok(()), |account| limiter.charge(principal, account, 1)).and(Err(error))
+            }
+        };
+        admission.map_err(|error| self.logged(principal, error))
+    }
+
+    /// See `ObjectApi::allow_attributes`.
+    pub(crate) fn allow_attributes(&self, principal: &mut Principal) -> Result<(), Error> {
+        self.check_admin(&RequestContext::new(principal.clone()))?;
+        self.backend.ready()?;
+        if self.backend.feature_level() < FeatureLevel::USAGE {
+            return Err(Error::new(
+                Code::Invalid,
+                "backup and restore need feature level 3: upgrade every node first",
+            ));
+        }
+        principal.has_attributes = true;
+        Ok(())
+    }
+
+    /// The same caller, whose reads are for this variant of a picture. It must not be given the source.
+    pub(crate) fn for_picture(&self, context: &RequestContext, image: ImageOptions) -> RequestContext {
+        let mut context = context.clone();
+        context.principal.image = image;
+        context
+    }
+
+    /// The same caller, for a call that any page may make.
+    pub(crate) fn for_any_page(&self, context: &RequestContext) -> RequestContext {
+        let mut context = context.clone();
+        context.principal.origin = None;
+        context
     }
 
     /// Errors unless the caller has one of `verbs` on the key whoever owns it, or on the whole prefix for a listing.
@@ -259,18 +250,6 @@ impl Authorizer {
             && decide_image(policy, &Caller::Anonymous, &principal.image).is_ok())
     }
 
-    /// What the caller's change of this key keeps and announces.
-    pub(crate) async fn write_policy(
-        &self,
-        context: &RequestContext,
-        name: &ObjectName,
-    ) -> Result<WritePolicy, Error> {
-        Ok(self
-            .settings_for_write(context, &name.bucket)
-            .await?
-            .write_policy(name, Some(context.principal.actor())))
-    }
-
     /// Makes the caller the owner of a new object. A restore brings the owner along.
     pub(crate) fn record_owner(&self, principal: &Principal, headers: &mut BTreeMap<String, String>) {
         if !principal.has_attributes {
@@ -325,13 +304,12 @@ impl Authorizer {
         Err(self.logged(&context.principal, Error::owned(Code::Forbidden, message)))
     }
 
-    /// Errors unless the caller may make this write. Without `growth` the quotas are not asked.
+    /// Errors unless the caller may make this write.
     pub(crate) async fn check_write(
         self: &Arc<Self>,
         context: &RequestContext,
         intent: Intent<'_>,
-        growth: Option<Growth<'_>>,
-    ) -> Result<WritePermit, Error> {
+    ) -> Result<AllowedWrite, Error> {
         let Intent { name: ObjectName { bucket, key }, condition, size, content_type } = intent;
         note_key(bucket, key.as_str());
         let settings = self.settings_for_write(context, bucket).await?;
@@ -359,32 +337,8 @@ impl Authorizer {
             ));
         }
         let reach = Reach::new(second.is_own_only, self, &context.principal, Verb::Replace);
-        let written = settings.write_policy(intent.name, Some(context.principal.actor()));
-
-        let mut permit = WritePermit { condition, reach, limit, policy: written, reservations: Vec::new() };
-        let Some(growth) = growth else { return Ok(permit) };
-        let growth =
-            Growth { reach: Some(&permit.reach), versioning: permit.policy.keep.versioning, ..growth };
-        // The longest prefix first, so that no two writes wait for each other; and of each prefix the lowest limit.
-        let mut quotas: Vec<_> = [first.quota, second.quota, policy.limits.quota.map(|limit| (limit, 0))]
-            .into_iter()
-            .flatten()
-            .collect();
-        quotas.sort_unstable_by_key(|(limit, prefix)| (Reverse(*prefix), *limit));
-        quotas.dedup_by_key(|(_, prefix)| *prefix);
-        for (limit, prefix) in quotas {
-            let quota = (action.key.get(..prefix).unwrap_or_default(), limit);
-            let admitted = self.quotas.admit(quota, Intent { condition, ..intent }, growth, context.deadline);
-            let reservation =
-                timed(Stage::Quota, "quota", Box::pin(admitted)).await.map_err(|error| match error.code {
-                    Code::QuotaExceeded => self.logged(&context.principal, error),
-                    // Nothing was written.
-                    Code::Timeout => Error { code: Code::Unavailable, ..error },
-                    _ => error,
-                });
-            permit.reservations.push(reservation?);
-        }
-        Ok(permit)
+        let quotas = [first.quota, second.quota, policy.limits.quota.map(|limit| (limit, 0))];
+        Ok(AllowedWrite { condition, reach, limit, quotas, settings })
     }
 
     /// Names the caller in its URLs. Their holders could find a short `sub` from an unkeyed hash.

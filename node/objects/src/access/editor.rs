@@ -34,13 +34,22 @@ const PROBES: usize = 16;
 
 /// Edits the settings for one request. Only [`crate::AdminApi::settings`] hands one out, after checking the caller.
 pub struct SettingsEditor<'a> {
-    pub(crate) context: &'a RequestContext,
-    pub(crate) authorizer: &'a Authorizer,
-    pub(crate) backend: &'a Arc<dyn Backend>,
-    pub(crate) fetch: Option<&'a Fetch>,
+    context: &'a RequestContext,
+    authorizer: &'a Authorizer,
+    backend: &'a Arc<dyn Backend>,
+    fetch: Option<&'a Fetch>,
 }
 
-impl SettingsEditor<'_> {
+impl<'a> SettingsEditor<'a> {
+    /// For a caller that was checked.
+    pub(crate) fn new(
+        context: &'a RequestContext,
+        authorizer: &'a Authorizer,
+        fetch: Option<&'a Fetch>,
+    ) -> Self {
+        Self { context, authorizer, backend: &authorizer.backend, fetch }
+    }
+
     /// The created buckets and those that hold an object, by name.
     pub async fn list_buckets(&self) -> Result<v1::ListBucketsResponse, Error> {
         let mut buckets = self.document().await?.buckets;

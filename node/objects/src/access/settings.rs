@@ -7,8 +7,6 @@ use holdfast_core::access::{BucketPolicy, Caller, Verb};
 use holdfast_core::error::{Error, Invalid};
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::term::Version;
-use quick_cache::Weighter;
-use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
 
 use crate::access::bucket_config::parse_bucket_config;
@@ -16,12 +14,7 @@ use crate::access::credentials::Credentials;
 use crate::access::invalid;
 use crate::access::issuer::StoredIssuer;
 use crate::hooks::hook::StoredHook;
-use crate::principal::Identity;
 use crate::writer::WritePolicy;
-
-/// The memory for verified tokens, which holds about this many ordinary ones.
-const VERIFIED_BYTES_MAX: usize = 32 << 20;
-const VERIFIED_TOKENS: usize = 10_000;
 
 /// Stored as JSON. An unknown field may be a restriction, so a node that meets one refuses to serve.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -130,18 +123,6 @@ pub(crate) struct Snapshot {
     policies: BTreeMap<String, Arc<BucketPolicy>>,
     unconfigured: BucketPolicy,
     used_claims: BTreeSet<String>,
-    /// By the token's hash, each with the Unix milliseconds until which it need not be verified again.
-    pub(crate) verified: Cache<[u8; 32], (Arc<Identity>, u64), ByBytes>,
-}
-
-/// Weighs a verified token by its memory: users can edit some of their claims.
-#[derive(Clone)]
-pub(crate) struct ByBytes;
-
-impl Weighter<[u8; 32], (Arc<Identity>, u64)> for ByBytes {
-    fn weight(&self, _: &[u8; 32], (identity, _): &(Arc<Identity>, u64)) -> u64 {
-        identity.bytes() as u64
-    }
 }
 
 impl Snapshot {
@@ -165,15 +146,7 @@ impl Snapshot {
         let rules = policies.values().flat_map(|policy| &policy.rules);
         let used_claims =
             rules.flat_map(|rule| rule.claims.keys().chain(rule.prefix.claims())).cloned().collect();
-        Ok(Self {
-            used_claims,
-            version,
-            bytes: 0,
-            document,
-            policies,
-            unconfigured: BucketPolicy::default(),
-            verified: super::weighed_cache(VERIFIED_TOKENS, VERIFIED_BYTES_MAX, ByBytes),
-        })
+        Ok(Self { used_claims, version, bytes: 0, document, policies, unconfigured: BucketPolicy::default() })
     }
 
     pub(crate) fn of_bytes(self, bytes: usize) -> Self {

@@ -13,9 +13,11 @@ use tokio::time::Instant;
 use super::hook::{HOOKS_MAX, StoredHook, no_such_hook};
 use super::queues::Entry;
 use super::{Hooks, payload};
+use crate::access::authorizer::Authorizer;
 use crate::access::backup::remember_removal;
 use crate::access::editor::SettingsEditor;
 use crate::access::invalid;
+use crate::context::RequestContext;
 
 /// Deliveries in a page, and in one request.
 const DELIVERIES_MAX: usize = 100;
@@ -24,11 +26,16 @@ const STATUS_TIME: Duration = Duration::from_secs(2);
 
 /// For one request. Only [`crate::ObjectApi::hooks`] hands one out, after checking the caller.
 pub struct HookApi<'a> {
-    pub(crate) hooks: &'a Hooks,
-    pub(crate) editor: SettingsEditor<'a>,
+    hooks: &'a Hooks,
+    context: &'a RequestContext,
+    editor: SettingsEditor<'a>,
 }
 
-impl HookApi<'_> {
+impl<'a> HookApi<'a> {
+    pub(crate) fn new(hooks: &'a Hooks, context: &'a RequestContext, authorizer: &'a Authorizer) -> Self {
+        Self { hooks, context, editor: SettingsEditor::new(context, authorizer, None) }
+    }
+
     /// Creates a hook, or replaces its settings.
     pub async fn put(&self, request: v1::PutHookRequest) -> Result<v1::PutHookResponse, Error> {
         let hook = request.hook.unwrap_or_default();
@@ -60,7 +67,7 @@ impl HookApi<'_> {
     /// The hooks, with the state of their queues.
     pub async fn list(&self, _: v1::ListHooksRequest) -> Result<v1::ListHooksResponse, Error> {
         let (hooks, queues) = (self.editor.document().await?.hooks, &self.hooks.queues);
-        let deadline = self.editor.context.deadline.min(Instant::now() + STATUS_TIME);
+        let deadline = self.context.deadline.min(Instant::now() + STATUS_TIME);
         let status = |(name, hook): (String, StoredHook)| async move {
             let (pending, failed, first) = tokio::join!(
                 queues.count(Queue::pending(hook.id), deadline),
@@ -108,7 +115,7 @@ impl HookApi<'_> {
         v1::TestHookRequest { name }: v1::TestHookRequest,
     ) -> Result<v1::HookAnswer, Error> {
         let (hook, id) = (self.find(&name).await?, EventId::new(self.now_unix_ms(), self.random()));
-        self.editor.context.principal.log_action("test hook", &name);
+        self.context.principal.log_action("test hook", &name);
         Ok(self.hooks.sender.send(&hook, id, &payload::of_test(&name, &hook, id)).await.0)
     }
 
@@ -124,12 +131,12 @@ impl HookApi<'_> {
                 token.parse().map_err(|_| invalid("the page token is not from a listing of deliveries"))?
             }
         };
-        self.page(queue, from, DELIVERIES_MAX, self.editor.context.deadline).await
+        self.page(queue, from, DELIVERIES_MAX, self.context.deadline).await
     }
 
     /// Makes deliveries pending, and due now.
     pub async fn replay(&self, request: v1::DeliveriesRequest) -> Result<v1::DeliveriesResponse, Error> {
-        let (queues, deadline) = (&self.hooks.queues, self.editor.context.deadline);
+        let (queues, deadline) = (&self.hooks.queues, self.context.deadline);
         let replay = |queue: Queue, id| async move {
             let Some(mut entry) = queues.read(queue, id, deadline).await? else { return Ok(false) };
             let now_unix_ms = queues.backend.clock(&queue.entry(id)).stamp_unix_ms;
@@ -142,7 +149,7 @@ impl HookApi<'_> {
 
     /// Removes deliveries.
     pub async fn discard(&self, request: v1::DeliveriesRequest) -> Result<v1::DeliveriesResponse, Error> {
-        let discard = |queue, id| self.hooks.queues.remove(queue, id, self.editor.context.deadline);
+        let discard = |queue, id| self.hooks.queues.remove(queue, id, self.context.deadline);
         self.for_each("discard deliveries", request, discard).await
     }
 
@@ -200,7 +207,7 @@ impl HookApi<'_> {
         }
         let ids = ids.iter().map(|id| id.parse()).collect::<Result<BTreeSet<EventId>, _>>()?;
         let (hook, change) = (self.find(&name).await?.id, &change);
-        self.editor.context.principal.log_action(action, &format!("{} of {name}", ids.len()));
+        self.context.principal.log_action(action, &format!("{} of {name}", ids.len()));
         let in_both = |id| async move {
             Ok::<_, Error>(change(Queue::pending(hook), id).await? | change(Queue::failed(hook), id).await?)
         };
@@ -217,10 +224,10 @@ impl HookApi<'_> {
     }
 
     fn random(&self) -> u128 {
-        self.editor.backend.fresh_upload_id().0
+        self.hooks.queues.backend.fresh_upload_id().0
     }
 
     fn now_unix_ms(&self) -> u64 {
-        self.editor.backend.ambient().unix_ms()
+        self.hooks.queues.backend.ambient().unix_ms()
     }
 }

@@ -82,8 +82,7 @@ impl Picture {
         mut options: ImageOptions,
         accepts_webp: bool,
     ) -> Result<Self, Error> {
-        let mut context = context.clone();
-        context.principal.image = options;
+        let context = api.authorizer.for_picture(context, options);
         let head = api.open_head(&context, name.clone()).await?;
         if accepts_webp && options.format == Some(ImageFormat::Auto) {
             options.format = Some(ImageFormat::Webp);

@@ -22,10 +22,11 @@ use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
 use holdfast_core::versions::VersionId;
 
-use crate::access::authorizer::{Authorizer, Intent, WritePermit};
+use crate::access::authorizer::{Authorizer, Intent};
 use crate::access::invalid;
 use crate::backend::Backend;
 use crate::context::{RequestContext, soon};
+use crate::permits::{Permits, WritePermit};
 use crate::request::{Head, object_too_large};
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Step};
@@ -57,16 +58,13 @@ pub struct Completion {
 pub struct Multipart {
     ledger: Ledger,
     authorizer: Arc<Authorizer>,
+    permits: Arc<Permits>,
     streams: Arc<StreamWriter>,
 }
 
 impl Multipart {
-    pub(crate) fn new(
-        backend: Arc<dyn Backend>,
-        authorizer: Arc<Authorizer>,
-        streams: Arc<StreamWriter>,
-    ) -> Self {
-        Self { ledger: Ledger { backend }, authorizer, streams }
+    pub(crate) fn new(backend: Arc<dyn Backend>, permits: Arc<Permits>, streams: Arc<StreamWriter>) -> Self {
+        Self { ledger: Ledger { backend }, authorizer: permits.authorizer.clone(), permits, streams }
     }
 
     /// Starts an upload of an object with this head.
@@ -284,6 +282,6 @@ impl Multipart {
         growth: Option<Growth<'_>>,
     ) -> Result<WritePermit, Error> {
         let intent = Intent { name, condition, size, content_type: Some(&head.content_type) };
-        self.authorizer.check_write(context, intent, growth).await
+        self.permits.check_write(context, intent, growth).await
     }
 }

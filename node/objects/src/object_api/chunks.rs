@@ -106,7 +106,7 @@ impl ObjectApi {
         let size = index.saturating_mul(CHUNK_BYTES).saturating_add(bytes);
         let intent = Intent { name: &name, condition: Condition::Always, size, content_type: None };
         let growth = Growth { upload: Some(upload), ..Step::Chunk { index, bytes }.into() };
-        let permit = self.authorizer.check_write(context, intent, Some(growth)).await?;
+        let permit = self.permits.check_write(context, intent, Some(growth)).await?;
         if let Some(account) = self.authorizer.account(&context.principal) {
             self.open_uploads.on_chunk(account, &name, upload, context.deadline).await?;
         }

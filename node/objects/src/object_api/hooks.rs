@@ -5,7 +5,6 @@ use futures_util::future::OptionFuture;
 use holdfast_core::error::Error;
 
 use super::ObjectApi;
-use crate::access::editor::SettingsEditor;
 use crate::access::invalid;
 use crate::context::RequestContext;
 use crate::hooks::{HookApi, HookStats, Hooks};
@@ -14,12 +13,8 @@ impl ObjectApi {
     /// The calls on hooks. They need an admin key as soon as the node has secrets.
     pub fn hooks<'a>(&'a self, context: &'a RequestContext) -> Result<HookApi<'a>, Error> {
         self.authorizer.check_editor(context)?;
-        let editor =
-            SettingsEditor { context, authorizer: &self.authorizer, backend: &self.backend, fetch: None };
-        Ok(HookApi {
-            hooks: self.hooks.as_ref().ok_or_else(|| invalid("this backend records no events"))?,
-            editor,
-        })
+        let hooks = self.hooks.as_ref().ok_or_else(|| invalid("this backend records no events"))?;
+        Ok(HookApi::new(hooks, context, &self.authorizer))
     }
 
     /// The worker that queues and delivers events.

@@ -93,7 +93,7 @@ impl Shares {
         let expires = (expires_in_s > 0).then(|| self.store.0.ambient().unix_ms() + 1000 * expires_in_s);
         // Without an authority, a link that was made while access was open opens nothing later.
         let rights = delegated.map(|(rights, _)| rights).unwrap_or_default();
-        let authority = principal.identity.as_deref().map(lasting_authority).unwrap_or_default();
+        let authority = principal.identity().map(lasting_authority).unwrap_or_default();
         let rights = LinkToken { authority, hash, expires_unix_ms: expires.unwrap_or(u64::MAX), ..rights }
             .viewing(&view);
         let share = v1::Share {
@@ -161,7 +161,7 @@ impl Shares {
     async fn visible_to(&self, context: &RequestContext, bucket: &BucketName) -> Result<[String; 2], Error> {
         let (principal, caller) = (&context.principal, self.authorizer.caller(context));
         let settings = self.authorizer.settings_for(principal, bucket).await?;
-        let (bucket, origin) = (bucket.as_str(), principal.origin.as_deref());
+        let (bucket, origin) = (bucket.as_str(), principal.origin());
         let action = Action { bucket, key: "", verb: Verb::Share, size: 0, content_type: None, origin };
         let refused = match (decide(settings.policy(bucket), caller, &action), caller) {
             (Err(Denial::Origin), _) => refusal(caller, &action, Denial::Origin),
@@ -230,10 +230,8 @@ impl Shares {
 
     /// How the ids of a creator's links begin: from feature level 4, and before.
     fn id_starts(&self, principal: &Principal) -> [String; 2] {
-        let ids = [
-            self.authorizer.pseudonym(principal),
-            principal.identity.as_ref().map_or(0, |identity| identity.id),
-        ];
+        let ids =
+            [self.authorizer.pseudonym(principal), principal.identity().map_or(0, |identity| identity.id)];
         ids.map(|id| format!("{id:032x}")[..ID_DIGITS[0]].to_owned())
     }
 

@@ -12,8 +12,9 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::meters::Scope;
-use crate::access::authorizer::Authorizer;
+use crate::access::settings_store::SettingsStore;
 use crate::backend::Backend;
+use crate::permits::Permits;
 
 /// Each is a set of time series. Created buckets come first.
 const BUCKETS_MAX: usize = 1000;
@@ -39,7 +40,8 @@ pub struct BucketUsage {
 
 pub(crate) struct BucketTotals {
     backend: Arc<dyn Backend>,
-    authorizer: Arc<Authorizer>,
+    settings: Arc<SettingsStore>,
+    permits: Arc<Permits>,
     state: Mutex<State>,
 }
 
@@ -52,8 +54,12 @@ struct State {
 }
 
 impl BucketTotals {
-    pub(crate) fn new(backend: Arc<dyn Backend>, authorizer: Arc<Authorizer>) -> Self {
-        Self { backend, authorizer, state: Mutex::default() }
+    pub(crate) fn new(
+        backend: Arc<dyn Backend>,
+        settings: Arc<SettingsStore>,
+        permits: Arc<Permits>,
+    ) -> Self {
+        Self { backend, settings, permits, state: Mutex::default() }
     }
 
     /// Without the buckets whose usage is not known now. Empty below feature level 3.
@@ -79,7 +85,7 @@ impl BucketTotals {
     }
 
     async fn round(&self, deadline: Instant) -> Vec<BucketUsage> {
-        let store = &self.authorizer.settings;
+        let store = &self.settings;
         let settings = &store.current().await.unwrap_or_else(|_| store.last_known());
         let is_created = |name: &BucketName| settings.document.buckets.contains_key(name.as_str());
         let mut names: Vec<_> =
@@ -92,7 +98,7 @@ impl BucketTotals {
         );
         names.truncate(BUCKETS_MAX);
         let read = |bucket: BucketName| async move {
-            let usage = self.authorizer.quotas.meters.total(Scope::new(&bucket, ""), deadline).await.ok()?;
+            let usage = self.permits.quotas.meters.total(Scope::new(&bucket, ""), deadline).await.ok()?;
             let quota = settings.policy(bucket.as_str()).limits.quota;
             (is_created(&bucket) || usage != Usage::default()).then_some(BucketUsage { bucket, usage, quota })
         };

@@ -11,13 +11,13 @@ use holdfast_core::ids::BucketName;
 use holdfast_core::listing::Query;
 use holdfast_proto::v1;
 
-use crate::access::authorizer::Authorizer;
 use crate::context::RequestContext;
+use crate::permits::Permits;
 use meters::Scope;
 
 /// Answers `Usage.Get`.
 pub(crate) async fn usage(
-    authorizer: &Authorizer,
+    Permits { authorizer, quotas }: &Permits,
     context: &RequestContext,
     request: v1::UsageRequest,
 ) -> Result<v1::UsageResponse, Error> {
@@ -27,7 +27,7 @@ pub(crate) async fn usage(
     let settings = authorizer.settings_for(&context.principal, &bucket).await?;
     let limits =
         allowance(settings.policy(bucket.as_str()), authorizer.caller(context), bucket.as_str(), prefix);
-    let total = |prefix| authorizer.quotas.meters.total(Scope::new(&bucket, prefix), context.deadline);
+    let total = |prefix| quotas.meters.total(Scope::new(&bucket, prefix), context.deadline);
     let (usage, mut quotas) = (total(prefix).await?, Vec::new());
     for (limit, length) in limits.quotas {
         let shared = prefix.get(..length).unwrap_or_default();

@@ -251,7 +251,7 @@ impl VersionApi<'_> {
         let (Operation { name, op, retry }, object) = (operation.clone(), &entry.object);
         let intent =
             Intent { name: &name, condition, size: object.size, content_type: Some(&head.content_type) };
-        let permit = self.authorizer.check_write(self.context, intent, Some(Step::Body.into())).await?;
+        let permit = self.api.permits.check_write(self.context, intent, Some(Step::Body.into())).await?;
         let object = new_object(head, object, object.upload.zip(Some(object.size)));
         permit.put(&self.api.backend, Put { name, op, retry, condition, object }, self.context.deadline).await
     }
@@ -310,7 +310,7 @@ impl VersionApi<'_> {
         change: Change,
     ) -> Result<Option<Changed>, Error> {
         let Operation { name, op, retry } = operation;
-        let policy = &self.authorizer.write_policy(self.context, name).await?;
+        let policy = &self.api.permits.write_policy(self.context, name).await?;
         match self
             .api
             .backend

@@ -63,7 +63,7 @@ impl Watches {
             .clone()
             .try_acquire_owned()
             .map_err(|_| Error::new(Code::Overloaded, "this node has too many watchers"))?;
-        let identity = context.principal.identity.as_ref().filter(|_| self.authorizer.is_enforced);
+        let identity = context.principal.identity().filter(|_| self.authorizer.is_enforced);
         let valid_for = Duration::from_millis(
             identity
                 .map_or(u64::MAX, |identity| identity.expires_unix_ms)
