@@ -11,19 +11,19 @@ use holdfast_core::events::Filter;
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::versions::{UndoPolicy, Versioning};
 use holdfast_proto::v1;
+use node_access::authorizer::Authorizer;
+use node_access::context::RequestContext;
+use node_access::editor::SettingsEditor;
+use node_access::share_store::ShareStore;
+use node_backend::backend::Backend;
+use node_backend::request::{check_not_reserved, invalid};
+use node_settings::bucket_config::parse_bucket_config;
+use node_settings::document::{Document, StoredBucket};
+use node_settings::public_config::PublicEdit;
+use node_settings::store::{FRESH_FOR, SettingsStore};
+use node_settings::undo_config::UndoEdit;
 
-use crate::access::authorizer::{Authorizer, check_not_reserved};
-use crate::access::bucket_config::parse_bucket_config;
-use crate::access::editor::SettingsEditor;
-use crate::access::invalid;
-use crate::access::public_config::PublicEdit;
-use crate::access::settings::{Document, StoredBucket};
-use crate::access::settings_store::{FRESH_FOR, SettingsStore};
-use crate::access::undo_config::UndoEdit;
-use crate::backend::Backend;
-use crate::context::RequestContext;
 use crate::object_api::ObjectApi;
-use crate::shares::store::ShareStore;
 
 /// Records that can be made here. A data key must not be able to fill the settings.
 const BUCKETS_MAX: usize = 1000;

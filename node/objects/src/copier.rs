@@ -14,20 +14,21 @@ use holdfast_core::sometimes;
 use holdfast_core::term::Version;
 use holdfast_proto::convert::{condition_from_wire, optional_version};
 use holdfast_proto::v1;
+use node_access::authorizer::{Authorizer, Intent};
+use node_access::context::RequestContext;
+use node_access::reach::Reach;
+use node_backend::backend::Backend;
+use node_backend::deadline::DEADLINE_DEFAULT;
+use node_backend::request::{Head, Put, object_of, op_id};
 use node_replication::{NewChunk, NewObject};
 use node_storage::LargeBody;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-use crate::access::authorizer::{Authorizer, Intent};
-use crate::access::open_uploads::OpenUploads;
-use crate::access::reach::Reach;
-use crate::backend::Backend;
-use crate::context::{DEADLINE_DEFAULT, RequestContext};
 use crate::local_copy::LocalCopy;
+use crate::open_uploads::OpenUploads;
 use crate::permits::Permits;
 use crate::rename_lease::RenameLease;
-use crate::request::{Head, Put, object_of, op_id};
 use crate::stream_writer::StreamedPut;
 use crate::usage::quota::{Growth, Step};
 

@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
+use node_access::AUDIT;
+use node_access::editor::has_objects;
+use node_backend::backend::Backend;
+use node_backend::deadline::DEADLINE_DEFAULT;
+use node_backend::request::{check_not_reserved, invalid};
+use node_settings::document::{Document, StoredBucket};
+use node_settings::store::{FRESH_FOR, SettingsStore};
 use tokio::time::{Instant, sleep};
-
-use crate::access::authorizer::check_not_reserved;
-use crate::access::editor::has_objects;
-use crate::access::settings::{Document, StoredBucket};
-use crate::access::settings_store::{FRESH_FOR, SettingsStore};
-use crate::access::{AUDIT, invalid};
-use crate::backend::Backend;
-use crate::context::DEADLINE_DEFAULT;
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 

@@ -4,9 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{ObjectName, UploadId};
+use node_backend::backend::Backend;
 use node_storage::LargeBody;
-
-use crate::backend::Backend;
 
 /// One attempt to fill one upload.
 pub(crate) struct LocalCopy<'a> {
@@ -22,7 +21,7 @@ impl<'a> LocalCopy<'a> {
         Self { backend, name, upload, has_failed: AtomicBool::new(false) }
     }
 
-    /// See [`crate::Extensions::copy_chunk`].
+    /// See [`node_backend::operations::Extensions::copy_chunk`].
     pub(crate) async fn chunk(&self, from: (&LargeBody, u64), index: u64) -> Option<Hash> {
         if self.has_failed.load(Relaxed) {
             return None;

@@ -18,31 +18,31 @@ use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::Record;
 use holdfast_core::versions::VersionId;
 use holdfast_proto::v1;
+use node_access::AccessOptions;
+use node_access::admission::Budgets;
+use node_access::admission::limiter::{Admission, Limiter};
+use node_access::authorizer::{Authorizer, Intent};
+use node_access::context::RequestContext;
+use node_access::principal::Principal;
+use node_access::reach::Reach;
+use node_access::redact::redact;
+use node_access::share_store::ShareStore;
+use node_backend::backend::{Backend, backend_of};
+use node_backend::operations::Operations;
+use node_backend::request::Put;
 use node_env::{Ambient, Blocking, trail};
+use node_hooks::Hooks;
 use node_replication::{Deleted, OutcomeAnswer};
+use node_settings::credentials::S3Key;
+use node_settings::store::SettingsStore;
 
-use crate::access::AccessOptions;
-use crate::access::authorizer::{Authorizer, Intent};
-use crate::access::credentials::S3Key;
-use crate::access::open_uploads::OpenUploads;
-use crate::access::reach::Reach;
-use crate::access::redact::redact;
-use crate::access::settings_store::SettingsStore;
-use crate::admission::Budgets;
-use crate::admission::limiter::{Admission, Limiter};
-use crate::backend::{Backend, backend_of};
 use crate::buckets::Buckets;
-use crate::context::RequestContext;
 use crate::copier::{Copier, CopyObject};
-use crate::hooks::Hooks;
 use crate::images::{ImageSettings, Images};
 use crate::multipart::Multipart;
-use crate::operations::Operations;
+use crate::open_uploads::OpenUploads;
 use crate::permits::Permits;
-use crate::principal::Principal;
-use crate::request::Put;
 use crate::shares::Shares;
-use crate::shares::store::ShareStore;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Quotas, Step};
 use crate::versions::VersionApi;
@@ -450,8 +450,7 @@ impl ObjectApi {
         context: &RequestContext,
         request: v1::SignRequest,
     ) -> Result<v1::SignResponse, Error> {
-        crate::access::signer::sign(&self.authorizer, context, request, self.backend.ambient().unix_ms())
-            .await
+        node_access::signer::sign(&self.authorizer, context, request, self.backend.ambient().unix_ms()).await
     }
 
     /// Gives the caller a secret with which it signs URLs that read under a prefix.
@@ -460,7 +459,7 @@ impl ObjectApi {
         context: &RequestContext,
         request: v1::CreateSignerRequest,
     ) -> Result<v1::CreateSignerResponse, Error> {
-        crate::access::signer::create_signer(
+        node_access::signer::create_signer(
             &self.authorizer,
             context,
             request,

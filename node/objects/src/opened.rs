@@ -12,14 +12,14 @@ use holdfast_core::ids::ObjectName;
 use holdfast_core::record::{Object, Record};
 use holdfast_core::versions::VersionId;
 use holdfast_proto::v1;
+use node_access::admission::Budget;
+use node_access::context::RequestContext;
+use node_access::info::info_for;
+use node_backend::request::object_of;
 use node_env::Workers;
 use node_storage::{LargeBody, Proved};
 
-use crate::admission::Budget;
-use crate::context::RequestContext;
-use crate::info::info_for;
 use crate::object_api::ObjectApi;
-use crate::request::object_of;
 
 /// A chunk of a large object is read while the one before is sent, unless all such answers hold more than this. So
 /// many keep the disk busy as it is, and each that is taken slowly would hold twice the memory.
@@ -164,7 +164,7 @@ mod tests {
         let mut chunks = Box::pin(read_ahead(reads, all.clone()));
         let mut next = async || (chunks.next().await.unwrap(), begun.get());
         assert_eq!([next().await, next().await], [(0, 2), (1, 3)]);
-        let others = all.charge(&crate::Principal::default());
+        let others = all.charge(&node_access::principal::Principal::default());
         others.add(READ_AHEAD_BYTES_MAX + 1).unwrap();
         assert_eq!([next().await, next().await], [(2, 3), (3, 4)]);
         drop(others);

@@ -8,17 +8,18 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Record;
+use node_access::authorizer::{AllowedWrite, Authorizer, Intent};
+use node_access::context::RequestContext;
+use node_access::reach::Reach;
+use node_backend::backend::Backend;
+use node_backend::deadline::soon;
+use node_backend::request::Put;
+use node_backend::writer::WritePolicy;
 use node_env::tasks;
 use node_env::trail::{self, Stage, timed};
 use tokio::time::Instant;
 
-use crate::access::authorizer::{AllowedWrite, Authorizer, Intent};
-use crate::access::reach::Reach;
-use crate::backend::Backend;
-use crate::context::{RequestContext, soon};
-use crate::request::Put;
 use crate::usage::quota::{Growth, Quotas, Reservation};
-use crate::writer::WritePolicy;
 
 /// Issues the permits of one node.
 pub(crate) struct Permits {

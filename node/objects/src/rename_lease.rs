@@ -11,12 +11,11 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{ObjectName, OpId};
 use holdfast_core::system_table::SystemTable;
 use holdfast_core::term::Version;
+use node_backend::backend::Backend;
+use node_backend::deadline::{DEADLINE_MAX, soon};
+use node_backend::request::{Head, object_of};
 use node_env::tasks;
 use tokio::time::{Instant, sleep};
-
-use crate::backend::Backend;
-use crate::context::{DEADLINE_MAX, soon};
-use crate::request::{Head, object_of};
 
 const POLL_EVERY: Duration = Duration::from_millis(50);
 

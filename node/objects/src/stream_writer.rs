@@ -15,16 +15,16 @@ use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use holdfast_core::upload::{Chunk, OBJECT_BYTES_MAX};
+use node_backend::backend::Backend;
+use node_backend::deadline::{DEADLINE_DEFAULT, DEADLINE_MAX};
+use node_backend::request::{Head, Put, Uploaded, damaged_body, new_object, new_upload, object_too_large};
 use node_env::tasks;
 use node_replication::NewChunk;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::backend::Backend;
-use crate::context::{DEADLINE_DEFAULT, DEADLINE_MAX};
 use crate::permits::WritePermit;
-use crate::request::{Head, Put, Uploaded, damaged_body, new_object, new_upload, object_too_large};
 use crate::usage::quota::{Growth, Step};
 
 /// Chunks of one stream that are being written at a time.

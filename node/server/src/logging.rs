@@ -14,7 +14,10 @@ const REEXPORTED: [(&str, &[&str]); 8] = [
     ("node::http", &["node_frontend::http"]),
     ("node::peer", &["node_cluster::peer"]),
     ("node::registry", &["node_cluster::registry"]),
-    ("node::service", &["node_frontend::service", "node_objects"]),
+    (
+        "node::service",
+        &["node_frontend::service", "node_objects", "node_access", "node_hooks", "node_settings"],
+    ),
     ("node::store", &["node_storage::store"]),
     ("node::uploads", &["node_storage::uploads"]),
 ];

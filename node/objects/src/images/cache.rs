@@ -7,10 +7,9 @@ use bytes::Bytes;
 use holdfast_core::error::Error;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::image::{ImageOptions, QUALITY_DEFAULT};
+use node_backend::cache::weighed_cache;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
-
-use crate::access::weighed_cache;
 
 /// Of a thumbnail, to size the cache's tables.
 const USUAL_BYTES: usize = 16 << 10;

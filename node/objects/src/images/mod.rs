@@ -12,18 +12,18 @@ use holdfast_core::ids::ObjectName;
 use holdfast_core::image::{ImageFormat, ImageOptions};
 use holdfast_core::record::{BODY_BYTES_MAX, Object, Record};
 use holdfast_core::sometimes;
+use node_access::admission::Charge;
+use node_access::context::RequestContext;
+use node_backend::backend::Backend;
+use node_backend::request::object_of;
 use node_env::trail::{Stage, carried, timed};
 use node_env::{Blocking, tasks};
 use node_images::{Kind, SOURCE_BYTES_MAX};
 use node_storage::LargeBody;
 use tokio::time::{Instant, timeout};
 
-use crate::admission::Charge;
-use crate::backend::Backend;
-use crate::context::RequestContext;
 use crate::object_api::ObjectApi;
 use crate::opened::Opened;
-use crate::request::object_of;
 use cache::Variants;
 
 pub use cache::{ImageStats, Variant};

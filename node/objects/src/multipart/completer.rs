@@ -10,19 +10,19 @@ use holdfast_core::ids::{OpId, UploadId};
 use holdfast_core::record::{BODY_BYTES_MAX, Record};
 use holdfast_core::sometimes;
 use holdfast_core::versions::VersionId;
+use node_backend::deadline::soon;
+use node_backend::request::{Head, Put, new_object, new_upload};
+use node_backend::writer::WritePolicy;
 use node_replication::NewObject;
 use tokio::time::Instant;
 
 use super::Completion;
 use super::ledger::{Ledger, MultipartUpload, Slot, State, no_such_upload};
 use super::part_reader::PartReader;
-use crate::context::soon;
 use crate::local_copy::LocalCopy;
 use crate::permits::WritePermit;
-use crate::request::{Head, Put, new_object, new_upload};
 use crate::stream_writer::{StreamWriter, seal_timeout};
 use crate::versions::numbered_id;
-use crate::writer::WritePolicy;
 
 /// An attempt is repeated when another call has changed the record, or the copy was bad.
 const ATTEMPTS_MAX: u32 = 5;

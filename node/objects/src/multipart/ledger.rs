@@ -15,14 +15,14 @@ use holdfast_core::listing::Listing;
 use holdfast_core::record::Object;
 use holdfast_core::system_table::SystemTable;
 use holdfast_core::term::Version;
+use node_backend::backend::Backend;
+use node_backend::deadline::soon;
+use node_backend::request::{Head, object_of};
 use node_env::tasks;
 use node_replication::OutcomeAnswer;
 use serde::{Deserialize, Serialize};
 
 use super::Parts;
-use crate::backend::Backend;
-use crate::context::soon;
-use crate::request::{Head, object_of};
 
 pub(super) const UPLOADS: &str = SystemTable::UPLOADS.prefix;
 pub(super) const PARTS: &str = SystemTable::PARTS.prefix;

@@ -21,16 +21,16 @@ use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
 use holdfast_core::versions::VersionId;
+use node_access::authorizer::{Authorizer, Intent};
+use node_access::context::RequestContext;
+use node_backend::backend::Backend;
+use node_backend::deadline::soon;
+use node_backend::request::{Head, invalid, object_too_large};
+use node_backend::writer::WritePolicy;
 
-use crate::access::authorizer::{Authorizer, Intent};
-use crate::access::invalid;
-use crate::backend::Backend;
-use crate::context::{RequestContext, soon};
 use crate::permits::{Permits, WritePermit};
-use crate::request::{Head, object_too_large};
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Step};
-use crate::writer::WritePolicy;
 use completer::Completer;
 use ledger::{Ledger, Slot, no_such_upload};
 

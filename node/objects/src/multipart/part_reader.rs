@@ -9,15 +9,14 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash, HashTree};
 use holdfast_core::record::{BODY_BYTES_MAX, Object};
 use holdfast_core::upload::Chunk;
+use node_backend::backend::Backend;
+use node_backend::deadline::soon;
+use node_backend::request::{invalid, object_of};
 use node_storage::LargeBody;
 
 use super::Parts;
 use super::ledger::Slot;
-use crate::access::invalid;
-use crate::backend::Backend;
-use crate::context::soon;
 use crate::local_copy::LocalCopy;
-use crate::request::object_of;
 use crate::stream_writer::Piece;
 
 /// Chunks of parts that are read or copied at a time.

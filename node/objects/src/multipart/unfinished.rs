@@ -8,13 +8,12 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName, OpId, UploadId};
 use holdfast_core::listing::Query;
 use holdfast_proto::v1;
+use node_backend::backend::Backend;
+use node_backend::request::{check_not_reserved, invalid};
 use node_replication::{UPLOADS_LISTED_MAX, largest_uploads};
 use tokio::time::Instant;
 
 use super::ledger::{Ledger, OpenUpload, Slot};
-use crate::access::authorizer::check_not_reserved;
-use crate::access::invalid;
-use crate::backend::Backend;
 
 /// Multipart uploads whose parts are listed at a time.
 const LISTINGS: usize = 16;

@@ -9,13 +9,13 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::versions::VersionId;
+use node_access::authorizer::Intent;
+use node_access::context::RequestContext;
+use node_backend::request::object_of;
 use node_replication::NewChunk;
 use node_storage::{LargeBody, Proved};
 
 use super::{ObjectApi, WRITES};
-use crate::access::authorizer::Intent;
-use crate::context::RequestContext;
-use crate::request::object_of;
 use crate::usage::quota::{Growth, Step};
 
 impl ObjectApi {

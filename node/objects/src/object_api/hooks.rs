@@ -3,11 +3,11 @@
 use futures_util::FutureExt as _;
 use futures_util::future::OptionFuture;
 use holdfast_core::error::Error;
+use node_access::context::RequestContext;
+use node_backend::request::invalid;
+use node_hooks::{HookApi, HookStats, Hooks};
 
 use super::ObjectApi;
-use crate::access::invalid;
-use crate::context::RequestContext;
-use crate::hooks::{HookApi, HookStats, Hooks};
 
 impl ObjectApi {
     /// The calls on hooks. They need an admin key as soon as the node has secrets.

@@ -8,12 +8,12 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::image::ImageOptions;
 use holdfast_core::record::{Object, Record};
+use node_access::context::RequestContext;
+use node_access::principal::Principal;
 
 use super::ObjectApi;
-use crate::context::RequestContext;
 use crate::images::{ImageStats, Picture};
 use crate::opened::Opened;
-use crate::principal::Principal;
 
 type Fetch<'a> = BoxFuture<'a, Result<Record, Error>>;
 

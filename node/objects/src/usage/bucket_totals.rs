@@ -7,13 +7,13 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use holdfast_core::ids::{BucketName, SYSTEM_BUCKET};
 use holdfast_core::usage::Usage;
+use node_backend::backend::Backend;
 use node_env::tasks;
+use node_settings::store::SettingsStore;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::meters::Scope;
-use crate::access::settings_store::SettingsStore;
-use crate::backend::Backend;
 use crate::permits::Permits;
 
 /// Each is a set of time series. Created buckets come first.

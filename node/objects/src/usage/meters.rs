@@ -11,14 +11,14 @@ use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
 use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
 use holdfast_core::usage::{Meter, Usage};
+use node_backend::backend::Backend;
+use node_backend::cache::new_cache;
+use node_backend::deadline::DEADLINE_DEFAULT;
 use node_env::tasks;
 use quick_cache::sync::Cache;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::access::new_cache;
-use crate::backend::Backend;
-use crate::context::DEADLINE_DEFAULT;
 use crate::multipart::parts_of_bucket;
 
 /// Totals in use are refreshed in the background at this age, and not used at five times that.

@@ -10,8 +10,8 @@ use holdfast_core::error::Error;
 use holdfast_core::ids::BucketName;
 use holdfast_core::listing::Query;
 use holdfast_proto::v1;
+use node_access::context::RequestContext;
 
-use crate::context::RequestContext;
 use crate::permits::Permits;
 use meters::Scope;
 

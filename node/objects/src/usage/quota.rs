@@ -14,13 +14,13 @@ use holdfast_core::record::Object;
 use holdfast_core::sometimes;
 use holdfast_core::usage::{Demand, Meter, OBJECT_BYTES_MIN, Stage, Usage, Verdict};
 use holdfast_core::versions::{VersionId, Versioning};
+use node_access::authorizer::Intent;
+use node_access::reach::Reach;
+use node_backend::backend::Backend;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::meters::{Cell, Meters, Scope};
 use super::rivals::Rivals;
-use crate::access::authorizer::Intent;
-use crate::access::reach::Reach;
-use crate::backend::Backend;
 
 /// How often a write looks again whether other uploads have given way, and the pause between. Then its client retries.
 const YIELD_LOOKS_MAX: u32 = 5;

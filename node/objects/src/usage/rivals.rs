@@ -6,10 +6,10 @@ use std::time::Duration;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::usage::{Claim, Rival};
 use holdfast_proto::v1;
+use node_backend::backend::Backend;
 use tokio::time::Instant;
 
 use super::quota::{Growth, Step};
-use crate::backend::Backend;
 
 /// The listing waits this long for a node that hangs.
 const LIST_WAIT_MAX: Duration = Duration::from_secs(1);

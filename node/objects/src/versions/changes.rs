@@ -8,15 +8,14 @@ use holdfast_core::ids::{ObjectName, OpId};
 use holdfast_core::record::Record;
 use holdfast_core::term::Version;
 use holdfast_core::versions::{Change, Changed, Edit, Entry, Numbers, VersionId};
+use node_access::authorizer::Intent;
+use node_access::reach::Reach;
+use node_backend::request::{Head, Put, invalid};
 use node_replication::{locked, no_such_version};
 
 use super::reader::{Found, Key};
 use super::{VersionApi, object_entry};
-use crate::access::authorizer::Intent;
-use crate::access::invalid;
-use crate::access::reach::Reach;
 use crate::copier::new_object;
-use crate::request::{Head, Put};
 use crate::usage::quota::Step;
 
 /// Changes that may lose a race, before the client is asked to back off.

@@ -5,11 +5,10 @@
 use std::time::Duration;
 
 use holdfast_core::ids::{ObjectName, UploadId};
+use node_backend::cache::new_cache;
 use node_storage::LargeBody;
 use quick_cache::sync::Cache;
 use tokio::time::Instant;
-
-use crate::access::new_cache;
 
 /// As long as a replica keeps a replaced file for its readers in a bucket without versions.
 const READABLE_FOR: Duration = Duration::from_secs(600);

@@ -17,19 +17,17 @@ use holdfast_core::sometimes;
 use holdfast_core::versions::{Change, Clock, Due, Entry, Numbers, UNIX_MS_MIN, UndoPolicy, VersionId};
 use holdfast_proto::v1;
 use holdfast_proto::v1::expire_response::Entry as Expired;
+use node_backend::backend::Backend;
+use node_backend::deadline::soon;
+use node_backend::request::{check_not_reserved, invalid, list_query};
+use node_settings::bucket_config::parse_bucket_config;
+use node_settings::document::Snapshot;
+use node_settings::store::SettingsStore;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::reader::{Key, Reader};
 use super::{Position, of_bucket};
-use crate::access::authorizer::check_not_reserved;
-use crate::access::bucket_config::parse_bucket_config;
-use crate::access::invalid;
-use crate::access::settings::Snapshot;
-use crate::access::settings_store::SettingsStore;
-use crate::backend::Backend;
-use crate::context::soon;
 use crate::multipart::UnfinishedUploads;
-use crate::request::list_query;
 
 /// An idle node learns of new rules within this time.
 const POLL_EVERY: Duration = Duration::from_secs(30);

@@ -9,15 +9,14 @@ use holdfast_core::ids::{ObjectKey, ObjectName};
 use holdfast_core::listing::{Keys, Query};
 use holdfast_core::versions::{Entry, VersionId};
 use holdfast_proto::v1;
+use node_access::reach::Reach;
+use node_access::redact::redact;
+use node_backend::page_token::{decode_page_token, encode_page_token};
+use node_backend::request::{invalid, list_query};
 use tokio::time::Instant;
 
 use super::reader::{Deleted, Found, Key, Reader};
 use super::{VersionApi, version_info};
-use crate::access::invalid;
-use crate::access::reach::Reach;
-use crate::access::redact::redact;
-use crate::page_token::{decode_page_token, encode_page_token};
-use crate::request::list_query;
 
 /// Reads in flight for one page.
 const READS: usize = 32;

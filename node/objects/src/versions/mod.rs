@@ -15,18 +15,17 @@ use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId};
 use holdfast_core::record::Object;
 use holdfast_core::versions::{Entry, Lock, Retention, UndoPolicy, VersionId, Versioning};
 use holdfast_proto::v1;
+use node_access::authorizer::Authorizer;
+use node_access::context::RequestContext;
+use node_access::info::info_for;
+use node_access::principal::Principal;
+use node_access::reach::Reach;
+use node_backend::request::{Head, invalid};
 use node_replication::{lost_version, no_such_version};
 use node_storage::LargeBody;
 
-use crate::access::authorizer::Authorizer;
-use crate::access::invalid;
-use crate::access::reach::Reach;
-use crate::context::RequestContext;
-use crate::info::info_for;
 use crate::object_api::ObjectApi;
 use crate::opened::Opened;
-use crate::principal::Principal;
-use crate::request::Head;
 use reader::{Found, Reader};
 
 pub use changes::{Extent, Operation, Purged};

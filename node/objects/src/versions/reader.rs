@@ -9,12 +9,11 @@ use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::{Object, Record, State};
 use holdfast_core::sometimes;
 use holdfast_core::versions::{Entry, Versions};
+use node_backend::backend::Backend;
+use node_backend::request::invalid;
 use node_env::trail::{Stage, timed};
 use node_replication::{VersionStore, lost_version};
 use tokio::time::Instant;
-
-use crate::access::invalid;
-use crate::backend::Backend;
 
 /// Reads of one version that may each lose a race with its removal or promotion.
 const ATTEMPTS_MAX: u32 = 8;

@@ -12,14 +12,13 @@ use holdfast_core::sometimes;
 use holdfast_core::versions::{Entry, Rewind, SKEW_MS_MAX};
 use holdfast_proto::v1;
 use holdfast_proto::v1::rewind_response::Change;
+use node_backend::page_token::encode_page_token;
+use node_backend::request::{Head, invalid, list_query};
 use node_replication::{lost_version, no_such_version};
 use tokio::time::Instant;
 
 use super::reader::{Found, Key, Reader};
 use super::{Operation, VersionApi, of_bucket};
-use crate::access::invalid;
-use crate::page_token::encode_page_token;
-use crate::request::{Head, list_query};
 
 const PAGE_KEYS: Limit = Limit::new("rewound keys", 256, 2);
 /// Each may hold a body of 1 MiB.

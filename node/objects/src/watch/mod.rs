@@ -9,15 +9,15 @@ use std::time::Duration;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use holdfast_core::error::{Code, Error};
 use holdfast_proto::v1;
+use node_access::admission::Budget;
+use node_access::authorizer::Authorizer;
+use node_access::context::RequestContext;
+use node_backend::backend::Backend;
+use node_backend::request::{invalid, unauthenticated};
 use node_env::tasks;
 use tokio::sync::{Semaphore, SetOnce, mpsc};
 use tokio::time::{sleep, timeout};
 
-use crate::access::authorizer::Authorizer;
-use crate::access::{invalid, unauthenticated};
-use crate::admission::Budget;
-use crate::backend::Backend;
-use crate::context::RequestContext;
 use reader::Reader;
 use session::Session;
 

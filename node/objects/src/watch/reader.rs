@@ -11,14 +11,13 @@ use holdfast_core::listing::{Listing, Query};
 use holdfast_core::record::State;
 use holdfast_core::watch::Entry;
 use holdfast_proto::v1::{ListResponse, ObjectInfo, WatchResponse};
+use node_access::authorizer::Authorizer;
+use node_access::info::{info_for, infos_for};
+use node_access::principal::Principal;
+use node_access::redact::redact;
+use node_backend::deadline::DEADLINE_DEFAULT;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-
-use crate::access::authorizer::Authorizer;
-use crate::access::redact::redact;
-use crate::context::DEADLINE_DEFAULT;
-use crate::info::{info_for, infos_for};
-use crate::principal::Principal;
 
 /// Heads and pages that a node reads at a time for all watches, and entries for one.
 const HEADS_MAX: usize = 64;

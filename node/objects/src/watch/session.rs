@@ -11,15 +11,15 @@ use holdfast_core::listing::Query;
 use holdfast_core::sometimes;
 use holdfast_core::watch::{Due, Entry};
 use holdfast_proto::v1::{self, WatchResponse};
+use node_access::admission::Charge;
+use node_access::context::RequestContext;
+use node_backend::request::list_query;
 use node_replication::Subscription;
 use prost::Message as _;
 use tokio::sync::mpsc::Sender;
 use tokio::time::{sleep, timeout};
 
 use super::{HEARTBEAT_EVERY, Watches};
-use crate::admission::Charge;
-use crate::context::RequestContext;
-use crate::request::list_query;
 
 /// A client that stops reading leaves a few messages in memory, so they are smaller than a listing's pages.
 const PAGE_ENTRIES: Limit = Limit::new("watch page entries", 256, 2);

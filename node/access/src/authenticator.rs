@@ -1,0 +1,312 @@
+//! Turns a bearer token into an [`Identity`]: the root key, an access key, the token of a URL, or a JWT.
+
+use std::sync::Arc;
+
+use holdfast_core::access::{Caller, View};
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::ObjectName;
+use holdfast_core::term::Version;
+use jsonwebtoken::dangerous::insecure_decode;
+use node_backend::cache::weighed_cache;
+use node_backend::request::{invalid, unauthenticated};
+use node_env::Ambient;
+use node_env::trail::{Stage, timed};
+use node_settings::credentials::{Credentials, S3Key};
+use node_settings::data_key::DataKey;
+use node_settings::document::{Document, Snapshot};
+use node_settings::issuer::{KeyCache, StoredIssuer};
+use node_settings::jwt::{Verified, claims_bytes, verify_jwt};
+use node_settings::store::SettingsStore;
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
+
+use crate::AccessOptions;
+use crate::admission::limiter::Admission;
+use crate::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken};
+use crate::principal::Identity;
+use crate::share_store::{SHARE_PREFIX, ShareStore, verified_id};
+
+/// The longest token. Entra ID's largest, with 200 groups, has about 15 kB.
+pub const TOKEN_BYTES_MAX: usize = 24 << 10;
+/// Of claims that take more memory, only those are kept that a rule uses. Nested names multiply a token's bytes.
+const CLAIMS_BYTES_MAX: usize = 16 << 10;
+const KEY_PREFIX: &str = "hfk_";
+const SIGNED_URL: &str = "signed URL";
+const ALTERED: Error =
+    Error::new(Code::Unauthenticated, "the signed URL was altered, or is not from this cluster");
+/// A verified token is trusted for this long, unless it expires or the settings change.
+const VERIFIED_FOR_MS: u64 = 60_000;
+
+/// The memory for verified tokens, which holds about this many ordinary ones.
+const VERIFIED_BYTES_MAX: usize = 32 << 20;
+const VERIFIED_TOKENS: usize = 10_000;
+
+/// The bearer token of the access key with this id.
+pub(crate) fn key_token(data_key: &DataKey, id: &str) -> String {
+    format!("{KEY_PREFIX}{id}_{}", data_key.mac("holdfast access key", id.as_bytes()))
+}
+
+/// Whether a token is of a kind that belongs in a URL.
+pub fn is_url_token(token: &str) -> bool {
+    [LINK_PREFIX, GRANT_PREFIX, SHARE_PREFIX].iter().any(|prefix| token.starts_with(prefix))
+}
+
+/// What vouches for a share link. A link can be listed and revoked, so it outlives the rotation of a root key or of an issuer's keys.
+pub fn lasting_authority(creator: &Identity) -> String {
+    match &creator.caller {
+        Caller::User { issuer, .. } => format!("issuer-name:{issuer}"),
+        _ if creator.authority.starts_with("root:") => "root".to_owned(),
+        _ => creator.authority.clone(),
+    }
+}
+
+/// A token's identity, until when it need not be verified again, and the settings that it was verified under.
+type Known = (Arc<Identity>, u64, Option<Version>);
+
+/// Weighs a verified token by its memory: users can edit some of their claims.
+#[derive(Clone)]
+struct ByBytes;
+
+impl Weighter<[u8; 32], Known> for ByBytes {
+    fn weight(&self, _: &[u8; 32], (identity, ..): &Known) -> u64 {
+        identity.bytes() as u64
+    }
+}
+
+/// Verifies tokens.
+pub struct Authenticator {
+    pub data_key: DataKey,
+    settings: Arc<SettingsStore>,
+    ambient: Arc<dyn Ambient>,
+    issuer_keys: KeyCache,
+    pub(crate) shares: ShareStore,
+    /// By their tokens' hashes.
+    roots: Vec<(blake3::Hash, Arc<Identity>)>,
+    verified: Cache<[u8; 32], Known, ByBytes>,
+    root: Option<Credentials>,
+    is_exposed: bool,
+}
+
+impl Authenticator {
+    /// `None` without a data key.
+    pub(crate) fn new(
+        options: &AccessOptions,
+        settings: Arc<SettingsStore>,
+        shares: ShareStore,
+    ) -> Option<Self> {
+        let data_key = options.data_key.clone()?;
+        let root = |token: &String| {
+            let authority =
+                format!("root:{}", &data_key.mac("holdfast root key id", token.as_bytes()).to_hex()[..16]);
+            (
+                blake3::hash(token.as_bytes()),
+                Arc::new(Identity::new(
+                    Caller::Admin,
+                    "root key".to_owned(),
+                    authority,
+                    Some("root".to_owned()),
+                )),
+            )
+        };
+        let roots = options
+            .admin_keys
+            .iter()
+            .chain(options.root.as_ref().map(|root| &root.secret))
+            .map(root)
+            .collect();
+        let (ambient, issuer_keys) = (shares.0.ambient().clone(), KeyCache::new(options.fetch.clone()));
+        Some(Self {
+            data_key,
+            settings,
+            ambient,
+            issuer_keys,
+            shares,
+            roots,
+            verified: weighed_cache(VERIFIED_TOKENS, VERIFIED_BYTES_MAX, ByBytes),
+            root: options.root.clone(),
+            is_exposed: options.is_exposed,
+        })
+    }
+
+    /// Errors with `Unauthenticated` and the cause, or with `Unavailable` if the settings or the issuer are.
+    /// `admit` is asked before a JWT is verified, which costs CPU and may wait for the issuer, and before a share link is
+    /// looked up. It is told the user's id if the token was valid before. `read`: what a GET or HEAD of `/o/` names.
+    pub(crate) async fn identify<A: Future<Output = Result<Admission, Error>>>(
+        &self,
+        token: &str,
+        read: Option<&(ObjectName, View)>,
+        admit: impl FnOnce(Option<u128>) -> A,
+    ) -> Result<Arc<Identity>, Error> {
+        if token.len() > TOKEN_BYTES_MAX {
+            return Err(unauthenticated(format!("the token is longer than {TOKEN_BYTES_MAX} bytes")));
+        }
+        let hash = blake3::hash(token.as_bytes());
+        // Operators need the root key, and their monitoring, most when the settings are unavailable.
+        if let Some((_, root)) = self.roots.iter().find(|(root, _)| *root == hash) {
+            return Ok(root.clone());
+        }
+        let settings = match self.settings.current().await {
+            Ok(settings) => settings,
+            Err(error) => {
+                let monitor = self
+                    .access_key(token, &self.settings.last_known())
+                    .ok()
+                    .filter(|key| key.caller == Caller::Monitor);
+                return monitor.map(Arc::new).ok_or(error);
+            }
+        };
+        let now = self.ambient.unix_ms();
+        // Neither is cached: one holds only for its URL, and the other until it is revoked.
+        if token.starts_with(GRANT_PREFIX) || token.starts_with(SHARE_PREFIX) {
+            let (name, view) =
+                read.ok_or_else(|| unauthenticated("this token only reads the URL that it came with"))?;
+            let identity = match verified_id(&self.data_key, &name.bucket, token) {
+                Some(id) => {
+                    let _admission = admit(None).await?;
+                    let (rights, found) = Box::pin(self.shares.find(&name.bucket, id)).await?;
+                    Identity {
+                        share: Some(Box::new(found)),
+                        ..unexpired(rights, &self.data_key, "share link", now)?
+                    }
+                }
+                None => {
+                    let rights = LinkToken::verify_granted(token, &self.data_key, name, view);
+                    unexpired(rights.ok_or(ALTERED)?, &self.data_key, SIGNED_URL, now)?
+                }
+            };
+            return self.check_authority(&identity, &settings.document).map(|()| Arc::new(identity));
+        }
+        let known =
+            match self.verified.get(hash.as_bytes()).filter(|(.., version)| *version == settings.version) {
+                Some((identity, until, _)) if now < until => return Ok(identity),
+                known => known.map(|(identity, ..)| identity.id),
+            };
+        let (identity, expires) = if token.starts_with(KEY_PREFIX) {
+            (self.access_key(token, &settings)?, u64::MAX)
+        } else if token.starts_with(LINK_PREFIX) {
+            let identity = unexpired(
+                LinkToken::verify(token, &self.data_key).ok_or(ALTERED)?,
+                &self.data_key,
+                SIGNED_URL,
+                now,
+            )?;
+            let expires = identity.expires_unix_ms;
+            (identity, expires)
+        } else {
+            let _admission = admit(known).await?;
+            timed(Stage::Auth, "issuer keys", Box::pin(self.user(token, &settings, now))).await?
+        };
+        self.check_authority(&identity, &settings.document)?;
+        let identity = Arc::new(Identity { expires_unix_ms: expires, ..identity });
+        self.verified
+            .insert(hash.into(), (identity.clone(), expires.min(now + VERIFIED_FOR_MS), settings.version));
+        Ok(identity)
+    }
+
+    /// `None`: there is no access key with this id.
+    pub async fn s3_key(&self, id: &str) -> Result<Option<S3Key>, Error> {
+        if let Some(Credentials { secret, .. }) = self.root.as_ref().filter(|root| root.id == id) {
+            return Ok(Some(S3Key { secret: secret.clone(), token: secret.clone() }));
+        }
+        let settings = self.settings.current().await?;
+        let Some((own_id, imported)) = settings.document.key_named(id) else {
+            return self.settings.check_knows_all().map(|()| None);
+        };
+        // It may have been imported while the node was on loopback.
+        if let Some(Err(weak)) = imported.map(|imported| imported.check_strength(self.is_exposed)) {
+            return Err(unauthenticated(weak.to_string()));
+        }
+        let token = key_token(&self.data_key, own_id);
+        Ok(Some(S3Key { secret: imported.map_or(&token, |imported| &imported.secret).clone(), token }))
+    }
+
+    /// Errors if this node would not accept them for an access key.
+    pub(crate) fn check_import(&self, credentials: &Credentials) -> Result<(), Error> {
+        if self
+            .root
+            .as_ref()
+            .is_some_and(|root| root.id == credentials.id || root.secret == credentials.secret)
+        {
+            return Err(invalid("an access key cannot have the root user's name or password"));
+        }
+        Ok(credentials.check_strength(self.is_exposed)?)
+    }
+
+    /// Errors if the key or issuer that vouches for `identity` is gone.
+    pub(crate) fn check_authority(&self, identity: &Identity, document: &Document) -> Result<(), Error> {
+        let stands = match identity.authority.split_once(':') {
+            Some(("key", id)) => document.keys.contains_key(id),
+            Some(("issuer", _)) => document
+                .issuers
+                .iter()
+                .any(|(name, issuer)| self.issuer_authority(name, issuer) == identity.authority),
+            Some(("issuer-name", name)) => document.issuers.contains_key(name),
+            None => identity.authority == "root",
+            _ => self.roots.iter().any(|(_, root)| root.authority == identity.authority),
+        };
+        if stands { Ok(()) } else { Err(unauthenticated("the key or issuer behind this token was revoked")) }
+    }
+
+    /// Depends on where the keys come from, so that replacing a leaked secret ends the URLs signed under it.
+    fn issuer_authority(&self, name: &str, issuer: &StoredIssuer) -> String {
+        let source = [name, &issuer.url, &issuer.jwks_url, &issuer.public_key, &issuer.secret].join("\0");
+        format!("issuer:{}", &self.data_key.mac("holdfast issuer id", source.as_bytes()).to_hex()[..16])
+    }
+
+    fn access_key(&self, token: &str, settings: &Snapshot) -> Result<Identity, Error> {
+        let id = token.split('_').nth(1).unwrap_or_default();
+        // Hashes compare in constant time.
+        if blake3::hash(key_token(&self.data_key, id).as_bytes()) != blake3::hash(token.as_bytes()) {
+            return Err(unauthenticated("the access key does not belong to this cluster"));
+        }
+        let key =
+            settings.document.keys.get(id).ok_or_else(|| unauthenticated("the access key was revoked"))?;
+        Ok(Identity::new(key.caller()?, format!("key {id}"), format!("key:{id}"), Some(format!("key:{id}"))))
+    }
+
+    async fn user(&self, token: &str, settings: &Snapshot, now: u64) -> Result<(Identity, u64), Error> {
+        // Only to choose the issuer and the key.
+        let unverified = insecure_decode::<serde_json::Value>(token).map_err(|_| {
+            unauthenticated("the token is not a signed JWT, an access key or a signed URL's token")
+        })?;
+        let issuer =
+            settings.document.issuers.iter().find(|(_, issuer)| unverified.claims["iss"] == issuer.url);
+        let (name, issuer) = issuer.ok_or_else(|| {
+            unauthenticated("the token's issuer is not configured: see `holdfast issuer set`")
+        })?;
+        let (algorithm, kid) = (unverified.header.alg, unverified.header.kid);
+        if !issuer.allows(algorithm) {
+            return Err(unauthenticated(format!(
+                "the token's algorithm {algorithm:?} is not allowed for its issuer"
+            )));
+        }
+        let keys = self.issuer_keys.keys(issuer, kid.as_ref()).await?;
+        for key in keys.iter().filter(|key| key.has_id(kid.as_ref()) && key.allows(algorithm)) {
+            if let Some(Verified { subject, mut claims, expires_unix_ms }) =
+                verify_jwt(token, algorithm, &key.key, issuer, now)?
+            {
+                if claims_bytes(&claims) > CLAIMS_BYTES_MAX {
+                    claims.retain(|name, _| settings.uses_claim(name));
+                }
+                let user = Caller::User { issuer: name.clone(), claims };
+                return Ok((
+                    Identity::new(
+                        user,
+                        format!("user {name}:{subject}"),
+                        self.issuer_authority(name, issuer),
+                        Some(format!("user:{name}:{subject}")),
+                    ),
+                    expires_unix_ms,
+                ));
+            }
+        }
+        Err(unauthenticated(format!("the token's signature matches no key of its issuer for {algorithm:?}")))
+    }
+}
+
+fn unexpired(rights: LinkToken, key: &DataKey, kind: &str, now: u64) -> Result<Identity, Error> {
+    if rights.expires_unix_ms <= now {
+        return Err(unauthenticated(format!("the {kind} has expired")));
+    }
+    rights.into_identity(key, kind)
+}

@@ -1,0 +1,385 @@
+//! An administrator's changes to buckets, access keys and issuers. access.proto describes each call.
+
+use std::sync::Arc;
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::access::{DEFAULT_ISSUER, Review, review};
+use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::ids::{BucketName, KEY_BYTES_MAX, SYSTEM_BUCKET};
+use holdfast_core::listing::{Keys, Query};
+use holdfast_proto::v1;
+use node_backend::backend::Backend;
+use node_backend::request::{check_not_reserved, invalid};
+use node_settings::backup::{Export, Target, remember_removal};
+use node_settings::bucket_config::parse_bucket_config;
+use node_settings::credentials::Credentials;
+use node_settings::data_key::DataKey;
+use node_settings::document::{Document, StoredBucket, StoredKey};
+use node_settings::issuer::{Fetch, StoredIssuer};
+use node_settings::store::FRESH_FOR;
+use node_settings::undo_config::dated_rules;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::authenticator::key_token;
+use crate::authorizer::Authorizer;
+use crate::context::RequestContext;
+use crate::explain::explain;
+use crate::share_store::ShareStore;
+
+const KEY_NAME_BYTES_MAX: usize = 128;
+/// Buckets that are checked for an object at a time.
+const PROBES: usize = 16;
+
+/// Edits the settings for one request. Only `AdminApi::settings` hands one out, after checking the caller.
+pub struct SettingsEditor<'a> {
+    context: &'a RequestContext,
+    authorizer: &'a Authorizer,
+    backend: &'a Arc<dyn Backend>,
+    fetch: Option<&'a Fetch>,
+}
+
+impl<'a> SettingsEditor<'a> {
+    /// For a caller that was checked.
+    pub fn new(context: &'a RequestContext, authorizer: &'a Authorizer, fetch: Option<&'a Fetch>) -> Self {
+        Self { context, authorizer, backend: &authorizer.backend, fetch }
+    }
+
+    /// The created buckets and those that hold an object, by name.
+    pub async fn list_buckets(&self) -> Result<v1::ListBucketsResponse, Error> {
+        let mut buckets = self.document().await?.buckets;
+        let mut others = self.backend.buckets(self.context.deadline).await?;
+        others.retain(|name| name.as_str() != SYSTEM_BUCKET && !buckets.contains_key(name.as_str()));
+        let probes = stream::iter(others)
+            .map(|name| async move { Ok::<_, Error>(self.has_objects(&name).await?.then_some(name)) });
+        let used: Vec<_> = probes.buffered(PROBES).try_collect().await?;
+        buckets.extend(used.into_iter().flatten().map(|name| (name.to_string(), StoredBucket::default())));
+        let buckets = buckets.into_iter().map(|(name, StoredBucket { config, created_unix_ms, .. })| {
+            v1::Bucket { name, config, created_unix_ms }
+        });
+        Ok(v1::ListBucketsResponse { buckets: buckets.collect() })
+    }
+
+    /// Creates a bucket, or replaces its settings.
+    pub async fn put_bucket(&self, request: v1::PutBucketRequest) -> Result<v1::Changed, Error> {
+        let v1::PutBucketRequest { request_id, name, config, create_only } = request;
+        check_not_reserved(&BucketName::new(&name)?)?;
+        parse_bucket_config(&config)?;
+        let reviewed = Mutex::new(Review::default());
+        self.change("configure bucket", &name, &request_id, &|document| {
+            let created = document.buckets.get(&name).map(|bucket| bucket.created_unix_ms);
+            if create_only && created.is_some() {
+                return Err(Error::owned(
+                    Code::ConditionFailed(None),
+                    format!("bucket {name} already exists"),
+                ));
+            }
+            let created_unix_ms = created.unwrap_or_else(|| self.backend.ambient().unix_ms());
+            let bucket = document.buckets.entry(name.clone()).or_default();
+            let [old, policy] = bucket.configure(config.clone())?;
+            bucket.created_unix_ms = created_unix_ms;
+            let issuers: Vec<_> = document.issuers.keys().map(String::as_str).collect();
+            let mut review = review(&old, &policy, &issuers);
+            review.warnings.extend(dated_rules(&policy.undo, self.backend.ambient().unix_ms()));
+            if created.is_none() {
+                review.changes.insert(0, format!("created bucket {name}"));
+            }
+            *reviewed.lock() = review;
+            Ok(())
+        })
+        .await?;
+        let Review { changes, warnings, .. } = reviewed.into_inner();
+        Ok(v1::Changed { changes, warnings })
+    }
+
+    /// Deletes an empty bucket and its share links. A concurrent put may still land in it, and keeps its object.
+    pub async fn delete_bucket(
+        &self,
+        v1::DeleteByName { request_id, name }: v1::DeleteByName,
+    ) -> Result<v1::Changed, Error> {
+        if self.has_objects(&BucketName::new(&name)?).await? {
+            return Err(invalid(format!(
+                "bucket {name} is not empty: delete its objects, and purge any old versions, first"
+            )));
+        }
+        let changed = self
+            .change("delete bucket", &name, &request_id, &|document| {
+                removed(document.buckets.remove(&name), "bucket")
+            })
+            .await?;
+        ShareStore(self.backend.clone()).remove_all(&BucketName::new(&name)?).await.map(|()| changed)
+    }
+
+    /// Creates an access key.
+    pub async fn create_key(&self, request: v1::CreateKeyRequest) -> Result<v1::CreateKeyResponse, Error> {
+        self.add_key(request, None).await
+    }
+
+    /// The same, with given S3 credentials. Importing the same key again changes nothing.
+    pub async fn import_key(&self, request: v1::ImportKeyRequest) -> Result<v1::CreateKeyResponse, Error> {
+        let v1::ImportKeyRequest { request_id, key, access_key_id, secret_access_key } = request;
+        if self.backend.feature_level() < FeatureLevel::USAGE {
+            return Err(invalid("importing a key needs feature level 3: upgrade every node first"));
+        }
+        let credentials = Credentials::new(&access_key_id, &secret_access_key)?;
+        self.authorizer.authenticator.iter().try_for_each(|it| it.check_import(&credentials))?;
+        self.add_key(v1::CreateKeyRequest { request_id, key }, Some(credentials)).await
+    }
+
+    async fn add_key(
+        &self,
+        request: v1::CreateKeyRequest,
+        s3: Option<Credentials>,
+    ) -> Result<v1::CreateKeyResponse, Error> {
+        let data_key = self.data_key()?;
+        let v1::AccessKey { name, role, bucket, prefix, verbs, .. } = request.key.unwrap_or_default();
+        if !(1..=KEY_NAME_BYTES_MAX).contains(&name.len())
+            || prefix.len() > KEY_BYTES_MAX
+            || [&name, &prefix].iter().any(|text| text.contains(char::is_control))
+        {
+            return Err(invalid(
+                "a key's name must have 1 to 128 bytes and its prefix at most 1024, without control \
+                 characters",
+            ));
+        }
+        let key = StoredKey {
+            name,
+            role,
+            bucket,
+            prefix,
+            verbs,
+            s3,
+            created_unix_ms: self.backend.ambient().unix_ms(),
+        };
+        key.caller()?;
+        // From the request, so that a retry gives the same key.
+        let id = data_key.mac("holdfast access key id", &request.request_id).to_hex()[..20].to_owned();
+        let namesake = |document: &Document| Some(document.key_named(&key.s3.as_ref()?.id)?.0.clone());
+        let id = if key.s3.is_some() { namesake(&self.document().await?).unwrap_or(id) } else { id };
+        self.change("create key", &id, &request.request_id, &|document| {
+            let is_same = |known: &StoredKey| {
+                key == StoredKey { created_unix_ms: key.created_unix_ms, ..known.clone() }
+            };
+            if namesake(document).is_some_and(|other| other != id || !is_same(&document.keys[&other])) {
+                return Err(invalid("another key has this access key id: revoke that first"));
+            }
+            if document.removed.contains_key(&format!("key {id}")) {
+                return Err(invalid("this key was revoked meanwhile"));
+            }
+            document.keys.entry(id.clone()).or_insert_with(|| key.clone());
+            Ok(())
+        })
+        .await?;
+        Ok(v1::CreateKeyResponse { token: key_token(data_key, &id), id })
+    }
+
+    /// The access keys, without their tokens.
+    pub async fn list_keys(&self) -> Result<v1::ListKeysResponse, Error> {
+        let stored = self.document().await?.keys;
+        let imported_ids =
+            stored.iter().filter_map(|(id, key)| Some((id.clone(), key.s3.as_ref()?.id.clone()))).collect();
+        let keys = stored.into_iter().map(|(id, key)| {
+            let StoredKey { name, role, bucket, prefix, verbs, created_unix_ms, .. } = key;
+            v1::AccessKey { id, name, role, bucket, prefix, verbs, created_unix_ms }
+        });
+        Ok(v1::ListKeysResponse { keys: keys.collect(), imported_ids })
+    }
+
+    /// Revokes an access key.
+    pub async fn revoke_key(
+        &self,
+        v1::DeleteByName { request_id, name }: v1::DeleteByName,
+    ) -> Result<v1::Changed, Error> {
+        self.change("revoke key", &name, &request_id, &|document| {
+            self.remember_removal(document, format!("key {name}"));
+            removed(document.keys.remove(&name), "key id")
+        })
+        .await
+    }
+
+    /// Adds or replaces an issuer, if its keys can be loaded now.
+    pub async fn put_issuer(&self, request: v1::PutIssuerRequest) -> Result<v1::Changed, Error> {
+        self.data_key()?;
+        let v1::Issuer { name, url, audience, jwks_url, public_key, secret, algorithms } =
+            request.issuer.unwrap_or_default();
+        let name = if name.is_empty() { DEFAULT_ISSUER.to_owned() } else { name };
+        BucketName::new(&name)
+            .map_err(|_| invalid("an issuer's name must be 1 to 63 of a-z, 0-9, '-' and '.'"))?;
+        let issuer = StoredIssuer { url, audience, jwks_url, public_key, secret, algorithms };
+        issuer.check()?;
+        if let Some(fetch) = self.fetch {
+            issuer.check_keys(fetch).await?;
+        }
+        self.change("set issuer", &name, &request.request_id, &|document| {
+            if let Some((other, _)) =
+                document.issuers.iter().find(|(other, known)| **other != name && known.url == issuer.url)
+            {
+                return Err(invalid(format!("the issuer {other} already has this url")));
+            }
+            document.issuers.insert(name.clone(), issuer.clone());
+            document.removed.remove(&format!("issuer {name}"));
+            Ok(())
+        })
+        .await
+    }
+
+    /// The issuers, without their secrets.
+    pub async fn list_issuers(&self) -> Result<v1::ListIssuersResponse, Error> {
+        let stored = self.document().await?.issuers;
+        let with_secret = stored.iter().filter(|(_, issuer)| !issuer.secret.is_empty());
+        let with_secret = with_secret.map(|(name, _)| name.clone()).collect();
+        let issuers = stored.into_iter().map(|(name, issuer)| {
+            let StoredIssuer { url, audience, jwks_url, public_key, algorithms, .. } = issuer;
+            v1::Issuer { name, url, audience, jwks_url, public_key, secret: String::new(), algorithms }
+        });
+        Ok(v1::ListIssuersResponse { issuers: issuers.collect(), with_secret })
+    }
+
+    /// Removes an issuer, which ends its users' tokens and signed URLs.
+    pub async fn delete_issuer(
+        &self,
+        v1::DeleteByName { request_id, name }: v1::DeleteByName,
+    ) -> Result<v1::Changed, Error> {
+        self.change("delete issuer", &name, &request_id, &|document| {
+            self.remember_removal(document, format!("issuer {name}"));
+            removed(document.issuers.remove(&name), "issuer")
+        })
+        .await
+    }
+
+    /// Why a request would be allowed or denied.
+    pub async fn explain(&self, request: v1::ExplainRequest) -> Result<v1::ExplainResponse, Error> {
+        explain(self.authorizer, request, self.context.deadline).await
+    }
+
+    /// The settings for a backup.
+    pub async fn export_settings(
+        &self,
+        request: v1::ExportSettingsRequest,
+    ) -> Result<v1::ExportedSettings, Error> {
+        self.check_attributes()?;
+        let export = Export::of(
+            self.document().await?,
+            &request.bucket,
+            self.data_key().ok(),
+            &**self.backend.ambient(),
+        );
+        Ok(v1::ExportedSettings { json: serde_json::to_string(&export).expect("it is text and numbers") })
+    }
+
+    /// Adds the settings of a backup that the cluster lacks.
+    pub async fn import_settings(
+        &self,
+        request: v1::ImportSettingsRequest,
+    ) -> Result<v1::ImportSettingsResponse, Error> {
+        self.check_attributes()?;
+        let export = Export::parse(&request.json)?;
+        let target = Target {
+            bucket: &request.bucket,
+            overwrites: request.overwrite,
+            data_key: self.data_key().ok(),
+            is_enforced: self.authorizer.is_enforced,
+            salt: self.backend.fresh_upload_id().0 as u64,
+        };
+        let imported = export.import(&mut self.document().await?, &target);
+        if request.dry_run || !imported.items.iter().any(|item| item.restored) {
+            return Ok(imported);
+        }
+        let imported = Mutex::new(imported);
+        self.change("restore settings", &request.bucket, &request.request_id, &|document| {
+            *imported.lock() = export.import(document, &target);
+            Ok(())
+        })
+        .await?;
+        Ok(imported.into_inner())
+    }
+
+    /// A backup begins with its settings, so this is where a proxy that drops the header shows.
+    fn check_attributes(&self) -> Result<(), Error> {
+        let missing = "this call needs the header x-holdfast-attributes: a proxy must forward it";
+        if self.context.principal.has_attributes { Ok(()) } else { Err(invalid(missing)) }
+    }
+
+    /// Below feature level 3 there are no backups, and no older node may meet the field.
+    fn remember_removal(&self, document: &mut Document, name: String) {
+        if self.backend.feature_level() >= FeatureLevel::USAGE {
+            remember_removal(document, name, self.backend.ambient().unix_ms());
+        }
+    }
+
+    pub async fn document(&self) -> Result<Document, Error> {
+        Ok(self.authorizer.settings.read(self.context.deadline).await?.document.clone())
+    }
+
+    /// Returns once every node follows the change.
+    pub async fn change(
+        &self,
+        action: &'static str,
+        name: &str,
+        request: &[u8],
+        change: &(dyn Fn(&mut Document) -> Result<(), Error> + Sync),
+    ) -> Result<v1::Changed, Error> {
+        self.write(action, name, request, change).await?;
+        tokio::time::sleep(FRESH_FOR).await;
+        Ok(v1::Changed::default())
+    }
+
+    pub async fn write(
+        &self,
+        action: &'static str,
+        name: &str,
+        request: &[u8],
+        change: &(dyn Fn(&mut Document) -> Result<(), Error> + Sync),
+    ) -> Result<(), Error> {
+        let (principal, name) = (self.context.principal.clone(), name.to_owned());
+        // The cache that admitted the caller may be older than the revocation of its key.
+        let change = |document: &mut Document| {
+            if let (Some(authenticator), Some(identity)) =
+                (&self.authorizer.authenticator, &self.context.principal.identity)
+            {
+                authenticator.check_authority(identity, document)?;
+            }
+            change(document)
+        };
+        self.authorizer
+            .settings
+            .update(request, self.context.deadline, &change, move || principal.log_action(action, &name))
+            .await
+    }
+
+    pub async fn has_objects(&self, bucket: &BucketName) -> Result<bool, Error> {
+        has_objects(self.backend, bucket, self.context.deadline).await
+    }
+
+    fn data_key(&self) -> Result<&DataKey, Error> {
+        let authenticator = self.authorizer.authenticator.as_ref();
+        authenticator
+            .map(|authenticator| &authenticator.data_key)
+            .ok_or_else(|| invalid("keys and issuers need a secured cluster: see `holdfast init`"))
+    }
+}
+
+/// Old versions and delete markers count.
+pub async fn has_objects(
+    backend: &Arc<dyn Backend>,
+    bucket: &BucketName,
+    deadline: Instant,
+) -> Result<bool, Error> {
+    let mut after = None;
+    loop {
+        let query = Query::new(bucket.clone(), "", None, after.as_deref(), 1)?;
+        let page = match backend.versions() {
+            Some(versions) => versions.list(query.of(Keys::Versioned), deadline).await?.0,
+            None => backend.list(query, deadline).await?,
+        };
+        after = page.next_after;
+        if !page.objects.is_empty() || after.is_none() {
+            return Ok(!page.objects.is_empty());
+        }
+    }
+}
+
+fn removed<T>(entry: Option<T>, what: &str) -> Result<(), Error> {
+    entry.map(drop).ok_or_else(|| Error::owned(Code::NotFound, format!("there is no such {what}")))
+}

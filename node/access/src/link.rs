@@ -1,0 +1,162 @@
+//! The rights that a URL carries, and two of their tokens.
+//!
+//! A signed URL's is `hfs_`, then the keyed BLAKE3 of the content and the content, in base64url. A signer's is `hfg_`, the content
+//! in base64url, a dot and the URL's MAC. Its content needs no MAC of its own, because the signer's secret is derived from it.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use holdfast_core::access::{Caller, Link, View};
+use holdfast_core::error::Error;
+use holdfast_core::ids::{ObjectName, UploadId};
+use node_settings::data_key::DataKey;
+use node_settings::document::parse_verbs;
+use prost::Message as _;
+
+use crate::principal::Identity;
+
+pub(crate) const LINK_PREFIX: &str = "hfs_";
+pub(crate) const GRANT_PREFIX: &str = "hfg_";
+const PURPOSE: &str = "holdfast signed URL";
+const OWNER_PURPOSE: &str = "holdfast URL owner";
+const SECRET_PURPOSE: &str = "holdfast signer secret";
+
+/// See [`Link`] and [`Identity`] for the fields.
+#[derive(prost::Message)]
+pub struct LinkToken {
+    #[prost(string, tag = "1")]
+    pub bucket: String,
+    /// In a signer's grant, the prefix.
+    #[prost(string, tag = "2")]
+    pub key: String,
+    #[prost(string, repeated, tag = "3")]
+    pub verbs: Vec<String>,
+    #[prost(uint64, tag = "4")]
+    pub expires_unix_ms: u64,
+    #[prost(uint64, optional, tag = "5")]
+    pub max_size: Option<u64>,
+    /// The signer's.
+    #[prost(string, tag = "6")]
+    pub authority: String,
+    #[prost(bytes = "vec", tag = "7")]
+    pub signer: Vec<u8>,
+    #[prost(bool, tag = "8")]
+    pub rests_on_rules: bool,
+    #[prost(btree_map = "fixed64, uint32", tag = "9")]
+    pub rules: BTreeMap<u64, u32>,
+    #[prost(string, optional, tag = "10")]
+    pub owner: Option<String>,
+    /// Empty: any. `e7ac530` ignores this and the next, so a link works on every node during an upgrade.
+    #[prost(string, tag = "11")]
+    pub version: String,
+    /// As a query string.
+    #[prost(string, tag = "12")]
+    pub image: String,
+    /// The BLAKE3 of the only body that a pinned share link reads. Empty: any.
+    #[prost(bytes = "vec", tag = "13")]
+    pub hash: Vec<u8>,
+    /// In place of `owner`, from feature level 4.
+    #[prost(bytes = "vec", optional, tag = "14")]
+    pub sealed_owner: Option<Vec<u8>>,
+}
+
+impl LinkToken {
+    pub(crate) fn sign(&self, key: &DataKey) -> String {
+        let content = self.encode_to_vec();
+        let signed = [key.mac(PURPOSE, &content).as_bytes(), &content[..]].concat();
+        format!("{LINK_PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(signed))
+    }
+
+    /// `None`: this cluster did not sign it.
+    pub(crate) fn verify(token: &str, key: &DataKey) -> Option<Self> {
+        let signed = BASE64_URL_SAFE_NO_PAD.decode(token.strip_prefix(LINK_PREFIX)?).ok()?;
+        let (mac, content) = signed.split_first_chunk::<32>()?;
+        (key.mac(PURPOSE, content) == *mac).then(|| Self::decode(content).ok())?
+    }
+
+    /// As a signer's grant, with its secret.
+    pub(crate) fn grant(&self, key: &DataKey) -> (String, [u8; 32]) {
+        let content = self.encode_to_vec();
+        let secret = key.mac(SECRET_PURPOSE, &content).into();
+        (format!("{GRANT_PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(content)), secret)
+    }
+
+    /// The rights of one URL of a signer. `None`: no holder of the grant's secret made this URL, or it is outside the prefix.
+    pub(crate) fn verify_granted(token: &str, key: &DataKey, name: &ObjectName, view: &View) -> Option<Self> {
+        let (content, mac) = token.strip_prefix(GRANT_PREFIX)?.split_once('.')?;
+        let content = BASE64_URL_SAFE_NO_PAD.decode(content).ok()?;
+        let secret = key.mac(SECRET_PURPOSE, &content);
+        if view.mac(secret.as_bytes(), name.key.as_str()) != blake3::Hash::from_hex(mac).ok()? {
+            return None;
+        }
+        let grant = Self::decode(&*content).ok()?;
+        let is_within = grant.bucket == name.bucket.as_str() && name.key.as_str().starts_with(&grant.key);
+        is_within.then(|| Self { key: name.key.as_str().to_owned(), ..grant }.viewing(view))
+    }
+
+    /// The same, for only this version and variant.
+    pub fn viewing(self, view: &View) -> Self {
+        let version = view.version.map(|version| version.to_text()).unwrap_or_default();
+        Self { version, image: view.image.to_query(), ..self }
+    }
+
+    /// Hides the owner from the URL's holder. A signer's URLs stay equal, and so cacheable.
+    pub(crate) fn seal_owner(&mut self, key: &DataKey) {
+        self.sealed_owner =
+            self.owner.take().map(|owner| key.derived(OWNER_PURPOSE).seal_repeatably(owner.into_bytes()));
+    }
+
+    /// `kind` names it in the log.
+    pub(crate) fn into_identity(self, key: &DataKey, kind: &str) -> Result<Identity, Error> {
+        let rules = self
+            .rests_on_rules
+            .then(|| self.rules.into_iter().map(|(id, prefix)| (id, prefix as usize)).collect());
+        let link = Link {
+            bucket: self.bucket,
+            key: self.key,
+            verbs: parse_verbs(&self.verbs)?,
+            view: parse_view(&self.version, &self.image)?,
+            max_size: self.max_size,
+            rules,
+        };
+        let label = format!("{kind} of {}", UploadId::from_slice(&self.signer)?);
+        let owner = self
+            .owner
+            .or_else(|| String::from_utf8(key.derived(OWNER_PURPOSE).unseal(&self.sealed_owner?)?).ok());
+        let identity = Identity::new(Caller::Link(link), label, self.authority, owner);
+        Ok(Identity { expires_unix_ms: self.expires_unix_ms, ..identity })
+    }
+}
+
+/// From a version and a query string, each of which may be empty.
+pub fn parse_view(version: &str, image: &str) -> Result<View, Error> {
+    let version = Some(version).filter(|text| !text.is_empty()).map(str::parse).transpose()?;
+    Ok(View { version, image: image.parse()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::image::ImageOptions;
+
+    use super::*;
+
+    #[test]
+    fn a_signers_secret_opens_only_its_prefix() {
+        let key = DataKey::new([7; 32]);
+        let (grant, secret) =
+            LinkToken { bucket: "b".into(), key: "ann/".into(), ..Default::default() }.grant(&key);
+        let view = View { version: None, image: ImageOptions::default().width(9) };
+        let opens = |grant: &str, bucket, object| {
+            let token = format!("{grant}.{}", view.mac(&secret, object));
+            let link =
+                LinkToken::verify_granted(&token, &key, &ObjectName::new(bucket, object).unwrap(), &view);
+            link.map(|link| (link.key, link.image))
+        };
+        assert_eq!(opens(&grant, "b", "ann/cat"), Some(("ann/cat".into(), "width=9".into())));
+        assert_eq!(opens(&grant, "b", "bob/cat"), None);
+        assert_eq!(opens(&grant, "c", "ann/cat"), None);
+        let (wider, _) = LinkToken { bucket: "b".into(), ..Default::default() }.grant(&key);
+        assert_eq!(opens(&wider, "b", "bob/cat"), None);
+    }
+}

@@ -1,0 +1,238 @@
+//! The caller of a request.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::access::Caller;
+use holdfast_core::admission::Account;
+use holdfast_core::attribute::{Attribute, take_attributes};
+use holdfast_core::ids::UploadId;
+use holdfast_core::image::ImageOptions;
+use holdfast_core::record::Object;
+use node_settings::jwt::claims_bytes;
+
+use crate::AUDIT;
+use crate::admission::Transit;
+use crate::share_store::FoundShare;
+
+/// Who makes a request, and from where. Only `ObjectApi::admit` makes one that is not anonymous.
+#[derive(Clone, Debug, Default)]
+pub struct Principal {
+    pub(crate) identity: Option<Arc<Identity>>,
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) origin: Option<Arc<str>>,
+    /// The browser says that the page is of the origin that it calls.
+    pub(crate) is_same_origin: bool,
+    pub(crate) transit: Transit,
+    /// See `ObjectApi::allow_attributes`.
+    pub(crate) has_attributes: bool,
+    /// What its reads are for. Only `Picture` sets any, and it never hands out the source.
+    pub(crate) image: ImageOptions,
+    standing: Standing,
+}
+
+/// What an AWS signature says of a caller.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Standing {
+    #[default]
+    Plain,
+    /// It is in the request's headers: the caller has the key's secret, or is refused before its body is read.
+    Signed,
+    /// It is in a URL or a form, which anybody may hold.
+    Presigned,
+}
+
+/// What a verified token stands for.
+#[derive(Debug)]
+pub struct Identity {
+    pub(crate) caller: Caller,
+    /// Names it in the log. The same for all tokens of one user.
+    pub(crate) label: String,
+    /// A hash of the label.
+    pub id: u128,
+    /// What vouches for it: `root:ID`, `key:ID` or `issuer:ID`; for a share link, `root` and `issuer-name:NAME` instead.
+    pub(crate) authority: String,
+    /// The owner of the objects that it puts. A signed URL has its signer's, if it needs one.
+    pub(crate) owner: Option<String>,
+    /// When its token expires.
+    pub expires_unix_ms: u64,
+    /// If it is a share link.
+    pub(crate) share: Option<Box<FoundShare>>,
+}
+
+impl Identity {
+    pub(crate) fn new(caller: Caller, label: String, authority: String, owner: Option<String>) -> Self {
+        Self {
+            caller,
+            id: hash128(&[label.as_bytes()]),
+            label,
+            authority,
+            owner,
+            expires_unix_ms: u64::MAX,
+            share: None,
+        }
+    }
+
+    /// About the memory that it takes.
+    pub(crate) fn bytes(&self) -> usize {
+        let rights = match &self.caller {
+            Caller::User { claims, .. } => claims_bytes(claims),
+            Caller::Link(link) => link.key.len() + 16 * link.rules.as_ref().map_or(0, Vec::len),
+            Caller::Key { prefix, .. } => prefix.len(),
+            Caller::Anonymous | Caller::Monitor | Caller::Admin => 0,
+        };
+        size_of::<Self>() + 256 + 2 * self.label.len() + rights
+    }
+}
+
+impl Principal {
+    /// A caller without credentials, at this address, from a page of this origin.
+    pub fn anonymous(address: Option<IpAddr>, origin: Option<&str>) -> Self {
+        Self { address, origin: origin.map(Arc::from), ..Self::default() }
+    }
+
+    /// The same, for a request that has `Sec-Fetch-Site: same-origin` or not.
+    pub fn same_origin(self, is_same_origin: bool) -> Self {
+        Self { is_same_origin, ..self }
+    }
+
+    /// The same, for a request that may wait for its shares.
+    pub fn in_transit(self, transit: Transit) -> Self {
+        Self { transit, ..self }
+    }
+
+    /// The same, with a credential that expires after `time`.
+    pub fn expiring_in(mut self, time: Duration) -> Self {
+        self.expire_in(time);
+        self
+    }
+
+    pub(crate) fn expire_in(&mut self, time: Duration) {
+        // No wait is that long, and `Instant` has a limit.
+        if time < Duration::from_secs(86_400) {
+            self.transit.expires_at = Some(tokio::time::Instant::now() + time);
+        }
+    }
+
+    /// The same, for a request with an AWS signature. `is_presigned`: that is in its URL or form.
+    pub fn signed(self, is_presigned: bool) -> Self {
+        Self { standing: if is_presigned { Standing::Presigned } else { Standing::Signed }, ..self }
+    }
+
+    /// Where it calls from, behind any trusted proxies.
+    pub fn address(&self) -> Option<IpAddr> {
+        self.address
+    }
+
+    /// Whether it sent a valid token. Shared caches must not keep what it is told.
+    pub fn is_authenticated(&self) -> bool {
+        self.identity.is_some()
+    }
+
+    /// How long a browser may reuse what it has read by URL: until that expires. `None`: it has a token of its own.
+    pub fn cacheable_s(&self, now_unix_ms: u64) -> Option<u64> {
+        let identity = self.identity.as_ref()?;
+        match &identity.caller {
+            // It may be revoked at any time.
+            _ if identity.share.is_some() => Some(0),
+            Caller::Link(_) => Some(identity.expires_unix_ms.saturating_sub(now_unix_ms) / 1000),
+            _ => None,
+        }
+    }
+
+    /// Whether it is a user or a key. Anybody may hold a signed URL.
+    pub(crate) fn is_signed_in(&self) -> bool {
+        !matches!(self.caller(), Caller::Anonymous | Caller::Link(_))
+    }
+
+    /// Takes the attributes out of the headers of a put, if it may set them. Otherwise they stay, and are refused.
+    pub fn take_attributes(&self, headers: &mut BTreeMap<String, String>) -> BTreeMap<String, String> {
+        if self.has_attributes { take_attributes(headers) } else { BTreeMap::new() }
+    }
+
+    pub fn identity(&self) -> Option<&Identity> {
+        self.identity.as_deref()
+    }
+
+    pub fn origin(&self) -> Option<&str> {
+        self.origin.as_deref()
+    }
+
+    pub fn has_attributes(&self) -> bool {
+        self.has_attributes
+    }
+
+    pub fn caller(&self) -> &Caller {
+        self.identity.as_ref().map_or(&Caller::Anonymous, |identity| &identity.caller)
+    }
+
+    pub fn owner(&self) -> Option<&str> {
+        self.identity.as_ref()?.owner.as_deref()
+    }
+
+    /// An object without an owner is nobody's.
+    pub fn owns(&self, object: &Object) -> bool {
+        self.owner().is_some_and(|owner| Attribute::OWNER.of(&object.headers) == Some(owner))
+    }
+
+    /// Names it in events.
+    pub fn actor(&self) -> &str {
+        self.owner().unwrap_or(self.label())
+    }
+
+    pub(crate) fn label(&self) -> &str {
+        self.identity.as_ref().map_or("anonymous", |identity| &identity.label)
+    }
+
+    /// What its usage is charged to; `None` for an access key. Anybody may hold a signed URL, so that counts by its signer
+    /// and the holder's address: an office does not share one account, and no holder uses up the signer's.
+    pub fn account(&self) -> Option<u128> {
+        match self.caller() {
+            Caller::User { .. } => self.identity.as_ref().map(|identity| identity.id),
+            Caller::Anonymous | Caller::Link(_) => Some(self.at_address()),
+            Caller::Key { .. } | Caller::Monitor | Caller::Admin => None,
+        }
+    }
+
+    /// Its account in the memory budgets.
+    pub fn share(&self, is_enforced: bool) -> Account {
+        match (self.standing, self.account()) {
+            _ if !is_enforced => Account::Trusted(self.address.map_or(0, network_of)),
+            (Standing::Presigned, _) => Account::Limited(self.at_address()),
+            (Standing::Plain, Some(account)) => Account::Limited(account),
+            _ => Account::Trusted(self.identity.as_ref().map_or(0, |identity| identity.id)),
+        }
+    }
+
+    fn at_address(&self) -> u128 {
+        self.identity.as_ref().map_or(0, |identity| identity.id) ^ self.address.map_or(0, network_of)
+    }
+
+    /// The stored id of this caller's upload. Other writers of the key may guess `upload`, and still reach another one.
+    pub fn own_upload(&self, upload: UploadId) -> UploadId {
+        self.identity
+            .as_ref()
+            .map_or(upload, |identity| UploadId(hash128(&[&identity.id.to_be_bytes(), &upload.to_bytes()])))
+    }
+
+    pub fn log_action(&self, action: &str, subject: &str) {
+        let (caller, address) = (self.label(), self.address.map(tracing::field::display));
+        tracing::info!(target: AUDIT, caller, address, action, subject, "admin action");
+    }
+}
+
+/// An IPv4 address, or the /64 of an IPv6 address, since one customer has all of that.
+pub fn network_of(address: IpAddr) -> u128 {
+    match address.to_canonical() {
+        IpAddr::V4(address) => address.to_bits().into(),
+        IpAddr::V6(address) => address.to_bits() >> 64 << 64,
+    }
+}
+
+fn hash128(parts: &[&[u8]]) -> u128 {
+    u128::from_be_bytes(
+        *blake3::derive_key("holdfast principal", &parts.concat()).first_chunk().expect("a hash is longer"),
+    )
+}

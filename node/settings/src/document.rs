@@ -1,0 +1,176 @@
+//! The cluster's buckets, access keys and issuers: their stored form, and the form that requests are checked against.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use holdfast_core::access::{BucketPolicy, Caller, Verb};
+use holdfast_core::error::{Error, Invalid};
+use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::term::Version;
+use node_backend::request::invalid;
+use node_backend::writer::WritePolicy;
+use serde::{Deserialize, Serialize};
+
+use crate::bucket_config::parse_bucket_config;
+use crate::credentials::Credentials;
+use crate::hook::StoredHook;
+use crate::issuer::StoredIssuer;
+
+/// Stored as JSON. An unknown field may be a restriction, so a node that meets one refuses to serve.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Document {
+    pub buckets: BTreeMap<String, StoredBucket>,
+    pub keys: BTreeMap<String, StoredKey>,
+    pub issuers: BTreeMap<String, StoredIssuer>,
+    /// The ids of the latest changes, the oldest first.
+    pub(crate) requests: VecDeque<String>,
+    /// When the latest keys, issuers and hooks were removed, by `key ID`, `issuer NAME` and `hook NAME`, so that no restore
+    /// revives them. From feature level 3.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub removed: BTreeMap<String, u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hooks: BTreeMap<String, StoredHook>,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StoredBucket {
+    /// The region that S3 created it in: only a label.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub region: String,
+    /// S3's documents on it, such as its CORS rules, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: BTreeMap<String, String>,
+    pub config: String,
+    pub created_unix_ms: u64,
+}
+
+/// Without its token, which is derived from its id and the data key.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StoredKey {
+    pub name: String,
+    pub role: String,
+    pub bucket: String,
+    pub prefix: String,
+    pub verbs: Vec<String>,
+    pub created_unix_ms: u64,
+    /// Imported ones. Its own id stays random, so that importing an id again revives no token, URL or ownership.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub s3: Option<Credentials>,
+}
+
+impl Document {
+    /// The own id of the key with this S3 access key id, and the imported credentials if it is theirs.
+    pub fn key_named(&self, s3_id: &str) -> Option<(&String, Option<&Credentials>)> {
+        let mut all = self.keys.iter().map(|(id, key)| (id, key.s3.as_ref()));
+        self.keys
+            .get_key_value(s3_id)
+            .map(|(id, _)| (id, None))
+            .or_else(|| all.find(|(_, s3)| s3.is_some_and(|s3| s3.id == s3_id)))
+    }
+}
+
+impl StoredBucket {
+    /// Replaces its settings. Errors if they are invalid, or drop a protection. Answers the old ones and the new ones.
+    pub fn configure(&mut self, config: String) -> Result<[BucketPolicy; 2], Error> {
+        let (old, new) = (parse_bucket_config(&self.config)?, parse_bucket_config(&config)?);
+        old.undo.check_successor(&new.undo)?;
+        self.config = config;
+        Ok([old, new])
+    }
+}
+
+impl StoredKey {
+    /// Its rights. Errors if its fields contradict each other.
+    pub fn caller(&self) -> Result<Caller, Error> {
+        let has_scope = !(self.bucket.is_empty() && self.prefix.is_empty() && self.verbs.is_empty());
+        match &*self.role {
+            "admin" | "monitor" if has_scope => {
+                Err(invalid("only a data key has a bucket, a prefix or verbs"))
+            }
+            "admin" => Ok(Caller::Admin),
+            "monitor" => Ok(Caller::Monitor),
+            "data" if self.verbs.is_empty() => Err(invalid("a data key needs at least one verb")),
+            "data" => Ok(Caller::Key {
+                bucket: (!self.bucket.is_empty())
+                    .then(|| BucketName::new(&self.bucket))
+                    .transpose()?
+                    .map(|name| name.to_string()),
+                prefix: self.prefix.clone(),
+                verbs: parse_verbs(&self.verbs)?,
+            }),
+            _ => Err(invalid("a key's role must be admin, monitor or data")),
+        }
+    }
+}
+
+pub fn parse_verbs(names: &[String]) -> Result<Vec<Verb>, Invalid> {
+    if names.len() > Verb::ALL.len() {
+        return Err(Invalid::new("give each verb only once"));
+    }
+    names.iter().map(|name| name.parse()).collect()
+}
+
+/// One version of the settings.
+pub struct Snapshot {
+    /// `None`: none were ever written.
+    pub version: Option<Version>,
+    pub document: Document,
+    /// As stored.
+    pub bytes: usize,
+    policies: BTreeMap<String, Arc<BucketPolicy>>,
+    unconfigured: BucketPolicy,
+    used_claims: BTreeSet<String>,
+}
+
+impl Snapshot {
+    /// Parses only the buckets that differ from those of an `earlier` one.
+    pub(crate) fn new(
+        version: Option<Version>,
+        document: Document,
+        earlier: Option<&Self>,
+    ) -> Result<Self, Error> {
+        let policy = |name: &String, bucket: &StoredBucket| match earlier
+            .filter(|earlier| earlier.document.buckets.get(name) == Some(bucket))
+        {
+            Some(earlier) => Ok(earlier.policies[name].clone()),
+            None => parse_bucket_config(&bucket.config).map(Arc::new),
+        };
+        let policies: BTreeMap<_, _> = document
+            .buckets
+            .iter()
+            .map(|(name, bucket)| Ok((name.clone(), policy(name, bucket)?)))
+            .collect::<Result<_, Error>>()?;
+        let rules = policies.values().flat_map(|policy| &policy.rules);
+        let used_claims =
+            rules.flat_map(|rule| rule.claims.keys().chain(rule.prefix.claims())).cloned().collect();
+        Ok(Self { used_claims, version, bytes: 0, document, policies, unconfigured: BucketPolicy::default() })
+    }
+
+    pub(crate) fn of_bytes(self, bytes: usize) -> Self {
+        Self { bytes, ..self }
+    }
+
+    /// Whether any rule of any bucket looks at this claim.
+    pub fn uses_claim(&self, name: &str) -> bool {
+        self.used_claims.contains(name)
+    }
+
+    pub fn policies(&self) -> impl Iterator<Item = (&str, &BucketPolicy)> {
+        self.policies.iter().map(|(name, policy)| (name.as_str(), &**policy))
+    }
+
+    /// Without `actor` an expiry rule writes.
+    pub fn write_policy(&self, name: &ObjectName, actor: Option<&str>) -> WritePolicy {
+        WritePolicy {
+            keep: self.policy(name.bucket.as_str()).undo.keep,
+            notice: self.document.notice(name, actor),
+        }
+    }
+
+    pub fn policy(&self, bucket: &str) -> &BucketPolicy {
+        self.policies.get(bucket).map_or(&self.unconfigured, |policy| policy)
+    }
+}

@@ -1,0 +1,168 @@
+//! Writes S3's policies and bucket ACLs into a bucket's settings, which stay the only source of its rules.
+
+use holdfast_core::access::{Acl, PublicGrants, Verb};
+use holdfast_core::error::{Code, Error};
+use serde_json::{Value, json};
+use toml_edit::{Array, ArrayOfTables, DocumentMut, Item, Table, value};
+
+use super::bucket_config::parse_bucket_config;
+use super::undo_config::not_editable;
+
+/// A change of what everybody may do in a bucket.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum PublicEdit {
+    /// Sets `acl`. A public one turns on `object_acls`.
+    Acl(Acl),
+    /// Replaces `public_read` and the anonymous rules that a policy can express.
+    Policy(PublicGrants),
+}
+
+/// The same for either syntax.
+#[derive(Default)]
+struct Rewrite<'a> {
+    /// Null removes one.
+    settings: Vec<(&'static str, Value)>,
+    /// For each rule.
+    is_kept: Vec<bool>,
+    /// Prefixes with their verbs.
+    added: Vec<(&'a str, Vec<&'static str>)>,
+}
+
+impl PublicEdit {
+    /// The settings' text with this change. All else stays, in TOML with its comments. Errors with `ConditionFailed` if an
+    /// empty policy would leave the bucket public.
+    pub fn applied_to(&self, config: &str) -> Result<String, Error> {
+        let old = parse_bucket_config(config)?;
+        let mut rewrite = Rewrite { is_kept: vec![true; old.rules.len()], ..Rewrite::default() };
+        match self {
+            Self::Acl(Acl::Private) => rewrite.settings = vec![("acl", Value::Null)],
+            Self::Acl(acl) => {
+                rewrite.settings = vec![("acl", json!(acl.name())), ("object_acls", json!(true))];
+            }
+            Self::Policy(grants) => {
+                let other = old.rules.iter().position(|rule| rule.issuer.is_none() && !rule.is_of_policy());
+                if let Some(at) = other.filter(|_| grants.is_empty()) {
+                    let cause = format!(
+                        "the bucket would stay public by rule {} of its settings: remove that with `holdfast bucket set`",
+                        at + 1
+                    );
+                    return Err(Error::owned(Code::ConditionFailed(None), cause));
+                }
+                if grants.is_empty() && old.acl != Acl::Private {
+                    return Err(Error::new(
+                        Code::ConditionFailed(None),
+                        "the bucket would stay public by its ACL: set that to private first",
+                    ));
+                }
+                if *grants == old.public_grants() {
+                    return Ok(config.to_owned());
+                }
+                rewrite.is_kept = old.rules.iter().map(|rule| !rule.is_of_policy()).collect();
+                rewrite.grant(grants);
+            }
+        }
+        let config = config.trim_start_matches('\u{feff}');
+        if config.trim_start().starts_with('{') { rewrite.json(config) } else { rewrite.toml(config) }
+    }
+}
+
+impl<'a> Rewrite<'a> {
+    fn grant(&mut self, grants: &'a PublicGrants) {
+        let mut public_read = Value::Null;
+        for (prefix, verbs) in grants.by_prefix() {
+            let mut verbs = verbs.clone();
+            if prefix.is_empty() && verbs.remove(&Verb::Read) {
+                public_read = json!(true);
+            }
+            self.added.extend(
+                (!verbs.is_empty()).then(|| (&**prefix, verbs.into_iter().map(Verb::name).collect())),
+            );
+        }
+        self.settings.push(("public_read", public_read));
+    }
+
+    fn json(self, config: &str) -> Result<String, Error> {
+        let mut all: serde_json::Map<String, Value> = serde_json::from_str(config).map_err(not_editable)?;
+        let old = all.get("allow").and_then(Value::as_array).into_iter().flatten();
+        let kept = old.zip(self.is_kept).filter(|(_, is_kept)| *is_kept).map(|(rule, _)| rule.clone());
+        let added = self
+            .added
+            .iter()
+            .map(|(prefix, verbs)| json!({ "prefix": prefix, "verbs": verbs, "anonymous": true }));
+        let rules = Some(Vec::from_iter(kept.chain(added))).filter(|rules| !rules.is_empty());
+        for (name, setting) in self.settings.into_iter().chain([("allow", json!(rules))]) {
+            all.retain(|known, _| known.replace('-', "_") != name);
+            all.extend((!setting.is_null()).then(|| (name.to_owned(), setting)));
+        }
+        Ok(format!("{:#}\n", Value::Object(all)))
+    }
+
+    fn toml(self, config: &str) -> Result<String, Error> {
+        let mut document: DocumentMut = config.parse().map_err(not_editable)?;
+        // The comment above a removed line may be the file's opening one.
+        let mut comments = String::new();
+        for (name, setting) in self.settings {
+            let alias = name.replace('_', "-");
+            let name = if document.contains_key(&alias) { &alias } else { name };
+            match setting {
+                Value::Bool(is_on) => document[name] = value(is_on),
+                Value::String(text) => document[name] = value(text),
+                _ => comments.extend(
+                    document
+                        .remove_entry(name)
+                        .as_ref()
+                        .and_then(|(key, _)| key.leaf_decor().prefix()?.as_str()),
+                ),
+            }
+        }
+        let old = document.remove("allow").and_then(|rules| rules.into_array_of_tables().ok());
+        let kept =
+            old.into_iter().flatten().zip(self.is_kept).filter_map(|(rule, is_kept)| is_kept.then_some(rule));
+        let added = self.added.into_iter().map(|(prefix, verbs)| {
+            Table::from_iter([
+                ("prefix", value(prefix)),
+                ("verbs", value(Array::from_iter(verbs))),
+                ("anonymous", value(true)),
+            ])
+        });
+        document["allow"] = Item::ArrayOfTables(ArrayOfTables::from_iter(kept.chain(added)));
+        Ok(format!("{comments}{document}").trim_start().to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_replaces_the_public_rules_and_nothing_else() {
+        let grants =
+            PublicGrants::from_iter([(String::new(), Verb::List), ("a\"\\'/".to_owned(), Verb::Read)]);
+        for config in [
+            "# ours\npublic-read = true\n[[allow]]\nprefix = 'p/'\nverbs = ['read']\nanonymous = true\n[[expire]]\nafter = '1d'\n\
+             [[allow]]\nprefix = 'u/'\nverbs = ['read']\n[allow.claims]\nrole = 'a'\n",
+            "\u{feff}allow = [{ prefix = 'u/', verbs = ['read'], claims = { role = 'a' } }]\r\nquota = 5\r\n",
+            r#"{"public-read": true, "allow": [{"prefix": "u/", "verbs": ["read"]}]}"#,
+            "",
+        ] {
+            let public = PublicEdit::Policy(grants.clone()).applied_to(config).unwrap();
+            assert_eq!(parse_bucket_config(&public).unwrap().public_grants(), grants, "{public}");
+            let private = PublicEdit::Policy(PublicGrants::default()).applied_to(&public).unwrap();
+            let mut expected = parse_bucket_config(config).unwrap();
+            expected.public_read = false;
+            expected.rules.retain(|rule| rule.issuer.is_some());
+            assert_eq!(parse_bucket_config(&private).unwrap(), expected, "{private}");
+            assert_eq!(
+                (private.contains("# ours"), private.is_empty()),
+                (config.contains("# ours"), config.is_empty())
+            );
+        }
+    }
+
+    #[test]
+    fn a_bucket_that_would_stay_public_is_not_called_private() {
+        let config = "[[allow]]\nprefix = 'inbox/'\nverbs = ['create']\nanonymous = true\n";
+        let refusal = PublicEdit::Policy(PublicGrants::default()).applied_to(config).unwrap_err();
+        assert!(refusal.message.contains("rule 1"), "{refusal}");
+    }
+}

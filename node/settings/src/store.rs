@@ -1,0 +1,313 @@
+//! Keeps the settings as one ordinary register, so they get compare-and-swap, repair and rebalancing, and need no etcd.
+//!
+//! Each node caches them, and refreshes on demand: an idle node reads nothing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::condition::Condition;
+use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::ids::ObjectName;
+use holdfast_core::record::BODY_BYTES_MAX;
+use holdfast_core::sometimes;
+use holdfast_core::system_table::SystemTable;
+use holdfast_core::term::Version;
+use node_backend::backend::Backend;
+use node_backend::request::{Put, check_head, new_object, object_of};
+use node_env::tasks;
+use node_env::trail::{Stage, timed};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::batch::{Batches, Change};
+use crate::data_key::DataKey;
+use crate::document::{Document, Snapshot};
+use crate::level::check_level;
+
+/// An older snapshot is refreshed in the background.
+const REFRESH_AFTER: Duration = Duration::from_millis(500);
+/// A request waits for the refresh of an older one, and a change is answered after this time.
+pub const FRESH_FOR: Duration = Duration::from_secs(1);
+/// While the register is unavailable, a node that enforces access serves reads from its snapshot for this long.
+const STALE_MAX: Duration = Duration::from_secs(300);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// A node that does not enforce access serves reads without the settings.
+const OPEN_WAIT_MAX: Duration = Duration::from_millis(100);
+
+const UNCONFIRMED: Error = Error::new(
+    Code::Unavailable,
+    "no quorum confirms the bucket settings, so nothing was written: check `holdfast cluster status`",
+);
+
+/// Reads, caches and changes the settings.
+pub struct SettingsStore {
+    pub(crate) backend: Arc<dyn Backend>,
+    data_key: Option<DataKey>,
+    is_enforced: bool,
+
+    name: ObjectName,
+    cached: watch::Sender<Cached>,
+    /// Of the cached snapshot.
+    version: watch::Sender<Option<Version>>,
+    batches: Batches,
+}
+
+#[derive(Clone)]
+struct Cached {
+    snapshot: Arc<Snapshot>,
+    /// When the read that confirmed the snapshot began.
+    read_at: Option<Instant>,
+    /// When the refresh in flight began.
+    refreshing: Option<Instant>,
+    /// When the latest refresh failed, if it did.
+    failed_at: Option<Instant>,
+    /// Why, if another attempt will not help.
+    fault: Option<Error>,
+}
+
+fn is_within(at: Option<Instant>, age: Duration) -> bool {
+    at.is_some_and(|at| at.elapsed() < age)
+}
+
+impl SettingsStore {
+    pub fn new(backend: Arc<dyn Backend>, data_key: Option<DataKey>, is_enforced: bool) -> Self {
+        // Anybody could write settings while the cluster was open: a secured one starts with a register of its own.
+        let row = data_key.as_ref().map_or(String::new(), |key| {
+            format!("-{}", &key.mac("holdfast settings name", b"").to_hex()[..16])
+        });
+        let snapshot =
+            Arc::new(Snapshot::new(None, Document::default(), None).expect("there is nothing to parse"));
+        Self {
+            backend,
+            data_key,
+            is_enforced,
+            name: SystemTable::SETTINGS.name(&row).expect("it is plain"),
+            cached: watch::Sender::new(Cached {
+                snapshot,
+                read_at: None,
+                refreshing: None,
+                failed_at: None,
+                fault: None,
+            }),
+            version: watch::Sender::default(),
+            batches: Batches::default(),
+        }
+    }
+
+    /// The cached settings, however old.
+    pub fn last_known(&self) -> Arc<Snapshot> {
+        self.cached.borrow().snapshot.clone()
+    }
+
+    /// Errors with `Unavailable` if the cache may lack an answered change, such as the key that a caller has just been given.
+    pub fn check_knows_all(&self) -> Result<(), Error> {
+        let cached = self.cached.borrow();
+        let is_stale =
+            self.is_enforced && cached.failed_at.is_some() && !is_within(cached.read_at, FRESH_FOR);
+        let message = "the credentials are unknown, and the access settings cannot be refreshed: check `holdfast cluster status`";
+        if is_stale { Err(Error::new(Code::Unavailable, message)) } else { Ok(()) }
+    }
+
+    /// Whether they were ever read.
+    pub fn was_read(&self) -> bool {
+        self.cached.borrow().read_at.is_some()
+    }
+
+    /// The settings to check a request against. Errors with `Unavailable` if access is enforced and they are too old.
+    pub async fn current(self: &Arc<Self>) -> Result<Arc<Snapshot>, Error> {
+        let cached = self.cached.borrow().clone();
+        if is_within(cached.read_at, REFRESH_AFTER) {
+            return Ok(cached.snapshot);
+        }
+        self.refresh_soon();
+        let is_unused =
+            self.data_key.is_none() && cached.read_at.is_some() && cached.snapshot.version.is_none();
+        // During an outage requests do not wait for one attempt after the other.
+        let is_in_outage = is_within(cached.failed_at, READ_TIMEOUT)
+            && (is_within(cached.read_at, STALE_MAX) || !self.is_enforced);
+        if !is_within(cached.read_at, FRESH_FOR) && !is_unused && !is_in_outage {
+            let arrived = Instant::now();
+            let after = Box::pin(self.until_refreshed(cached.refreshing.unwrap_or(arrived))).await;
+            // It may have read before a change that was answered before this request arrived.
+            if self.is_enforced
+                && after.failed_at.is_none()
+                && after.read_at.is_some_and(|at| at + FRESH_FOR <= arrived)
+            {
+                sometimes!("a refresh of the access settings is outdated when it ends");
+                self.refresh_soon();
+                Box::pin(self.until_refreshed(Instant::now())).await;
+            }
+        }
+        let cached = self.cached.borrow();
+        if self.is_enforced && !is_within(cached.read_at, STALE_MAX) {
+            return Err(Error::new(
+                Code::Unavailable,
+                "the access settings cannot be read: check `holdfast cluster status`",
+            ));
+        }
+        Ok(cached.snapshot.clone())
+    }
+
+    /// Errors with `Unavailable` unless the cache has every change that was answered before this call. A write destroys what it
+    /// replaces unless the settings say otherwise, so it never goes by an older copy.
+    pub async fn for_write(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
+        let is_fresh = is_within(self.cached.borrow().read_at, FRESH_FOR);
+        // Boxed, or every write would carry its state.
+        if is_fresh { Ok(()) } else { Box::pin(self.refresh_for_write(deadline)).await }
+    }
+
+    async fn refresh_for_write(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
+        let arrived = Instant::now();
+        let is_fresh = |cached: &Cached| cached.read_at.is_some_and(|at| at + FRESH_FOR > arrived);
+
+        let mut cached = self.cached.subscribe();
+        let refreshed = async {
+            while !is_fresh(&cached.borrow_and_update()) {
+                self.backend.ready()?;
+                self.refresh_soon();
+                // A client's last attempts must be answered in time, or it cannot tell that nothing was written.
+                if deadline < arrived + READ_TIMEOUT && is_within(cached.borrow().failed_at, 2 * READ_TIMEOUT)
+                {
+                    return Err(UNCONFIRMED);
+                }
+                drop(timeout(OPEN_WAIT_MAX, cached.changed()).await);
+                if let Cached { fault: Some(fault), refreshing: None, .. } = &*cached.borrow() {
+                    return Err(Error::owned(
+                        Code::Unavailable,
+                        format!("nothing was written: {}", fault.message),
+                    ));
+                }
+            }
+            Ok(())
+        };
+        timed(Stage::Auth, "access settings", timeout_at(deadline, refreshed)).await.unwrap_or_else(|_| {
+            sometimes!("a write is refused because the settings cannot be read");
+            Err(UNCONFIRMED)
+        })
+    }
+
+    /// Tells when this node has read other settings.
+    pub fn changes(&self) -> watch::Receiver<Option<Version>> {
+        self.version.subscribe()
+    }
+
+    /// Waits for the refresh that `began` then.
+    async fn until_refreshed(&self, began: Instant) -> Cached {
+        let until = began + if self.is_enforced { READ_TIMEOUT } else { OPEN_WAIT_MAX };
+        let mut cached = self.cached.subscribe();
+        // A later refresh has not read earlier, and is not waited for.
+        let refreshed =
+            timeout_at(until, cached.wait_for(|cached| cached.refreshing.is_none_or(|at| at > began)));
+        drop(timed(Stage::Auth, "access settings", refreshed).await);
+        self.cached.borrow().clone()
+    }
+
+    fn refresh_soon(self: &Arc<Self>) {
+        let began = Instant::now();
+        let is_started = self.cached.send_if_modified(|cached| {
+            let is_due = cached.refreshing.is_none() && !is_within(cached.failed_at, OPEN_WAIT_MAX);
+            if is_due {
+                cached.refreshing = began.into();
+            }
+            is_due
+        });
+        if !is_started {
+            return;
+        }
+        let this = self.clone();
+        tasks::spawn(async move {
+            let read = this.read(began + READ_TIMEOUT).await;
+            this.cached.send_modify(|cached| match read {
+                Ok(snapshot) => {
+                    this.version.send_if_modified(|known| {
+                        std::mem::replace(known, snapshot.version) != snapshot.version
+                    });
+                    *cached = Cached {
+                        snapshot,
+                        read_at: Some(began),
+                        refreshing: None,
+                        failed_at: None,
+                        fault: None,
+                    }
+                }
+                Err(error) => {
+                    sometimes!("the cached access settings cannot be refreshed");
+                    if cached.failed_at.is_none() && (this.is_enforced || !error.code.is_transient()) {
+                        tracing::warn!(%error, "the access settings cannot be read");
+                    }
+                    (cached.refreshing, cached.failed_at) = (None, Some(Instant::now()));
+                    cached.fault = Some(error).filter(|error| !error.code.is_transient());
+                }
+            });
+        });
+    }
+
+    /// A linearizable read.
+    pub async fn read(&self, deadline: Instant) -> Result<Arc<Snapshot>, Error> {
+        let (backend, known) = (&self.backend, self.last_known());
+        let version = match backend.head(self.name.clone(), deadline).await {
+            Err(error) if error.code == Code::NotFound => None,
+            head => Some(head?.version),
+        };
+        if version == known.version {
+            return Ok(known);
+        }
+        if version.is_none() {
+            return Snapshot::new(None, Document::default(), None).map(Arc::new);
+        }
+        let record = backend.get(self.name.clone(), deadline).await?;
+        let stored = object_of(&record)?.body.clone().unwrap_or_default();
+        let text = self.data_key.as_ref().map_or_else(|| Some(stored.to_vec()), |key| key.unseal(&stored));
+        let document = text.and_then(|text| serde_json::from_slice(&text).ok()).ok_or(Error::new(
+            Code::Integrity,
+            "the stored access settings are corrupt, or from a newer version",
+        ))?;
+        Snapshot::new(Some(record.version), document, Some(&known))
+            .map(|snapshot| Arc::new(snapshot.of_bytes(stored.len())))
+    }
+
+    /// Applies `change` by compare-and-swap, once for each `request`. Caches follow within [`FRESH_FOR`]. Calls
+    /// `on_written` if this call may be the one that wrote it.
+    pub async fn update(
+        self: &Arc<Self>,
+        request: &[u8],
+        deadline: Instant,
+        change: Change<'_>,
+        on_written: impl FnOnce() + Clone + Send + 'static,
+    ) -> Result<(), Error> {
+        self.batches.apply(self, request, deadline, change, on_written).await?;
+        self.refresh_soon();
+        Ok(())
+    }
+
+    pub(crate) fn put_of(&self, document: &Document, version: Option<Version>) -> Result<Put, Error> {
+        let level = self.backend.feature_level();
+        if level < FeatureLevel::SUPPORTED {
+            check_level(&serde_json::to_value(document).expect("it is text and numbers"), level)?;
+        }
+        let mut body = serde_json::to_vec(document).expect("it is text and numbers");
+        if let Some(key) = &self.data_key {
+            body = key.seal(body, &**self.backend.ambient());
+        }
+        if body.len() > BODY_BYTES_MAX {
+            return Err(Error::new(
+                Code::TooLarge(BODY_BYTES_MAX as u64),
+                "the settings of all buckets, keys, issuers and hooks are limited to 1 MiB in total",
+            ));
+        }
+        let object = new_object(
+            check_head(&self.name, String::new(), BTreeMap::new(), BTreeMap::new())?,
+            body.into(),
+            None,
+        )?;
+        Ok(Put {
+            name: self.name.clone(),
+            op: None,
+            retry: false,
+            condition: version.map_or(Condition::IfAbsent, Condition::IfVersion),
+            object,
+        })
+    }
+}
