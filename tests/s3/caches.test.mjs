@@ -52,7 +52,7 @@ test("caches", async (t) => {
 
   await t.test("every route has a row", () => {
     assertEveryCallHasRow();
-    const source = read("node/frontend/src/http/route.rs");
+    const source = read("node/http/src/route.rs");
     assert.deepEqual(source.match(/enum Route \{.*?^\}/ms)[0].match(/(?<=^ {4})\w+/gm), ["Objects", "OtherGrpc", ...Object.keys(ROUTES)]);
     const paths = source.match(/fn route\(.*?^\}/ms)[0].match(/(?<=")\/(?!holdfast\.v1\.|grpc\.)[^"]*/g);
     assert.deepEqual(paths.filter((path) => !Object.values(ROUTES).flat(2).includes(`GET ${path}`)), []);

@@ -30,7 +30,8 @@ const SUITES: &[(&str, &[&str])] = &[
     ("node/cli/src/backup", &["tests/operations/backup"]),
     ("node/cli/src/restore", &["tests/operations/backup"]),
     ("node/cli/", &["command_line::", "changing_objects::", "tests/operations/commands"]),
-    ("node/frontend/src/http/s3/", &["tests/s3/"]),
+    ("node/s3/", &["tests/s3/"]),
+    ("node/http/", &["http_conventions::", "bad_input::"]),
     ("node/frontend/", &["http_conventions::", "every_rpc::", "bad_input::"]),
     ("node/images/", &["tests/images/"]),
     ("node/maintenance/", &["grow_and_shrink::", "operators_commands::"]),
@@ -51,7 +52,9 @@ const SUITES: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that the integration tests of `node` cover, and the modules that do.
-const TESTED_IN_NODE: [(&str, &str); 4] = [
+const TESTED_IN_NODE: [(&str, &str); 6] = [
+    ("node-blobs", "large_objects"),
+    ("node-http", "service_port"),
     ("node-cluster", "registry_contract"),
     ("node-frontend", "service_port"),
     ("node-replication", "engine_cluster|large_objects"),

@@ -5,7 +5,6 @@ pub mod health;
 mod hook_metrics;
 pub mod http;
 mod image_metrics;
-mod limit_metrics;
-pub mod metrics;
-pub mod page;
 pub mod service;
+
+pub use node_http::{metrics, page};

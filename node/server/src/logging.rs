@@ -9,9 +9,9 @@ use crate::config::LogFormat;
 
 /// The modules that `node` re-exports, and the crates whose names their events carry.
 const REEXPORTED: [(&str, &[&str]); 8] = [
-    ("node::engine", &["node_replication", "node_maintenance", "node_cluster::layouts"]),
+    ("node::engine", &["node_replication", "node_blobs", "node_maintenance", "node_cluster::layouts"]),
     ("node::env", &["node_env"]),
-    ("node::http", &["node_frontend::http"]),
+    ("node::http", &["node_frontend::http", "node_http", "node_s3"]),
     ("node::peer", &["node_cluster::peer"]),
     ("node::registry", &["node_cluster::registry"]),
     (

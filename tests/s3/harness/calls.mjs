@@ -12,7 +12,7 @@ import { encodeForm, REGION } from "./wire.mjs";
 export const Bucket = "matrix";
 export const NAME = { Bucket, Key: "ann/cat" };
 /** A form becomes a PutObject before it reaches the node's table. */
-export const CALLS = [...read("node/frontend/src/http/s3/calls.rs").match(/^calls! \{.*?^\}/ms)[0].match(/\w+(?=Input\b)/g), "PostObject"];
+export const CALLS = [...read("node/s3/src/calls.rs").match(/^calls! \{.*?^\}/ms)[0].match(/\w+(?=Input\b)/g), "PostObject"];
 
 export const ADMIN = ["admin"];
 const WRITERS = [...ADMIN, "owner"];

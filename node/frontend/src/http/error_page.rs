@@ -5,9 +5,8 @@ use http::header::{ACCEPT, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLIC
 use http::{HeaderValue, Method, Request, Response};
 use http_body_util::Full;
 use node_env::trail::without_credentials;
+use node_http::negotiation::lists;
 use tonic::body::Body;
-
-use super::negotiation::lists;
 
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; sandbox";
 const STYLE: &str = ":root{color-scheme:light dark}body{font:1.1rem/1.5 system-ui,sans-serif;max-width:34rem;margin:20vh auto;\
@@ -24,7 +23,7 @@ pub(super) fn is_navigation<B>(request: &Request<B>) -> bool {
 
 /// The usual JSON, or for a navigation a page with the same status and headers.
 pub(super) fn reply(error: &Error, is_navigation: bool) -> Response<Body> {
-    let mut response = super::reply::error(error);
+    let mut response = node_http::reply::error(error);
     if !is_navigation {
         return response;
     }

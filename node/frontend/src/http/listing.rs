@@ -6,11 +6,10 @@ use bytes::Bytes;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
 use http::{Response, StatusCode};
+use node_http::reply;
 use node_objects::{ObjectApi, RequestContext, encode_page_token, infos_for, list_query};
 use serde_json::json;
 use tonic::body::Body;
-
-use super::reply;
 
 /// Answers with `{"objects": […], "prefixes": […], "next_page_token": …}`. The query holds `prefix`, `delimiter`,
 /// `page_token` and `page_size`, as in `Objects.List`.

@@ -31,7 +31,19 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use node_env::trace::Tracer;
 use node_env::{Ambient, Listener};
+use node_http::body::{MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, ToItsEnd, until_sent};
+use node_http::caller::{TrustedProxies, context_of, token_of};
+use node_http::code_label::code_label;
+use node_http::connection_limit::{ACCOUNTS_PER_ADDRESS, ConnectionLimit, Limited, Seats};
+use node_http::framing::{discard, has_unknown_coding};
+use node_http::metrics::{MethodMetrics, Metrics};
+use node_http::object_path::Target;
+use node_http::read::{LISTING_BYTES, OBJECT_BYTES};
+use node_http::route::{Route, Rpc, route};
+use node_http::view::read_of;
+use node_http::{caching, grpc, page, read, reply};
 use node_objects::{AdminApi, Admission, Budget, Budgets, Charge, ObjectApi, Operations, Principal};
+use node_s3::{S3Options, S3Port};
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
@@ -39,28 +51,14 @@ use tonic::service::Routes;
 use tower::{Layer as _, Service, ServiceExt};
 use tower_http::cors::{AllowHeaders, AllowMethods, Any, Cors, CorsLayer, ExposeHeaders};
 
-use super::body::until_sent;
-use super::body::{MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, ToItsEnd};
-use super::code_label::code_label;
-use super::connection_limit::{ACCOUNTS_PER_ADDRESS, ConnectionLimit, Limited, Seats};
-use super::framing::has_unknown_coding;
-use super::object_path::Target;
-use super::read::{LISTING_BYTES, OBJECT_BYTES};
 use super::request_log::{REQUEST_ID, RequestLog, RequestLogOptions};
-use super::route::{Route, Rpc, route};
-use super::s3::{S3Options, S3Port};
 use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
-use super::view::read_of;
-use super::{caching, error_page, grpc, listing, probes, read, reply, write};
+use super::{error_page, listing, probes, write};
 use crate::hook_metrics::HookCollector;
-use crate::http::caller::{TrustedProxies, token_of};
-use crate::http::framing::discard;
 use crate::image_metrics::ImageCollector;
-use crate::metrics::{MethodMetrics, Metrics};
-use crate::page;
 use crate::service::{
     AccessService, ClusterService, HooksService, ObjectsService, SharesService, UsageService,
-    VersionsService, WatchService, context_of, with_chunk_body,
+    VersionsService, WatchService, with_chunk_body,
 };
 
 /// Browsers ask again after this time whether they may call (Chromium's own bound).

@@ -4,11 +4,10 @@ use bytes::Bytes;
 use holdfast_core::error::Error;
 use holdfast_proto::v1;
 use http::{Response, StatusCode, Uri};
+use node_http::metrics::Metrics;
+use node_http::reply;
 use node_objects::AdminApi;
 use tonic::body::Body;
-
-use super::reply;
-use crate::metrics::Metrics;
 
 /// `ok`, or 503 with the error.
 pub(super) fn probe(result: Result<(), Error>) -> Response<Body> {

@@ -17,14 +17,13 @@ use http_body::{Frame, SizeHint};
 use node_env::Ambient;
 use node_env::trace::{OpenSpan, Tracer};
 use node_env::trail::{self, Notes, Stage, Trail};
+use node_http::code_label::code_label;
+use node_http::reply::ascii;
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
-
-use super::code_label::code_label;
-use super::reply::ascii;
 
 pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 /// Longest request id that is taken over from a client.

@@ -16,18 +16,18 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::put_stream_request::Part;
 use http_body::Frame;
 use http_body_util::StreamBody;
+use node_http::body::{BEHIND_MAX, MESSAGE_BYTES_MAX, Refused, stalled, too_large};
+use node_http::caller::context_of;
+use node_http::metrics::Metrics;
+use node_http::pieces::{FRAME_BYTES, Room, in_pieces};
+use node_http::status::to_status;
+use node_http::streamed_put::store_pieces;
 use node_objects::{
     ObjectApi, Proved, RequestContext, StreamedPut, check_head, info_for, op_id, range_from_wire,
 };
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming};
-
-use super::body::{BEHIND_MAX, MESSAGE_BYTES_MAX, Refused, stalled, too_large};
-use super::pieces::{FRAME_BYTES, Room, in_pieces};
-use super::streamed_put::store_pieces;
-use crate::metrics::Metrics;
-use crate::service::{context_of, to_status};
 
 /// Largest message of a put: a body as a connection hands it over, or a head. Nobody sees a message move before it is
 /// whole, and the slowest line that is allowed brings one of these in time.

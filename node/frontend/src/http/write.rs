@@ -13,22 +13,21 @@ use holdfast_core::record::{BODY_BYTES_MAX, Record};
 use holdfast_core::upload::OBJECT_BYTES_MAX;
 use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, request};
+use node_http::conditional::mutation_condition;
+use node_http::framing::{discard, expects_continue};
+use node_http::metrics::Metrics;
+use node_http::pieces::{Room, in_pieces};
+use node_http::read::{HASH, METADATA_PREFIX, hex};
+use node_http::reply;
+use node_http::reply::ascii;
+use node_http::streamed_put::store_pieces;
+use node_http::view::view_of;
 use node_objects::{Charge, ObjectApi, RequestContext, StreamedPut, check_head, object_too_large};
+use node_s3::is_subresource;
 use percent_encoding::{CONTROLS, percent_decode, percent_encode};
 use tonic::body::Body;
 
-use super::conditional::mutation_condition;
 use super::content_md5::ContentMd5;
-use super::framing::expects_continue;
-use super::pieces::{Room, in_pieces};
-use super::read::{HASH, METADATA_PREFIX, hex};
-use super::reply;
-use super::reply::ascii;
-use super::s3::is_subresource;
-use super::streamed_put::store_pieces;
-use super::view::view_of;
-use crate::http::framing::discard;
-use crate::metrics::Metrics;
 
 /// Names an operation, as 32 hex digits: the same for every retry of one change.
 const OP_ID: HeaderName = HeaderName::from_static("x-holdfast-op-id");

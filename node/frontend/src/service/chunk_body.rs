@@ -7,10 +7,9 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::error::Error;
 use http_body::Frame;
 use http_body_util::{BodyStream, StreamBody};
+use node_http::answer_room::AnswerRoom;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use tonic::body::Body;
-
-use super::AnswerRoom;
 
 /// The number of `body` in ReadChunkResponse.
 const BODY_FIELD: u32 = 15;

@@ -6,16 +6,18 @@ use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::upload::OBJECT_BYTES_MAX;
 use holdfast_proto::convert::{condition_from_wire, hash_from_slice};
 use holdfast_proto::v1;
+use node_http::answer_room::AnswerRoom;
+use node_http::status::to_status;
 use node_objects::{
     LargeBody, NewChunk, Put, RequestContext, StreamedPut, Uploaded, check_head, info_for, new_upload,
     object_too_large, op_id,
 };
 use tonic::{Request, Response, Status};
 
+use super::ObjectsService;
 use super::chunk_body::ChunkBody;
 use super::objects::{answer, open};
 use super::versions::version_id;
-use super::{AnswerRoom, ObjectsService, to_status};
 
 /// Which upload of an object is meant.
 fn upload_of(name: &ObjectName, id: &[u8]) -> Result<UploadId, Invalid> {

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use holdfast_core::error::{Code, Error};
 use holdfast_proto::v1;
+use node_http::caller::context_of;
+use node_http::status::to_status;
 use node_objects::{AdminApi, ObjectApi, Operations};
 use tonic::{Request, Response, Status};
 
-use super::{context_of, to_status};
 use crate::service::objects::answer;
 
 /// `Cluster`, on top of [`AdminApi`]. Cheap to clone. `O` only records what [`Self::new`] was given.

@@ -6,16 +6,17 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use holdfast_core::error::{Code, Error};
 use holdfast_proto::v1;
+use node_http::answer_room::AnswerRoom;
+use node_http::body::MANY_BODY_BYTES_MAX;
+use node_http::status::told;
 use node_objects::RequestContext;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{AnswerRoom, ObjectsService, told};
+use super::ObjectsService;
 
 /// Most operations of one request.
 pub const MANY_ENTRIES_MAX: usize = 1000;
-/// Most bytes of all bodies of one request or answer together.
-pub const MANY_BODY_BYTES_MAX: usize = 16 << 20;
 /// Operations of one request that run at the same time: enough to fill a group commit, too few to starve others.
 pub const MANY_CONCURRENT_MAX: usize = 64;
 /// How long those that wait, for example for a majority that is away, may keep the results of the others waiting, once

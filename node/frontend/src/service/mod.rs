@@ -3,7 +3,6 @@
 //! Routing, replication and retries are the engine's. Transport (HTTP/1.1, grpc-web, plain HTTP) is [`crate::http`]'s.
 
 mod access;
-mod answer_room;
 mod arrivals;
 mod chunk_body;
 mod chunks;
@@ -14,28 +13,28 @@ mod many;
 mod metadata;
 mod objects;
 mod shares;
-mod status;
 mod usage;
 mod versions;
 mod watch;
 
 pub use cluster::ClusterService;
 pub use deadline::deadline_of;
-pub use many::{MANY_BODY_BYTES_MAX, MANY_CONCURRENT_MAX, MANY_ENTRIES_MAX};
+pub use many::{MANY_CONCURRENT_MAX, MANY_ENTRIES_MAX};
+pub use node_http::body::MANY_BODY_BYTES_MAX;
+pub use node_http::status::{grpc_code, http_status, to_status};
 pub use node_objects::{
     DEADLINE_DEFAULT, DEADLINE_MAX, Operations, PAGE_TOKEN_BYTES_MAX, Put, check_hash, decode_page_token,
     encode_page_token, list_query, object_info,
 };
 pub use objects::ObjectsService;
-pub use status::{grpc_code, http_status, to_status};
 
 pub(crate) use access::AccessService;
-pub(crate) use answer_room::AnswerRoom;
+
 pub(crate) use chunk_body::with_chunk_body;
 pub(crate) use hooks::HooksService;
-pub(crate) use objects::context_of;
+
 pub(crate) use shares::SharesService;
-pub(crate) use status::told;
+
 pub(crate) use usage::UsageService;
 pub(crate) use versions::VersionsService;
 pub(crate) use watch::WatchService;

@@ -11,6 +11,10 @@ use holdfast_core::versions::VersionId;
 use holdfast_proto::convert::{condition_from_wire, upload_to_wire};
 use holdfast_proto::v1;
 use node_env::Ambient;
+use node_http::answer_room::AnswerRoom;
+use node_http::caller::context_of;
+use node_http::metrics::Metrics;
+use node_http::status::to_status;
 use node_objects::{
     CopyObject, ObjectApi, Operations, OutcomeAnswer, Put, RequestContext, encode_page_token, info_for,
     infos_for, list_query, op_id, range_from_wire,
@@ -21,8 +25,6 @@ use tonic::{Request, Response, Status};
 use super::arrivals::{Arrival, Arrivals, Attempt};
 use super::deadline::answer_by;
 use super::many::{get_many, put_many};
-use super::{AnswerRoom, to_status};
-use crate::metrics::Metrics;
 
 /// `Objects` and `Chunks`, on top of [`ObjectApi`]. Cheap to clone. `O` only records what [`Self::new`] was given.
 #[derive(Clone)]
@@ -190,11 +192,6 @@ impl<O: 'static> ObjectsService<O> {
 enum Original {
     Stays,
     Goes,
-}
-
-/// The context of a request, from its extensions, with the default deadline.
-pub(crate) fn context_of(extensions: &http::Extensions) -> RequestContext {
-    RequestContext::new(extensions.get().cloned().unwrap_or_default())
 }
 
 /// Takes a request apart: the message, and its context with the deadline that it asks for.

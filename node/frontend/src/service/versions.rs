@@ -9,11 +9,12 @@ use holdfast_core::record::Record;
 use holdfast_core::versions::VersionId;
 use holdfast_proto::convert::condition_from_wire;
 use holdfast_proto::v1;
+use node_http::answer_room::AnswerRoom;
 use node_objects::{AdminApi, Extent, Operation, RequestContext, info_for, op_id, version_info};
 use tonic::{Request, Response, Status};
 
+use super::ObjectsService;
 use super::objects::{answer, open};
-use super::{AnswerRoom, ObjectsService};
 
 /// Old versions, the trash, locks and expiry.
 pub(crate) struct VersionsService {

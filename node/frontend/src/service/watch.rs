@@ -6,12 +6,12 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use holdfast_core::error::Error;
 use holdfast_proto::v1;
+use node_http::status::{to_status, told};
 use node_objects::ObjectApi;
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status};
 
 use super::objects::{answer, open};
-use super::{to_status, told};
 
 pub(crate) struct WatchService(pub(crate) Arc<ObjectApi>);
 

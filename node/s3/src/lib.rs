@@ -1,0 +1,245 @@
+//! The S3 API. The [`gate`] verifies and normalizes requests, `s3s` parses them, and the handlers map its calls to
+//! [`ObjectApi`]. `docs/s3.md` lists the calls and the differences.
+
+mod absent;
+mod acl;
+mod addressing;
+mod attributes;
+mod buckets;
+mod calls;
+mod checksum;
+mod chunked;
+mod complete;
+mod conditions;
+mod copy;
+mod cors;
+mod delete;
+mod encryption;
+mod error;
+mod form;
+mod gate;
+mod get;
+mod intake;
+mod keep_alive;
+mod lifecycle;
+mod list;
+mod list_metadata;
+mod list_versions;
+mod lock;
+mod multipart;
+mod normalize;
+mod notification;
+mod parameters;
+mod payload;
+mod policy;
+mod put;
+mod signature;
+mod skipped_xml;
+mod tags;
+mod unsupported;
+mod version;
+
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, OnceLock};
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use http::header::{CONNECTION, CONTENT_TYPE};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, request};
+use node_env::Ambient;
+use node_http::body::{Guarded, until_sent};
+use node_http::connection_limit::ConnectionLimit;
+use node_http::metrics::{MethodMetrics, Metrics};
+use node_http::read::sandbox;
+use node_http::reply::ascii;
+use node_objects::{Admission, ObjectApi, Principal, RequestContext};
+use s3s::config::{S3Config, StaticConfigProvider};
+use s3s::service::{S3Service, S3ServiceBuilder};
+use s3s::{HttpResponse, S3Result, s3_error};
+use tonic::body::Body;
+
+use addressing::Addressing;
+use calls::Backend;
+use error::OrS3 as _;
+use form::Form;
+use gate::{Gate, Routed};
+use intake::{DOCUMENT_BYTES_MAX, Intake};
+use signature::{Verifier, is_signed};
+
+pub use unsupported::is_subresource;
+
+/// An unsigned document counts as this many requests in flight: it is buffered before it is authorized.
+const BUFFERED_SLOTS: u32 = 16;
+
+/// A node's settings for S3.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct S3Options {
+    /// `BUCKET.DOMAIN` names a bucket, for each of these. In lower case.
+    pub domains: Vec<String>,
+    /// Whether Signature Version 2 is accepted in headers too.
+    pub allows_sigv2: bool,
+    /// Whether it is refused in URLs and forms.
+    pub refuses_presigned_v2: bool,
+    /// Whether the client port has TLS, for the URLs in responses.
+    pub is_https: bool,
+}
+
+/// The S3 side of the client port.
+pub struct S3Port {
+    backend: Backend,
+    addressing: Addressing,
+    ambient: Arc<dyn Ambient>,
+    method: MethodMetrics,
+    service: S3Service,
+    options: S3Options,
+    connections: Arc<OnceLock<Arc<ConnectionLimit>>>,
+}
+
+impl S3Port {
+    /// `connections` is set once the port listens.
+    pub fn new(
+        api: Arc<ObjectApi>,
+        ambient: Arc<dyn Ambient>,
+        metrics: Metrics,
+        connections: Arc<OnceLock<Arc<ConnectionLimit>>>,
+        options: &S3Options,
+    ) -> Self {
+        let addressing = Addressing::new(&options.domains);
+        let backend = Backend { api, metrics, is_https: options.is_https };
+        let (mut config, mut builder) = (S3Config::default(), S3ServiceBuilder::new(backend.clone()));
+        config.xml_max_body_size = DOCUMENT_BYTES_MAX;
+        builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+        builder.set_host(addressing.clone());
+        builder.set_validation(addressing.clone());
+        // It sees no signature, but without any keys it would skip the next hook.
+        builder.set_auth(s3s::auth::SimpleAuth::new());
+        builder.set_access(Routed(backend.api.clone()));
+        Self {
+            method: backend.metrics.method("s3"),
+            backend,
+            addressing,
+            ambient,
+            service: builder.build(),
+            options: options.clone(),
+            connections,
+        }
+    }
+
+    /// Whether a request is for S3.
+    pub fn takes<B>(&self, request: &Request<B>) -> bool {
+        self.addressing.takes(request)
+    }
+
+    /// Answers a request of `sender`, who is not authenticated yet. `id` names it in the response.
+    pub async fn answer(&self, request: Request<Body>, sender: Principal, id: String) -> Response<Body> {
+        let (began, _in_flight) = (tokio::time::Instant::now(), self.backend.metrics.begin_request());
+        let (parts, body) = request.into_parts();
+        let (is_head, is_http1) = (parts.method == Method::HEAD, parts.version < Version::HTTP_2);
+        let budgets = self.backend.api.budgets();
+        // Anybody can send a wrong signature, so what a refusal costs is charged to the address.
+        let of_refusal = budgets.requests.charge(&sender);
+        let body = Guarded::uncounted(body, &of_refusal);
+        let (intake, body) = Intake::new(&parts.headers, body, budgets.s3.charge(&sender));
+        let (mut admission, mut cors) = (None, HeaderMap::new());
+        let guarded = async {
+            let (parts, body) = (parts, body);
+            admission = self.admit(&parts, &sender).await?;
+            let context = RequestContext::new(sender.clone());
+            cors = cors::headers(&self.backend, &context, self.addressing.bucket_of(&parts), &parts).await?;
+            if parts.method == Method::OPTIONS {
+                return Ok(None);
+            }
+            let verifier = Verifier {
+                api: &self.backend.api,
+                options: &self.options,
+                now_unix_s: self.ambient.unix_ms() / 1000,
+            };
+            Gate { verifier, addressing: &self.addressing, intake: &intake }
+                .pass(parts, body, sender.clone())
+                .await
+                .map(Some)
+        };
+        let response = match guarded.await {
+            Ok(None) => HttpResponse::default(),
+            Ok(Some((request, form))) => {
+                keep_alive::respond(self.call(request, form, intake.clone(), id.clone()), || intake.is_slow())
+                    .await
+            }
+            Err(refusal) => {
+                let (response, code) = error::finish(Err(refusal), None, &id);
+                if signature::REFUSALS.contains(&&*code) {
+                    self.backend.api.log_refusal(&sender, format!("S3: {code}"));
+                }
+                response
+            }
+        };
+        let mut response = response.map(Body::new);
+        if response.status().is_success() && response.headers().contains_key(http::header::CONTENT_RANGE) {
+            *response.status_mut() = http::StatusCode::PARTIAL_CONTENT;
+        }
+        let headers = response.headers_mut();
+        for (name, value) in &cors {
+            headers.append(name, value.clone());
+        }
+        headers.insert("x-amz-request-id", ascii(id));
+        let content_type = text(headers, "content-type").unwrap_or_default().to_owned();
+        sandbox(headers, &content_type);
+        if is_http1 && intake.was_not_continued() {
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        self.method.answered(node_http::code_label::code_label(&response), began.elapsed().as_secs_f64());
+        response.extensions_mut().get_or_insert(of_refusal);
+        if is_head { response.map(|_| Body::empty()) } else { until_sent(response, admission) }
+    }
+
+    fn call(
+        &self,
+        request: s3s::HttpRequest,
+        form: Option<Form>,
+        intake: Intake,
+        id: String,
+    ) -> BoxFuture<'static, HttpResponse> {
+        let service = self.service.clone();
+        Box::pin(async move {
+            // Its parsers have panicked on bad input before.
+            let answered = AssertUnwindSafe(std::pin::pin!(service.call(request)))
+                .catch_unwind()
+                .await
+                .ok()
+                .and_then(Result::ok);
+            let answered = answered.ok_or_else(|| s3_error!(InternalError));
+            let answered = form.into_iter().fold(answered, |put, form| form.answer(put?));
+            let (response, _) = error::finish(answered, intake.take_failure(), &id);
+            list_versions::name_markers(list_metadata::insert(get::unquote_etag(response)))
+        })
+    }
+
+    /// Charges a request without a signature to its address, before its body is read.
+    async fn admit(&self, parts: &request::Parts, sender: &Principal) -> S3Result<Admission> {
+        if parts.method != Method::OPTIONS && is_signed(&parts.uri, &parts.headers) {
+            return Ok(None);
+        }
+        let is_buffered = parts.method == Method::POST && !is_form(&parts.method, &parts.headers)
+            || parts.method == Method::PUT && parts.uri.query().is_some();
+        let slots = if is_buffered { BUFFERED_SLOTS } else { 1 };
+        self.connections.get().map_or(Ok(()), |limit| limit.admit(&parts.extensions, sender)).or_s3()?;
+        self.backend.api.admit(&mut sender.clone(), None, slots).await.or_s3()
+    }
+}
+
+fn is_form(method: &Method, headers: &HeaderMap) -> bool {
+    method == Method::POST
+        && headers.get_all(CONTENT_TYPE).iter().any(|value| {
+            value.as_bytes().trim_ascii().to_ascii_lowercase().starts_with(b"multipart/form-data")
+        })
+}
+
+/// As the client has addressed this node.
+fn absolute_url(is_https: bool, headers: &HeaderMap, path: &str) -> String {
+    let scheme = text(headers, "x-forwarded-proto").unwrap_or(if is_https { "https" } else { "http" });
+    text(headers, "host").map_or(path.to_owned(), |host| format!("{scheme}://{host}{path}"))
+}
+
+fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name).map(|value| str::from_utf8(value.as_bytes()).unwrap_or("\u{fffd}"))
+}

@@ -1,0 +1,161 @@
+//! Tags of objects and buckets.
+
+use std::collections::BTreeMap;
+
+use holdfast_core::access::Verb;
+use holdfast_core::error::Code;
+use holdfast_core::ids::ObjectName;
+use holdfast_core::record::Object;
+use holdfast_core::versions::Edit;
+use node_objects::{Head, Operation};
+use s3s::dto::*;
+use s3s::{S3Result, s3_error};
+
+use super::attributes::TAGS;
+use super::buckets::set_attribute;
+use super::calls::Call;
+use super::error::OrS3 as _;
+use super::put::edit_head;
+
+/// S3's limits.
+const OBJECT_TAGS_MAX: usize = 10;
+const BUCKET_TAGS_MAX: usize = 50;
+const KEY_CHARS_MAX: usize = 128;
+const VALUE_CHARS_MAX: usize = 256;
+/// All tags of an object, stored. The largest ones fit as long as they are ASCII.
+const OBJECT_TAGS_BYTES_MAX: usize = 4096;
+const OF_BUCKET: &str = "tags";
+
+pub(crate) async fn get_object_tagging(
+    call: &Call,
+    input: GetObjectTaggingInput,
+) -> S3Result<GetObjectTaggingOutput> {
+    let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
+    call.check_key_for(&name, Verb::Read)?;
+    let object =
+        call.head_version(&name, call.version(&name.bucket, input.version_id.as_deref()).await?).await?;
+    Ok(GetObjectTaggingOutput {
+        tag_set: of_object(&object),
+        version_id: call.id_of(&name.bucket, &object).await,
+    })
+}
+
+pub(crate) async fn put_object_tagging(
+    call: &Call,
+    input: PutObjectTaggingInput,
+) -> S3Result<PutObjectTaggingOutput> {
+    let version_id =
+        retag(call, [&input.bucket, &input.key], input.version_id.as_deref(), &input.tagging.tag_set).await?;
+    Ok(PutObjectTaggingOutput { version_id })
+}
+
+pub(crate) async fn delete_object_tagging(
+    call: &Call,
+    input: DeleteObjectTaggingInput,
+) -> S3Result<DeleteObjectTaggingOutput> {
+    let version_id = retag(call, [&input.bucket, &input.key], input.version_id.as_deref(), &[]).await?;
+    Ok(DeleteObjectTaggingOutput { version_id })
+}
+
+/// Answers the version's id. It keeps that and its time, except below feature level 3, where only a put can change tags.
+async fn retag(
+    call: &Call,
+    [bucket, key]: [&str; 2],
+    version: Option<&str>,
+    tags: &[Tag],
+) -> S3Result<Option<String>> {
+    let name = call.writable(bucket, key).await?;
+    call.check_key_for(&name, Verb::Replace)?;
+    let id = call.version(&name.bucket, version).await?;
+    if id.is_none() && !call.versions().is_supported() {
+        return edit_head(call, &name, |object| tagged(Head::of(object), tags)).await.map(|_| None);
+    }
+    let edit = Edit { tags: Some(stored(tags)?.unwrap_or_default()), ..Edit::default() };
+    let edited = call.versions().edit(&Operation::new(name.clone()), id, &edit).await;
+    if edited.as_ref().is_err_and(|error| matches!(error.code, Code::NotFound | Code::Invalid)) {
+        call.head_version(&name, id).await?;
+    }
+    Ok(call.id_of(&name.bucket, &edited.or_s3()?.object).await)
+}
+
+pub(crate) async fn get_bucket_tagging(
+    call: &Call,
+    input: GetBucketTaggingInput,
+) -> S3Result<GetBucketTaggingOutput> {
+    let stored = super::buckets::attribute(call, &input.bucket, OF_BUCKET).await?;
+    Ok(GetBucketTaggingOutput {
+        tag_set: decode(&stored.ok_or_else(|| s3_error!(NoSuchTagSet, "the bucket has no tags"))?),
+    })
+}
+
+pub(crate) async fn put_bucket_tagging(
+    call: &Call,
+    input: PutBucketTaggingInput,
+) -> S3Result<PutBucketTaggingOutput> {
+    set_attribute(call, &input.bucket, OF_BUCKET, encode(&input.tagging.tag_set, BUCKET_TAGS_MAX)?).await
+}
+
+pub(crate) async fn delete_bucket_tagging(
+    call: &Call,
+    input: DeleteBucketTaggingInput,
+) -> S3Result<DeleteBucketTaggingOutput> {
+    set_attribute(call, &input.bucket, OF_BUCKET, None).await
+}
+
+pub(crate) fn of_object(object: &Object) -> Vec<Tag> {
+    decode(object.headers.get(TAGS).map_or("", String::as_str))
+}
+
+/// From `x-amz-tagging`.
+pub(crate) fn of_header(text: Option<&str>) -> Vec<Tag> {
+    form_urlencoded::parse(text.unwrap_or_default().as_bytes())
+        .map(|(key, value)| tag((&key, &value)))
+        .collect()
+}
+
+/// The head with exactly these tags.
+pub(crate) fn tagged(mut head: Head, tags: &[Tag]) -> S3Result<Head> {
+    match stored(tags)? {
+        Some(text) => head.headers.insert(TAGS.to_owned(), text),
+        None => head.headers.remove(TAGS),
+    };
+    Ok(head)
+}
+
+fn stored(tags: &[Tag]) -> S3Result<Option<String>> {
+    match encode(tags, OBJECT_TAGS_MAX)? {
+        Some(text) if text.len() > OBJECT_TAGS_BYTES_MAX => {
+            Err(s3_error!(InvalidTag, "an object's tags have at most 4096 bytes together"))
+        }
+        text => Ok(text),
+    }
+}
+
+fn encode(tags: &[Tag], max: usize) -> S3Result<Option<String>> {
+    let sorted: BTreeMap<_, _> = tags
+        .iter()
+        .map(|tag| (tag.key.as_deref().unwrap_or_default(), tag.value.as_deref().unwrap_or_default()))
+        .collect();
+    if tags.len() > max || sorted.len() < tags.len() {
+        return Err(s3_error!(InvalidTag, "give at most {max} tags, each key once"));
+    }
+    let fits = |text: &str, max| text.chars().count() <= max && !text.contains(char::is_control);
+    if !sorted
+        .iter()
+        .all(|(key, value)| !key.is_empty() && fits(key, KEY_CHARS_MAX) && fits(value, VALUE_CHARS_MAX))
+    {
+        return Err(s3_error!(
+            InvalidTag,
+            "a tag's key has 1 to 128 characters, its value at most 256, and neither a control character"
+        ));
+    }
+    Ok((!tags.is_empty()).then(|| sorted.iter().flat_map(|(key, value)| [*key, "\t", value, "\n"]).collect()))
+}
+
+fn decode(text: &str) -> Vec<Tag> {
+    text.lines().filter_map(|line| line.split_once('\t')).map(tag).collect()
+}
+
+fn tag((key, value): (&str, &str)) -> Tag {
+    Tag { key: Some(key.to_owned()), value: Some(value.to_owned()) }
+}
