@@ -2,7 +2,7 @@
 //!
 //! From memory, or from the system's cache, a read takes less time than changing the thread. From a disk that must be
 //! asked it takes milliseconds, and a peer's stream that carries out many of them would look as if its node hung. So a
-//! record is read in place as far as that needs no waiting ([`super::at_once`]), and else on a thread that may block.
+//! record is read in place as far as that needs no waiting ([`crate::store::index::at_once`]), and else on a thread that may block.
 //! Work that reads much is carried out in place until a read was slow; for a while after it, it goes there too.
 
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use std::time::Duration;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Record;
 use holdfast_core::term::Ballot;
+use node_env::{Blocking, real, tasks};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, oneshot};
 use tokio::time::{Instant, timeout};
 
 use super::{Store, StoreError};
 use crate::storage_key;
-use node_env::{Blocking, real, tasks};
 
 /// What a key holds, or why nobody can tell.
 pub type Holds = Result<Option<(Ballot, Record)>, StoreError>;

@@ -15,16 +15,17 @@ use holdfast_core::term::{Ballot, Term};
 use holdfast_core::usage::Usage;
 
 use super::error::StoreError;
-use super::fact::{self, Placed};
 use super::format::{self, Encoded};
-use super::frame::{self, FRAME_HEADER_BYTES};
-use super::location::{FramePosition, Location};
-use super::memtable::Entry;
 use super::operation::{ReplicaAnswer, Task};
 use super::room::Room;
 use super::shared::{Shared, count};
-use super::tally::{Counted, Tally};
 use super::witnessed::{self, Judged};
+use crate::store::index::memtable::Entry;
+use crate::store::index::tally::{Counted, Tally};
+use crate::store::wal::fact::Placed;
+use crate::store::wal::frame::FRAME_HEADER_BYTES;
+use crate::store::wal::location::{FramePosition, Location};
+use crate::store::wal::{fact, frame};
 
 /// What becomes of an operation once the frame is durable.
 enum Outcome {

@@ -21,7 +21,7 @@ use holdfast_proto::v1;
 use prost::Message as _;
 
 use super::error::StoreError;
-use super::memtable::Entry;
+use crate::store::index::memtable::Entry;
 
 /// The newest format of a data folder that this version opens.
 pub const FORMAT_NEWEST: u32 = FORMAT_LEVEL_CHECKED;

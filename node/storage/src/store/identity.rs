@@ -8,12 +8,11 @@ use std::io;
 
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::NodeId;
-
 use node_env::Disk;
 
 use super::error::OpenError;
 use super::format::{FORMAT_LEVEL_CHECKED, FORMAT_NEWEST};
-use super::sums::flip_back;
+use crate::store::index::sums::flip_back;
 
 /// Names the node and the cluster that a data folder belongs to.
 pub const IDENTITY_FILE: &str = "identity";

@@ -7,52 +7,22 @@
 //! in `docs/decisions/0002-write-ahead-log.md`.
 
 mod aside;
-mod at_once;
-mod backend;
 mod ballast;
-mod base;
-mod base_files;
 mod batch;
-mod block_sum;
-mod bodies;
-mod body_damage;
-mod change;
-mod checkpoint;
 mod compactor;
-mod counter_scan;
-mod deleted_runs;
 mod error;
-mod fact;
 mod format;
-mod frame;
 mod identity;
-mod in_order;
-mod legacy;
-mod location;
-mod lost;
-mod memtable;
-mod mend;
+mod index;
 mod metrics;
 mod open;
 mod operation;
 mod options;
-mod parts;
-mod ranges;
-mod read_ahead;
-mod rebuild;
-mod record_cache;
-mod replay;
+mod repair;
 mod room;
-mod scan;
 mod secured;
-mod segments;
 mod shared;
-mod snapshot;
 mod stats;
-mod sums;
-mod tally;
-mod unmended;
-mod usage;
 mod wal;
 mod witnessed;
 mod writer;
@@ -64,40 +34,41 @@ use std::sync::atomic::Ordering;
 use holdfast_core::background::Amount;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, Partition, UploadId};
 use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::register::DigestKey;
-use holdfast_core::register::{Digest, Lost, Purge};
+use holdfast_core::register::{Digest, DigestKey, Lost, Purge};
 use holdfast_core::term::Term;
+use node_env::{Blocking, Disk, Env, real, settle, tasks};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-use node_env::{Blocking, Disk, Env, real, settle, tasks};
-
 pub use aside::Holds;
-pub use base::is_guarded;
 pub use error::{OpenError, StoreError};
 pub use format::{BODY_INSIDE_BYTES_MAX, FORMAT, FORMAT_NEWEST};
 pub use identity::IDENTITY_FILE;
 pub use identity::{raise_level, stored_level};
-pub use operation::{ReplicaAnswer, ReplicaOp};
-pub use options::{CHECKPOINT_LOG_BYTES, CHECKPOINT_QUIET_S, StoreOptions};
-pub use ranges::RangePage;
-pub use scan::{
+pub use index::base::is_guarded;
+pub use index::ranges::RangePage;
+pub use index::scan::{
     BallotPage, Checked, KeptPage, OutboxPage, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombstone,
     TombstonePage,
 };
+pub use operation::{ReplicaAnswer, ReplicaOp};
+pub use options::{CHECKPOINT_LOG_BYTES, CHECKPOINT_QUIET_S, StoreOptions};
 pub use stats::StoreStats;
 
 use crate::storage_key;
 use aside::Aside;
-use checkpoint::{CheckpointPolicy, Checkpoints};
 pub use compactor::Space;
 use compactor::{Compactor, Relocator};
+use index::checkpoint::{CheckpointPolicy, Checkpoints};
+use index::scan::Span;
+use index::{ranges, read_ahead, scan};
 use open::Opened;
 use operation::{Done, OnDone, Task};
+use repair::lost;
 pub use room::Room;
-use scan::Span;
 use shared::{Shared, count};
+use wal::frame;
 use writer::{Command, Submission, Writer};
 
 /// Submissions that wait for the writer at most.

@@ -8,28 +8,26 @@ use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::register::{Lost, Purge};
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
-
 use node_env::{Disk, Env};
 
 use super::ballast::Ballast;
-use super::base::{Base, Meta};
-use super::base_files::{BASE_FILE, BaseFiles};
-use super::checkpoint::{Checkpointer, OnDamage};
 use super::error::OpenError;
 use super::format::{FORMAT, FORMAT_SUMMED};
-use super::frame::{SEGMENT_HEADER_BYTES, WAL_FORMAT};
 use super::identity::Identity;
-use super::memtable::{Entry, Memtable};
-use super::mend::{begin_anew, mend};
-use super::replay::{Replayed, replay};
-use super::segments::Kind;
 use super::shared::{Published, Shared, count};
-use super::tally::{Counted, Tally};
-use super::unmended;
-use super::wal::{WAL_FOLDER, Wal, WalError, segment_path, segments};
-use super::witnessed;
-use super::{StoreOptions, secured};
-use super::{lost, rebuild};
+use super::{StoreOptions, secured, witnessed};
+use crate::store::index::base::{Base, Meta};
+use crate::store::index::base_files::{BASE_FILE, BaseFiles};
+use crate::store::index::checkpoint::{Checkpointer, OnDamage};
+use crate::store::index::memtable::{Entry, Memtable};
+use crate::store::index::rebuild;
+use crate::store::index::tally::{Counted, Tally};
+use crate::store::repair::mend::{begin_anew, mend};
+use crate::store::repair::{lost, unmended};
+use crate::store::wal::frame::{SEGMENT_HEADER_BYTES, WAL_FORMAT};
+use crate::store::wal::log::{WAL_FOLDER, Wal, WalError, segment_path, segments};
+use crate::store::wal::replay::{Replayed, replay};
+use crate::store::wal::segments::Kind;
 
 /// The log's first segment.
 const SEGMENT_FIRST: u64 = 1;

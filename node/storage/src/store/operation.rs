@@ -11,9 +11,8 @@ use holdfast_core::term::{Ballot, ConfigVersion, Term, Version};
 
 use super::error::StoreError;
 use super::format::{self, Encoded};
-use super::location::Location;
-use crate::LargeBody;
-use crate::storage_key;
+use crate::store::wal::location::Location;
+use crate::{LargeBody, storage_key};
 
 /// One operation for the writer. Those of one asker are carried out in the order in which they were submitted.
 #[derive(Clone, PartialEq, Eq, Debug)]

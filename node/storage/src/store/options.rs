@@ -7,8 +7,8 @@ use std::time::Duration;
 use holdfast_core::limit::Limit;
 use holdfast_core::register::DigestKey;
 
-use super::parts::PART_RECORDS;
-use super::ranges::RANGE_KEYS_MAX;
+use crate::store::index::parts::PART_RECORDS;
+use crate::store::index::ranges::RANGE_KEYS_MAX;
 
 /// Log bytes that begin a checkpoint where nothing else is asked: a replay of it takes well below a second.
 pub const CHECKPOINT_LOG_BYTES: u64 = 16 << 20;

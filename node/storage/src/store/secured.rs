@@ -2,8 +2,8 @@
 
 use node_env::Disk;
 
-use super::base::Meta;
 use super::{OpenError, StoreOptions};
+use crate::store::index::base::Meta;
 
 /// Empty. It stands in for the index's fingerprint of the key when the index is unreadable.
 const FILE: &str = "secured";

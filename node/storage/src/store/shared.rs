@@ -7,33 +7,32 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use holdfast_core::ids::{NodeId, Partition, UploadId};
-use holdfast_core::register::DigestKey;
-use holdfast_core::register::{Digest, Lost, Purge};
+use holdfast_core::register::{Digest, DigestKey, Lost, Purge};
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
+use node_env::pulse::Pulse;
+use node_env::witness::Witness;
+use node_env::{Disk, Env};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use node_env::witness::Witness;
-use node_env::{Disk, Env};
-
-use super::bodies::{Bodies, Source};
 use super::compactor::Space;
-use super::counter_scan::UsageCounters;
 use super::error::StoreError;
-use super::format;
-use super::location::Location;
-use super::memtable::{Entry, Held, Memtable};
 use super::operation::Task;
-use super::parts::Progress;
-use super::read_ahead::Expected;
 use super::room::Room;
-use super::snapshot::Snapshot;
-use super::tally::Tally;
-use super::{Holds, StoreOptions, at_once, unmended};
-use node_env::pulse::Pulse;
+use super::{Holds, StoreOptions, format};
+use crate::store::index::at_once;
+use crate::store::index::counter_scan::UsageCounters;
+use crate::store::index::memtable::{Entry, Held, Memtable};
+use crate::store::index::parts::Progress;
+use crate::store::index::read_ahead::Expected;
+use crate::store::index::snapshot::Snapshot;
+use crate::store::index::tally::Tally;
+use crate::store::repair::unmended;
+use crate::store::wal::bodies::{Bodies, Source};
+use crate::store::wal::location::Location;
 
 /// The durable state, for readers.
 pub(super) struct Published {
@@ -120,7 +119,7 @@ pub(super) struct Shared {
     pub(super) counters: Counters,
     pub(super) unnamed: Unnamed,
     pub(super) usage: UsageCounters,
-    pub(super) deleted_runs: Mutex<super::deleted_runs::DeletedRuns>,
+    pub(super) deleted_runs: Mutex<crate::store::index::deleted_runs::DeletedRuns>,
     pub(super) expected: Expected,
     pub(super) room: watch::Sender<Room>,
     /// Bytes that were given back within redb's file and not taken again.

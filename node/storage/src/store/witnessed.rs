@@ -4,14 +4,13 @@ use bytes::Bytes;
 use holdfast_core::ids::{NodeId, ObjectName, Partition};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::term::{Ballot, ConfigVersion, Term};
-
 use node_env::witness::{Fact, Recovered};
 
-use super::fact::Placed;
 use super::format;
-use super::scan;
 use super::shared::Shared;
 use crate::name_of;
+use crate::store::index::scan;
+use crate::store::wal::fact::Placed;
 
 /// What a witness is told once a frame is durable.
 pub(super) enum Judged {

@@ -9,20 +9,19 @@ use std::time::Duration;
 
 use holdfast_core::limit::Limit;
 use holdfast_core::sometimes;
+use node_env::{Blocking, Env, real, settle, tasks};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use node_env::{Blocking, Env, real, settle, tasks};
-
 use super::ballast::Ballast;
 use super::batch::Batch;
-use super::checkpoint::{CheckpointPolicy, Checkpoints, Job};
 use super::error::StoreError;
 use super::operation::{Done, ReplicaAnswer, Task};
 use super::room::Room;
 use super::shared::{CheckpointPhase, Shared, count};
-use super::wal::{Wal, WalError};
+use crate::store::index::checkpoint::{CheckpointPolicy, Checkpoints, Job};
+use crate::store::wal::log::{Wal, WalError};
 
 /// A batch takes no more submissions from this many bytes on: one write of a few milliseconds at most.
 const BATCH_BYTES: Limit = Limit::new("bytes per commit", 4 << 20, 16 << 10);

@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 use super::Stall;
 use super::relocator::{BATCH_BYTES, BATCH_KEYS, Relocator, pause};
-use crate::store::checkpoint::IndexJob;
-use crate::store::legacy::Row;
+use crate::store::index::checkpoint::IndexJob;
+use crate::store::index::legacy::Row;
 use crate::store::operation::Task;
 use crate::store::shared::Shared;
 use crate::store::{StoreError, StoreOptions};

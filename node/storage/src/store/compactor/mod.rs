@@ -15,11 +15,12 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::migration::Migration;
+
 pub(super) use self::relocator::Relocator;
 use self::sweeper::{Survey, Sweeper};
-use super::checkpoint::IndexJob;
 use super::shared::CheckpointPhase;
 use super::{StoreError, StoreOptions};
+use crate::store::index::checkpoint::IndexJob;
 
 /// Between surveys that find nothing to do.
 const SURVEY_PAUSE: Duration = Duration::from_millis(250);

@@ -14,11 +14,12 @@ use tokio::time::{Instant, sleep};
 
 use super::Stall;
 use crate::store::StoreError;
-use crate::store::checkpoint::{IndexJob, Work};
-use crate::store::fact::{self, Fact};
-use crate::store::frame::{self, SEGMENT_HEADER_BYTES, SegmentHeader};
+use crate::store::index::checkpoint::{IndexJob, Work};
 use crate::store::operation::Task;
 use crate::store::shared::{CheckpointPhase, Shared};
+use crate::store::wal::fact::Fact;
+use crate::store::wal::frame::{SEGMENT_HEADER_BYTES, SegmentHeader};
+use crate::store::wal::{fact, frame};
 use crate::store::writer::{Command, relocate};
 
 /// A batch ends at this many bytes or keys: about what one client's put adds to a group commit.

@@ -7,9 +7,9 @@ use holdfast_core::sometimes;
 
 use super::Stall;
 use crate::disk::is_out_of_files;
-use crate::store::base_files::{BASE_FILE, BaseFiles};
-use crate::store::segments::Kind;
+use crate::store::index::base_files::{BASE_FILE, BaseFiles};
 use crate::store::shared::Shared;
+use crate::store::wal::segments::Kind;
 
 /// The folder as of one durable checkpoint.
 pub(super) struct Survey {
