@@ -4,14 +4,18 @@
 mod kept_view;
 mod layouts;
 mod own_clock;
+mod pacer;
 pub mod peer;
 mod peers;
 pub mod registry;
+mod reports;
 mod restore;
 mod view;
 
 pub use layouts::{Cluster, HasVoted, is_forked, is_outdated, no_layout};
 pub use own_clock::{CLOCK_REMEDY, OwnClock};
+pub use pacer::CopyPacer;
 pub use peers::Peers;
+pub use reports::{PeerReports, in_ms};
 pub use restore::{check_restored, is_foreign, stored_layout};
 pub use view::ClusterView;

@@ -12,17 +12,15 @@ use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Term};
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
-use node_cluster::Cluster;
+use node_blobs::Blobs;
+use node_cluster::{Cluster, CopyPacer};
 use node_env::tasks;
 use node_storage::name_of;
 use node_storage::store::{ReplicaAnswer, ReplicaOp, Store, StoreError};
 
 use crate::audit::Audit;
-use crate::blobs::local::LocalBlobs;
-use crate::blobs::sealer::Sealer;
 use crate::changes::hints::Hints;
 use crate::events::backlog::Backlog;
-use crate::pacer::CopyPacer;
 
 pub(crate) type Respond = Box<dyn FnOnce(Reply) + Send>;
 
@@ -33,8 +31,7 @@ pub type Tombstones = Vec<(ObjectName, Ballot)>;
 pub struct Acceptor {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) store: Store,
-    pub(crate) blobs: Arc<LocalBlobs>,
-    pub(crate) sealer: Arc<Sealer>,
+    pub(crate) blobs: Arc<Blobs>,
     pub(crate) pacer: Arc<CopyPacer>,
     pub(crate) audit: Audit,
     pub(crate) hints: Arc<Hints>,
@@ -120,23 +117,21 @@ impl Acceptor {
         let Some(body) = op.large_body() else { return self.submit(op, on_done) };
         let (this, register) = (self.clone(), name.clone());
         tasks::spawn(async move {
-            let _claim = this.blobs.claim_of(body.upload).write_owned().await;
             // The pace is for what is copied.
             let is_copy = matches!(op, ReplicaOp::Install { .. });
-            if let Err(error) = this.sealer.hold(&body, is_copy).await {
+            let Some(held) = this.blobs.hold(body, is_copy).await else {
                 sometimes!("a replica cannot accept a record because it lacks the bytes");
-                let error = this.blobs.judged(error);
-                tracing::debug!(name = %body.name, %error, "a record waits for its bytes");
+
                 return on_done(Err(StoreError::NotWhole(
                     "this replica does not have the object's data yet",
                 )));
-            }
+            };
             let answer = this.store.apply(op).await;
             // A newer one may have taken its place before it came.
             let is_past = matches!(answer, Ok(ReplicaAnswer::Stored | ReplicaAnswer::Superseded(_)));
             on_done(answer);
             if is_past {
-                this.blobs.on_named(&body, &register).await;
+                held.on_named(&register).await;
             }
         });
     }

@@ -1,11 +1,10 @@
-//! CASPaxos with per-partition terms, and the replication of large objects' bytes. The decisions are in
+//! CASPaxos with per-partition terms. The decisions are in
 //! [`holdfast_core::register`]; the types here perform them on the store and the peer links.
 //!
 //! [`Replication::start`] builds each type from those before it, so none can call back into a later one.
 
 mod acceptor;
 mod audit;
-mod blobs;
 mod changes;
 mod copies;
 mod events;
@@ -13,13 +12,11 @@ mod forward;
 mod inventory;
 mod lister;
 mod mutation;
-mod pacer;
 mod peer_service;
 mod promise;
 mod proposer;
 mod quorum_reader;
 mod read_repair;
-mod reports;
 mod router;
 mod usage;
 mod versions;
@@ -28,26 +25,20 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_blobs::Blobs;
 use node_cluster::Cluster;
 use node_env::pace::Pace;
 use node_env::{Env, Workers};
 use node_storage::store::Store;
-use node_storage::uploads::Uploads;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::Semaphore;
 
 use crate::audit::Audit;
-use crate::blobs::fetcher::ChunkFetcher;
-use crate::blobs::sealer::Sealer;
-use crate::blobs::server::BlobServer;
 use crate::copies::CopyReader;
 use crate::read_repair::ReadRepair;
 use crate::versions::reviser::Reviser;
 
 pub use acceptor::{Acceptor, Tombstones};
-pub use blobs::local::LocalBlobs;
-pub use blobs::repair::{BlobRepair, Damage};
-pub use blobs::replicator::{BlobReplicator, NewChunk};
 pub use changes::{ChangeFeed, Subscription};
 pub use copies::{Held, copy_of};
 pub use events::EventStore;
@@ -56,12 +47,15 @@ pub use events::lane::Lane;
 pub use inventory::digest_of;
 pub use lister::Lister;
 pub use mutation::{Deleted, Mutation, NewObject, OutcomeAnswer, Write};
-pub use pacer::CopyPacer;
+pub use node_blobs::LocalBlobs;
+pub use node_blobs::{BlobRepair, Damage};
+pub use node_blobs::{BlobReplicator, NewChunk};
+pub use node_cluster::CopyPacer;
+pub use node_cluster::{PeerReports, in_ms};
 pub use peer_service::PeerService;
 pub use promise::Promise;
 pub use proposer::{Leadership, Proposer};
 pub use quorum_reader::{Found, QuorumReader};
-pub use reports::{PeerReports, in_ms};
 pub use router::Router;
 pub use usage::{UPLOADS_LISTED_MAX, UsageReader, largest_uploads};
 pub use versions::reviser::{locked, lost_version, no_such_version};
@@ -105,38 +99,16 @@ impl Replication {
         copy_rate: Option<u64>,
     ) -> io::Result<Self> {
         let (cluster, store, audit) = (|| cluster.clone(), || store.clone(), || Audit(env.witness.clone()));
-        let (repairs, wrong_chunks) = (Arc::new(Semaphore::new(REPAIRS_MAX)), Counter::default());
+        let repairs = Arc::new(Semaphore::new(REPAIRS_MAX));
         let reports = Arc::new(PeerReports::new(cluster()));
         let pacer = Arc::new(CopyPacer::new(cluster().me, reports.clone(), Pace::new(copy_rate)));
 
-        let blobs = Arc::new(LocalBlobs::new(Uploads::open(env)?, store(), env.clone(), upload_expiry));
-        let fetcher = Arc::new(ChunkFetcher { cluster: cluster(), wrong_chunks: wrong_chunks.clone() });
-        let sealer = Arc::new(Sealer {
-            cluster: cluster(),
-            store: store(),
-            blobs: blobs.clone(),
-            fetcher: fetcher.clone(),
-            pacer: pacer.clone(),
-        });
-        let blob_repair = Arc::new(BlobRepair::new(
-            env.disk.clone(),
-            store(),
-            blobs.clone(),
-            sealer.clone(),
-            fetcher.clone(),
-            repairs.clone(),
-        ));
-        let server =
-            BlobServer::new(store(), blobs.clone(), sealer.clone(), fetcher.clone(), blob_repair.clone());
-        let server = Arc::new(server);
-        let replicator = Arc::new(BlobReplicator::new(cluster(), server.clone(), fetcher));
-
+        let blobs = Arc::new(Blobs::open(env, &cluster(), &store(), &pacer, &repairs, upload_expiry)?);
         let backlog = Arc::new(Backlog::new(cluster().me, env.ambient.clone()));
         let acceptor = Arc::new(Acceptor {
             cluster: cluster(),
             store: store(),
             blobs: blobs.clone(),
-            sealer,
             pacer: pacer.clone(),
             audit: audit(),
             hints: Arc::new(changes::hints::Hints::new(cluster())),
@@ -148,7 +120,7 @@ impl Replication {
         let router = Arc::new(Router {
             cluster: cluster(),
             store: store(),
-            reviser: Reviser::new(replicator.clone(), backlog.clone()),
+            reviser: Reviser::new(blobs.replicator.clone(), backlog.clone()),
             proposer: proposer.clone(),
             copies: copies.clone(),
             audit: audit(),
@@ -170,7 +142,7 @@ impl Replication {
         });
         let lister =
             Arc::new(Lister { cluster: cluster(), store: store(), reader: reader.clone(), audit: audit() });
-        let usage = Arc::new(UsageReader { cluster: cluster(), store: store(), blobs: blobs.clone() });
+        let usage = Arc::new(UsageReader { cluster: cluster(), store: store(), blobs: blobs.local.clone() });
         let versions = Arc::new(VersionStore {
             cluster: cluster(),
             store: store(),
@@ -190,7 +162,7 @@ impl Replication {
             reader: reader.clone(),
             lister: lister.clone(),
             usage: usage.clone(),
-            server,
+            blobs: blobs.clone(),
         });
 
         cluster().observe(&proposer, Proposer::on_layout);
@@ -198,9 +170,7 @@ impl Replication {
         let mut workers = Workers::default();
         workers.spawn(proposer.clone().run());
         workers.spawn(changes::poller::run(changes.clone(), cluster(), acceptor.hints.clone()));
-        workers.spawn(blobs.clone().sweep());
-        workers.spawn(blobs.clone().follow_unnamed());
-        workers.spawn(blob_repair.clone().run());
+        blobs.start(&mut workers);
         Ok(Self {
             acceptor,
             proposer,
@@ -210,14 +180,14 @@ impl Replication {
             usage,
             versions,
             events,
-            replicator,
+            replicator: blobs.replicator.clone(),
             changes,
-            blobs,
-            blob_repair,
+            blobs: blobs.local.clone(),
+            blob_repair: blobs.repair.clone(),
             pacer,
             reports,
             peer_service,
-            wrong_chunks,
+            wrong_chunks: blobs.wrong_chunks.clone(),
             repairs,
             _workers: workers,
         })

@@ -9,13 +9,13 @@ use holdfast_core::sometimes;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
+use node_blobs::Blobs;
 use node_cluster::Cluster;
 use node_env::{tasks, trail};
 use node_storage::store::Store;
 use tokio::time::Instant;
 
 use crate::acceptor::{Acceptor, Respond};
-use crate::blobs::server::{Asker, BlobServer};
 use crate::forward;
 use crate::forward::Arrived;
 use crate::inventory::{list_ballots, list_ranges};
@@ -38,7 +38,7 @@ pub struct PeerService {
     pub(crate) reader: Arc<QuorumReader>,
     pub(crate) lister: Arc<Lister>,
     pub(crate) usage: Arc<UsageReader>,
-    pub(crate) server: Arc<BlobServer>,
+    pub(crate) blobs: Arc<Blobs>,
 }
 
 impl PeerService {
@@ -101,7 +101,7 @@ impl PeerService {
             | Ask::ReadChunk(_)
             | Ask::Abort(_)
             | Ask::Seal(_) => {
-                self.server.on_bytes(Asker::Peer, request, reply);
+                self.blobs.answer(request, reply);
             }
             // The transport and the maintenance workers answer these before they come here.
             Ask::Ping(_) | Ask::Leaving(_) | Ask::Census(_) | Ask::Report(_) => {

@@ -13,11 +13,10 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::count_usage_reply::Entry;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
+use node_blobs::LocalBlobs;
 use node_cluster::{Cluster, ClusterView, no_layout};
 use node_storage::store::Store;
 use tokio::time::{Instant, sleep, timeout_at};
-
-use crate::blobs::local::LocalBlobs;
 
 /// The most entries of a listing of uploads.
 pub const UPLOADS_LISTED_MAX: usize = 1000;

@@ -14,12 +14,12 @@ use holdfast_core::versions::{
     Change, Changed, Clock, Entry, Lock, Needs, Prepared, RANGES_MAX, Refusal, RetentionMode, Save,
     VersionId, Versioning,
 };
+use node_blobs::BlobReplicator;
 use node_storage::LargeBody;
 use node_storage::store::StoreError;
 use tokio::time::{Instant, sleep};
 
 use super::turns::Turns;
-use crate::blobs::replicator::BlobReplicator;
 use crate::events::backlog::Backlog;
 use crate::mutation::{Deleted, Mutation, Write};
 use crate::router::{CROWDED, Done, Operation, Router, refused};

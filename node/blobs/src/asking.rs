@@ -19,7 +19,7 @@ use holdfast_proto::v1::peer_reply::Body as Reply;
 use node_cluster::peer::LinkError;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::blobs::{RETRY_PAUSE, RETRY_PAUSE_MAX};
+use crate::{RETRY_PAUSE, RETRY_PAUSE_MAX};
 
 /// Asks until `deadline`. Once a majority has answered well, the others are waited for so long as `patience` says.
 /// `quorum`: the replicas of now. They may change meanwhile.

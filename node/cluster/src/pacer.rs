@@ -9,11 +9,11 @@ use std::time::Duration;
 use holdfast_core::background::{Amount, Foreground, Strain, Throttle};
 use holdfast_core::ids::NodeId;
 use holdfast_proto::v1;
-use node_cluster::ClusterView;
 use node_env::pace::Pace;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
+use crate::ClusterView;
 use crate::reports::PeerReports;
 
 /// How often the nodes are asked how their clients fare, while something is copied.
@@ -58,7 +58,8 @@ pub struct CopyPacer {
 }
 
 impl CopyPacer {
-    pub(crate) fn new(me: NodeId, reports: Arc<PeerReports>, limit: Pace) -> Self {
+    /// `limit`: the operator's copy rate.
+    pub fn new(me: NodeId, reports: Arc<PeerReports>, limit: Pace) -> Self {
         Self {
             latencies: Mutex::default(),
             copied_bytes: AtomicU64::default(),
@@ -69,7 +70,8 @@ impl CopyPacer {
         }
     }
 
-    pub(crate) fn on_layout(&self, view: &ClusterView) {
+    /// Notes whether partitions are moving.
+    pub fn on_layout(&self, view: &ClusterView) {
         self.latencies.lock().is_moving =
             !view.layout.paused && view.layout.partitions.iter().any(|place| place.next.is_some());
     }
@@ -92,7 +94,7 @@ impl CopyPacer {
     }
 
     /// So many bytes of a body have come, whether they were fetched or a reader has sent them.
-    pub(crate) fn count(&self, bytes: usize) {
+    pub fn count(&self, bytes: usize) {
         self.copied_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 

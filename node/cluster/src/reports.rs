@@ -10,9 +10,10 @@ use holdfast_core::ids::NodeId;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
-use node_cluster::Cluster;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
+
+use crate::Cluster;
 
 /// Whoever wants a report has a person waiting, or copies.
 const ANSWER_WITHIN: Duration = Duration::from_millis(250);
@@ -26,7 +27,8 @@ pub struct PeerReports {
 }
 
 impl PeerReports {
-    pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
+    /// Empty.
+    pub fn new(cluster: Arc<Cluster>) -> Self {
         Self { latest: Mutex::default(), cluster }
     }
 

@@ -21,9 +21,9 @@ use node_storage::uploads::{Footer, UploadError, Uploads};
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
-use crate::blobs::LOOK_AGAIN;
-use crate::blobs::kept::KeptBodies;
-use crate::blobs::unnamed::{OWNERS_BYTES_MAX, Owned, Unnamed, parse_owners};
+use crate::LOOK_AGAIN;
+use crate::kept::KeptBodies;
+use crate::unnamed::{OWNERS_BYTES_MAX, Owned, Unnamed, parse_owners};
 
 /// Keeps the owners of unfinished uploads over a restart. Without it they are only not counted.
 const OWNERS_FILE: &str = "upload-owners";
@@ -40,13 +40,13 @@ const CLAIMS_KEPT: usize = 64;
 
 /// The bytes of large objects on this node, and which of them are to go.
 pub struct LocalBlobs {
-    pub(super) files: Uploads,
+    pub(crate) files: Uploads,
     store: Store,
     kept: KeptBodies,
     env: Env,
     /// How long an upload that nobody goes on with is kept.
     expiry: Duration,
-    pub(super) unnamed: Mutex<Unnamed>,
+    pub(crate) unnamed: Mutex<Unnamed>,
     /// Ticks while there are some.
     pulse: Arc<Pulse>,
     /// See [`Self::claim_of`].
@@ -95,11 +95,7 @@ impl LocalBlobs {
     }
 
     /// The unfinished uploads under a prefix, each with the time since its last use.
-    pub(crate) async fn unfinished(
-        &self,
-        bucket: &BucketName,
-        prefix: &str,
-    ) -> Vec<(UploadId, Owned, Duration)> {
+    pub async fn unfinished(&self, bucket: &BucketName, prefix: &str) -> Vec<(UploadId, Owned, Duration)> {
         let listed = self.unnamed.lock().under(bucket, prefix);
         let mut unfinished = Vec::new();
         for (id, owned, idle) in listed {

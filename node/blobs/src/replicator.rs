@@ -19,10 +19,10 @@ use node_storage::{LargeBody, Proved};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::blobs::asking::{agreed_hash, ask_majority};
-use crate::blobs::fetcher::{ChunkFetcher, read_request};
-use crate::blobs::server::{Asker, BlobServer};
-use crate::blobs::{Asked, COPY_TIMEOUT, RETRY_PAUSE, RETRY_PAUSE_MAX};
+use crate::asking::{agreed_hash, ask_majority};
+use crate::fetcher::{ChunkFetcher, read_request};
+use crate::server::{Asker, BlobServer};
+use crate::{Asked, COPY_TIMEOUT, RETRY_PAUSE, RETRY_PAUSE_MAX};
 
 /// Once a majority has told what it has, the others are waited for so long.
 const LIST_PATIENCE: Duration = Duration::from_millis(500);

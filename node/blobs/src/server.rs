@@ -20,12 +20,12 @@ use node_storage::{LargeBody, Proved};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use crate::blobs::aborted::Aborted;
-use crate::blobs::fetcher::ChunkFetcher;
-use crate::blobs::local::LocalBlobs;
-use crate::blobs::repair::BlobRepair;
-use crate::blobs::sealer::{Fetching, Sealer};
-use crate::blobs::{COPY_TIMEOUT, SEALED_FOR};
+use crate::aborted::Aborted;
+use crate::fetcher::ChunkFetcher;
+use crate::local::LocalBlobs;
+use crate::repair::BlobRepair;
+use crate::sealer::{Fetching, Sealer};
+use crate::{COPY_TIMEOUT, SEALED_FOR};
 
 /// What no record names yet its client can send again.
 const UNNAMED_PATIENCE: Duration = Duration::from_millis(500);

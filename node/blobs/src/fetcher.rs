@@ -22,7 +22,7 @@ use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::blobs::{Asked, RETRY_PAUSE};
+use crate::{Asked, RETRY_PAUSE};
 
 /// A replica that takes longer to read a chunk is not waited for alone.
 const READ_PATIENCE: Duration = Duration::from_millis(500);

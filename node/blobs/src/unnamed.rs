@@ -10,7 +10,7 @@ use std::time::Duration;
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use tokio::time::Instant;
 
-use crate::blobs::SEALED_FOR;
+use crate::SEALED_FOR;
 
 /// Bytes that a record has named stay so long after anybody read them: a reader comes again for each chunk.
 const READERS_FOR: Duration = Duration::from_secs(30);
@@ -30,11 +30,11 @@ pub(crate) struct Unnamed {
 
 /// An unfinished upload.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Owned {
+pub struct Owned {
     /// The object that it is to become.
-    pub(crate) name: ObjectName,
+    pub name: ObjectName,
     /// Received so far.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
 }
 
 struct File {

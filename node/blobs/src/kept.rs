@@ -12,25 +12,25 @@ use parking_lot::Mutex;
 const FIRST_PAGE_ROWS: Limit = Limit::new("first rows of side registers", 8, 1);
 const PAGE_ROWS: Limit = Limit::new("rows of side registers", 2048, 2);
 
-pub(super) struct KeptBodies {
+pub(crate) struct KeptBodies {
     store: Store,
     /// Where the last key's uploads were seen. A start and a scrub ask for one version after the other, and so scan once.
     hints: Mutex<Option<(ObjectName, BTreeMap<UploadId, u64>)>>,
 }
 
 impl KeptBodies {
-    pub(super) fn new(store: Store) -> Self {
+    pub(crate) fn new(store: Store) -> Self {
         Self { store, hints: Mutex::default() }
     }
 
     /// The body that one register names.
-    pub(super) async fn body_of(&self, register: &ObjectName) -> Result<Option<LargeBody>, StoreError> {
+    pub(crate) async fn body_of(&self, register: &ObjectName) -> Result<Option<LargeBody>, StoreError> {
         let held = self.store.read_aside(register, false).await?;
         Ok(held.and_then(|(_, record)| LargeBody::of(register, record.object()?)))
     }
 
     /// Errors where records that could name it are lost.
-    pub(super) async fn find(
+    pub(crate) async fn find(
         &self,
         owner: &ObjectName,
         upload: UploadId,

@@ -10,15 +10,14 @@ use holdfast_core::background::Amount;
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::sometimes;
 use holdfast_core::upload::{Incomplete, ranges};
-use node_cluster::Cluster;
+use node_cluster::{Cluster, CopyPacer};
 use node_storage::LargeBody;
 use node_storage::store::{Store, StoreError};
 use node_storage::uploads::UploadError;
 use tokio::time::Instant;
 
-use crate::blobs::fetcher::ChunkFetcher;
-use crate::blobs::local::LocalBlobs;
-use crate::pacer::CopyPacer;
+use crate::fetcher::ChunkFetcher;
+use crate::local::LocalBlobs;
 
 /// What a record names somebody has, who may only be away for a moment.
 const NAMED_PATIENCE: Duration = Duration::from_secs(10);

@@ -17,10 +17,10 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep};
 
-use crate::blobs::LOOK_AGAIN;
-use crate::blobs::fetcher::ChunkFetcher;
-use crate::blobs::local::LocalBlobs;
-use crate::blobs::sealer::Sealer;
+use crate::LOOK_AGAIN;
+use crate::fetcher::ChunkFetcher;
+use crate::local::LocalBlobs;
+use crate::sealer::Sealer;
 
 /// What cannot be mended is tried again after this time, and then twice as late each time, up to the other.
 const AGAIN: Duration = Duration::from_millis(500);

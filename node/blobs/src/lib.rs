@@ -1,0 +1,140 @@
+//! The bytes of large objects, behind [`Blobs`]. No other crate knows that they are replicated files.
+//!
+//! Each module uses only those after it: `replicator` asks a quorum, `server` answers
+//! as one replica, `repair` replaces damaged chunks, `sealer` makes uploads durable, `fetcher` reads from peers,
+//! and `local` knows which files are still needed.
+
+mod aborted;
+mod asking;
+mod fetcher;
+mod kept;
+mod local;
+mod repair;
+mod replicator;
+mod sealer;
+mod server;
+mod unnamed;
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::ids::ObjectName;
+use holdfast_proto::v1::peer_reply::Body as Reply;
+use holdfast_proto::v1::peer_request::Body as Ask;
+use node_cluster::peer::LinkError;
+use node_cluster::{Cluster, CopyPacer};
+use node_env::{Env, Workers};
+use node_storage::LargeBody;
+use node_storage::store::Store;
+use node_storage::uploads::Uploads;
+use prometheus_client::metrics::counter::Counter;
+use tokio::sync::{OwnedRwLockWriteGuard, Semaphore, oneshot};
+
+use crate::fetcher::ChunkFetcher;
+use crate::sealer::Sealer;
+use crate::server::{Asker, BlobServer};
+
+pub use local::LocalBlobs;
+pub use repair::{BlobRepair, Damage};
+pub use replicator::{BlobReplicator, NewChunk};
+
+/// Pause before replicas are asked again.
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// It doubles each time, up to this.
+pub(crate) const RETRY_PAUSE_MAX: Duration = Duration::from_millis(320);
+/// A sealed upload that has ended stays so long after its last use: a record that names it may be on its way.
+pub(crate) const SEALED_FOR: Duration = Duration::from_secs(120);
+/// Where nobody else has it, it may be readable here later. A disk can be busy for a minute with a bad sector.
+pub(crate) const LOOK_AGAIN: Duration = Duration::from_secs(600);
+/// After this, a chunk that replicas were to copy locally is sent: one of them may have a bad sector.
+const COPY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A replica's pending answer. Closed if it cannot be asked.
+pub(crate) type Asked = oneshot::Receiver<Result<Reply, LinkError>>;
+
+/// One node's part in large objects.
+pub struct Blobs {
+    /// Writes, seals and reads on a quorum.
+    pub replicator: Arc<BlobReplicator>,
+    /// The files of this replica.
+    pub local: Arc<LocalBlobs>,
+    /// Checks and repairs them.
+    pub repair: Arc<BlobRepair>,
+    /// Chunks that arrived with a wrong hash.
+    pub wrong_chunks: Counter,
+    server: Arc<BlobServer>,
+    sealer: Arc<Sealer>,
+}
+
+/// A body that is durable on this replica, and stays while its record is stored.
+pub struct Held<'a> {
+    local: &'a LocalBlobs,
+    body: LargeBody,
+    _claim: OwnedRwLockWriteGuard<()>,
+}
+
+impl Blobs {
+    /// `upload_expiry`: how long an abandoned upload is kept. Errors if the uploads folder cannot be made.
+    pub fn open(
+        env: &Env,
+        cluster: &Arc<Cluster>,
+        store: &Store,
+        pacer: &Arc<CopyPacer>,
+        repairs: &Arc<Semaphore>,
+        upload_expiry: Duration,
+    ) -> io::Result<Self> {
+        let (cluster, store, wrong_chunks) = (|| cluster.clone(), || store.clone(), Counter::default());
+        let blobs = Arc::new(LocalBlobs::new(Uploads::open(env)?, store(), env.clone(), upload_expiry));
+        let fetcher = Arc::new(ChunkFetcher { cluster: cluster(), wrong_chunks: wrong_chunks.clone() });
+        let sealer = Arc::new(Sealer {
+            cluster: cluster(),
+            store: store(),
+            blobs: blobs.clone(),
+            fetcher: fetcher.clone(),
+            pacer: pacer.clone(),
+        });
+        let repair = Arc::new(BlobRepair::new(
+            env.disk.clone(),
+            store(),
+            blobs.clone(),
+            sealer.clone(),
+            fetcher.clone(),
+            repairs.clone(),
+        ));
+        let server = BlobServer::new(store(), blobs.clone(), sealer.clone(), fetcher.clone(), repair.clone());
+        let server = Arc::new(server);
+        let replicator = Arc::new(BlobReplicator::new(cluster(), server.clone(), fetcher));
+        Ok(Self { replicator, local: blobs, repair, wrong_chunks, server, sealer })
+    }
+
+    /// Starts the removal of unneeded files, and repair.
+    pub fn start(&self, workers: &mut Workers) {
+        workers.spawn(self.local.clone().sweep());
+        workers.spawn(self.local.clone().follow_unnamed());
+        workers.spawn(self.repair.clone().run());
+    }
+
+    /// Answers a peer's request about chunks.
+    pub fn answer(&self, ask: Ask, reply: impl FnOnce(Reply) + Send + 'static) {
+        self.server.on_bytes(Asker::Peer, ask, reply);
+    }
+
+    /// Makes the body of a proposed record durable here. `is_copy`: missing chunks come at the pace of rebalancing.
+    pub async fn hold(&self, body: LargeBody, is_copy: bool) -> Option<Held<'_>> {
+        let _claim = self.local.claim_of(body.upload).write_owned().await;
+        if let Err(error) = self.sealer.hold(&body, is_copy).await {
+            let error = self.local.judged(error);
+            tracing::debug!(name = %body.name, %error, "a record waits for its bytes");
+            return None;
+        }
+        Some(Held { local: &self.local, body, _claim })
+    }
+}
+
+impl Held<'_> {
+    /// A record of `register` names it, or did a moment ago.
+    pub async fn on_named(self, register: &ObjectName) {
+        self.local.on_named(&self.body, register).await;
+    }
+}
