@@ -77,6 +77,35 @@ pub struct Object {
     pub body: Option<Bytes>,
 }
 
+/// Where an object's bytes are. The two fields of [`Object`] that hold this are released, but nodes read only this enum.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Body<'a> {
+    /// In the record.
+    Inline(&'a Bytes),
+    /// In the record, but this copy of it carries only the head.
+    Omitted,
+    /// With the key's replicas, under this id.
+    Upload(UploadId),
+}
+
+impl<'a> Body<'a> {
+    /// The bytes, if this copy of the record has them.
+    pub fn inline(self) -> Option<&'a Bytes> {
+        if let Self::Inline(bytes) = self { Some(bytes) } else { None }
+    }
+
+    /// The same, or none.
+    pub fn inline_or_empty(self) -> Bytes {
+        self.inline().cloned().unwrap_or_default()
+    }
+
+    /// The id, if the bytes are not in the record.
+    pub fn upload(self) -> Option<UploadId> {
+        if let Self::Upload(id) = self { Some(id) } else { None }
+    }
+}
+
 crate::has_head!(Object);
 
 impl Object {
@@ -88,6 +117,41 @@ impl Object {
         modified_unix_ms: u64,
     ) -> Self {
         Self { size, content_type, metadata, headers, hash, modified_unix_ms, upload: None, body: None }
+    }
+
+    /// Where its bytes are.
+    pub fn body(&self) -> Body<'_> {
+        self.upload.map(Body::Upload).or(self.body.as_ref().map(Body::Inline)).unwrap_or(Body::Omitted)
+    }
+
+    /// Says where its bytes are.
+    pub fn set_body(&mut self, body: Body<'_>) {
+        (self.upload, self.body) = (body.upload(), body.inline().cloned());
+    }
+
+    /// The same, by value.
+    #[must_use]
+    pub fn with_body(mut self, body: Body<'_>) -> Self {
+        self.set_body(body);
+        self
+    }
+
+    /// Drops inline bytes.
+    pub fn omit_body(&mut self) {
+        self.body = None;
+    }
+
+    /// Errors unless it has or names all its bytes, in one place.
+    pub fn check_whole(&self) -> Result<(), &'static str> {
+        match self.body() {
+            Body::Upload(_) if self.body.is_some() => Err("its body is in two places"),
+            Body::Omitted => Err("its body is missing"),
+            Body::Inline(body) if body.len() as u64 != self.size => {
+                Err("its body does not match its declared length")
+            }
+            Body::Inline(body) if body.len() > BODY_BYTES_MAX => Err("its body is over 1 MiB"),
+            Body::Inline(_) | Body::Upload(_) => Ok(()),
+        }
     }
 
     /// Whether it has a public ACL.
@@ -136,7 +200,7 @@ impl Record {
 
     /// Whether everything that belongs into the record is here: false for the head of an object with a body in it.
     pub fn is_whole(&self) -> bool {
-        self.object().is_none_or(|object| object.body.is_some() || object.upload.is_some())
+        self.object().is_none_or(|object| object.body() != Body::Omitted)
     }
 
     /// Bytes of the body that it carries.

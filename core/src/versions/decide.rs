@@ -86,8 +86,8 @@ impl Decider<'_> {
         if let Some(current) = current {
             let number = current.number;
             if self.level >= FeatureLevel::PINS
-                && object.upload.is_some()
-                && object.upload == current.object.upload
+                && object.body().upload().is_some()
+                && object.body() == current.object.body()
             {
                 let new = if let VersionId::Numbered { number, .. } = id { number } else { versions.next };
                 versions.relations.on_shared(number, new, object.size);

@@ -85,7 +85,7 @@ impl ShareStore {
     pub(crate) async fn find(&self, bucket: &BucketName, id: &str) -> Result<(LinkToken, FoundShare), Error> {
         let (name, at) = (name_of(&key_of(bucket, id))?, Mutex::new(Instant::now()));
         let record = self.0.get(name.clone(), soon()).await.map_err(as_revoked)?;
-        let rights = LinkToken::decode(object_of(&record)?.body.as_deref().unwrap_or_default());
+        let rights = LinkToken::decode(object_of(&record)?.body().inline_or_empty().as_ref());
         let rights = rights.map_err(|_| Error::new(Code::Integrity, "the share link's record is corrupt"))?;
         let hash = rights.hash.first_chunk().copied();
         Ok((rights, FoundShare { name, at, hash }))

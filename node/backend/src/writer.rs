@@ -220,7 +220,7 @@ impl dyn Backend {
 
     /// Gives an upload up if the record that its operation has written names another.
     pub async fn give_up_if_spare(&self, name: &ObjectName, upload: UploadId, written: &Record) {
-        if written.object().is_some_and(|object| object.upload != Some(upload)) {
+        if written.object().is_some_and(|object| object.body().upload() != Some(upload)) {
             self.give_up(name, upload).await;
         }
     }

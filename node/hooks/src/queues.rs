@@ -64,7 +64,7 @@ impl Queues {
             return Ok(None);
         };
         let object = object_of(&record)?;
-        let stored = v1::QueuedEvent::decode(object.body.clone().unwrap_or_default());
+        let stored = v1::QueuedEvent::decode(object.body().inline_or_empty());
         let stored = stored.map_err(|_| Error::new(Code::Integrity, "a queued event is corrupt"))?;
         Ok(Some(Entry { queue, id, version: record.version, wait: Wait::of(&object.metadata), stored }))
     }

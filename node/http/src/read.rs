@@ -112,8 +112,8 @@ pub async fn charge_for(
     object: &Object,
     bytes: u64,
 ) -> Result<Arc<Charge>, Error> {
-    charge.trim(object.body.as_ref().map_or(0, Bytes::len));
-    if object.upload.is_none() || bytes == 0 {
+    charge.trim(object.body().inline().map_or(0, Bytes::len));
+    if object.body().upload().is_none() || bytes == 0 {
         return Ok(charge.clone());
     }
     let chunks = api.budgets().large_reads.charge(&context.principal);

@@ -41,7 +41,9 @@ async fn repair(copier: &RecordCopier, name: ObjectName) {
             continue;
         }
         let copy = copier.read_from(node, &name, true).await;
-        let Some(body) = copy.and_then(|(_, record)| record.object()?.body.clone()) else { continue };
+        let Some(body) = copy.and_then(|(_, record)| record.object()?.body().inline().cloned()) else {
+            continue;
+        };
         pacer.pace_copy(Amount::record(body.len() as u64), false).await;
         if store.repair_body(&name, Some(body)).await.is_ok() {
             sometimes!("a corrupt body is repaired from a replica");

@@ -263,13 +263,14 @@ impl Copier {
                 Intent { name: &name, condition, size: old.size, content_type: Some(&head.content_type) };
             // A version that is kept counts beside the new one.
             let is_versioned = self.permits.write_policy(context, &name).await?.has_versions();
-            let shares_body = old.upload.is_some() && self.backend.feature_level() >= FeatureLevel::PINS;
+            let shares_body =
+                old.body().upload().is_some() && self.backend.feature_level() >= FeatureLevel::PINS;
             let growth = is_versioned.then(|| Growth { shares_body, ..Step::Body.into() });
             let permit = self.permits.check_write(context, intent, growth).await?;
             permit.reach.check(&name, &record)?;
             let is_kept = |name: &str| is_attribute(name) && !replaced.iter().any(|other| other.name == name);
             head.headers.extend(old.headers.clone().into_iter().filter(|(name, _)| is_kept(name)));
-            let object = new_object(head, old, old.upload.zip(Some(old.size)));
+            let object = new_object(head, old, old.body().upload().zip(Some(old.size)));
             Ok((Put { name: name.clone(), op, retry, condition, object }, permit))
         };
         match checked.await {
@@ -379,5 +380,5 @@ fn not_yet(why: &str) -> Error {
 /// The same body once more, without the id and the lock of its version.
 pub(crate) fn new_object(mut head: Head, object: &Object, upload: Option<(UploadId, u64)>) -> NewObject {
     Attribute::remove_those_of_version(&mut head.headers);
-    NewObject::new(head, object.body.clone().unwrap_or_default(), upload, object.hash)
+    NewObject::new(head, object.body().inline_or_empty(), upload, object.hash)
 }

@@ -70,7 +70,7 @@ impl OpenUploads {
     /// Another node may have completed or aborted it.
     async fn has_ended(&self, name: &ObjectName, id: UploadId, idle: Duration, deadline: Instant) -> bool {
         let head = self.backend.head(name.clone(), deadline).await;
-        if head.is_ok_and(|record| record.object().is_some_and(|object| object.upload == Some(id))) {
+        if head.is_ok_and(|record| record.object().is_some_and(|object| object.body().upload() == Some(id))) {
             return true;
         }
         if idle >= ABANDONED_AFTER {

@@ -72,7 +72,7 @@ impl Opened {
     /// These bytes, if they are in memory already. Errors unless they are within the object.
     pub fn at_hand(&self, bytes: Range<u64>) -> Result<Option<Bytes>, Error> {
         let object = self.object();
-        object.upload.is_none().then(|| slice_body(object.body.as_ref(), bytes)).transpose()
+        object.body().upload().is_none().then(|| slice_body(object.body().inline(), bytes)).transpose()
     }
 
     /// These bytes, each piece verified before it is given.
@@ -85,7 +85,7 @@ impl Opened {
         let body = match LargeBody::of(&self.name, self.object()) {
             _ if bytes.is_empty() => return stream::empty().boxed(),
             Some(body) => Arc::new(body),
-            None => return stream::iter([unproved(self.object().body.as_ref(), bytes)]).boxed(),
+            None => return stream::iter([unproved(self.object().body().inline(), bytes)]).boxed(),
         };
         let (api, context, shape) = (self.api.clone(), self.context.clone(), body.shape());
         let id = self.is_by_id.then(|| VersionId::of(self.object()));

@@ -7,7 +7,7 @@ use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::head::HasHead as _;
 use holdfast_core::history::History;
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
-use holdfast_core::record::{Object, Record, State};
+use holdfast_core::record::{Body, Object, Record, State};
 use holdfast_core::term::Version;
 use holdfast_core::versions::Changed;
 use holdfast_proto::convert::{
@@ -190,8 +190,8 @@ pub(crate) fn reply(name: &ObjectName, done: Result<Done, Error>) -> v1::Forward
             let object = record.object();
             WireResult::Get(v1::GetResponse {
                 info: info(name, &record),
-                upload: upload_to_wire(object.and_then(|object| object.upload)),
-                body: object.and_then(|object| object.body.clone()).unwrap_or_default(),
+                upload: upload_to_wire(object.and_then(|object| object.body().upload())),
+                body: object.and_then(|object| object.body().inline().cloned()).unwrap_or_default(),
                 ..v1::GetResponse::default()
             })
         }
@@ -240,10 +240,10 @@ pub(crate) fn result(
 
 /// What a peer's answer to a passed-on read means.
 pub(crate) fn get_result(name: &ObjectName, with_body: bool, get: v1::GetResponse) -> Result<Done, Error> {
-    let upload = upload_from_wire(&get.upload)?;
-    let body = (with_body && upload.is_none()).then_some(get.body);
+    let inline = if with_body { Body::Inline(&get.body) } else { Body::Omitted };
+    let body = upload_from_wire(&get.upload)?.map_or(inline, Body::Upload);
     let (version, object) = head(name, get.info)?;
-    let state = State::Object(Object { upload, body, ..object });
+    let state = State::Object(object.with_body(body));
     Ok(Done::Record(Record::new(version, state, History::default())))
 }
 

@@ -11,7 +11,7 @@ use holdfast_core::head::Head;
 use holdfast_core::headers::MODIFIED_ATTRIBUTE;
 use holdfast_core::history::History;
 use holdfast_core::ids::{OpId, UploadId};
-use holdfast_core::record::{Object, Record, State};
+use holdfast_core::record::{Body, Object, Record, State};
 use holdfast_core::term::{Ballot, Version};
 use holdfast_core::versions::{Change, Changed, Keep, VersionId};
 use holdfast_proto::v1;
@@ -84,8 +84,8 @@ impl NewObject {
         }
         Self::new(
             head,
-            object.body.clone().unwrap_or_default(),
-            object.upload.zip(Some(object.size)),
+            object.body().inline_or_empty(),
+            object.body().upload().zip(Some(object.size)),
             object.hash,
         )
     }
@@ -96,12 +96,13 @@ impl NewObject {
         let restored_unix_ms = head.headers.remove(MODIFIED_ATTRIBUTE).and_then(|time| time.parse().ok());
         let size = size.unwrap_or(self.body.len() as u64);
         let object = Object::new(head, size, self.hash, restored_unix_ms.unwrap_or(modified_unix_ms));
-        Object { upload, body: upload.is_none().then(|| self.body.clone()), ..object }
+        object.with_body(upload.map_or(Body::Inline(&self.body), Body::Upload))
     }
 
     /// The record of this object, without its body.
     pub fn to_head(&self, version: Version, modified_unix_ms: u64) -> Record {
-        let object = Object { body: None, ..self.to_object(modified_unix_ms) };
+        let mut object = self.to_object(modified_unix_ms);
+        object.omit_body();
         Record::new(version, State::Object(object), History::default())
     }
 

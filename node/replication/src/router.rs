@@ -63,7 +63,8 @@ impl Operation {
     pub(crate) fn forward_patience(&self) -> Duration {
         let body_bytes = match self {
             Self::Write(write) => {
-                let own = write.object().and_then(|object| object.body.as_ref()).map_or(0, |body| body.len());
+                let own =
+                    write.object().and_then(|object| object.body().inline()).map_or(0, |body| body.len());
                 // It may also save a body, or bring one back.
                 own + if write.is_plain() { 0 } else { BODY_BYTES_MAX }
             }
@@ -387,8 +388,9 @@ impl Router {
             Operation::Ack(through) => {
                 let own = Box::pin(timeout(HEDGE_AFTER, self.copies.own_copy(name, true))).await;
                 let own = own.ok().and_then(Result::ok).flatten();
-                let body =
-                    own.and_then(|(_, own)| Some(Box::new((own.version, own.object()?.body.clone()?))));
+                let body = own.and_then(|(_, own)| {
+                    Some(Box::new((own.version, own.object()?.body().inline().cloned()?)))
+                });
                 Request::Ack { through: *through, body }
             }
         };

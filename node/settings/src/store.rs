@@ -258,7 +258,7 @@ impl SettingsStore {
             return Snapshot::new(None, Document::default(), None).map(Arc::new);
         }
         let record = backend.get(self.name.clone(), deadline).await?;
-        let stored = object_of(&record)?.body.clone().unwrap_or_default();
+        let stored = object_of(&record)?.body().inline_or_empty();
         let text = self.data_key.as_ref().map_or_else(|| Some(stored.to_vec()), |key| key.unseal(&stored));
         let document = text.and_then(|text| serde_json::from_slice(&text).ok()).ok_or(Error::new(
             Code::Integrity,

@@ -24,7 +24,7 @@ pub struct LargeBody {
 impl LargeBody {
     /// That of an object; `None`: its body is in the record.
     pub fn of(name: &ObjectName, object: &Object) -> Option<Self> {
-        let upload = object.upload?;
+        let upload = object.body().upload()?;
         Some(Self {
             name: name.origin().map_or_else(|| name.clone(), |(key, _)| key),
             upload,

@@ -1,5 +1,6 @@
 //! The integration tests of the node and its parts, in one binary so that they link once.
 
+#![allow(clippy::disallowed_fields, reason = "they use the released fields, as programs do")]
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod engine_cluster;

@@ -133,7 +133,7 @@ impl<O: 'static> ObjectsService<O> {
         let span = bytes_wanted(range, object.size)?;
         let offset = span.start;
         let Some(body) = opened.at_hand(span)? else {
-            let upload = upload_to_wire(object.upload);
+            let upload = upload_to_wire(object.body().upload());
             return Ok(v1::GetResponse { info, offset, upload, ..v1::GetResponse::default() });
         };
         if body.len() as u64 > body_bytes_max {

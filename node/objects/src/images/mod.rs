@@ -206,7 +206,7 @@ pub(crate) async fn check_resizable(
     check_size(object)?;
     let start = match LargeBody::of(name, object) {
         Some(body) => backend.read_chunk(&body, 0, deadline).await?.bytes,
-        None => object.body.clone().unwrap_or_default(),
+        None => object.body().inline_or_empty(),
     };
     Kind::of(&start).map(drop)
 }

@@ -159,7 +159,7 @@ impl Ledger {
             Err(error) if error.code == Code::NotFound => return Err(no_such_upload()),
             record => record?,
         };
-        let stored: Stored = serde_json::from_slice(object_of(&record)?.body.as_deref().unwrap_or_default())
+        let stored: Stored = serde_json::from_slice(object_of(&record)?.body().inline_or_empty().as_ref())
             .map_err(|_| {
                 Error::new(Code::Integrity, "the upload's record is corrupt, or from a newer version")
             })?;

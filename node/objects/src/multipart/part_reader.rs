@@ -95,7 +95,7 @@ impl PartReader<'_> {
             Some(object_of(&record)?).filter(|part| part.hash == hash).ok_or(Error::not_found(None))?;
         match LargeBody::of(&name, part) {
             Some(body) => Ok(backend.read_chunk(&body, index, soon()).await?.bytes),
-            None => Ok(part.body.clone().unwrap_or_default()),
+            None => Ok(part.body().inline_or_empty()),
         }
     }
 }

@@ -39,7 +39,7 @@ impl ObjectApi {
                 .has_versions();
         if !is_all || is_guarded && !self.current_uploads.is_readable(body) {
             let record = self.head(context, body.name.clone()).await?;
-            if object_of(&record)?.upload != Some(body.upload) {
+            if object_of(&record)?.body().upload() != Some(body.upload) {
                 return Err(Error::new(Code::NotFound, "the object was replaced"));
             }
             self.current_uploads.on_current(body);
@@ -90,7 +90,7 @@ impl ObjectApi {
             && self
                 .head(context, name.clone())
                 .await
-                .is_ok_and(|record| record.object().is_some_and(|it| it.upload == upload))
+                .is_ok_and(|record| record.object().is_some_and(|it| it.body().upload() == upload))
     }
 
     /// Adds a chunk to an upload, on a majority but not yet durably. Answers its hash.

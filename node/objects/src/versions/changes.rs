@@ -251,7 +251,7 @@ impl VersionApi<'_> {
         let intent =
             Intent { name: &name, condition, size: object.size, content_type: Some(&head.content_type) };
         let permit = self.api.permits.check_write(self.context, intent, Some(Step::Body.into())).await?;
-        let object = new_object(head, object, object.upload.zip(Some(object.size)));
+        let object = new_object(head, object, object.body().upload().zip(Some(object.size)));
         permit.put(&self.api.backend, Put { name, op, retry, condition, object }, self.context.deadline).await
     }
 

@@ -67,7 +67,7 @@ impl<'a> VersionApi<'a> {
         {
             return Ok(());
         }
-        let is_its = self.head(name, Some(id)).await?.object.upload == Some(body.upload);
+        let is_its = self.head(name, Some(id)).await?.object.body().upload() == Some(body.upload);
         if is_its { Ok(()) } else { Err(no_such_version()) }
     }
 

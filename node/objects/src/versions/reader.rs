@@ -161,7 +161,8 @@ impl Reader {
         deadline: Instant,
     ) -> Result<Option<Entry>, Error> {
         let Key { name, current, .. } = key;
-        if number == current.number && (!with_body || current.is_marker() || current.object.upload.is_some())
+        if number == current.number
+            && (!with_body || current.is_marker() || current.object.body().upload().is_some())
         {
             return Ok(Some(current.clone()));
         }

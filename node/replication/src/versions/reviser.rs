@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
-use holdfast_core::record::{Object, Record, State};
+use holdfast_core::record::{Body, Object, Record, State};
 use holdfast_core::register::{Answer, Attempt, ChangeRequest, Request};
 use holdfast_core::sometimes;
 use holdfast_core::system_table::Reserve;
@@ -81,7 +81,8 @@ impl Reviser {
         };
         let (mut prepared, mut began) = (None, Instant::now());
         // The bytes of a large object are there already.
-        let is_new_body = write.object().is_some_and(|object| object.upload.is_none() && !object.is_marker());
+        let is_new_body =
+            write.object().is_some_and(|object| object.body().upload().is_none() && !object.is_marker());
         if is_new_body && router.lacks_room(partition, Reserve::of(name)).await {
             return Box::pin(steps.refuse_for_room()).await;
         }
@@ -186,7 +187,7 @@ impl Steps<'_> {
 
     /// The leader remembers only heads.
     async fn whole(&self, entry: &Entry) -> Result<Entry, Error> {
-        if entry.object.body.is_some() || entry.object.upload.is_some() {
+        if entry.object.body() != Body::Omitted {
             return Ok(entry.clone());
         }
         let own = self.router.copies.own_copy(self.name, true).await.ok().flatten().map(|(_, record)| record);
@@ -198,7 +199,7 @@ impl Steps<'_> {
             },
         };
         Ok(Entry {
-            object: Object { body: record.object().and_then(|it| it.body.clone()), ..entry.object.clone() },
+            object: entry.object.clone().with_body(record.object().map_or(Body::Omitted, Object::body)),
             ..*entry
         })
     }

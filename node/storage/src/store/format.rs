@@ -13,7 +13,7 @@
 
 use bytes::Bytes;
 use holdfast_core::ids::{NodeId, OpId, UploadId};
-use holdfast_core::record::{Record, State};
+use holdfast_core::record::{Body, Record, State};
 use holdfast_core::register::Purge;
 use holdfast_core::term::{Ballot, ConfigVersion, Term};
 use holdfast_core::usage::Usage;
@@ -82,7 +82,7 @@ pub(super) fn encode(key: &[u8], ballot: Ballot, record: &Record) -> Encoded {
     head.push(RECORD_FORMAT);
     head.extend_from_slice(&[0; 8]);
     push_ballot(&mut head, ballot);
-    let upload = record.object().and_then(|object| object.upload);
+    let upload = record.object().and_then(|object| object.body().upload());
     head.push(match (&body, upload) {
         (_, Some(_)) => Place::Upload,
         (Some(_), None) => Place::Beside,
@@ -200,7 +200,7 @@ pub(super) fn upload_of(key: &[u8], entry: &Entry) -> Result<Option<UploadId>, S
     if !says_body(&entry.head, Place::Upload) {
         return Ok(None);
     }
-    Ok(decode_entry(key, entry, false)?.object().and_then(|object| object.upload))
+    Ok(decode_entry(key, entry, false)?.object().and_then(|object| object.body().upload()))
 }
 
 /// A record without its history, which takes long to decode and is nothing to a listing.
@@ -247,7 +247,7 @@ pub(super) fn decode_listed(key: &[u8], head: &Bytes) -> Result<(Ballot, Record)
 
 fn without_body(mut record: Record) -> Record {
     if let State::Object(object) = &mut record.state {
-        object.body = None;
+        object.omit_body();
     }
     record
 }
@@ -266,7 +266,7 @@ pub(super) fn decode_entry(key: &[u8], entry: &Entry, with_body: bool) -> Result
         if body.len() as u64 != object.size || *blake3::hash(&body).as_bytes() != object.hash {
             return Err(wrong("its body does not match its hash"));
         }
-        object.body = Some(body);
+        object.set_body(Body::Inline(&body));
     }
     Ok(record)
 }

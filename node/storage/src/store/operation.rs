@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_core::history::Effect;
 use holdfast_core::ids::{ObjectName, Partition};
-use holdfast_core::record::{BODY_BYTES_MAX, Record};
+use holdfast_core::record::{Object, Record};
 use holdfast_core::register::{Digest, Purge};
 use holdfast_core::term::{Ballot, ConfigVersion, Term, Version};
 
@@ -298,7 +298,7 @@ impl Task {
 }
 
 fn has_body(record: &Record) -> bool {
-    record.object().is_some_and(|object| object.body.is_some())
+    record.object().is_some_and(|object| object.body().inline().is_some())
 }
 
 /// Removing the current version brings another one's body back. That must work on a full disk, or it could not be emptied.
@@ -326,13 +326,5 @@ fn is_acknowledgement(record: &Record, ballot: Ballot) -> bool {
 
 /// A replica acknowledges a record only if it holds every byte that the record names.
 fn check_whole(record: &Record) -> Result<(), &'static str> {
-    let Some(object) = record.object() else { return Ok(()) };
-    match &object.body {
-        None if object.upload.is_some() => Ok(()),
-        Some(_) if object.upload.is_some() => Err("its body is in two places"),
-        None => Err("its body is missing"),
-        Some(body) if body.len() as u64 != object.size => Err("its body does not match its declared length"),
-        Some(body) if body.len() > BODY_BYTES_MAX => Err("its body is over 1 MiB"),
-        Some(_) => Ok(()),
-    }
+    record.object().map_or(Ok(()), Object::check_whole)
 }

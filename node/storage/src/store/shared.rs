@@ -295,7 +295,7 @@ impl Shared {
             return Ok(None);
         };
         // If this is a later record already, the writer finds that the location has changed.
-        let body = self.record(key, true)?.and_then(|(_, record)| record.object()?.body.clone());
+        let body = self.record(key, true)?.and_then(|(_, record)| record.object()?.body().inline().cloned());
         Ok(body.map(|body| Task::Relocate { key: key.to_vec(), from: entry.location, body }))
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_core::limit::Limit;
-use holdfast_core::record::{Record, State};
+use holdfast_core::record::{Body, Record, State};
 use holdfast_core::term::Ballot;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
@@ -72,10 +72,10 @@ impl RecordCache {
         }
         let mut record = record.clone();
         if let State::Object(object) = &mut record.state
-            && let Some(body) = &object.body
+            && let Body::Inline(body) = object.body()
         {
             // The body may share a larger piece of memory, which must not live as long as the cache.
-            object.body = Some(Bytes::copy_from_slice(body));
+            object.set_body(Body::Inline(&Bytes::copy_from_slice(body)));
         }
         self.cache.insert(Bytes::copy_from_slice(key), Arc::new((ballot, record)));
     }
