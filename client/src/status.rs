@@ -125,6 +125,20 @@ pub struct PartitionCounts {
     pub moving: u32,
 }
 
+/// One background worker of a node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct WorkerStatus {
+    /// Such as `anti-entropy`.
+    pub name: String,
+    /// Some have only one job.
+    pub ended: bool,
+    /// Finished since the node's start.
+    pub steps: u64,
+    /// The last of them, and the milliseconds since.
+    pub last_step: Option<(String, u64)>,
+}
+
 impl Client {
     /// Asks a node how the cluster does.
     pub async fn cluster_status(&self) -> Result<ClusterStatus, Error> {
@@ -133,14 +147,27 @@ impl Client {
 
     /// The same, with further sentences for the operator, such as on wrong clocks.
     pub async fn cluster_status_with_warnings(&self) -> Result<(ClusterStatus, Vec<String>), Error> {
-        drive(self, Call::read(None, self.timeout_or(None)), send).await.result
+        let (status, answer) = drive(self, Call::read(None, self.timeout_or(None)), send).await.result?;
+        Ok((status, answer.warnings))
+    }
+
+    /// The node that answers, and its background workers. Nodes before 0.3.0 report none.
+    pub async fn workers(&self) -> Result<(NodeId, Vec<WorkerStatus>), Error> {
+        let (status, answer) = drive(self, Call::read(None, self.timeout_or(None)), send).await.result?;
+        let workers = answer.workers.into_iter().map(|it| WorkerStatus {
+            name: it.name,
+            ended: it.ended,
+            steps: it.steps,
+            last_step: Some(it.last_step).zip(it.last_step_ms_ago),
+        });
+        Ok((status.node_id, workers.collect()))
     }
 }
 
-async fn send(mut attempt: Attempt) -> Attempted<(ClusterStatus, Vec<String>)> {
+async fn send(mut attempt: Attempt) -> Attempted<(ClusterStatus, v1::StatusResponse)> {
     match attempt.node.cluster.status(attempt.request(v1::StatusRequest::default())).await {
         Ok(answer) => match from_wire(answer.get_ref().clone()) {
-            Ok(status) => wire::answered(Answer::Ok, (status, answer.into_inner().warnings)),
+            Ok(status) => wire::answered(Answer::Ok, (status, answer.into_inner())),
             Err(error) => wire::senseless(Answer::Damaged, error.message()),
         },
         Err(status) => wire::failed(&status),

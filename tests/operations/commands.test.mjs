@@ -18,6 +18,18 @@ import { until, untilServing } from "../harness/wait.mjs";
 const WITHOUT_DATA = ["init", "serve", "cluster wait", "bucket delete", "key revoke", "issuer set", "issuer delete", "share revoke", "hook delete", "hook enable", "hook disable", "completions"];
 
 describe("commands", { concurrency: true }, () => {
+  test("cluster status and the metrics say what each worker last did", async (t) => {
+    const { cli, url } = await Server.start(Scope.of(t), "node");
+    const workers = async () => JSON.parse(await cli.run("cluster", "status", "--workers", "--json")).workers;
+    await until("anti-entropy has run", async () => (await workers()).some((it) => it.name === "anti-entropy" && it.steps > 0));
+    const ended = (await workers()).filter((it) => it.ended).map((it) => it.name);
+    assert.deepEqual(ended, ["record-repair"]);
+    assert.match(await cli.run("cluster", "status", "--workers"), /anti-entropy +running +\d+ +compared replicas +\d/);
+    const metrics = await (await fetch(`${url}/metrics`)).text();
+    assert.match(metrics, /worker_steps_total\{worker="anti-entropy"\} [1-9]/);
+    assert.match(metrics, /worker_running\{worker="record-repair"\} 0/);
+  });
+
   test("bucket set prints what changed, and warns of likely mistakes", async (t) => {
     const scope = Scope.of(t);
     const { cli } = await Server.start(scope, "node", { secrets: await createSecrets(scope) });

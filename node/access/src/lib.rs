@@ -21,8 +21,6 @@ pub mod redact;
 pub mod share_store;
 pub mod signer;
 
-use std::hash::Hash;
-
 use node_settings::credentials::Credentials;
 use node_settings::data_key::DataKey;
 use node_settings::issuer::Fetch;

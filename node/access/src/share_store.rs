@@ -21,7 +21,7 @@ use holdfast_proto::v1;
 use node_backend::backend::Backend;
 use node_backend::deadline::soon;
 use node_backend::request::{Head, object_of};
-use node_env::tasks;
+use node_env::{Workers, tasks};
 use node_settings::data_key::DataKey;
 use node_settings::store::FRESH_FOR;
 use parking_lot::Mutex;
@@ -167,6 +167,7 @@ impl ShareStore {
             if let Err(error) = self.sweep_once().await {
                 tracing::debug!(%error, "the sweep of expired share links failed; the next one repeats it");
             }
+            Workers::did("looked for expired links");
         }
     }
 

@@ -110,9 +110,9 @@ impl Blobs {
 
     /// Starts the removal of unneeded files, and repair.
     pub fn start(&self, workers: &mut Workers) {
-        workers.spawn(self.local.clone().sweep());
+        workers.start("upload-cleanup", self.local.clone().sweep());
         workers.spawn(self.local.clone().follow_unnamed());
-        workers.spawn(self.repair.clone().run());
+        workers.start("chunk-repair", self.repair.clone().run());
     }
 
     /// Answers a peer's request about chunks.

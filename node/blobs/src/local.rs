@@ -14,7 +14,7 @@ use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use holdfast_core::record::State;
 use holdfast_core::sometimes;
 use node_env::pulse::Pulse;
-use node_env::{Env, checked_file, on_disk};
+use node_env::{Env, Workers, checked_file, on_disk};
 use node_storage::LargeBody;
 use node_storage::store::{Store, StoreError};
 use node_storage::uploads::{Footer, UploadError, Uploads};
@@ -154,6 +154,7 @@ impl LocalBlobs {
             for id in self.due() {
                 self.remove_unnamed(id).await;
             }
+            Workers::did("looked for unneeded files");
             let owners = self.unnamed.lock().owners_text();
             if owners != stored {
                 let written = on_disk(&self.env, |disk| {

@@ -9,7 +9,7 @@ use futures_util::{StreamExt as _, stream};
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::sometimes;
-use node_env::{Disk, checked_file, tasks};
+use node_env::{Disk, Workers, checked_file, tasks};
 use node_storage::LargeBody;
 use node_storage::store::Store;
 use node_storage::uploads::UploadError;
@@ -128,6 +128,7 @@ impl BlobRepair {
                 if kept.is_empty() && self.damage.is_nothing() {
                     break;
                 }
+                Workers::did("tried to repair corrupt chunks");
                 pause = if is_any { AGAIN } else { (2 * pause).min(AGAIN_MAX) };
                 sleep(pause).await;
             }

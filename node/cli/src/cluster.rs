@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use comfy_table::{Cell, CellAlignment, Table, presets};
-use holdfast::{Client, ClientOptions, ClusterStatus, Code, NodeReport, NodeStatus};
+use holdfast::{Client, ClientOptions, ClusterStatus, Code, NodeReport, NodeStatus, WorkerStatus};
 use indicatif::BinaryBytes;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
@@ -33,6 +33,9 @@ pub struct ShowStatus {
     /// Refresh every second
     #[arg(long, conflicts_with = "json")]
     watch: bool,
+    /// Show the background workers of the responding node instead
+    #[arg(long, conflicts_with = "watch")]
+    workers: bool,
 }
 
 /// Wait until enough nodes are up and every partition is healthy.
@@ -61,6 +64,9 @@ pub struct Wait {
 impl ShowStatus {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let client = self.connection.client()?;
+        if self.workers {
+            return show_workers(&client, self.json).await;
+        }
         if self.watch {
             return watch(&client).await;
         }
@@ -70,6 +76,25 @@ impl ShowStatus {
         } else {
             print(status_text(&status, &warnings).as_bytes())
         }
+    }
+}
+
+async fn show_workers(client: &Client, as_json: bool) -> Result<(), Failure> {
+    let (node, workers) = client.workers().await?;
+    if workers.is_empty() {
+        return Err(Failure::failed(format!("node {node} does not report its workers: upgrade it")));
+    }
+    let (mut table, mut list) = (Table::new(), Vec::new());
+    table.load_style(presets::NOTHING).set_header(["WORKER", "STATE", "STEPS", "LAST STEP", "AGO"]);
+    for WorkerStatus { name, ended, steps, last_step, .. } in workers {
+        let ((step, ms), state) = (last_step.unzip(), if ended { "ended" } else { "running" });
+        list.push(json!({ "name": name, "ended": ended, "steps": steps, "last_step": step, "last_step_ms_ago": ms }));
+        let ago = ms.map(Duration::from_millis).map(duration_text).unwrap_or_default();
+        table.add_row([name, state.to_owned(), steps.to_string(), step.unwrap_or_default(), ago]);
+    }
+    match as_json {
+        true => print_json(&json!({ "node_id": node.to_string(), "workers": list })),
+        false => print(format!("node {node}\n{}\n", table.trim_fmt()).as_bytes()),
     }
 }
 

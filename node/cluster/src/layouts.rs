@@ -21,7 +21,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_env::witness::{Fact, Witness};
-use node_env::{Blocking, Env, settle, tasks};
+use node_env::{Blocking, Env, Roster, Workers, settle, tasks};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep, timeout};
@@ -61,6 +61,8 @@ pub struct Cluster {
     pub started: Instant,
     /// Its wall clock.
     pub own_clock: OwnClock,
+    /// Its background workers.
+    pub roster: Roster,
     env: Env,
     /// `None` until there is a layout.
     view: RwLock<Option<Arc<ClusterView>>>,
@@ -90,6 +92,7 @@ impl Cluster {
             registry,
             started: Instant::now(),
             own_clock: OwnClock::open(env.clone()),
+            roster: Roster::default(),
             env,
             view: RwLock::default(),
             kept: KeptView::default(),
@@ -129,7 +132,9 @@ impl Cluster {
         let mut views = self.registry.view();
         loop {
             let seen = views.borrow_and_update().clone();
-            if !self.on_registry(&seen).await {
+            let is_kept = self.on_registry(&seen).await;
+            Workers::did("read the registry");
+            if !is_kept {
                 sleep(KEEP_EVERY).await;
             } else if views.changed().await.is_err() {
                 return;

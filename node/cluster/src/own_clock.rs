@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use holdfast_core::versions::{SKEW_MS_MAX, UNIX_MS_MIN, unexplained_ms};
-use node_env::{Env, checked_file, on_disk};
+use node_env::{Env, Workers, checked_file, on_disk};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -45,6 +45,7 @@ impl OwnClock {
             let is_confirmed = self.read().is_err()
                 && (on_disk(&self.env, |disk| disk.remove(ACCEPT_FILE).is_ok()).await
                     || offset_ms().is_some_and(|offset_ms| offset_ms <= SKEW_MS_MAX));
+            Workers::did("checked the clock");
             match if is_confirmed { Ok(self.env.ambient.unix_ms()) } else { self.read() } {
                 Ok(unix_ms @ UNIX_MS_MIN..) => {
                     *self.trusted.lock() = (unix_ms, Instant::now());

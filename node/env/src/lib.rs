@@ -18,13 +18,14 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+
 pub use holdfast_net::tasks;
 use http::{Request, Response};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::body::Body;
 
 use witness::Witness;
-pub use workers::Workers;
+pub use workers::{Roster, WorkerStatus, Workers};
 
 /// A connection, either end.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
@@ -76,6 +77,10 @@ pub trait Disk: Send + Sync + 'static {
     fn remove(&self, path: &str) -> io::Result<()>;
     /// Renames a file over `to`, atomically; durable once the folder was synced.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
+    /// Gives a file a second name, which must be free; durable once that name's folder was synced.
+    fn link(&self, _from: &str, _to: &str) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// Makes creations, removals and renames in a folder durable. `""` is the data folder itself.
     fn sync_dir(&self, folder: &str) -> io::Result<()>;
     /// Claims the data folder for this process until the returned guard is dropped (or the process ends).

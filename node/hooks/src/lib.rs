@@ -111,6 +111,7 @@ impl Hooks {
                     worker
                 });
             }
+            Workers::did("checked the queues");
             drop(timeout(FOLLOW_EVERY, backlog.has_queue.notified()).await);
         }
     }

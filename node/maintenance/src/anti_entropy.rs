@@ -21,6 +21,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView};
+use node_env::Workers;
 use node_replication::BlobRepair;
 use node_storage::store::Store;
 use parking_lot::Mutex;
@@ -137,6 +138,7 @@ impl AntiEntropy {
                 return;
             }
             let lacking = self.compare_once(&mut rounds).await;
+            Workers::did("compared replicas");
             let pause = if rounds.different.is_empty() { EVERY } else { AGAIN };
             if lacking {
                 // What waits for the rest to end need not wait for another pause.

@@ -8,6 +8,7 @@ use futures_util::{StreamExt as _, stream};
 use holdfast_core::background::Amount;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::sometimes;
+use node_env::Workers;
 use node_storage::store::StoreError;
 use tokio::time::sleep;
 
@@ -27,6 +28,7 @@ pub(crate) async fn run(copier: Arc<RecordCopier>) {
             continue;
         }
         stream::iter(names).for_each_concurrent(REPAIRS_MAX, |name| repair(&copier, name)).await;
+        Workers::did("tried to repair corrupt bodies");
         sleep(pause).await;
         pause = (2 * pause).min(RETRY_MAX);
     }

@@ -11,6 +11,7 @@ use holdfast_core::placement::{Layout, PlanError, first_layout};
 use holdfast_core::sometimes;
 use node_cluster::registry::{HeldLayout, LayoutWrite, NodeEntry, RegistryView};
 use node_cluster::{Cluster, ClusterView, is_forked, is_outdated};
+use node_env::Workers;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -70,6 +71,7 @@ impl Bootstrap {
         loop {
             let seen = views.borrow_and_update().clone();
             let tried = self.bootstrap(&seen).await;
+            Workers::did("checked the registry's layout");
             // Once it is there, the view says so.
             match tried {
                 Tried::Nothing => {

@@ -15,6 +15,7 @@ use holdfast_core::placement::{Layout, Leaving, Member, has_majority, next_layou
 use holdfast_core::sometimes;
 use node_cluster::Cluster;
 use node_cluster::registry::{HeldLayout, LayoutWrite, NodeEntry, RegistryView, Revision};
+use node_env::Workers;
 use tokio::time::timeout;
 
 use crate::anti_entropy::AntiEntropy;
@@ -56,6 +57,7 @@ impl Controller {
         loop {
             let seen = views.borrow_and_update().clone();
             let again = self.look(&seen, &mut presence, patience).await;
+            Workers::did("checked the members");
             let changed = match again {
                 Some(pause) => timeout(pause, views.changed()).await.unwrap_or(Ok(())),
                 None => views.changed().await,

@@ -9,6 +9,7 @@ use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use holdfast_core::versions::is_garbage;
 use node_cluster::Cluster;
+use node_env::Workers;
 use node_replication::{Proposer, VersionStore};
 use node_storage::name_of;
 use node_storage::store::{Store, StoreError};
@@ -43,6 +44,7 @@ impl CopySweeper {
                     }
                 }
             }
+            Workers::did("looked for stray copies of versions");
         }
     }
 }

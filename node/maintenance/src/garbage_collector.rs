@@ -19,7 +19,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::Cluster;
-use node_env::Ambient;
+use node_env::{Ambient, Workers};
 use node_replication::{Acceptor, Proposer};
 use node_storage::storage_key;
 use node_storage::store::{Store, Tombstone};
@@ -68,6 +68,7 @@ impl GarbageCollector {
                 return;
             }
             self.purge_once(expiry).await;
+            Workers::did("looked for expired tombstones");
         }
     }
 

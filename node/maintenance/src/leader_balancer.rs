@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_core::ids::Partition;
 use holdfast_core::sometimes;
 use node_cluster::Cluster;
+use node_env::Workers;
 use node_replication::Proposer;
 use node_storage::store::Store;
 use tokio::time::sleep;
@@ -44,6 +45,7 @@ impl LeaderBalancer {
             if !due.is_empty() {
                 tracing::debug!(partitions = due.len(), "taking over partition leadership");
                 self.proposer.campaign(due);
+                Workers::did("campaigned for partitions");
                 pause = BALANCE_EVERY;
             }
         }

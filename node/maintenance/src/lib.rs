@@ -92,7 +92,7 @@ impl Maintenance {
         let Replication { acceptor, proposer, router, reader, blobs, blob_repair, pacer, reports, .. } =
             replication;
         let (cluster, store) = (|| cluster.clone(), || store.clone());
-        let mut workers = Workers::default();
+        let mut workers = Workers::on(&cluster().roster);
 
         let fencer = Arc::new(Fencer { cluster: cluster(), store: store() });
         let copier = Arc::new(RecordCopier {
@@ -103,7 +103,7 @@ impl Maintenance {
             router: router.clone(),
             pacer: pacer.clone(),
         });
-        workers.spawn(body_repair::run(copier.clone()));
+        workers.start("body-repair", body_repair::run(copier.clone()));
         let rebalancer = Arc::new(Rebalancer::new(
             cluster(),
             store(),
@@ -113,7 +113,7 @@ impl Maintenance {
             blob_repair.clone(),
         ));
         cluster().observe(&rebalancer, Rebalancer::on_layout);
-        workers.spawn(rebalancer.clone().run());
+        workers.start("rebalancing", rebalancer.clone().run());
 
         let ranges = RangeDiff { cluster: cluster(), store: store() };
         let anti_entropy = Arc::new(AntiEntropy::new(
@@ -124,7 +124,7 @@ impl Maintenance {
             rebalancer.clone(),
             blob_repair.clone(),
         ));
-        workers.spawn(anti_entropy.clone().run());
+        workers.start("anti-entropy", anti_entropy.clone().run());
         workers.spawn(anti_entropy.clone().watch_damage());
 
         let balancer = LeaderBalancer {
@@ -133,16 +133,16 @@ impl Maintenance {
             proposer: proposer.clone(),
             anti_entropy: anti_entropy.clone(),
         };
-        workers.spawn(balancer.run());
+        workers.start("leader-balancing", balancer.run());
 
         let bootstrap = Arc::new(Bootstrap::new(cluster(), options.bootstrap_nodes, options.replication));
         cluster().observe(&bootstrap, Bootstrap::on_layout);
-        workers.spawn(bootstrap.run());
+        workers.start("bootstrap", bootstrap.run());
 
         let survey = Arc::new(Survey { cluster: cluster(), anti_entropy: anti_entropy.clone() });
         let controller =
             Controller { cluster: cluster(), survey: survey.clone(), anti_entropy: anti_entropy.clone() };
-        workers.spawn(controller.run(options.patience));
+        workers.start("controller", controller.run(options.patience));
 
         let scrubber =
             Arc::new(Scrubber::new(env.clone(), store(), blob_repair.clone(), options.scrub_every));
@@ -152,8 +152,8 @@ impl Maintenance {
             anti_entropy.clone(),
             blob_repair.clone(),
         ));
-        workers.spawn(scrubber.clone().run());
-        workers.spawn(on_demand.clone().run());
+        workers.start("scrub", scrubber.clone().run());
+        workers.start("requested-scrub", on_demand.clone().run());
 
         let refiller = Refiller {
             cluster: cluster(),
@@ -164,7 +164,7 @@ impl Maintenance {
             blobs: blobs.clone(),
             accept_loss: options.accept_loss,
         };
-        workers.spawn(refiller.run());
+        workers.start("record-repair", refiller.run());
 
         let collector = GarbageCollector {
             cluster: cluster(),
@@ -174,11 +174,11 @@ impl Maintenance {
             acceptor: acceptor.clone(),
             fencer,
         };
-        workers.spawn(collector.run(options.tombstone_expiry));
+        workers.start("tombstone-purge", collector.run(options.tombstone_expiry));
         let versions = replication.versions.clone();
         let sweeper =
             CopySweeper { cluster: cluster(), store: store(), proposer: proposer.clone(), versions };
-        workers.spawn(sweeper.run(garbage_collector::period(options.tombstone_expiry)));
+        workers.start("version-cleanup", sweeper.run(garbage_collector::period(options.tombstone_expiry)));
 
         let reporter = Arc::new(Reporter {
             cluster: cluster(),

@@ -18,6 +18,7 @@ use holdfast_core::register::ranges::KeyRange;
 use holdfast_core::sometimes;
 use holdfast_core::term::{ConfigVersion, Term};
 use node_cluster::{Cluster, ClusterView};
+use node_env::Workers;
 use node_replication::{BlobRepair, CopyPacer};
 use node_storage::name_of;
 use node_storage::store::{ReplicaOp, Store};
@@ -109,6 +110,7 @@ impl Rebalancer {
                     let mut is_refused = false;
                     for some in arriving.chunks(PARTITIONS_MAX.get()) {
                         is_refused |= self.catch_up(some).await;
+                        Workers::did("copied partitions");
                     }
                     refusals.on_fetched(is_refused);
                 }

@@ -22,6 +22,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView};
+use node_env::Workers;
 use node_replication::{LocalBlobs, Promise, Proposer, Router};
 use node_storage::name_of;
 use node_storage::store::Store;
@@ -75,6 +76,7 @@ impl Refiller {
             }
             if let Some(view) = self.cluster.view() {
                 let is_in_vain = self.refill_once(&view, &lost, &mut progress).await;
+                Workers::did("asked peers for lost records");
                 pause = if is_in_vain { (2 * pause).min(RETRY_MAX) } else { RETRY_EVERY };
             }
             sleep(pause).await;

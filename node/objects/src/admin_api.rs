@@ -11,6 +11,7 @@ use node_access::authorizer::Authorizer;
 use node_access::context::RequestContext;
 use node_access::editor::SettingsEditor;
 use node_backend::backend::Backend;
+use node_env::Workers;
 use node_settings::issuer::Fetch;
 use node_settings::store::SettingsStore;
 
@@ -80,6 +81,7 @@ impl AdminApi {
         self.is_creating_buckets.store(true, Ordering::Relaxed);
         async move {
             initial_buckets::create(&buckets, &self.settings, &self.backend).await;
+            Workers::did("created the buckets");
             self.is_creating_buckets.store(false, Ordering::Relaxed);
         }
     }

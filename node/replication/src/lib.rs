@@ -167,9 +167,10 @@ impl Replication {
 
         cluster().observe(&proposer, Proposer::on_layout);
         cluster().observe(&pacer, CopyPacer::on_layout);
-        let mut workers = Workers::default();
-        workers.spawn(proposer.clone().run());
-        workers.spawn(changes::poller::run(changes.clone(), cluster(), acceptor.hints.clone()));
+        let mut workers = Workers::on(&cluster().roster);
+        workers.start("proposer", proposer.clone().run());
+        workers
+            .start("watch-polling", changes::poller::run(changes.clone(), cluster(), acceptor.hints.clone()));
         blobs.start(&mut workers);
         Ok(Self {
             acceptor,

@@ -16,6 +16,7 @@ use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::peer::link::{IDLE_PROBE_EVERY, SUSPECT_AFTER};
 use node_cluster::{Cluster, ClusterView};
+use node_env::Workers;
 use node_storage::store::{ReplicaAnswer, ReplicaOp, Store, StoreError};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -104,6 +105,7 @@ impl Proposer {
             self.tick_leaders();
             self.cluster.peers.links.look();
             self.cluster.peers.byte_links.look();
+            Workers::did("probed peers");
         }
     }
 

@@ -10,6 +10,7 @@ pub mod logging;
 mod otlp;
 mod secured;
 pub mod serve;
+mod worker_status;
 
 pub use node_cluster::{peer, registry, stored_layout};
 pub use node_env::{self as env, pace, pulse};

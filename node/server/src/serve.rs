@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
-use futures_util::future::OptionFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use holdfast_core::error::Invalid;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::sometimes;
@@ -33,6 +32,7 @@ use crate::peer::{Holder, PeerHandler as _, serve_peers};
 use crate::registry::{NodeEntry, Registration, Registry, RegistryStore, RegistryTiming};
 use crate::secured::Secured;
 use crate::store::{OpenError, Store, StoreOptions};
+use crate::worker_status::WorkerCollector;
 
 /// A node that does not stop because it was asked to waits this long at most for what is in flight.
 const FAILED_GRACE_MAX: Duration = Duration::from_secs(1);
@@ -341,7 +341,7 @@ impl Running {
         settings: &Settings,
         secured: Secured,
     ) -> Self {
-        let mut workers = Workers::default();
+        let mut workers = Workers::on(engine.roster());
         let (stop_clients, stop_peers) = (CancellationToken::new(), CancellationToken::new());
         let metrics = Metrics::new();
         metrics.register_store(store.clone());
@@ -352,6 +352,9 @@ impl Running {
         let help = "Pages of listings that this node has merged, for clients and for itself";
         metrics.register(|registry| registry.register("listed_pages", help, engine.listed_pages()));
         metrics.register(|registry| registry.register_collector(Box::new(secured.expiry())));
+        metrics.register(|registry| {
+            registry.register_collector(Box::new(WorkerCollector(engine.roster().clone())));
+        });
         let extra = health::services(engine.readiness(), stop_clients.clone());
         let checked = store.clone();
         let store_check: StoreCheck = Arc::new(move || match checked.failed() {
@@ -362,12 +365,12 @@ impl Running {
         let api = Arc::new(api.with_images(settings.images, env.blocking));
         let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)));
         env.witness.sees_apis([api.clone(), admin.clone()]);
-        workers.spawn(api.multipart().sweeper(settings.upload_expiry));
-        workers.spawn(api.shares().sweeper());
-        workers.spawn(api.expiry_worker());
-        workers.spawn(api.hook_worker());
+        workers.start("multipart-cleanup", api.multipart().sweeper(settings.upload_expiry));
+        workers.start("link-cleanup", api.shares().sweeper());
+        workers.start("expiry", api.expiry_worker());
+        workers.start("webhooks", api.hook_worker());
         if !settings.security.buckets.is_empty() {
-            workers.spawn(admin.clone().bucket_creator(settings.security.buckets.clone()));
+            workers.start("initial-buckets", admin.clone().bucket_creator(settings.security.buckets.clone()));
         }
         let (stopping, watches) = (stop_clients.clone(), api.watches().clone());
         workers.spawn(async move {
@@ -379,7 +382,7 @@ impl Running {
             ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra, options);
         port.observe(settings.telemetry.requests, engine.tracer().cloned());
         let clients = secured.client_port(&port, clients, settings);
-        secured.renewal.into_iter().for_each(|worker| workers.spawn(worker));
+        secured.renewal.into_iter().for_each(|worker| workers.start("certificates", worker));
         let calls = port.clone();
         env.net.offer(
             &settings.client_listen,

@@ -14,7 +14,7 @@ use instant_acme::{
     Account, AuthorizationStatus, BodyWrapper, BytesResponse, ChallengeType, HttpClient, Identifier,
     NewAccount, NewOrder, Order, OrderStatus, RetryPolicy,
 };
-use node_env::Ambient;
+use node_env::{Ambient, Workers};
 use parking_lot::Mutex;
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use rustls::sign::CertifiedKey;
@@ -84,6 +84,7 @@ impl Acme {
             let client = Client { outbound: self.outbound.clone(), retry_after: Arc::default() };
             let (ordered, domain) = (self.order(&client).await, &self.settings.domain);
             *self.certificates.challenge.write() = None;
+            Workers::did("ordered a certificate");
             let asked = client.retry_after.lock().as_deref().and_then(|text| pause_until(text, &*ambient));
             let wait = asked.filter(|_| ordered.is_err()).unwrap_or_default().clamp(pause, ASKED_PAUSE_MAX);
             match ordered {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use node_env::{BoxIo, Listener};
+use node_env::{BoxIo, Listener, Workers};
 use parking_lot::RwLock;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
@@ -106,6 +106,7 @@ impl CertificateFiles {
                 _ => {}
             }
             reported = loaded.err();
+            Workers::did("read the certificate files");
         }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use holdfast_core::background::{Amount, scrub_rest};
-use node_env::Env;
+use node_env::{Env, Workers};
 use node_replication::BlobRepair;
 use node_storage::store::{Checked, Store};
 use node_storage::uploads::UploadError;
@@ -72,6 +72,7 @@ impl Scrubber {
             let next_round = Instant::now() + time_left;
             let due = next_round - time_left.min(every / SPARE_PART);
             self.round(due).await;
+            Workers::did("ended a round");
             // Nothing counts as whole while something cannot be read.
             loop {
                 self.look_at_seen(every / SPARE_PART).await;

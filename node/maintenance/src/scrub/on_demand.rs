@@ -13,6 +13,7 @@ use bytes::Bytes;
 use holdfast_core::background::{Amount, scrub_rest};
 use holdfast_proto::v1;
 use holdfast_proto::v1::scrub_progress::Stage;
+use node_env::Workers;
 use node_replication::BlobRepair;
 use node_storage::LargeBody;
 use node_storage::store::{Checked, Store};
@@ -65,6 +66,7 @@ impl OnDemandScrub {
             self.asked.notified().await;
             if let Some(request) = self.due() {
                 Run { scrub: &self, request }.until_sound().await;
+                Workers::did("ended a scrub");
             }
         }
     }

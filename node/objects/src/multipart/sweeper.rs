@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::TryStreamExt as _;
 use holdfast_core::error::Error;
 use holdfast_core::sometimes;
+use node_env::Workers;
 
 use super::ledger::{Ledger, PARTS, Slot, UPLOADS};
 
@@ -17,6 +18,7 @@ pub(super) async fn run(ledger: Ledger, expiry: Duration) {
         tokio::time::sleep(expiry.min(SWEEP_EVERY_MAX)).await;
         log(expire_uploads(&ledger, expiry).await);
         log(delete_orphans(&ledger).await);
+        Workers::did("looked for abandoned uploads");
     }
 }
 

@@ -20,6 +20,7 @@ use holdfast_proto::v1::expire_response::Entry as Expired;
 use node_backend::backend::Backend;
 use node_backend::deadline::soon;
 use node_backend::request::{check_not_reserved, invalid, list_query};
+use node_env::Workers;
 use node_settings::bucket_config::parse_bucket_config;
 use node_settings::document::Snapshot;
 use node_settings::store::SettingsStore;
@@ -101,6 +102,7 @@ impl Expirer {
                         }
                     }
                     last_round = Some((Instant::now(), settings.version));
+                    Workers::did("ended a round");
                 }
                 pause = pause.min(every);
             }

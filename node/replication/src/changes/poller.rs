@@ -10,6 +10,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView};
+use node_env::Workers;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
@@ -55,6 +56,7 @@ pub(crate) async fn run(feed: Arc<ChangeFeed>, cluster: Arc<Cluster>, own: Arc<H
         };
         while feed.has_subscribers() {
             poller.poll(&sender);
+            Workers::did("polled for changes");
             // The answers of one round are judged together, so that coverage begins with all replicas.
             let round_ends_ms = poller.now_ms() + POLL_MS_MIN;
             while poller.hears_before(round_ends_ms).await {}

@@ -25,7 +25,7 @@ use node_cluster::Cluster;
 use node_cluster::peer::{Gate, Identity, PeerHandler};
 use node_cluster::registry::Registry;
 use node_env::trace::Tracer;
-use node_env::{Ambient, Env, Workers};
+use node_env::{Ambient, Env, Roster, Workers};
 use node_maintenance::{Maintenance, MaintenanceOptions};
 use node_objects::{LargeBody, Proved};
 use node_replication::{CopyPacer, Replication, Write};
@@ -132,9 +132,9 @@ impl Engine {
         };
         let maintenance = Arc::new(Maintenance::start(&env, &cluster, &store, &replication, options));
         let readiness = Readiness::new(cluster.clone(), store);
-        let mut workers = Workers::default();
-        workers.spawn(cluster.clone().run());
-        workers.spawn(cluster.clone().watch_clock());
+        let mut workers = Workers::on(&cluster.roster);
+        workers.start("layout", cluster.clone().run());
+        workers.start("clock", cluster.clone().watch_clock());
         workers.spawn(readiness.clone().run());
         Ok(Self {
             _connected: Arc::new(Connected { cluster: cluster.clone(), _workers: workers }),
@@ -290,7 +290,8 @@ impl Engine {
     pub async fn status(&self, with_places: bool) -> v1::StatusResponse {
         let status = self.maintenance.status.status(with_places).await;
         let operations = (OPERATIONS_MAX - self.operations.available_permits()) as u32;
-        v1::StatusResponse { operations, repairs: self.replication.repairs() as u32, ..status }
+        let workers = crate::worker_status::to_wire(self.roster());
+        v1::StatusResponse { workers, operations, repairs: self.replication.repairs() as u32, ..status }
     }
 
     /// See [`node_maintenance::Status::scrub`].
@@ -318,6 +319,10 @@ impl Engine {
         self.cluster.peers.leave();
         self.readiness.update();
         self.replication.proposer.step_down();
+    }
+
+    pub(crate) fn roster(&self) -> &Roster {
+        &self.cluster.roster
     }
 
     fn timed(&self) -> Timed<'_> {
