@@ -10,6 +10,7 @@ use core::fmt;
 use core::str::FromStr;
 
 use crate::error::Invalid;
+use crate::system_table::SystemTable;
 
 /// Longest bucket name, in bytes (S3's limit, so that names can be carried over).
 pub const BUCKET_BYTES_MAX: usize = 63;
@@ -276,6 +277,11 @@ impl ObjectName {
         if let Some((origin, _)) = self.origin() {
             return origin.partition();
         }
+        if self.bucket.as_str() == SYSTEM_BUCKET
+            && let Some(partition) = Partition::of_part(self.key.as_str().as_bytes())
+        {
+            return partition;
+        }
         let mut hasher = blake3::Hasher::new();
         hasher.update(self.bucket.as_str().as_bytes());
         hasher.update(&[0]);
@@ -303,10 +309,27 @@ impl Partition {
 
     /// Of a name in the form `bucket 0x00 key`: the same as [`ObjectName::partition`].
     pub fn of_name(bytes: &[u8]) -> Self {
+        if let Some([0, key @ ..]) = bytes.strip_prefix(SYSTEM_BUCKET.as_bytes())
+            && let Some(partition) = Self::of_part(key)
+        {
+            return partition;
+        }
         let origin = bytes
             .strip_prefix(SHADOW.as_bytes())
             .map(|side| &side[..side.len().saturating_sub(SIDE_SUFFIX_BYTES)]);
         Self::of_hash(blake3::hash(origin.unwrap_or(bytes)))
+    }
+
+    /// A part of a multipart upload whose key ends in `@NNNN` is in that partition, with its object. From feature level 4.
+    fn of_part(key: &[u8]) -> Option<Self> {
+        let [b'@', digits @ ..] =
+            key.strip_prefix(SystemTable::PARTS.prefix.as_bytes())?.last_chunk::<5>()?
+        else {
+            return None;
+        };
+        let number =
+            digits.iter().try_fold(0, |sum, digit| Some(10 * sum + char::from(*digit).to_digit(10)?))?;
+        Self::new(number).ok()
     }
 
     fn of_hash(hash: blake3::Hash) -> Self {

@@ -74,6 +74,25 @@ impl Reserve {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::Partition;
+
+    #[test]
+    fn only_a_part_names_its_own_partition() {
+        let partition = |bucket, key| {
+            let of_name = Partition::of_name([bucket, key].join("\0").as_bytes());
+            assert_eq!(ObjectName::new(bucket, key).unwrap().partition(), of_name);
+            of_name.number()
+        };
+        assert_eq!(partition(SYSTEM_BUCKET, "parts/b:1/00001@0007"), 7);
+        assert_eq!(partition(SYSTEM_BUCKET, "parts/b:1/10000@1023"), 1023);
+        for (bucket, key) in [
+            ("b", "parts/b:1/00001@0007"),
+            (SYSTEM_BUCKET, "parts/b:1/00007"),
+            (SYSTEM_BUCKET, "shares/b@0007"),
+        ] {
+            assert_ne!(partition(bucket, key), 7);
+        }
+    }
 
     #[test]
     fn a_row_belongs_to_its_own_table_and_a_users_key_to_none() {

@@ -17,6 +17,7 @@ use node_env::Ambient;
 use node_replication::{
     ChangeFeed, EventStore, NewChunk, NewObject, OutcomeAnswer, UsageReader, VersionStore, Write,
 };
+use node_storage::uploads::Part;
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
 
@@ -37,6 +38,8 @@ macro_rules! backend {
             /// Every put, delete and change of versions. A delete of nothing errors with `NotFound`.
             async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error>;
             async fn copy_chunk(&self, from: (&LargeBody, u64), to: (&ObjectName, UploadId, u64)) -> Option<Hash>;
+            /// Seals an upload made of these parts, without copying them. `None`: the caller must copy.
+            async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash>;
             /// This node's clock and randomness.
             fn ambient(&self) -> &Arc<dyn Ambient>;
             $(async fn $call(&self, $($argument: $type),*) -> $answer;)*
@@ -56,6 +59,9 @@ macro_rules! backend {
             }
             async fn copy_chunk(&self, from: (&LargeBody, u64), to: (&ObjectName, UploadId, u64)) -> Option<Hash> {
                 self.0.extensions().copy_chunk(from, to.0, to.1, to.2).await
+            }
+            async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash> {
+                self.0.extensions().engine()?.join(name, upload, parts).await
             }
             fn ambient(&self) -> &Arc<dyn Ambient> {
                 &self.1

@@ -20,6 +20,7 @@ use node_replication::{
     ChangeFeed, Deleted, EventStore, Mutation, NewChunk, NewObject, OutcomeAnswer, UsageReader, VersionStore,
     Write,
 };
+use node_storage::uploads::Part;
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
 
@@ -100,6 +101,7 @@ pub trait Extensions: Send + Sync {
 #[doc(hidden)]
 #[async_trait::async_trait]
 pub trait EngineCalls: Send + Sync {
+    async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash>;
     async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error>;
 }
 

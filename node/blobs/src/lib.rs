@@ -7,6 +7,7 @@
 mod aborted;
 mod asking;
 mod fetcher;
+mod joiner;
 mod kept;
 mod local;
 mod repair;

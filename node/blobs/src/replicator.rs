@@ -1,23 +1,28 @@
 //! Chunks of large objects, asked of any node: it has the key's replicas write, seal and read them.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
+use futures_util::future::{join, ready};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{ChunkHasher, Hash};
 use holdfast_core::ids::{NodeId, ObjectName, UploadId};
 use holdfast_core::sometimes;
 use holdfast_core::upload::held_by_majority;
+use holdfast_proto::convert::hash_from_slice;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::peer::LinkError;
 use node_cluster::{Cluster, no_layout};
+use node_storage::uploads::Part;
 use node_storage::{LargeBody, Proved};
 use tokio::sync::{Semaphore, oneshot};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::asking::{agreed_hash, ask_majority};
 use crate::fetcher::{ChunkFetcher, read_request};
@@ -26,6 +31,11 @@ use crate::{Asked, COPY_TIMEOUT, RETRY_PAUSE, RETRY_PAUSE_MAX};
 
 /// Once a majority has told what it has, the others are waited for so long.
 const LIST_PATIENCE: Duration = Duration::from_millis(500);
+
+/// Once a majority has joined an upload, the others have this long. One that meets the record first fetches every byte.
+const JOIN_GRACE: Duration = Duration::from_secs(1);
+/// A replica whose join makes no step for this long is given up.
+const JOIN_STALL_MAX: Duration = Duration::from_secs(30);
 
 /// A chunk that comes in.
 #[derive(Clone, Debug)]
@@ -99,6 +109,53 @@ impl BlobReplicator {
         hash
     }
 
+    /// Has each replica of `name` make a sealed upload of these parts, which must be of its partition. Answers the hash that a
+    /// majority agrees on. `None`: the caller must copy the bytes, which also reports any error.
+    pub async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash> {
+        let part = |part: &Part| match part {
+            Part::Sealed(body) => v1::join::Part { sealed: Some(seal_request(body)), ..Default::default() },
+            Part::Inline(bytes) => v1::join::Part { sealed: None, inline: bytes.clone() },
+        };
+        let v1::WriteChunkRequest { bucket, key, upload, .. } = write_request(name, upload, 0);
+        let ask = Ask::Join(v1::Join { bucket, key, upload, parts: parts.iter().map(part).collect() });
+        let quorum = self.cluster.view()?.quorum(name.partition()).clone();
+        let ask = |node: &NodeId| join(ready(*node), self.join_on(*node, &ask));
+        let (mut asked, mut hashes) =
+            (FuturesUnordered::from_iter(quorum.voters().iter().map(ask)), BTreeMap::new());
+        while let Some((node, hash)) = asked.next().await {
+            hashes.insert(node, hash);
+            if hash.is_some() && quorum.is_majority(|node| hashes.get(&node) == Some(&hash)) {
+                sometimes!("a majority has joined the parts of an upload");
+                let is_awaited =
+                    |node: &NodeId| !hashes.contains_key(node) && self.cluster.peers.links.is_healthy(*node);
+                if quorum.voters().iter().any(is_awaited) {
+                    drop(timeout(JOIN_GRACE, asked.count()).await);
+                }
+                return hash;
+            }
+        }
+        None
+    }
+
+    async fn join_on(&self, node: NodeId, ask: &Ask) -> Option<Hash> {
+        let (mut steps, mut until, mut pause) = (0, Instant::now() + JOIN_STALL_MAX, RETRY_PAUSE);
+        loop {
+            match timeout_at(until, self.ask_replica(Asker::Me, node, ask.clone())).await.ok()?.ok()? {
+                Ok(Reply::Join(reply)) if !reply.hash.is_empty() => return hash_from_slice(&reply.hash).ok(),
+                Ok(Reply::Join(reply)) if reply.steps == steps => {}
+                Ok(Reply::Join(reply)) => {
+                    (steps, until, pause) = (reply.steps, Instant::now() + JOIN_STALL_MAX, RETRY_PAUSE);
+                }
+                // The link for bytes connects at its first use, and a busy peer may be suspected for a moment.
+                Err(LinkError) if pause <= 2 * RETRY_PAUSE_MAX => {
+                    sleep(pause).await;
+                    pause *= 2;
+                }
+                _ => return None,
+            }
+        }
+    }
+
     /// The chunks of an upload that a majority has.
     pub async fn uploaded(
         &self,
@@ -129,13 +186,7 @@ impl BlobReplicator {
 
     /// Makes a body durable on a majority of its key's replicas: before any record names it.
     pub async fn seal_everywhere(&self, body: &LargeBody, deadline: Instant) -> Result<(), Error> {
-        let ask = Ask::Seal(v1::Seal {
-            bucket: body.name.bucket.as_str().to_owned(),
-            key: body.name.key.as_str().to_owned(),
-            upload: body.upload.to_bytes().to_vec().into(),
-            size: body.size,
-            hash: body.hash.to_vec().into(),
-        });
+        let ask = Ask::Seal(seal_request(body));
         self.ask_majority(&body.name, &ask, deadline).await.map(drop)
     }
 
@@ -246,6 +297,16 @@ impl BlobReplicator {
             sleep(pause).await;
             pause = (2 * pause).min(RETRY_PAUSE_MAX);
         }
+    }
+}
+
+fn seal_request(body: &LargeBody) -> v1::Seal {
+    v1::Seal {
+        bucket: body.name.bucket.as_str().to_owned(),
+        key: body.name.key.as_str().to_owned(),
+        upload: body.upload.to_bytes().to_vec().into(),
+        size: body.size,
+        hash: body.hash.to_vec().into(),
     }
 }
 

@@ -22,6 +22,7 @@ use tokio::time::timeout;
 
 use crate::aborted::Aborted;
 use crate::fetcher::ChunkFetcher;
+use crate::joiner::Joiner;
 use crate::local::LocalBlobs;
 use crate::repair::BlobRepair;
 use crate::sealer::{Fetching, Sealer};
@@ -51,6 +52,7 @@ pub(crate) struct BlobServer {
     sealer: Arc<Sealer>,
     fetcher: Arc<ChunkFetcher>,
     blob_repair: Arc<BlobRepair>,
+    joiner: Arc<Joiner>,
     aborted: Aborted,
     copies: Semaphore,
     queued_copies: Semaphore,
@@ -66,6 +68,7 @@ impl BlobServer {
     ) -> Self {
         let (copies, queued_copies) = (Semaphore::new(COPIES), Semaphore::new(COPIES_QUEUED_MAX));
         Self {
+            joiner: Arc::new(Joiner::new(sealer.clone())),
             aborted: Aborted::default(),
             copies,
             queued_copies,
@@ -89,6 +92,7 @@ impl BlobServer {
             let answer = match ask {
                 Ask::WriteChunk(asked) => this.on_write_chunk(asker, asked).await,
                 Ask::CopyChunk(asked) => this.on_copy_chunk(asker, asked).await,
+                Ask::Join(asked) => this.on_join(asked).await,
                 Ask::ListChunks(asked) => this.on_list_chunks(&asked).await,
                 Ask::ReadChunk(asked) => this.on_read_chunk(&asked).await,
                 Ask::Abort(asked) => this.on_abort(&asked).await,
@@ -119,12 +123,19 @@ impl BlobServer {
         match read? {
             // One that comes with its own hash is of an unsealed upload, and not proved.
             Reply::ReadChunk(chunk) if chunk.hash.is_empty() => {
-                // Parts and renamed objects are not read again, and their pages cost the copy less than fresh ones.
+                // Renamed objects are not read again, and their pages cost the copy less than fresh ones.
                 self.blobs.files.evict(UploadId::from_slice(&from.upload)?, from.index).await;
                 self.write_claimed(asker, id, v1::WriteChunkRequest { body: chunk.body, ..to }).await
             }
             _ => Err(UploadError::Absent.into()),
         }
+    }
+
+    async fn on_join(&self, asked: v1::Join) -> Result<Reply, Error> {
+        let id = UploadId::from_slice(&asked.upload)?;
+        let reply = self.joiner.on_join(asked).await;
+        self.hurry_if_aborted(id);
+        reply.map(Reply::Join)
     }
 
     async fn write_claimed(

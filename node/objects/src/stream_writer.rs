@@ -14,7 +14,7 @@ use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
-use holdfast_core::upload::{Chunk, OBJECT_BYTES_MAX};
+use holdfast_core::upload::OBJECT_BYTES_MAX;
 use node_backend::backend::Backend;
 use node_backend::deadline::{DEADLINE_DEFAULT, DEADLINE_MAX};
 use node_backend::request::{Head, Put, Uploaded, damaged_body, new_object, new_upload, object_too_large};
@@ -71,13 +71,6 @@ pub enum NewBody<'a> {
     Whole(Bytes),
     /// Several chunks. Each but the last is 1 MiB.
     Chunks(BoxStream<'a, Result<Bytes, Error>>),
-}
-
-/// One chunk of a new upload.
-pub(crate) enum Piece {
-    Unwritten(Bytes),
-    /// A majority of the replicas has it already.
-    Written(Chunk),
 }
 
 /// What is known only after the last byte of a body.
@@ -144,7 +137,7 @@ impl StreamWriter {
                 Growth { upload: Some(upload), ..Step::Chunk { index, bytes }.into() },
             )
         };
-        let pieces = pieces.map_ok(Piece::Unwritten);
+
         let uploaded = match (self.write_chunks(&name, upload, pieces, &[], admit_chunk).await, op) {
             (Err(refusal), Some(op)) if retry && refusal.code == Code::DiskFull => {
                 let record =
@@ -171,16 +164,13 @@ impl StreamWriter {
         &self,
         name: &ObjectName,
         upload: UploadId,
-        pieces: impl Stream<Item = Result<Piece, Error>> + Send,
+        pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
         present: &[std::ops::Range<u64>],
         admit: impl Fn(u64, u64) -> A + Sync,
     ) -> Result<Uploaded, Error> {
         let admit = &admit;
-        let write = |(index, piece): (u64, Result<Piece, Error>)| async move {
-            let bytes = match piece? {
-                Piece::Unwritten(bytes) => bytes,
-                Piece::Written(Chunk { len, hash }) => return Ok((len, hash)),
-            };
+        let write = |(index, piece): (u64, Result<Bytes, Error>)| async move {
+            let bytes = piece?;
             if index >= OBJECT_BYTES_MAX / CHUNK_BYTES {
                 return Err(object_too_large());
             }

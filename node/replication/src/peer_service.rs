@@ -97,6 +97,7 @@ impl PeerService {
             }
             Ask::WriteChunk(_)
             | Ask::CopyChunk(_)
+            | Ask::Join(_)
             | Ask::ListChunks(_)
             | Ask::ReadChunk(_)
             | Ask::Abort(_)

@@ -58,7 +58,7 @@ async fn run(settings: &Settings) -> Result<(), String> {
         .map_err(|error| format!("the data folder {folder} cannot be created: {error}"))?;
     real::check_writable(
         &settings.data_dir,
-        &["uploads", "wal", crate::store::IDENTITY_FILE, crate::claim::OWN_FILE],
+        &["uploads", "joined", "wal", crate::store::IDENTITY_FILE, crate::claim::OWN_FILE],
     )?;
     check_standalone(settings, &env)?;
     let capacity = capacity(settings)?;

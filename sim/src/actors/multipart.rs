@@ -97,7 +97,9 @@ impl Uploads {
                 (random.fork(&format!("part {number}")), format!("{path}&partNumber={number}"));
             async move {
                 loop {
-                    let mut body = vec![0; 1 + bytes / count];
+                    // A large upload joins files and inline parts, in turn.
+                    let has_file = bytes > 1 << 20 && number % 2 == 1;
+                    let mut body = vec![0; 1 + if has_file { bytes } else { bytes / count }];
                     random.fill(&mut body);
                     let stored = send("PUT", path.clone(), body.clone().into(), random.fork("put")).await?;
                     if stored.is_retry || stored.outcome != "200" || !random.one_in(4) {

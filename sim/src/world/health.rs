@@ -11,13 +11,13 @@ use node::env::witness::Unwatched;
 use node::env::{Blocking, Env};
 use node::store::{Store, StoreOptions};
 use node::uploads::LargeBody;
+use sim_disk::disk::SimDisk;
 
+use super::{LAYOUT, WHOLE_WITHIN, World, partition_of};
 use crate::ambient::SimAmbient;
 use crate::checks::{self, Violation};
 use crate::client::BUCKET;
 use crate::history::Op;
-
-use super::{LAYOUT, WHOLE_WITHIN, World, partition_of};
 
 impl World {
     /// The keys whose tombstones have gone since they were written, from some node at least.
@@ -225,7 +225,9 @@ impl World {
         self.sound_nodes().into_iter().find_map(|node| {
             let disk = self.disk(&node);
             let is_there = |body: &LargeBody| {
-                let file = disk.durable(&format!("uploads/{}", body.upload));
+                let file = disk
+                    .durable(&format!("uploads/{}", body.upload))
+                    .or_else(|| joined_bytes(&disk, body.upload));
                 let size = usize::try_from(body.size).expect("it is in memory");
                 file.and_then(|bytes| Some(*blake3::hash(bytes.get(..size)?).as_bytes())) == Some(body.hash)
             };
@@ -269,9 +271,13 @@ impl World {
     pub(crate) fn needless_bytes(&self) -> Option<String> {
         self.sound_nodes().into_iter().find_map(|node| {
             let bodies = self.oracles.large_bodies_of(&node)?;
-            let named: BTreeSet<_> = bodies.iter().map(|body| format!("uploads/{}", body.upload)).collect();
+            let named: BTreeSet<_> = bodies.iter().map(|body| body.upload.to_string()).collect();
             let mut files = self.disk(&node).files().into_iter();
-            let needless = files.find(|file| file.starts_with("uploads/") && !named.contains(file))?;
+            let is_needless = |file: &String| match Vec::from_iter(file.split(['/', '.']))[..] {
+                ["uploads", upload, ..] | ["joined", _, upload] => !named.contains(upload),
+                _ => false,
+            };
+            let needless = files.find(is_needless)?;
             Some(format!("{node} keeps {needless}, which no record there names"))
         })
     }
@@ -310,4 +316,16 @@ fn in_words(status: &ClusterStatus) -> String {
     let idle: Vec<_> = idle.map(|node| node.zone.as_str()).collect();
     let (layout, whole, moving) = (status.layout_version, counts.whole, counts.moving);
     format!("{whole} partitions whole and {moving} moving by layout {layout}, nothing to be held by {idle:?}")
+}
+
+/// The durable bytes of a joined upload, read as `docs/storage.md` describes them.
+fn joined_bytes(disk: &SimDisk, upload: UploadId) -> Option<Vec<u8>> {
+    let (manifest, mut bytes) = (disk.durable(&format!("uploads/{upload}.joined"))?, Vec::new());
+    let (count, extents) = manifest.split_first_chunk()?;
+    for extent in extents.chunks_exact(24).take(u32::from_le_bytes(*count) as usize) {
+        bytes
+            .extend(disk.durable(&format!("joined/{}.{upload}", UploadId::from_slice(&extent[..16]).ok()?))?);
+        bytes.truncate(u64::from_le_bytes(*extent.last_chunk()?) as usize);
+    }
+    Some(bytes)
 }

@@ -37,7 +37,7 @@ scenario!(a_failed_condition_leaves_the_upload_open, WorldOptions::default(), |w
     let upload = begin(world, vec![5 << 20, 1 << 20]);
     world.call("c0", async move |client| {
         let complete = async || outcome(&send(&client, 0, "POST", &upload.path, upload.list.clone()).await);
-        // The put arrives during the copy.
+        // The put arrives during the join.
         let (refused, put) =
             tokio::join!(complete(), client.raw().put(BUCKET, "key", "other", PutOptions::default()));
         assert_eq!((&*refused, put.is_ok()), ("PreconditionFailed", true));
@@ -47,7 +47,7 @@ scenario!(a_failed_condition_leaves_the_upload_open, WorldOptions::default(), |w
         assert_eq!(outcome(&send(&client, 1, "DELETE", "/films/key?tagging", Bytes::new()).await), "204");
     });
     world.run_for(300 * SECOND);
-    assert_eq!(files(world), 3);
+    assert_eq!(files(world), 3 * 3, "a manifest and two links on each node");
     assert!(
         world.call("c0", async |client| client
             .raw()
@@ -60,19 +60,55 @@ scenario!(a_failed_condition_leaves_the_upload_open, WorldOptions::default(), |w
 });
 
 scenario!(
-    only_the_chunks_after_an_unaligned_part_cross_the_network_again,
-    WorldOptions::default(),
+    unaligned_parts_are_joined_in_place_and_then_move,
+    WorldOptions { nodes: 5, ..Default::default() },
     |world| {
-        let upload = begin(world, vec![5 << 20, (5 << 20) + 7, 1 << 20]);
+        let upload = begin(world, vec![(5 << 20) + 7, 5 << 20, 1_000]);
         world.run_for(5 * SECOND);
-        let sent = |world: &World| world.nodes().iter().map(|node| world.sent_bytes(node)).sum::<usize>();
-        let before = sent(world);
+        let cost = |world: &World| {
+            world.nodes().iter().map(|node| world.sent_bytes(node) + world.disk(node).used()).sum::<usize>()
+        };
+        let before = cost(world);
         complete(world, &upload);
-        // The last MiB goes to two replicas.
-        assert_eq!((sent(world) - before) >> 20, 2);
-        assert_stored(world, &upload);
+        assert!(cost(world) < before + (1 << 20), "{} bytes were sent or stored", cost(world) - before);
+        for _ in 0..3 {
+            assert!(world.relayout());
+            world.end_moves();
+            world.wait_whole();
+            assert_stored(world, &upload);
+        }
+        world
+            .call("c0", async |client| client.raw().delete(BUCKET, "key", DeleteOptions::default()).await)
+            .unwrap();
+        wait_until_freed(world);
     }
 );
+
+scenario!(a_completion_survives_power_losses_of_all_replicas, WorldOptions::default(), |world| {
+    let upload = begin(world, vec![(5 << 20) + 7, 1_000]);
+    world.run_for(5 * SECOND);
+    // Each attempt gets one disk operation further, until one ends.
+    for operations in 1.. {
+        let Upload { path, list, .. } = upload.clone();
+        world.nodes().iter().for_each(|node| world.disk(node).power_off_in(operations));
+        let answer = world.call("c0", async move |client| {
+            let head = Request::builder().method("POST").uri(path).header("if-none-match", "*");
+            client.request("n0", head, list, SECOND).await.as_ref().map(outcome)
+        });
+        for node in world.nodes() {
+            world.power_loss(&node);
+            world.restart(&node);
+        }
+        world.wait_whole();
+        assert_eq!(world.lacking_bytes(), None);
+        if answer.as_deref() == Some("200") {
+            assert!(operations > 10);
+            break;
+        }
+        assert!(operations < 60, "{answer:?}");
+    }
+    assert_stored(world, &upload);
+});
 
 scenario!(a_replica_without_the_parts_is_sent_their_bytes, WorldOptions::default(), |world| {
     let upload = begin(world, vec![5 << 20, 2 << 20]);
@@ -170,7 +206,7 @@ fn files(world: &World) -> usize {
         .nodes()
         .iter()
         .flat_map(|node| world.disk(node).files())
-        .filter(|file| file.starts_with("uploads/"))
+        .filter(|file| file.starts_with("uploads/") || file.starts_with("joined/"))
         .count()
 }
 

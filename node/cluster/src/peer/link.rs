@@ -17,6 +17,10 @@ use holdfast_core::term::Ballot;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Request;
 use holdfast_proto::v1::{self, PeerReplies, PeerRequest};
+use node_env::counted::Moved;
+use node_env::pulse::Pulse;
+use node_env::trail::PeerCall;
+use node_env::{Env, tasks};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
@@ -26,10 +30,6 @@ use super::Identity;
 use super::dial::{Connection, dial};
 use super::gate::Pass;
 use super::outbox::Outbox;
-use node_env::counted::Moved;
-use node_env::pulse::Pulse;
-use node_env::trail::PeerCall;
-use node_env::{Env, tasks};
 
 /// Silence that makes a peer suspected. Far above a loopback or data-centre round trip and a scheduler's hiccup, and
 /// small enough that a hung node costs clients less than half a second.
@@ -302,7 +302,10 @@ impl Shared {
         state.pending_bytes += bytes;
         state.steps.extend(step);
         let stays = step.is_some()
-            || matches!(request, Request::WriteChunk(_) | Request::CopyChunk(_) | Request::Seal(_));
+            || matches!(
+                request,
+                Request::WriteChunk(_) | Request::CopyChunk(_) | Request::Join(_) | Request::Seal(_)
+            );
         let call = PeerCall::begin(self.node, super::span_name(&request));
         let trace =
             call.as_ref().and_then(PeerCall::span_id).map(|id| id.to_bytes().into()).unwrap_or_default();
@@ -311,9 +314,11 @@ impl Shared {
         let push = match request {
             Request::Ping(_) => Outbox::push_first,
             // A chunk that comes after its upload was given up would stay.
-            Request::WriteChunk(_) | Request::CopyChunk(_) | Request::Seal(_) | Request::Abort(_) => {
-                Outbox::push_behind
-            }
+            Request::WriteChunk(_)
+            | Request::CopyChunk(_)
+            | Request::Join(_)
+            | Request::Seal(_)
+            | Request::Abort(_) => Outbox::push_behind,
             _ => Outbox::push,
         };
         push(&outbox, PeerRequest { id, body: Some(request), trace });
@@ -476,6 +481,7 @@ fn request_bytes(request: &Request) -> usize {
         Request::Accept(accept) => &accept.record,
         Request::Install(install) => &install.record,
         Request::WriteChunk(chunk) => return chunk.body.len() + 256,
+        Request::Join(join) => return join.parts.iter().map(|part| part.inline.len() + 256).sum(),
         Request::Forward(v1::Forward { operation: Some(v1::forward::Operation::Put(put)), .. }) => {
             return put.body.len() + 256;
         }

@@ -73,6 +73,7 @@ fn span_name(request: &v1::peer_request::Body) -> &'static str {
         Body::ListLocal(_) => "peer/List",
         Body::WriteChunk(_) => "peer/WriteChunk",
         Body::CopyChunk(_) => "peer/CopyChunk",
+        Body::Join(_) => "peer/Join",
         Body::ReadChunk(_) => "peer/ReadChunk",
         Body::Seal(_) => "peer/Seal",
         _ => "peer/Other",

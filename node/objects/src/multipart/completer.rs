@@ -1,4 +1,4 @@
-//! Completes a multipart upload: copies the parts, records an op id, puts the object, records the result.
+//! Completes a multipart upload: joins or copies the parts, records an op id, puts the object, records the result.
 //!
 //! It may stop after any step, and run on several nodes at once. The copy's id follows from the parts, so another
 //! attempt resumes it. Recording the op id decides a race with an abort, and makes all attempts one put.
@@ -11,7 +11,7 @@ use holdfast_core::record::{BODY_BYTES_MAX, Record};
 use holdfast_core::sometimes;
 use holdfast_core::versions::VersionId;
 use node_backend::deadline::soon;
-use node_backend::request::{Head, Put, new_object, new_upload};
+use node_backend::request::{Head, Put, Uploaded, new_object, new_upload};
 use node_backend::writer::WritePolicy;
 use node_replication::NewObject;
 use tokio::time::Instant;
@@ -19,7 +19,6 @@ use tokio::time::Instant;
 use super::Completion;
 use super::ledger::{Ledger, MultipartUpload, Slot, State, no_such_upload};
 use super::part_reader::PartReader;
-use crate::local_copy::LocalCopy;
 use crate::permits::WritePermit;
 use crate::stream_writer::{StreamWriter, seal_timeout};
 use crate::versions::numbered_id;
@@ -139,13 +138,17 @@ impl Completer<'_> {
         let mut head = self.head.clone();
         head.headers.extend(self.completion.attributes.clone());
         let backend = &*self.ledger.backend;
-        let parts = PartReader { backend, slot: self.slot, parts: &self.completion.parts };
+        let parts = PartReader { backend, upload, parts: &self.completion.parts };
         if self.size <= BODY_BYTES_MAX as u64 {
             return new_object(head, parts.whole().await?, None);
         }
+        if let Some(parts) = parts.joinable().await?
+            && let Some(hash) = backend.join(&upload.name, copy, &parts).await
+        {
+            return Ok(new_upload(head, Uploaded { upload: copy, size: self.size, hash }));
+        }
         let present = backend.uploaded(upload.name.clone(), copy, soon()).await?;
-        let local = LocalCopy::new(backend, &upload.name, copy);
-        let chunks = parts.pieces(&local, &present);
+        let chunks = parts.read();
         // The completion was admitted as a whole.
         let admit = |_, _| future::ok(WritePermit::internal());
         Ok(new_upload(head, self.streams.write_chunks(&upload.name, copy, chunks, &present, admit).await?))

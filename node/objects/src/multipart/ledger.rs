@@ -1,7 +1,7 @@
 //! The registers of multipart uploads, in the reserved bucket.
 //!
-//! `uploads/BUCKET:ID` holds an upload's record as JSON, and `parts/BUCKET:ID/NNNNN` its parts. A record changes only by
-//! compare-and-swap: open, committing, then completed or open again. Aborting deletes an open one.
+//! `uploads/BUCKET:ID` holds an upload's record as JSON, and `parts/BUCKET:ID/NNNNN@PARTITION` its parts. A record changes
+//! only by compare-and-swap: open, committing, then completed or open again. Aborting deletes an open one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, UploadId};
 use holdfast_core::listing::Listing;
 use holdfast_core::record::Object;
@@ -62,6 +63,9 @@ pub(super) struct Stored {
     /// Counts failed commits. Each round copies to a new file, so that a bad one cannot block the upload.
     pub(super) round: u32,
     pub(super) state: State,
+    /// Its parts are in its object's partition. From feature level 4.
+    #[serde(default)]
+    pub(super) colocated: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -89,10 +93,6 @@ impl Slot {
         Self(format!("{bucket}:{id}"))
     }
 
-    pub(super) fn part(&self, number: u32) -> ObjectName {
-        SystemTable::PARTS.name(&format!("{}/{number:05}", self.0)).expect("a slot is short and plain")
-    }
-
     pub(super) fn record(&self) -> ObjectName {
         SystemTable::UPLOADS.name(&self.0).expect("a slot is short and plain")
     }
@@ -115,7 +115,13 @@ impl MultipartUpload {
         matches!(self.stored.state, State::Open)
     }
 
-    /// The id under which these parts are copied in this round.
+    pub(super) fn part(&self, number: u32) -> ObjectName {
+        let partition = self.stored.colocated.then(|| format!("@{:04}", self.name.partition().number()));
+        let row = format!("{}/{number:05}{}", self.slot.0, partition.unwrap_or_default());
+        SystemTable::PARTS.name(&row).expect("a slot is short and plain")
+    }
+
+    /// The id under which these parts are joined or copied in this round.
     pub(super) fn copy_id(&self, parts: &Parts) -> UploadId {
         let mut hasher = blake3::Hasher::new_derive_key("holdfast multipart copy");
         hasher.update(self.slot.0.as_bytes()).update(&self.stored.round.to_be_bytes());
@@ -149,6 +155,7 @@ impl Ledger {
             head,
             round: 0,
             state: State::Open,
+            colocated: self.backend.feature_level() >= FeatureLevel::PINS,
         };
         self.store(&Slot::new(&name.bucket, id), Condition::IfAbsent, &stored).await?;
         Ok(id)
@@ -262,7 +269,8 @@ impl Ledger {
     }
 
     pub(super) async fn parts(&self, slot: &Slot) -> Result<Parts, Error> {
-        let numbered = |key: &ObjectKey, part| Some((key.as_str().rsplit('/').next()?.parse().ok()?, part));
+        let numbered =
+            |key: &ObjectKey, part| Some((key.as_str().rsplit('/').next()?.get(..5)?.parse().ok()?, part));
         self.objects(format!("{PARTS}{}/", slot.0), numbered).try_collect().await
     }
 
@@ -278,13 +286,15 @@ impl Ledger {
     }
 
     pub(super) async fn delete_parts(&self, slot: &Slot) -> Result<(), Error> {
-        let delete = |number| self.backend.delete_row(slot.part(number), Condition::Always, soon());
-        stream::iter(self.parts(slot).await?.into_keys())
-            .map(delete)
-            .buffer_unordered(DELETES)
-            .map_ok(drop)
-            .try_collect()
-            .await
+        let delete = |key| {
+            self.backend.delete_row(
+                ObjectName { bucket: SystemTable::bucket(), key },
+                Condition::Always,
+                soon(),
+            )
+        };
+        let keys = self.objects(format!("{PARTS}{}/", slot.0), |key, _| Some(key.clone()));
+        keys.map_ok(delete).try_buffer_unordered(DELETES).map_ok(drop).try_collect().await
     }
 
     /// In the background. The sweeper finds what this misses.

@@ -1,4 +1,4 @@
-//! Multipart uploads. Each part is an ordinary object in the reserved bucket, and completing copies them into one.
+//! Multipart uploads. Each part is an ordinary object in the reserved bucket, and completing joins them into one.
 //!
 //! A chunk's hash depends on its offset, which a part does not have until then. All state is in registers, so any node
 //! can continue an upload. ETags and checksums are the front end's: here they are opaque attributes.
@@ -117,7 +117,7 @@ impl Multipart {
         if !(1..=PARTS_MAX).contains(&number) {
             return Err(invalid("a part number is from 1 to 10000"));
         }
-        let part = &upload.slot.part(number);
+        let part = &upload.part(number);
         let admit = |size, growth: Growth<'static>| async move {
             // A stored part takes the place of its chunks.
             if growth.step == Step::Commit {

@@ -1,62 +1,51 @@
 //! Turns the chosen parts of an upload into the chunks of its object.
 
-use std::ops::Range;
-
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::hash_tree::{CHUNK_BYTES, Hash, HashTree};
 use holdfast_core::record::{BODY_BYTES_MAX, Object};
-use holdfast_core::upload::Chunk;
 use node_backend::backend::Backend;
 use node_backend::deadline::soon;
 use node_backend::request::{invalid, object_of};
 use node_storage::LargeBody;
+use node_storage::uploads::Part;
 
 use super::Parts;
-use super::ledger::Slot;
-use crate::local_copy::LocalCopy;
-use crate::stream_writer::Piece;
+use crate::multipart::ledger::MultipartUpload;
 
-/// Chunks of parts that are read or copied at a time.
+/// Chunks of parts that are read at a time.
 const READS: usize = 4;
 
 /// For one completion.
 pub(super) struct PartReader<'a> {
     pub(super) backend: &'a dyn Backend,
-    pub(super) slot: &'a Slot,
+    pub(super) upload: &'a MultipartUpload,
     pub(super) parts: &'a Parts,
 }
 
 impl PartReader<'_> {
     /// Of an object that fits into its record.
     pub(super) async fn whole(&self) -> Result<Bytes, Error> {
-        Ok(self.read_from(0).try_next().await?.unwrap_or_default())
+        Ok(self.read().try_next().await?.unwrap_or_default())
     }
 
-    /// The chunks of the upload `copy`. Up to the first part that is not whole MiB, they are the parts' own chunks, and
-    /// replicas copy them locally where they can.
-    pub(super) fn pieces<'a>(
-        &'a self,
-        copy: &'a LocalCopy<'a>,
-        present: &'a [Range<u64>],
-    ) -> BoxStream<'a, Result<Piece, Error>> {
-        let aligned = self
-            .chunks()
-            .take_while(|(number, index)| (index + 1) * CHUNK_BYTES <= self.parts[number].size)
-            .count();
-        let piece = move |(to, (number, index)): (u64, (u32, u64))| async move {
-            if !present.iter().any(|range| range.contains(&to))
-                && let Some(body) = LargeBody::of(&self.slot.part(number), &self.parts[&number])
-                && let Some(hash) = copy.chunk((&body, index), to).await
-            {
-                return Ok(Piece::Written(Chunk { hash, len: CHUNK_BYTES }));
-            }
-            self.read_chunk(number, &self.parts[&number], index).await.map(Piece::Unwritten)
-        };
-        let copied = stream::iter((0..).zip(self.chunks().take(aligned)).map(piece)).buffered(READS);
-        copied.chain(self.read_from(aligned).map_ok(Piece::Unwritten)).boxed()
+    /// The parts as replicas join them. `None`: they must be copied.
+    pub(super) async fn joinable(&self) -> Result<Option<Vec<Part>>, Error> {
+        // These travel in the request. S3 allows only one so small.
+        let inline = self.parts.values().filter(|part| part.body().upload().is_none());
+        if !self.upload.stored.colocated || inline.map(|part| part.size).sum::<u64>() > CHUNK_BYTES {
+            return Ok(None);
+        }
+        let mut parts = Vec::new();
+        for (&number, part) in self.parts {
+            parts.push(match LargeBody::of(&self.upload.part(number), part) {
+                Some(body) => Part::Sealed(body),
+                None => Part::Inline(self.read_chunk(number, part, 0).await?),
+            });
+        }
+        Ok(Some(parts))
     }
 
     /// Each chunk of each part, as the part's number and the chunk's index in it.
@@ -66,17 +55,15 @@ impl PartReader<'_> {
         })
     }
 
-    fn read_from(&self, first: usize) -> BoxStream<'_, Result<Bytes, Error>> {
-        let reads = self
-            .chunks()
-            .skip(first)
-            .map(|(number, index)| self.read_chunk(number, &self.parts[&number], index));
+    /// The object's chunks.
+    pub(super) fn read(&self) -> BoxStream<'_, Result<Bytes, Error>> {
+        let reads = self.chunks().map(|(number, index)| self.read_chunk(number, &self.parts[&number], index));
         in_chunks(stream::iter(reads).buffered(READS).boxed())
     }
 
     async fn read_chunk(&self, number: u32, part: &Object, index: u64) -> Result<Bytes, Error> {
         let backend = self.backend;
-        if let Some(body) = LargeBody::of(&self.slot.part(number), part)
+        if let Some(body) = LargeBody::of(&self.upload.part(number), part)
             && let Ok(chunk) = backend.read_chunk(&body, index, soon()).await
         {
             return Ok(chunk.bytes);
@@ -89,7 +76,7 @@ impl PartReader<'_> {
 
     /// A late retry of a part replaces it with the same bytes, which serve as well.
     async fn read_current(&self, number: u32, hash: Hash, index: u64) -> Result<Bytes, Error> {
-        let (backend, name) = (self.backend, self.slot.part(number));
+        let (backend, name) = (self.backend, self.upload.part(number));
         let record = backend.get(name.clone(), soon()).await?;
         let part =
             Some(object_of(&record)?).filter(|part| part.hash == hash).ok_or(Error::not_found(None))?;

@@ -20,6 +20,7 @@ use node_objects::{
     Proved,
 };
 use node_replication::{ChangeFeed, EventStore, UsageReader, VersionStore, Write};
+use node_storage::uploads::Part;
 use tokio::time::Instant;
 
 use crate::engine::Engine;
@@ -146,6 +147,11 @@ impl Extensions for Engine {
 
 #[async_trait::async_trait]
 impl EngineCalls for Engine {
+    async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash> {
+        let _admitted = self.admit().ok()?;
+        timed(Stage::Storage, "join", self.replication.replicator.join(name, upload, parts)).await
+    }
+
     async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error> {
         self.write(name, write, deadline).await
     }

@@ -5,15 +5,17 @@ use std::io;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use node_env::Disk;
 use parking_lot::Mutex;
 
 use super::{FOLDER, UploadError, unsynced};
-use node_env::Disk;
 
 #[derive(Default)]
 pub(super) struct Folder {
     /// Whoever has it asks for the next sync; the others wait, and mostly need none of their own.
     pub(super) queue: tokio::sync::Mutex<()>,
+    /// Set once the folder of links is durable.
+    pub(super) links: tokio::sync::OnceCell<()>,
     /// One at a time, also where nobody waits for it any more.
     syncing: Mutex<()>,
     opened: AtomicU64,

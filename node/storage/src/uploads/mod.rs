@@ -1,4 +1,4 @@
-//! The bytes of large objects on this node's disk: one file for each upload.
+//! The bytes of large objects on this node's disk: one file for each upload, unless it is joined from parts.
 //!
 //! Chunks come in any order and lie at their place in the object. When all are there the upload is sealed: the hash
 //! tree and the owner follow the bytes, and one sync makes all of that durable; the file's name is since it was opened. A
@@ -11,8 +11,11 @@
 mod checksums;
 mod contents;
 mod error;
+mod extents;
+mod files;
 mod folder;
 mod footer;
+mod join;
 mod stored;
 mod syncs;
 
@@ -25,21 +28,21 @@ use futures_util::future::join;
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::UploadId;
 use holdfast_core::upload::{Chunk, ChunkRule, Incomplete, OBJECT_BYTES_MAX};
+use node_env::{Blocking, Disk, DiskFile, Env, real, settle, tasks};
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore, oneshot};
 
-use crate::disk::is_out_of_files;
-use crate::disk::write_again;
+use crate::disk::{is_out_of_files, write_again};
 use checksums::Checksums;
 use contents::Contents;
 use folder::Folder;
-use node_env::{Blocking, Disk, DiskFile, Env, real, settle, tasks};
 use stored::{read_proved, read_range, tree_of, whole_body};
 use syncs::Syncs;
 
 pub use crate::large_body::{LargeBody, Proved};
 pub use error::UploadError;
 pub use footer::Footer;
+pub use join::Part;
 
 const FOLDER: &str = "uploads";
 /// Uploads that come in at a time: each has an open file.
@@ -91,6 +94,9 @@ impl Uploads {
     pub fn open(env: &Env) -> io::Result<Self> {
         env.disk.create_dir(FOLDER)?;
         env.disk.sync_dir("")?;
+        if let Err(error) = files::remove_stray_links(&*env.disk) {
+            tracing::warn!(%error, "cannot remove the links of interrupted multipart uploads");
+        }
         Ok(Self {
             disk: env.disk.clone(),
             blocking: env.blocking,
@@ -263,13 +269,18 @@ impl Uploads {
     /// Reads a chunk of a sealed upload, and makes sure that it is the object's.
     pub async fn read(&self, body: &LargeBody, index: u64) -> Result<Proved, UploadError> {
         let (disk, body, checksums) = (self.disk.clone(), body.clone(), self.checksums.clone());
-        self.perform(move || read_proved(&*disk, &body, index, Some(&checksums))).await
+        self.perform(move || {
+            let open = || files::open(&disk, body.upload, false);
+            // The links of an upload that is removed meanwhile are missing, but not corrupt.
+            read_proved(&*open()?, &body, index, Some(&checksums)).or_else(|error| open().and(Err(error)))
+        })
+        .await
     }
 
     /// The same, though the system may have it in memory still, and by its hash alone.
     pub async fn read_from_disk(&self, body: &LargeBody, index: u64) -> Result<Proved, UploadError> {
         let (disk, body) = (self.disk.clone(), body.clone());
-        self.perform(move || read_proved(&*disk, &body, index, None)).await
+        self.perform(move || read_proved(&*files::open(&disk, body.upload, false)?, &body, index, None)).await
     }
 
     /// Reads a chunk of one that comes in, and its hash.
@@ -291,7 +302,10 @@ impl Uploads {
     pub async fn mend(&self, body: &LargeBody, index: u64, good: Proved) -> Result<(), UploadError> {
         let (disk, body) = (self.disk.clone(), body.clone());
         self.perform(move || {
-            let file = disk.open(&path(body.upload), false)?;
+            let file = match files::open(&disk, body.upload, false) {
+                Err(UploadError::Damaged(_)) => return Err(UploadError::Absent),
+                file => file?,
+            };
             if Footer::read(&*file).is_ok_and(|footer| footer.is_none()) {
                 return Err(UploadError::Absent);
             }
@@ -308,9 +322,9 @@ impl Uploads {
     pub async fn mend_end(&self, body: &LargeBody) -> Result<bool, UploadError> {
         let (disk, body) = (self.disk.clone(), body.clone());
         self.perform(move || {
-            let file = match disk.open(&path(body.upload), false) {
+            let file = match files::open(&disk, body.upload, false) {
                 // The bytes are missing too, and come first.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+                Err(UploadError::Absent | UploadError::Damaged(_)) => return Ok(false),
                 file => file?,
             };
             let footer = Footer { owner: body.name.clone(), size: body.size };
@@ -322,7 +336,7 @@ impl Uploads {
                 file.write_at(begin, &end)?;
                 file.sync_data().map_err(|error| unsynced(&error))?;
             }
-            Ok(!is_whole)
+            Ok(files::repair_extents(&disk, body.upload)? || !is_whole)
         })
         .await
     }
@@ -368,23 +382,22 @@ impl Uploads {
     /// What is said of a sealed upload at its end; `None`: it is not sealed.
     pub async fn footer(&self, id: UploadId) -> Result<Option<Footer>, UploadError> {
         let disk = self.disk.clone();
-        self.perform(move || Footer::read(&*disk.open(&path(id), false)?).map_err(|error| unread(0, &error)))
-            .await
+        self.perform(move || {
+            Footer::read(&*files::open(&disk, id, false)?).map_err(|error| unread(0, &error))
+        })
+        .await
     }
 
     /// When its file was written to last; `None`: that cannot be told.
     pub async fn written_unix_ms(&self, id: UploadId) -> Option<u64> {
         let disk = self.disk.clone();
-        self.perform(move || Ok(disk.open(&path(id), false)?.written_unix_ms())).await.ok()?
+        self.perform(move || Ok(files::open(&disk, id, false)?.written_unix_ms())).await.ok()?
     }
 
     /// Gives its space back. Whoever reads it now reads on, where the system allows it. Nobody writes to it meanwhile.
     pub async fn remove(&self, id: UploadId) -> Result<(), UploadError> {
         let disk = self.disk.clone();
-        match self.perform(move || Ok(disk.remove(&path(id))?)).await {
-            Ok(()) | Err(UploadError::Absent) => {}
-            failed => return failed,
-        }
+        self.perform(move || files::remove(&disk, id)).await?;
         // Not before: whoever came in between has opened what is gone now.
         let closed = self.coming.lock().remove(&id);
         if self.blocking != Blocking::InPlace && closed.is_some() {
@@ -399,7 +412,7 @@ impl Uploads {
         let disk = self.disk.clone();
         let names = self.perform(move || Ok(disk.list(FOLDER)?)).await?;
         let mut all = Vec::new();
-        for id in names.iter().filter_map(|name| name.parse().ok()) {
+        for id in names.iter().filter_map(|name| name.trim_end_matches(files::MANIFEST_SUFFIX).parse().ok()) {
             match self.footer(id).await {
                 Ok(footer) => all.push((id, footer)),
                 // Removed meanwhile, or nobody knows whose it is: then it stays.
@@ -437,12 +450,12 @@ impl Uploads {
 
     async fn find(&self, id: UploadId, create: bool) -> Result<Arc<Upload>, UploadError> {
         let disk = self.disk.clone();
-        let (file, footer, len) = self
+        let (file, footer, len, is_joined) = self
             .perform(move || {
-                let file: Arc<dyn DiskFile> = disk.open(&path(id), create)?.into();
+                let file: Arc<dyn DiskFile> = files::open(&disk, id, create)?.into();
                 let footer = Footer::read(&*file).map_err(|error| unread(0, &error))?;
                 let len = footer.as_ref().map_or_else(|| file.len(), |footer| Ok(footer.size))?;
-                Ok((file, footer, len))
+                Ok((file, footer, len, len > 0 && files::if_found(disk.open(&path(id), false))?.is_none()))
             })
             .await?;
         let number = self.folder.number();
@@ -482,7 +495,9 @@ impl Uploads {
         };
         let contents = Mutex::new(contents);
         let (sealed, syncs) = (OnceCell::new(), Syncs::default());
-        Ok(Arc::new(Upload { file, number, contents, found, found_bytes: len, sealed, syncs }))
+        // The bytes of a joined one were durable before its manifest.
+        let found_bytes = if is_joined { 0 } else { len };
+        Ok(Arc::new(Upload { file, number, contents, found, found_bytes, sealed, syncs }))
     }
 
     /// Has work done that asks the disk.
@@ -521,6 +536,9 @@ fn unsynced(error: &io::Error) -> UploadError {
 
 /// One sector that cannot be read is not the disk's end: what is written over it tells.
 fn unread(index: u64, error: &io::Error) -> UploadError {
+    if is_out_of_files(error) {
+        return UploadError::Overloaded;
+    }
     // Nothing is there of the hash tree before an upload is sealed.
     if error.kind() != io::ErrorKind::UnexpectedEof {
         tracing::warn!(chunk = index, %error, "stored bytes of an upload cannot be read");

@@ -5,14 +5,14 @@ use std::ops::Range;
 use bytes::Bytes;
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::UploadId;
+use node_env::DiskFile;
 
-use super::{Checksums, Footer, LargeBody, Proved, UploadError, path, unread};
-use node_env::{Disk, DiskFile};
+use super::{Checksums, Footer, LargeBody, Proved, UploadError, unread};
 
 /// A chunk of a sealed upload, if it is the object's. Without `checksums` nothing is taken from memory: neither the bytes
 /// nor their hash.
 pub(super) fn read_proved(
-    disk: &dyn Disk,
+    file: &dyn DiskFile,
     body: &LargeBody,
     index: u64,
     checksums: Option<&Checksums>,
@@ -21,14 +21,14 @@ pub(super) fn read_proved(
     if index >= shape.chunks() {
         return Err(UploadError::Beyond(index));
     }
-    let (file, place) = (disk.open(&path(body.upload), false)?, shape.bytes_of(index));
+    let place = shape.bytes_of(index);
     let let_go = || file.let_go(place.start, place.end - place.start);
     if checksums.is_none() && index == 0 {
         // Also the hash tree and what follows it, and the page that they share with the last chunk.
         file.let_go(0, 0);
     }
     checksums.is_none().then(let_go);
-    let bytes = read_range(&*file, place.clone())?;
+    let bytes = read_range(file, place.clone())?;
     checksums.is_none().then(let_go);
     let stored = |at: u64| {
         let mut hash = [0; 32];

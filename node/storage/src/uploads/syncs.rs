@@ -12,10 +12,10 @@ use std::{io, mem};
 use holdfast_core::hash_tree::CHUNK_BYTES;
 use holdfast_core::ids::UploadId;
 use holdfast_core::limit::Limit;
+use node_env::{DiskFile, tasks};
 use parking_lot::{Mutex, MutexGuard};
 
-use super::{Upload, Uploads, path};
-use node_env::{DiskFile, tasks};
+use super::{Upload, Uploads, files};
 
 /// An upload is synced when so many bytes have come since its last sync. Smaller ones cost one sync, as ever.
 const UNSYNCED_BYTES_MAX: Limit = Limit::new("unsynced upload bytes", 8 << 20, 1 << 20);
@@ -60,9 +60,8 @@ impl Uploads {
     /// Takes a chunk of an object out of the page cache. Only a hint.
     pub async fn evict(&self, id: UploadId, index: u64) {
         let disk = self.disk.clone();
-        let evict = move || {
-            Ok(disk.open(&path(id), false).map(|file| file.let_go(index * CHUNK_BYTES, CHUNK_BYTES))?)
-        };
+        let evict =
+            move || files::open(&disk, id, false).map(|file| file.let_go(index * CHUNK_BYTES, CHUNK_BYTES));
         // As above, one that still comes in may be in memory only.
         if !self.is_coming(id) {
             drop(self.perform(evict).await);

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod crash_disk;
+mod joined_uploads;
 mod slow_disk;
 mod store_compaction;
 mod store_crash;

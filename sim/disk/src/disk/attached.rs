@@ -91,6 +91,16 @@ impl Disk for Attached {
         })
     }
 
+    fn link(&self, from: &str, to: &str) -> io::Result<()> {
+        self.disk.0.lock().change_names(self.life, "links", to, |names| {
+            match (names.find(from), names.find(to)) {
+                (None, _) => Err(io::ErrorKind::NotFound.into()),
+                (_, Some(_)) => Err(io::ErrorKind::AlreadyExists.into()),
+                (at, None) => Ok(vec![(to.to_owned(), at)]),
+            }
+        })
+    }
+
     fn sync_dir(&self, folder: &str) -> io::Result<()> {
         let mut state = self.disk.0.lock();
         let number = state.begin_change(self.life, "syncs folder", folder, &[])?;

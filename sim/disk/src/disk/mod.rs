@@ -15,10 +15,9 @@ mod names;
 mod paged;
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use node_env::Disk;
 use parking_lot::Mutex;
@@ -26,6 +25,7 @@ use tokio::sync::Notify;
 
 use super::random::Random;
 use attached::Attached;
+
 pub use crash::CrashPoint;
 use fault::Faults;
 pub use fault::{DiskFault, FileKind, Strike, When};
@@ -346,11 +346,8 @@ impl SimDisk {
 
 impl State {
     fn used(&self) -> usize {
-        self.names
-            .now()
-            .values()
-            .map(|at| self.contents[*at].now.len().max(self.contents[*at].allocated))
-            .sum()
+        let files = std::collections::BTreeSet::from_iter(self.names.now().values());
+        files.into_iter().map(|at| self.contents[*at].now.len().max(self.contents[*at].allocated)).sum()
     }
 
     fn room(&self) -> usize {

@@ -1,0 +1,115 @@
+//! The head of a joined upload's manifest: which parts hold which of its bytes.
+//!
+//! One copy is the number of parts u32, for each part its id and the offset u64 at which it ends, and the XXH3-128 of all that;
+//! numbers are little-endian. It is padded with zeros to a power of two, at least 4,096, and stands twice. So a reader finds
+//! the second copy without the first.
+
+use std::iter;
+use std::ops::Range;
+
+use holdfast_core::ids::UploadId;
+use node_env::DiskFile;
+use twox_hash::XxHash3_128;
+
+/// The most parts of one upload, as in S3.
+pub(super) const PARTS_MAX: usize = 10_000;
+const ENTRY_BYTES: usize = 16 + 8;
+
+/// Each part's id and end, in ascending order.
+#[derive(PartialEq, Eq, Debug)]
+pub(super) struct Extents(Vec<(UploadId, u64)>);
+
+impl Extents {
+    /// From each part's id and size.
+    pub(super) fn new(parts: impl Iterator<Item = (UploadId, u64)>) -> Self {
+        Self(
+            parts
+                .scan(0, |end, (id, size)| {
+                    *end += size;
+                    Some((id, *end))
+                })
+                .collect(),
+        )
+    }
+
+    /// `None`: neither copy is intact.
+    pub(super) fn read(manifest: &dyn DiskFile) -> Option<Self> {
+        let seconds =
+            iter::successors(Some(copy_bytes(0)), |at| (*at < copy_bytes(PARTS_MAX)).then_some(2 * at));
+        iter::once(0).chain(seconds).find_map(|at| Self::read_copy(manifest, at as u64))
+    }
+
+    fn read_copy(manifest: &dyn DiskFile, at: u64) -> Option<Self> {
+        let count = u32::from_le_bytes(*manifest.read(at, 4).ok()?.first_chunk()?) as usize;
+        let bytes = manifest.read(at, 4 + count.min(PARTS_MAX) * ENTRY_BYTES + 16).ok()?;
+        let (summed, sum) = bytes.split_last_chunk()?;
+        (XxHash3_128::oneshot(summed).to_le_bytes() == *sum).then_some(())?;
+        let entry =
+            |it: &[u8]| Some((UploadId::from_slice(&it[..16]).ok()?, u64::from_le_bytes(*it.last_chunk()?)));
+        summed[4..].chunks_exact(ENTRY_BYTES).map(entry).collect::<Option<_>>().map(Self)
+    }
+
+    /// Both copies.
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::from((self.0.len() as u32).to_le_bytes());
+        for (id, end) in &self.0 {
+            bytes.extend(id.to_bytes().into_iter().chain(end.to_le_bytes()));
+        }
+        bytes.extend(XxHash3_128::oneshot(&bytes).to_le_bytes());
+        bytes.resize(copy_bytes(self.0.len()), 0);
+        bytes.repeat(2)
+    }
+
+    pub(super) fn encoded_bytes(&self) -> u64 {
+        2 * copy_bytes(self.0.len()) as u64
+    }
+
+    /// Of the object.
+    pub(super) fn size(&self) -> u64 {
+        self.0.last().map_or(0, |(_, end)| *end)
+    }
+
+    pub(super) fn parts(&self) -> impl Iterator<Item = UploadId> {
+        self.0.iter().map(|(id, _)| *id)
+    }
+
+    /// The part with this byte of the object, and the part's own offsets from there to its end.
+    pub(super) fn find(&self, offset: u64) -> Option<(UploadId, Range<u64>)> {
+        let at = self.0.partition_point(|(_, end)| *end <= offset);
+        let ((id, end), start) = (self.0.get(at)?, self.0[..at].last().map_or(0, |(_, end)| *end));
+        Some((*id, offset - start..end - start))
+    }
+}
+
+fn copy_bytes(parts: usize) -> usize {
+    (4 + parts * ENTRY_BYTES + 16).next_power_of_two().max(4096)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn either_copy_is_enough_for_any_number_of_parts() {
+        let folder = tempfile::tempdir().unwrap();
+        let disk = node_env::real::env(folder.path().to_owned()).unwrap().disk;
+        for count in [1, 169, 170, PARTS_MAX] {
+            let extents = Extents::new((0..count).map(|at| (UploadId(at as u128), 5)));
+            let (file, bytes) = (disk.open(&count.to_string(), true).unwrap(), extents.encode());
+            let second = extents.encoded_bytes() / 2;
+            for spoilt in [&[][..], &[0], &[20], &[second], &[3, second + 20]] {
+                file.write_at(0, &bytes).unwrap();
+                spoilt.iter().for_each(|at| file.write_at(*at, &[0xff]).unwrap());
+                assert_eq!(Extents::read(&*file).as_ref(), (spoilt.len() < 2).then_some(&extents));
+            }
+        }
+    }
+
+    #[test]
+    fn an_empty_part_holds_no_byte() {
+        let extents =
+            Extents::new([(1, 5), (2, 0), (3, 2)].into_iter().map(|(id, size)| (UploadId(id), size)));
+        let found = [4, 5, 7].map(|offset| extents.find(offset));
+        assert_eq!(found, [Some((UploadId(1), 4..5)), Some((UploadId(3), 0..2)), None]);
+    }
+}

@@ -1,0 +1,211 @@
+//! Joins the parts of a multipart upload into a sealed upload, without writing their bytes again.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
+use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::sometimes;
+use holdfast_core::upload::{Chunk, OBJECT_BYTES_MAX};
+use node_env::Disk;
+
+use super::extents::{Extents, PARTS_MAX};
+use super::files::{self, LINKS, if_found, link_path, manifest_path};
+use super::{Contents, Footer, LargeBody, Syncs, Upload, UploadError, Uploads, path, read_proved, unsynced};
+
+/// Chunks of one join that are read ahead of its hash.
+const READS: usize = 3;
+
+/// One part of a multipart upload.
+#[derive(Clone, Debug)]
+pub enum Part {
+    /// It must be durable here, as a plain file.
+    Sealed(LargeBody),
+    /// It has no file, and is written.
+    Inline(Bytes),
+}
+
+impl Part {
+    fn size(&self) -> u64 {
+        match self {
+            Self::Sealed(body) => body.size,
+            Self::Inline(bytes) => bytes.len() as u64,
+        }
+    }
+}
+
+impl Uploads {
+    /// Makes the sealed upload `id` of these parts, which it verifies. `id` must follow from their contents: if it is sealed
+    /// already, that is the answer. Calls `on_step` for each link and chunk. Nobody else may change the upload meanwhile.
+    pub async fn join(
+        &self,
+        name: &ObjectName,
+        id: UploadId,
+        parts: Vec<Part>,
+        on_step: impl Fn(),
+    ) -> Result<LargeBody, UploadError> {
+        let named = |(at, part): (u128, Part)| {
+            (if let Part::Sealed(body) = &part { body.upload } else { UploadId(at) }, part)
+        };
+        let parts = Vec::from_iter((0..).zip(parts).map(named));
+        let extents = Extents::new(parts.iter().map(|(id, part)| (*id, part.size())));
+        let footer = Footer { owner: name.clone(), size: extents.size() };
+        if parts.len() > PARTS_MAX || !(CHUNK_BYTES + 1..=OBJECT_BYTES_MAX).contains(&footer.size) {
+            return Err(UploadError::Beyond(0));
+        }
+        match self.coming(id, false).await {
+            Err(UploadError::Absent) => {}
+            there => {
+                let there = there?;
+                let body = there.sealed.get().or(there.found.as_ref());
+                return body
+                    .filter(|it| it.name == *name && it.size == footer.size)
+                    .cloned()
+                    .ok_or(UploadError::Taken);
+            }
+        }
+
+        // It lies among the links, so that a start removes it with them.
+        let draft = format!("{LINKS}/manifest.{id}");
+        let written = async {
+            self.link_all(id, &parts, &on_step).await?;
+            sometimes!("a join has linked its parts");
+            let tree = self.hash_all(id, &parts, footer.size, &on_step).await?;
+            let (disk, draft, manifest) =
+                (self.disk.clone(), draft.clone(), [extents.encode(), footer.encode(&tree)].concat());
+            self.perform(move || {
+                write_durably(&*disk, &draft, &manifest)?;
+                disk.sync_dir(LINKS).map_err(|error| unsynced(&error))?;
+                Ok(disk.rename(&draft, &manifest_path(id))?)
+            })
+            .await?;
+            Ok(tree)
+        };
+        match written.await {
+            Ok(tree) => self.on_joined(id, footer, tree).await,
+            Err(error @ UploadError::Failed(_)) => Err(error),
+            Err(error) => {
+                let links = Vec::from_iter(extents.parts().map(|part| link_path(part, id)).chain([draft]));
+                let disk = self.disk.clone();
+                self.perform(move || files::remove_links(&*disk, &links)).await.and(Err(error))
+            }
+        }
+    }
+
+    async fn link_all(
+        &self,
+        id: UploadId,
+        parts: &[(UploadId, Part)],
+        on_step: impl Fn(),
+    ) -> Result<(), UploadError> {
+        let disk = self.disk.clone();
+        let create = move || {
+            disk.create_dir(LINKS)?;
+            disk.sync_dir("").map_err(|error| unsynced(&error))
+        };
+        self.folder.links.get_or_try_init(|| self.perform(create)).await?;
+        for (part_id, part) in parts {
+            let (disk, link, part) = (self.disk.clone(), link_path(*part_id, id), part.clone());
+            self.perform(move || { if_found(disk.remove(&link))?;
+match part { Part::Inline(bytes) => write_durably(&*disk, &link, &bytes),
+// Not every file system has hard links, so this is no failure of the disk.
+Part::Sealed(body) => disk.link(&path(body.upload), &link).map_err(|error| { tracing::warn!(%error, "cannot hard-link a part of a multipart upload; its bytes are copied"); UploadError::Absent }), } }).await?;
+            on_step();
+        }
+        Ok(())
+    }
+
+    /// The object's hash tree. A chunk's hash depends on its offset, so the parts' own hashes only verify them.
+    async fn hash_all(
+        &self,
+        id: UploadId,
+        parts: &[(UploadId, Part)],
+        size: u64,
+        on_step: impl Fn(),
+    ) -> Result<Vec<Hash>, UploadError> {
+        let chunks = parts.iter().enumerate().flat_map(|(at, (_, part))| {
+            (0..HashTree::new(part.size()).chunks()).map(move |index| (at, index))
+        });
+        let read = |(at, index): (usize, u64)| {
+            let (disk, checksums, part) = (self.disk.clone(), self.checksums.clone(), parts[at].1.clone());
+            self.perform(move || match part {
+                Part::Inline(bytes) => Ok(if index == 0 { bytes } else { Bytes::new() }),
+                Part::Sealed(body) => {
+                    let link = disk.open(&link_path(body.upload, id), false)?;
+                    Ok(read_proved(&*link, &body, index, Some(&checksums))?.bytes)
+                }
+            })
+        };
+        let (mut pieces, mut leaves) =
+            (stream::iter(Vec::from_iter(chunks)).map(read).buffered(READS), Box::new(Leaves::new(size)));
+        while let Some(piece) = pieces.try_next().await? {
+            leaves = self
+                .perform(move || {
+                    leaves.update(&piece);
+                    Ok(leaves)
+                })
+                .await?;
+            on_step();
+        }
+        assert_eq!(leaves.offset, size, "each part was verified against its size");
+        leaves.shape.grow(&mut leaves.hashes);
+        Ok(leaves.hashes)
+    }
+
+    /// From here on it is an upload like any other that was sealed.
+    async fn on_joined(
+        &self,
+        id: UploadId,
+        Footer { owner: name, size }: Footer,
+        tree: Vec<Hash>,
+    ) -> Result<LargeBody, UploadError> {
+        sometimes!("a join has written its manifest");
+        let body = LargeBody { name, upload: id, size, hash: *tree.last().expect("a tree has a root") };
+        let (disk, number) = (self.disk.clone(), self.folder.number());
+        self.sync_name(number).await?;
+        let file = self.perform(move || files::open(&disk, id, false)).await?.into();
+        let chunk = |(index, hash)| (index, Chunk { hash, len: CHUNK_BYTES.min(size - index * CHUNK_BYTES) });
+        let contents =
+            Contents::whole(size, (0..body.shape().chunks()).zip(tree).map(chunk).collect()).into();
+        let (sealed, syncs) = (body.clone().into(), Syncs::default());
+        let upload = Arc::new(Upload { file, number, contents, found: None, found_bytes: 0, sealed, syncs });
+        let cell = self.coming.lock().entry(id).or_default().clone();
+        cell.get_or_init(async || upload).await;
+        Ok(body)
+    }
+}
+
+fn write_durably(disk: &dyn Disk, path: &str, bytes: &[u8]) -> Result<(), UploadError> {
+    let file = disk.open(path, true)?;
+    file.set_len(0)?;
+    file.write_at(0, bytes)?;
+    file.sync_data().map_err(|error| unsynced(&error))
+}
+
+/// Hashes the chunks of an object from pieces of any size.
+struct Leaves {
+    shape: HashTree,
+    offset: u64,
+    hasher: ChunkHasher,
+    hashes: Vec<Hash>,
+}
+
+impl Leaves {
+    fn new(size: u64) -> Self {
+        Self { shape: HashTree::new(size), offset: 0, hasher: ChunkHasher::new(0), hashes: Vec::new() }
+    }
+
+    fn update(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            let end = self.shape.bytes_of(self.hashes.len() as u64).end;
+            let (now, rest) = bytes.split_at(bytes.len().min((end - self.offset) as usize));
+            self.hasher.update(now);
+            (self.offset, bytes) = (self.offset + now.len() as u64, rest);
+            if self.offset == end {
+                self.hashes.push(self.hasher.finish(false));
+                self.hasher = ChunkHasher::new(self.hashes.len() as u64);
+            }
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Uploads that are joined from parts: whole or absent after any crash, repairable in place, and gone with their links.
+
+use bytes::Bytes;
+use holdfast_core::ids::{ObjectName, UploadId};
+use node_env::Blocking;
+use node_storage::uploads::{LargeBody, Part, Proved, UploadError, Uploads};
+
+use crate::crash_disk::{Random, SimDisk, env, new_disk};
+
+const MIB: usize = 1 << 20;
+const ID: UploadId = UploadId(9);
+const MANIFEST: &str = "uploads/00000000000000000000000000000009.joined";
+const LINK: &str = "joined/00000000000000000000000000000065.00000000000000000000000000000009";
+
+/// Two unaligned parts with files, and an inline one.
+struct Scene {
+    disk: SimDisk,
+    uploads: Uploads,
+    parts: Vec<Part>,
+    bytes: Vec<u8>,
+    body: LargeBody,
+}
+
+impl Scene {
+    async fn new() -> Self {
+        let (disk, mut bytes, mut parts) = (new_disk(1), vec![0; 2 * MIB + 500], Vec::new());
+        let uploads = start(&disk);
+        Random::new(1, "bytes").fill(&mut bytes);
+        for (id, part) in (100..).map(UploadId).zip(bytes.chunks_exact(MIB + 7)) {
+            for (index, chunk) in (0..).zip(part.chunks(MIB)) {
+                uploads.write(id, index, Bytes::copy_from_slice(chunk), None).await.unwrap();
+            }
+            uploads.seal(&body_of(id, part)).await.unwrap();
+            parts.push(Part::Sealed(body_of(id, part)));
+        }
+        parts.push(Part::Inline(Bytes::copy_from_slice(&bytes[2 * MIB + 14..])));
+        Self { disk, uploads, parts, body: body_of(ID, &bytes), bytes }
+    }
+
+    async fn join(&self, uploads: &Uploads) -> Result<(), UploadError> {
+        assert_eq!(uploads.join(&self.body.name, ID, self.parts.clone(), || {}).await?, self.body);
+        Ok(())
+    }
+
+    async fn read(&self, uploads: &Uploads) -> Vec<Proved> {
+        let mut chunks = Vec::new();
+        for (index, bytes) in (0..).zip(self.bytes.chunks(MIB)) {
+            chunks.push(uploads.read_from_disk(&self.body, index).await.unwrap());
+            assert!(chunks[index as usize].bytes == bytes);
+        }
+        chunks
+    }
+}
+
+fn start(disk: &SimDisk) -> Uploads {
+    Uploads::open(&env(disk, 1, Blocking::InPlace)).unwrap()
+}
+
+fn body_of(upload: UploadId, bytes: &[u8]) -> LargeBody {
+    let name = ObjectName::new("b", &upload.to_string()).unwrap();
+    LargeBody { name, upload, size: bytes.len() as u64, hash: blake3::hash(bytes).into() }
+}
+
+#[tokio::test]
+async fn a_join_needs_little_space_and_outlasts_its_parts_and_a_power_loss() {
+    let scene = Scene::new().await;
+    let Scene { disk, uploads, .. } = &scene;
+    let before = disk.files();
+    disk.set_capacity(Some(disk.used() + 1_000));
+    assert_eq!((scene.join(uploads).await, disk.files()), (Err(UploadError::DiskFull), before));
+    disk.set_capacity(Some(disk.used() + 16_000));
+    scene.join(uploads).await.unwrap();
+    let operations = disk.operations();
+    uploads.seal(&scene.body).await.unwrap();
+    assert_eq!(disk.operations(), operations, "the seal writes nothing");
+    for part in [100, 101] {
+        uploads.remove(UploadId(part)).await.unwrap();
+    }
+    scene.read(uploads).await;
+    let restarted = start(&disk.crash_point("joined").power_loss(|_| false));
+    restarted.seal(&scene.body).await.unwrap();
+    scene.read(&restarted).await;
+    uploads.remove(ID).await.unwrap();
+    assert_eq!(disk.files(), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_power_loss_at_any_step_leaves_it_whole_or_without_a_trace() {
+    let (scene, mut random) = (Scene::new().await, Random::new(1, "power"));
+    let (before, mut outcomes) = (scene.disk.files(), [0; 2]);
+    scene.disk.record();
+    scene.join(&scene.uploads).await.unwrap();
+    scene.uploads.remove(ID).await.unwrap();
+    for point in scene.disk.recorded() {
+        for round in 0..crate::sized(6, 60) {
+            let disk = point.power_loss(|_| round == 0 || round > 1 && random.one_in(2));
+            let (uploads, is_there) = (start(&disk), disk.durable(MANIFEST).is_some());
+            outcomes[usize::from(is_there)] += 1;
+            assert!(is_there || disk.files() == before, "{:?}", disk.files());
+            scene.join(&uploads).await.unwrap();
+            scene.read(&uploads).await;
+        }
+    }
+    assert!(outcomes.iter().all(|count| *count > 0), "{outcomes:?}");
+}
+
+#[tokio::test]
+async fn a_corrupt_part_is_not_joined() {
+    let scene = Scene::new().await;
+    let before = scene.disk.files();
+    scene.disk.edit(&before[1], |bytes| bytes[MIB + 3] ^= 1);
+    assert_eq!(
+        (scene.join(&scene.uploads).await, scene.disk.files()),
+        (Err(UploadError::Damaged(1)), before)
+    );
+}
+
+#[tokio::test]
+async fn damage_is_repaired_without_giving_up_intact_chunks() {
+    let scene = Scene::new().await;
+    let Scene { disk, uploads, body, .. } = &scene;
+    scene.join(uploads).await.unwrap();
+    let (good, manifest) = (scene.read(uploads).await, disk.durable(MANIFEST));
+    let faults: [(&dyn Fn(), &[u64]); 5] = [
+        (&|| disk.edit(LINK, |bytes| bytes[MIB] ^= 1), &[2]),
+        (&|| disk.edit(LINK, |bytes| bytes.truncate(5)), &[1, 2]),
+        (&|| assert!(disk.erase(LINK)), &[1, 2]),
+        (&|| disk.edit(MANIFEST, |bytes| bytes[..4096].fill(0)), &[]),
+        (&|| disk.edit(MANIFEST, |bytes| bytes[8192] ^= 1), &[1]),
+    ];
+    for (fault, corrupt) in faults {
+        fault();
+        for index in 0..3 {
+            let error = uploads.read(body, index).await.err();
+            assert_eq!(error, corrupt.contains(&index).then_some(UploadError::Damaged(index)));
+        }
+        for index in corrupt {
+            uploads.mend(body, *index, good[*index as usize].clone()).await.unwrap();
+        }
+        assert_eq!(uploads.mend_end(body).await, Ok(corrupt.is_empty()));
+        assert!(disk.durable(MANIFEST) == manifest);
+        scene.read(&start(&disk.crash_point("repaired").power_loss(|_| false))).await;
+    }
+}
