@@ -32,16 +32,23 @@ fn exists(root: &Path, link: &str) -> bool {
 /// The compiler forbids cycles between the crates. This forbids shortcuts, such as a front end that opens the store.
 #[test]
 fn each_part_of_the_node_depends_only_on_what_it_may() {
-    let allowed: [(&str, &[&str]); 9] = [
+    let allowed: [(&str, &[&str]); 16] = [
         ("tls", &["env"]),
         ("env", &[]),
         ("images", &[]),
         ("storage", &["env"]),
         ("cluster", &["env"]),
-        ("replication", &["cluster", "env", "storage"]),
+        ("blobs", &["cluster", "env", "storage"]),
+        ("replication", &["blobs", "cluster", "env", "storage"]),
         ("maintenance", &["cluster", "env", "replication", "storage"]),
-        ("objects", &["env", "images", "replication", "storage"]),
-        ("frontend", &["env", "objects"]),
+        ("backend", &["env", "replication", "storage"]),
+        ("settings", &["backend", "env"]),
+        ("access", &["backend", "env", "settings"]),
+        ("hooks", &["access", "backend", "env", "replication", "settings"]),
+        ("objects", &["access", "backend", "env", "hooks", "images", "replication", "settings", "storage"]),
+        ("http", &["env", "objects"]),
+        ("s3", &["env", "http", "objects"]),
+        ("frontend", &["env", "http", "objects", "s3"]),
     ];
     for (part, allowed) in allowed {
         let manifest = std::fs::read_to_string(
