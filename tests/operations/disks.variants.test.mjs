@@ -14,6 +14,23 @@ import { enterMountNamespace, mountDisk, takeLastInode } from "./small-disk.mjs"
 
 enterMountNamespace();
 
+/** Uploads one part, and leaves a quarter of its size free. */
+async function uploadOnSmallDisk(t) {
+  const { server, disk, freeBytes } = await startOnSmallDisk(t, { isSecured: false });
+  await server.request("PUT", "/films");
+  const path = `/films/key?uploadId=${(await server.request("POST", "/films/key?uploads")).text.match(/<UploadId>(\w+)/)[1]}`;
+  const content = randomBytes(32 * MIB);
+  const etag = (await server.request("PUT", `${path}&partNumber=1`, { body: content })).headers.get("etag");
+  const body = `<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>${etag}</ETag></Part></CompleteMultipartUpload>`;
+  writeFileSync(join(disk, "other"), Buffer.alloc(freeBytes() - RESERVE_BYTES - 8 * MIB));
+  const complete = async () => (await server.request("POST", path, { body })).text;
+  const assertCompletes = async () => {
+    assert.match(await complete(), /CompleteMultipartUploadResult/);
+    assert((await server.object("GET", "films/key")).bytes.equals(content));
+  };
+  return { server, disk, complete, assertCompletes };
+}
+
 describe("full disks", { concurrency: true }, () => {
   test("deletes free space after another program took the last inode", (t) => assertDeletesFreeSpace(t, takeLastInode));
 
@@ -37,21 +54,18 @@ describe("full disks", { concurrency: true }, () => {
     assert.equal(await server.metric("store_compaction_paused"), 0);
   });
 
-  test("a multipart completion that fills the disk frees its copy, and can be repeated", async (t) => {
-    const { server, disk, freeBytes } = await startOnSmallDisk(t, { isSecured: false });
-    await server.request("PUT", "/films");
-    const path = `/films/key?uploadId=${(await server.request("POST", "/films/key?uploads")).text.match(/<UploadId>(\w+)/)[1]}`;
-    const content = randomBytes(32 * MIB);
-    const etag = (await server.request("PUT", `${path}&partNumber=1`, { body: content })).headers.get("etag");
-    const body = `<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>${etag}</ETag></Part></CompleteMultipartUpload>`;
-    writeFileSync(join(disk, "other"), Buffer.alloc(freeBytes() - RESERVE_BYTES - 8 * MIB));
+  test("a multipart completion needs no space for a copy", async (t) => {
+    await (await uploadOnSmallDisk(t)).assertCompletes();
+  });
 
-    assert.match((await server.request("POST", path, { body })).text, /InsufficientCapacity/);
+  test("without hard links, a completion that fills the disk frees its copy, and can be repeated", async (t) => {
+    const { server, disk, complete, assertCompletes } = await uploadOnSmallDisk(t);
+    // No link crosses into another file system.
+    mountDisk(server.scope, join(server.folder, "joined"), "size=1m");
+    assert.match(await complete(), /InsufficientCapacity/);
     await until("a put has room again", async () => (await tryPut(server, 0)).status === 200);
-
     rmSync(join(disk, "other"));
-    assert.match((await server.request("POST", path, { body })).text, /CompleteMultipartUploadResult/);
-    assert((await server.object("GET", "films/key")).bytes.equals(content));
+    await assertCompletes();
   });
 
   test("purging empties a full disk", async (t) => {
