@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use holdfast_core::error::{Error, Invalid};
@@ -15,7 +14,7 @@ use node_env::tasks;
 use node_storage::LargeBody;
 use node_storage::uploads::{Part, UploadError};
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::SEALED_FOR;
@@ -23,27 +22,17 @@ use crate::sealer::Sealer;
 
 /// A longer join answers with its progress.
 const ANSWER_WITHIN_MS: Limit = Limit::new("milliseconds until a join reports", 2_000, 20);
-/// Joins that read at a time. Each holds about 4 MiB.
-const READING_MAX: usize = 8;
 
 pub(crate) struct Joiner {
     sealer: Arc<Sealer>,
     running: Mutex<BTreeMap<UploadId, Outcome>>,
-    turns: Semaphore,
-    /// Of all joins, so that one which waits for its turn does not look stalled.
-    steps: AtomicU64,
 }
 
 type Outcome = watch::Receiver<Option<Result<Hash, Error>>>;
 
 impl Joiner {
     pub(crate) fn new(sealer: Arc<Sealer>) -> Self {
-        Self {
-            sealer,
-            running: Mutex::default(),
-            turns: Semaphore::new(READING_MAX),
-            steps: AtomicU64::new(0),
-        }
+        Self { sealer, running: Mutex::default() }
     }
 
     /// Begins the join unless it is under way, and waits a moment for its end.
@@ -64,13 +53,12 @@ impl Joiner {
         let mut outcome = self.running.lock().entry(id).or_insert_with(begin).clone();
         drop(timeout(Duration::from_millis(ANSWER_WITHIN_MS.get() as u64), outcome.changed()).await);
         let hash = outcome.borrow().clone().transpose()?.map_or_else(Vec::new, Vec::from);
-        Ok(v1::JoinReply { hash: hash.into(), steps: self.steps.load(Relaxed) })
+        // Of all uploads, so that a join which fetches a part or waits for its turn does not look stalled.
+        Ok(v1::JoinReply { hash: hash.into(), steps: self.sealer.blobs.files.steps() })
     }
 
     async fn join(&self, name: &ObjectName, id: UploadId, parts: Vec<Part>) -> Result<Hash, UploadError> {
-        let (blobs, on_step) = (&self.sealer.blobs, || {
-            self.steps.fetch_add(1, Relaxed);
-        });
+        let blobs = &self.sealer.blobs;
         // A seal waits for this, and so does not fetch the chunks.
         let _claim = blobs.claim_of(id).write_owned().await;
         let is_there = blobs.files.footer(id).await.is_ok();
@@ -80,21 +68,25 @@ impl Joiner {
         if !is_there && self.sealer.store.is_full() {
             return Err(UploadError::DiskFull);
         }
-        // This replica may have missed a part, or still be sealing it.
-        for part in &parts {
-            if let Part::Sealed(body) = part
-                && !is_there
-                && !blobs.is_named_by(&body.name, body).await
-            {
-                let _claim = blobs.claim_of(body.upload).write_owned().await;
-                let held = self.sealer.hold(body, false).await;
-                blobs.unnamed.lock().hurry(body.upload, SEALED_FOR);
-                held?;
+        let mut unnamed = Vec::new();
+        let joined = async {
+            // This replica may have missed a part, or still be sealing it.
+            for part in &parts {
+                if let Part::Sealed(body) = part
+                    && !is_there
+                    && !blobs.is_named_by(&body.name, body).await
+                {
+                    let _claim = blobs.claim_of(body.upload).write_owned().await;
+                    unnamed.push(body.upload);
+                    self.sealer.hold(body, false).await?;
+                }
             }
-            on_step();
+            blobs.files.join(name, id, parts).await
+        };
+        let joined = joined.await;
+        for part in unnamed {
+            blobs.unnamed.lock().hurry(part, SEALED_FOR);
         }
-        let _turn = self.turns.acquire().await;
-        let joined = blobs.files.join(name, id, parts, on_step).await;
         blobs.on_used(id, Some(name));
         Ok(joined?.hash)
     }

@@ -13,6 +13,7 @@ use node_env::{Disk, DiskFile};
 
 use super::extents::Extents;
 use super::{FOLDER, UploadError, path, unsynced};
+use crate::disk::is_disk_full;
 
 pub(super) const LINKS: &str = "joined";
 pub(super) const MANIFEST_SUFFIX: &str = ".joined";
@@ -130,8 +131,9 @@ impl Joined {
             let link = self.disk.open(&link_path(part, self.id), writes)?;
             visit(&*link, rest.start, done..end)?;
             if writes {
-                link.sync_data()?;
-                self.disk.sync_dir(LINKS)?;
+                // A failed sync is fatal, also one that says "no space".
+                let synced = link.sync_data().and_then(|()| self.disk.sync_dir(LINKS));
+                synced.map_err(|error| if is_disk_full(&error) { io::Error::other(error) } else { error })?;
             }
             done = end;
         }

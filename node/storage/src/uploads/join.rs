@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::sometimes;
 use holdfast_core::upload::{Chunk, OBJECT_BYTES_MAX};
-use node_env::Disk;
+use node_env::{Disk, tasks};
 
 use super::extents::{Extents, PARTS_MAX};
 use super::files::{self, LINKS, if_found, link_path, manifest_path};
@@ -16,6 +16,8 @@ use super::{Contents, Footer, LargeBody, Syncs, Upload, UploadError, Uploads, pa
 
 /// Chunks of one join that are read ahead of its hash.
 const READS: usize = 3;
+/// Joins that read at a time. Each holds about 4 MiB.
+pub(super) const JOINS_MAX: usize = 8;
 
 /// One part of a multipart upload.
 #[derive(Clone, Debug)]
@@ -37,13 +39,12 @@ impl Part {
 
 impl Uploads {
     /// Makes the sealed upload `id` of these parts, which it verifies. `id` must follow from their contents: if it is sealed
-    /// already, that is the answer. Calls `on_step` for each link and chunk. Nobody else may change the upload meanwhile.
+    /// already, that is the answer.  Nobody else may change the upload meanwhile.
     pub async fn join(
         &self,
         name: &ObjectName,
         id: UploadId,
         parts: Vec<Part>,
-        on_step: impl Fn(),
     ) -> Result<LargeBody, UploadError> {
         let named = |(at, part): (u128, Part)| {
             (if let Part::Sealed(body) = &part { body.upload } else { UploadId(at) }, part)
@@ -69,9 +70,9 @@ impl Uploads {
         // It lies among the links, so that a start removes it with them.
         let draft = format!("{LINKS}/manifest.{id}");
         let written = async {
-            self.link_all(id, &parts, &on_step).await?;
+            self.link_all(id, &parts).await?;
             sometimes!("a join has linked its parts");
-            let tree = self.hash_all(id, &parts, footer.size, &on_step).await?;
+            let tree = self.hash_all(id, &parts, footer.size).await?;
             let (disk, draft, manifest) =
                 (self.disk.clone(), draft.clone(), [extents.encode(), footer.encode(&tree)].concat());
             self.perform(move || {
@@ -93,12 +94,7 @@ impl Uploads {
         }
     }
 
-    async fn link_all(
-        &self,
-        id: UploadId,
-        parts: &[(UploadId, Part)],
-        on_step: impl Fn(),
-    ) -> Result<(), UploadError> {
+    async fn link_all(&self, id: UploadId, parts: &[(UploadId, Part)]) -> Result<(), UploadError> {
         let disk = self.disk.clone();
         let create = move || {
             disk.create_dir(LINKS)?;
@@ -111,7 +107,6 @@ impl Uploads {
 match part { Part::Inline(bytes) => write_durably(&*disk, &link, &bytes),
 // Not every file system has hard links, so this is no failure of the disk.
 Part::Sealed(body) => disk.link(&path(body.upload), &link).map_err(|error| { tracing::warn!(%error, "cannot hard-link a part of a multipart upload; its bytes are copied"); UploadError::Absent }), } }).await?;
-            on_step();
         }
         Ok(())
     }
@@ -122,20 +117,24 @@ Part::Sealed(body) => disk.link(&path(body.upload), &link).map_err(|error| { tra
         id: UploadId,
         parts: &[(UploadId, Part)],
         size: u64,
-        on_step: impl Fn(),
     ) -> Result<Vec<Hash>, UploadError> {
+        let _turn = self.joins.acquire().await;
         let chunks = parts.iter().enumerate().flat_map(|(at, (_, part))| {
             (0..HashTree::new(part.size()).chunks()).map(move |index| (at, index))
         });
         let read = |(at, index): (usize, u64)| {
             let (disk, checksums, part) = (self.disk.clone(), self.checksums.clone(), parts[at].1.clone());
-            self.perform(move || match part {
+            let read = move || match part {
                 Part::Inline(bytes) => Ok(if index == 0 { bytes } else { Bytes::new() }),
                 Part::Sealed(body) => {
                     let link = disk.open(&link_path(body.upload, id), false)?;
                     Ok(read_proved(&*link, &body, index, Some(&checksums))?.bytes)
                 }
-            })
+            };
+            // As a task: a read that is not polled would keep the turn that the hash waits for.
+            let this = self.clone();
+            tasks::spawn(async move { this.perform(read).await })
+                .unwrap_or_else(|_| Err(UploadError::Overloaded))
         };
         let (mut pieces, mut leaves) =
             (stream::iter(Vec::from_iter(chunks)).map(read).buffered(READS), Box::new(Leaves::new(size)));
@@ -146,7 +145,6 @@ Part::Sealed(body) => disk.link(&path(body.upload), &link).map_err(|error| { tra
                     Ok(leaves)
                 })
                 .await?;
-            on_step();
         }
         assert_eq!(leaves.offset, size, "each part was verified against its size");
         leaves.shape.grow(&mut leaves.hashes);

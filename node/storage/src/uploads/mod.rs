@@ -22,6 +22,7 @@ mod syncs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures_util::future::join;
@@ -65,6 +66,8 @@ pub struct Uploads {
     coming: Arc<Mutex<BTreeMap<UploadId, Coming>>>,
     folder: Arc<Folder>,
     checksums: Arc<Checksums>,
+    joins: Arc<Semaphore>,
+    steps: Arc<AtomicU64>,
 }
 
 /// Found, or being looked for.
@@ -105,6 +108,8 @@ impl Uploads {
             coming: Arc::default(),
             folder: Arc::default(),
             checksums: Arc::new(Checksums::new()),
+            joins: Arc::new(Semaphore::new(join::JOINS_MAX)),
+            steps: Arc::default(),
         })
     }
 
@@ -500,11 +505,21 @@ impl Uploads {
         Ok(Arc::new(Upload { file, number, contents, found, found_bytes, sealed, syncs }))
     }
 
+    /// Grows while the disk works on any upload.
+    pub fn steps(&self) -> u64 {
+        self.steps.load(Ordering::Relaxed)
+    }
+
     /// Has work done that asks the disk.
     async fn perform<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, UploadError> + Send + 'static,
     ) -> Result<T, UploadError> {
+        let steps = self.steps.clone();
+        let work = move || {
+            steps.fetch_add(1, Ordering::Relaxed);
+            work()
+        };
         if self.blocking == Blocking::InPlace {
             let done = work();
             settle(&*self.disk).await;

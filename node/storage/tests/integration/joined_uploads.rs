@@ -38,7 +38,7 @@ impl Scene {
     }
 
     async fn join(&self, uploads: &Uploads) -> Result<(), UploadError> {
-        assert_eq!(uploads.join(&self.body.name, ID, self.parts.clone(), || {}).await?, self.body);
+        assert_eq!(uploads.join(&self.body.name, ID, self.parts.clone()).await?, self.body);
         Ok(())
     }
 
@@ -140,5 +140,15 @@ async fn damage_is_repaired_without_giving_up_intact_chunks() {
         assert_eq!(uploads.mend_end(body).await, Ok(corrupt.is_empty()));
         assert!(disk.durable(MANIFEST) == manifest);
         scene.read(&start(&disk.crash_point("repaired").power_loss(|_| false))).await;
+    }
+}
+
+#[tokio::test]
+async fn more_joins_than_the_disk_has_turns_all_end() {
+    let Scene { disk, parts, body, .. } = Scene::new().await;
+    let uploads = Uploads::open(&env(&disk, 1, Blocking::Threads)).unwrap();
+    let joins = (10..50).map(|id| uploads.join(&body.name, UploadId(id), parts.clone()));
+    for joined in futures_util::future::join_all(joins).await {
+        assert_eq!(joined.unwrap().hash, body.hash);
     }
 }
