@@ -51,7 +51,7 @@ macro_rules! backend {
         impl<O: Operations> Backend for Adapter<O> {
             async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error> {
                 let kind = if !write.is_plain() { "change" } else { write.object().map_or("delete", |_| "put") };
-                let mut written = match self.0.extensions().engine() {
+                let mut written = match self.0.engine() {
                     Some(engine) => engine.write(name, write, deadline),
                     None => Box::pin(write_released(&self.0, name.clone(), write, deadline)),
                 };
@@ -61,7 +61,7 @@ macro_rules! backend {
                 self.0.extensions().copy_chunk(from, to.0, to.1, to.2).await
             }
             async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash> {
-                self.0.extensions().engine()?.join(name, upload, parts).await
+                self.0.engine()?.join(name, upload, parts).await
             }
             fn ambient(&self) -> &Arc<dyn Ambient> {
                 &self.1

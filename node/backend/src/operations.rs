@@ -89,12 +89,6 @@ pub trait Extensions: Send + Sync {
     ) -> BoxFuture<'_, Result<Changed, Error>> {
         Box::pin(ready(Err(Error::new(Code::Invalid, "this backend keeps no versions"))))
     }
-
-    /// `None`: the backend is a released program's.
-    #[doc(hidden)]
-    fn engine(&self) -> Option<&dyn EngineCalls> {
-        None
-    }
 }
 
 /// The calls that only the engine has.
@@ -134,6 +128,7 @@ macro_rules! with_operations {
             fn life() -> u64;
             fn changes() -> Option<Arc<ChangeFeed>> { None };
             fn extensions() -> &dyn Extensions { &() };
+            fn engine() -> Option<&dyn $crate::operations::EngineCalls> { None };
         }
     };
 }

@@ -95,7 +95,12 @@ impl NewObject {
         let ((upload, size), mut head) = (self.upload.unzip(), Head::of(self));
         let restored_unix_ms = head.headers.remove(MODIFIED_ATTRIBUTE).and_then(|time| time.parse().ok());
         let size = size.unwrap_or(self.body.len() as u64);
-        let object = Object::new(head, size, self.hash, restored_unix_ms.unwrap_or(modified_unix_ms));
+        let object = Object::new(
+            head,
+            size,
+            self.hash,
+            restored_unix_ms.map_or(modified_unix_ms, |it: u64| it.max(1)),
+        );
         object.with_body(upload.map_or(Body::Inline(&self.body), Body::Upload))
     }
 

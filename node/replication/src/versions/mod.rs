@@ -12,7 +12,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::client::OpClock;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, Partition};
+use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, Partition, SHADOW};
 use holdfast_core::limit::Limit;
 use holdfast_core::listing::{Keys, Listing, Query};
 use holdfast_core::record::Record;
@@ -64,6 +64,15 @@ impl VersionStore {
     /// What the own replica holds. It may be stale or never be chosen, so it can only suggest work.
     pub async fn local_head(&self, name: &ObjectName) -> Result<Option<Record>, Error> {
         Ok(self.store.read_aside(name, false).await?.map(|(_, record)| record))
+    }
+
+    /// Whether the own replica holds an old version of any key, which shows that the cluster keeps some.
+    pub async fn holds_copies(&self) -> bool {
+        let page = self
+            .store
+            .ask_aside(|store| store.ballots(&Partition::all().collect(), SHADOW.as_bytes(), None, true))
+            .await;
+        matches!(page, Ok(Ok(page)) if !page.entries.is_empty())
     }
 
     /// As [`Self::local_head`], for a page of the keys that this node [tends](Self::tends) and that have a version. Also answers the key after

@@ -61,6 +61,10 @@ impl Engine {
         self.identity().life
     }
 
+    fn engine(&self) -> Option<&dyn EngineCalls> {
+        Some(self)
+    }
+
     /// The calls that [`Operations`] lacks.
     pub fn extensions(&self) -> &dyn Extensions {
         self
@@ -138,10 +142,6 @@ impl Extensions for Engine {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Changed, Error>> {
         Box::pin(async move { self.write(&name, Write { mutation, change, notice }, deadline).await })
-    }
-
-    fn engine(&self) -> Option<&dyn EngineCalls> {
-        Some(self)
     }
 }
 
