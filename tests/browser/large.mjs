@@ -76,8 +76,10 @@ async function takenByNodes() {
 }
 
 async function putAndCrash(page, own) {
-  page.evaluate(put, own).catch(() => undefined);
   const until = sent + Math.max(size - sent, 4 * MIB) / 2;
+  // On a busy machine the crash can come after the whole file has left.
+  await page.evaluate((bytes) => Object.assign(globalThis.chunks, { bytesLeft: bytes }), until - sent);
+  page.evaluate(put, own).catch(() => undefined);
   for (let [last, since] = [sent, Date.now()]; sent < until; [last, since] = sent > last ? [sent, Date.now()] : [last, since]) {
     if (Date.now() - since > PATIENCE) throw new Error(`nothing was sent for a minute, after ${sent} bytes`);
     await new Promise((resolve) => setTimeout(resolve, 5));
@@ -204,8 +206,13 @@ function watchWasm() {
 
 /** In the page, before anything else: tells of each chunk that is sent. */
 function watchChunks() {
-  const tell = (url, body) => {
-    if (String(url).includes(".Chunks/Write")) globalThis.onChunk(body.size ?? body.byteLength);
+  globalThis.chunks = { bytesLeft: Infinity };
+  const mayLeave = (url, body) => {
+    if (!String(url).includes(".Chunks/Write")) return true;
+    if (globalThis.chunks.bytesLeft <= 0) return false;
+    globalThis.chunks.bytesLeft -= body.size ?? body.byteLength;
+    globalThis.onChunk(body.size ?? body.byteLength);
+    return true;
   };
   const { open: openXhr, send } = XMLHttpRequest.prototype;
   XMLHttpRequest.prototype.open = function (method, url, ...rest) {
@@ -213,13 +220,11 @@ function watchChunks() {
     return openXhr.call(this, method, url, ...rest);
   };
   XMLHttpRequest.prototype.send = function (body) {
-    tell(this.url, body);
-    return send.call(this, body);
+    if (mayLeave(this.url, body)) send.call(this, body);
   };
   const plain = globalThis.fetch;
   globalThis.fetch = (url, init) => {
-    if (init?.body) tell(url, init.body);
-    return plain(url, init);
+    return !init?.body || mayLeave(url, init.body) ? plain(url, init) : new Promise(() => {});
   };
 }
 
