@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures_util::FutureExt as _;
 use holdfast_core::access::{
     Action, Caller, Denial, ImageDenial, Permit, TokenBucket, Verb, View, decide, decide_image,
     depends_on_acl, restrict, restricting_limit,

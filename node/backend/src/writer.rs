@@ -11,7 +11,6 @@ use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Version};
 use holdfast_core::versions::{Change, Changed, Clock, Keep, UNIX_MS_MIN, VersionId, Versioning, marker};
-use node_env::Ambient;
 use node_replication::{Deleted, Mutation, Write};
 use tokio::time::Instant;
 
