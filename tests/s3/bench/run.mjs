@@ -2,16 +2,16 @@
 // docs/performance.md has the commands and the results. Arguments after `--` go to `holdfast-bench s3`.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
 import { Scope } from "../../harness/scope.mjs";
 import { quantile } from "../../operations/costs.mjs";
-import { garage, holdfast, minio, seaweedfs } from "./stores.mjs";
+import { garage, holdfast, MINIO_HOST, minio, seaweedfs } from "./stores.mjs";
 
 const STORES = { s3: holdfast, native: holdfast, garage, seaweedfs, minio };
-const USAGE = `usage: run.mjs [--stores ${Object.keys(STORES)}] [--rounds N] [--binary FILE] [--baseline FILE] [--bench FILE] [-- OPTION...]`;
+const USAGE = `usage: run.mjs [--stores ${Object.keys(STORES)}] [--nodes 1|3] [--rounds N] [--binary FILE] [--baseline FILE] [--bench FILE] [-- OPTION...]`;
 process.on("uncaughtException", (error) => {
   console.error(`${error.message}\n${USAGE}`);
   process.exit(1);
@@ -24,6 +24,7 @@ const { values: options, positionals } = parseArgs({
     help: { type: "boolean" },
     baseline: { type: "string" },
     stores: { type: "string" },
+    nodes: { type: "string", default: "3" },
     rounds: { type: "string", default: "3" },
   },
 });
@@ -31,12 +32,22 @@ if (options.help) {
   console.log(USAGE);
   process.exit(0);
 }
-const known = options.baseline ? ["s3", "native"] : Object.keys(STORES);
+const known = options.baseline ? ["s3", "native"] : options.nodes === "1" ? ["s3", "native", "minio"] : Object.keys(STORES);
+assert(["1", "3"].includes(options.nodes), "--nodes takes 1 or 3");
 const names = options.stores?.split(",") ?? known;
 assert(names.every((name) => known.includes(name)), `--stores takes some of ${known}`);
 assert(Number(options.rounds) >= 1, "--rounds takes a positive number");
 // It refuses wrong options before it reaches --help.
 execFileSync(resolve(options.bench), ["s3", ...positionals, "--help"], { stdio: "pipe" });
+
+// A MinIO cluster refuses loopback addresses. In a network namespace it can have another one, and still reaches nobody.
+if (!process.env.IN_BENCH_NAMESPACE) {
+  const script = `ip link set lo up && ip address add ${MINIO_HOST}/32 dev lo && exec "$@"`;
+  const env = { ...process.env, IN_BENCH_NAMESPACE: "1" };
+  const { status, error } = spawnSync("unshare", ["--map-root-user", "--net", "sh", "-c", script, "sh", ...process.argv], { stdio: "inherit", env });
+  assert.ifError(error);
+  process.exit(status ?? 1);
+}
 
 const samples = [];
 for (let round = 1; round <= Number(options.rounds); round++) {
@@ -45,7 +56,7 @@ for (let round = 1; round <= Number(options.rounds); round++) {
     samples.push(...(await measure(name, round)));
   }
 }
-for (const [title, field] of [["per second", "per_second"], ["server CPU, µs each", "cpu_us"]]) {
+for (const [title, field] of [["per second", "per_second"], ["server CPU, µs each", "cpu_us"], ["KiB written each, by all replicas", "written_kib"]]) {
   const of = (target, workload) => samples.filter((it) => it.target === target && it.workload === workload).map((it) => it[field]);
   const cell = (name, workload) => {
     const [own, baseline] = [name, `${name}-baseline`].map((target) => of(target, workload));
@@ -65,7 +76,7 @@ async function measure(name, round) {
   const [scopes, flags] = [[], positionals.some((flag) => flag.startsWith("--rounds")) ? [] : ["--rounds=1"]];
   for (const [target, binary] of round % 2 ? sides : sides.toReversed()) {
     scopes.unshift(new Scope());
-    const { id, secret, urls, pids } = await STORES[name](scopes[0], resolve(binary));
+    const { id, secret, urls, pids } = await STORES[name](scopes[0], resolve(binary), Number(options.nodes));
     flags.push(`--target=${target},${name === "native" ? "" : id},${secret},${urls}`, `--processes=${target},${pids}`);
   }
   const bench = scopes[0].spawn("bench", resolve(options.bench), ["s3", "--json", ...flags, ...positionals]);

@@ -1,4 +1,4 @@
-// Starts each compared store on loopback, with fsync on and an empty bucket. Each resolves to `{ id, secret, urls, pids }`.
+// Starts each compared store with fsync on and an empty bucket. Each resolves to `{ id, secret, urls, pids }`.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -15,26 +15,29 @@ import { freePort } from "../../harness/ports.mjs";
 import { until, untilServing } from "../../harness/wait.mjs";
 
 const HOST = "127.0.0.1";
+export const MINIO_HOST = "192.0.2.1";
 const BUCKET = "bench";
 const REGION = "us-east-1";
 const NODES = ["n1", "n2", "n3"];
 const SEAWEEDFS_SETTLE_MS = 5000;
+const MINIO_SETTLE_MS = 20_000;
 
 const hex = (bytes) => randomBytes(bytes).toString("hex");
 const freeAddress = async () => `${HOST}:${await freePort()}`;
 
-/** Three secured nodes with peer TLS. */
-export async function holdfast(scope, binary) {
+/** Secured nodes with peer TLS. */
+export async function holdfast(scope, binary, count) {
   await run(scope, binary, "init", "keys");
   const [urls, programs] = [[], []];
-  for (const name of NODES) {
-    const node = await StorageNode.create(scope, name, ["--registry-dir=registry", "--secrets-file=keys/secrets.toml"]);
+  const registry = count > 1 ? ["--registry-dir=registry"] : [];
+  for (const name of NODES.slice(0, count)) {
+    const node = await StorageNode.create(scope, name, [...registry, "--secrets-file=keys/secrets.toml"]);
     urls.push(node.url);
     programs.push(node.spawn(binary));
   }
   await Promise.all(programs.map((program, at) => untilServing(program, `${urls[at]}/readyz`)));
   const cli = new Cli(scope, binary, urls[0], ["--token-file=keys/admin.key"]);
-  await cli.untilHealthy();
+  await cli.run("cluster", "wait", `--nodes=${count}`);
   const { stdout, stderr } = await cli.attempt("key", "create", "bench", "--role=admin");
   return withBucket({ id: stderr.match(/created key (\S+);/)[1], secret: stdout.trim(), urls }, programs);
 }
@@ -102,14 +105,18 @@ export async function seaweedfs(scope) {
   return withBucket(store, programs);
 }
 
-/** One process with three folders, which it codes as two data shards and one parity shard. */
-export async function minio(scope) {
-  const [id, secret, address] = [hex(8), hex(16), await freeAddress()];
+/** One folder for each process. Three code an object as two data shards and one parity shard. */
+export async function minio(scope, _binary, count) {
+  const [id, secret, urls] = [hex(8), hex(16), []];
+  while (urls.length < count) urls.push(`http://${MINIO_HOST}:${await freePort()}`);
   // MINIO_CI_CD lets it use folders on the root disk.
   const variables = { MINIO_ROOT_USER: id, MINIO_ROOT_PASSWORD: secret, MINIO_BROWSER: "off", MINIO_UPDATE: "off", MINIO_CI_CD: "1" };
-  const flags = ["--quiet", `--address=${address}`, "--certs-dir=certs"];
-  const program = scope.spawn("minio", "minio", ["server", ...flags, join(scope.folder, "n{1...3}")], variables);
-  return withBucket({ id, secret, urls: [`http://${address}`] }, [program]);
+  const drives = urls.map((url, at) => (count > 1 ? url : "") + join(scope.folder, NODES[at]));
+  const start = (url, at) => scope.spawn(NODES[at], "minio", ["server", "--quiet", `--address=${new URL(url).host}`, "--certs-dir=certs", ...drives], variables);
+  const store = await withBucket({ id, secret, urls }, urls.map(start));
+  // It takes puts before every process has all drives.
+  if (count > 1) await sleep(MINIO_SETTLE_MS);
+  return store;
 }
 
 async function run(scope, command, ...args) {

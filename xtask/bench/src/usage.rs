@@ -9,6 +9,15 @@ pub(crate) fn cpu(processes: &[u32]) -> Duration {
     Duration::from_secs_f64(ticks as f64 / procfs::ticks_per_second() as f64)
 }
 
+/// Bytes that all `processes` have sent to block devices so far, without the file system's journal. 0 where that is unknown.
+pub(crate) fn written_bytes(processes: &[u32]) -> u64 {
+    let of = |id| {
+        let text = std::fs::read_to_string(format!("/proc/{id}/io")).ok()?;
+        text.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse::<u64>().ok())
+    };
+    processes.iter().filter_map(of).sum()
+}
+
 /// Resident bytes of one process: now, and at most so far.
 #[cfg(target_os = "linux")]
 pub(crate) fn resident(process: u32) -> Option<(u64, u64)> {

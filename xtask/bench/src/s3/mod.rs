@@ -62,11 +62,12 @@ pub(crate) struct S3Arguments {
 struct Sample {
     target: String,
     workload: &'static str,
-    /// What the two figures count.
+    /// What the figures count.
     unit: &'static str,
     per_second: f64,
     /// Until the store is idle again. 0: unknown.
     cpu_us: f64,
+    written_kib: f64,
 }
 
 pub(crate) fn run(arguments: &S3Arguments) -> Result<(), Failure> {
@@ -113,7 +114,7 @@ async fn measure(
         ))
     });
     let samples = try_join_all(prepared).await?.into_iter().map(async |(endpoint, reads, cpu)| {
-        let began = Instant::now();
+        let (written, began) = (usage::written_bytes(&endpoint.processes), Instant::now());
         let units = workload.run(endpoint, &reads, arguments).await?;
         let per_second = units / began.elapsed().as_secs_f64();
         let cpu_us = cpu_when_idle(&endpoint.processes).await.saturating_sub(cpu).as_secs_f64() * 1e6 / units;
@@ -123,6 +124,9 @@ async fn measure(
             unit: workload.unit(),
             per_second,
             cpu_us,
+            written_kib: usage::written_bytes(&endpoint.processes).saturating_sub(written) as f64
+                / 1024.0
+                / units,
         })
     });
     try_join_all(samples).await
