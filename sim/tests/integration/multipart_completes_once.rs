@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast::{DeleteOptions, GetOptions, PutOptions};
+use holdfast::{DeleteOptions, GetOptions, LayoutChange, PutOptions};
 use http::{Request, Response};
 use sim::{SimClient, World, WorldOptions, scenario};
 use tokio::time::sleep;
@@ -71,12 +71,16 @@ scenario!(
         let before = cost(world);
         complete(world, &upload);
         assert!(cost(world) < before + (1 << 20), "{} bytes were sent or stored", cost(world) - before);
-        for _ in 0..3 {
-            assert!(world.relayout());
-            world.end_moves();
-            world.wait_whole();
-            assert_stored(world, &upload);
-        }
+        let mut holders = world.nodes();
+        holders.retain(|node| world.disk(node).files().iter().any(|file| file.ends_with(".joined")));
+        assert_eq!(holders.len(), 3);
+        let mut drain = Vec::from_iter(world.layout().unwrap().nodes.keys().copied());
+        drain.retain(|id| holders.contains(&world.node_of(*id).unwrap()));
+        let change = LayoutChange { drain, replication: Some(2), ..LayoutChange::default() };
+        world.call("c0", async move |client| client.raw().change_layout(&change).await).unwrap();
+        world.run_for(300 * SECOND);
+        assert_eq!(files(world), 2, "a plain file on each new replica, and no link");
+        assert_stored(world, &upload);
         world
             .call("c0", async |client| client.raw().delete(BUCKET, "key", DeleteOptions::default()).await)
             .unwrap();
