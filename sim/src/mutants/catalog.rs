@@ -270,7 +270,7 @@ fn item(source: &str, within: &str) -> Result<Range<usize>, String> {
     let mut start = 0;
     for line in source.split_inclusive('\n') {
         let text = line.trim_start();
-        let bare = ["pub(crate) ", "pub(super) ", "pub ", "async ", "unsafe "]
+        let bare = ["pub(crate) ", "pub(super) ", "pub(in crate::store) ", "pub ", "async ", "unsafe "]
             .iter()
             .fold(text, |text, word| text.strip_prefix(word).unwrap_or(text));
         // Not the beginning of a longer name.
