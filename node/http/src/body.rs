@@ -30,7 +30,7 @@ pub const MANY_MESSAGE_BYTES_MAX: usize = MANY_BODY_BYTES_MAX + (4 << 20);
 pub const DRAIN_BYTES_MAX: u64 = 64 << 20;
 /// Time for that.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(60);
-/// A request body that is so much behind [`BYTES_PER_S_MIN`] is given up.
+/// A request body that is so much behind `BYTES_PER_S_MIN` is given up.
 pub const BEHIND_MAX: Duration = Duration::from_secs(30);
 /// Slower than any line that somebody would use it over: who sends less holds memory that others need.
 const BYTES_PER_S_MIN: u64 = 4 << 10;

@@ -1,4 +1,4 @@
-//! The S3 API. The [`gate`] verifies and normalizes requests, `s3s` parses them, and the handlers map its calls to
+//! The S3 API. The `gate` verifies and normalizes requests, `s3s` parses them, and the handlers map its calls to
 //! [`ObjectApi`]. `docs/s3.md` lists the calls and the differences.
 
 mod absent;

@@ -55,7 +55,7 @@ impl DataKey {
         )
     }
 
-    /// [`Self::seal`], in base64.
+    /// `seal`, in base64.
     pub fn seal_text(&self, text: String, ambient: &dyn Ambient) -> String {
         BASE64_STANDARD.encode(self.seal(text.into_bytes(), ambient))
     }
