@@ -300,7 +300,7 @@ impl LocalBlobs {
         if !self.unnamed.lock().take_due(id) {
             return;
         }
-        let footer = match self.files.footer(id).await {
+        let footer = match self.files.owner(id).await {
             Ok(footer) => footer,
             Err(UploadError::Absent) => None,
             Err(error) => return self.remove_later(id, error),

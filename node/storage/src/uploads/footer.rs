@@ -53,6 +53,15 @@ impl Footer {
 
     /// Reads it, from either copy. `None`: the upload was not completed, or a loss of power took it back.
     pub(super) fn read(file: &dyn DiskFile) -> io::Result<Option<Self>> {
+        Self::find(file, |found, len| found.file_bytes() == Some(len))
+    }
+
+    /// The footer of a manifest whose extents are lost, and with them the file's length. A manifest holds no user's bytes that could pass for one.
+    pub(super) fn of_manifest(manifest: &dyn DiskFile) -> io::Result<Option<Self>> {
+        Self::find(manifest, |_, _| true)
+    }
+
+    fn find(file: &dyn DiskFile, fits: impl Fn(&Self, u64) -> bool) -> io::Result<Option<Self>> {
         let len = file.len()?;
         let begin = len.saturating_sub(END_BYTES_MAX as u64);
         let mut end = vec![0; usize::try_from(len - begin).expect("the end is short")];
@@ -62,7 +71,7 @@ impl Footer {
             (FIXED_BYTES..=FOOTER_BYTES_MAX).filter_map(|footer| end.len().checked_sub(GAP_BYTES + footer));
         let copies = iter::once(end.len()).chain(firsts);
         let mut found = copies.filter_map(|to| Self::decode(&end[..to]));
-        match (found.find(|found| found.file_bytes() == Some(len)), unread) {
+        match (found.find(|found| fits(found, len)), unread) {
             (None, Some(error)) => Err(error),
             (found, _) => Ok(found),
         }

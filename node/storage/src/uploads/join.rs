@@ -103,10 +103,7 @@ impl Uploads {
         self.folder.links.get_or_try_init(|| self.perform(create)).await?;
         for (part_id, part) in parts {
             let (disk, link, part) = (self.disk.clone(), link_path(*part_id, id), part.clone());
-            self.perform(move || { if_found(disk.remove(&link))?;
-match part { Part::Inline(bytes) => write_durably(&*disk, &link, &bytes),
-// Not every file system has hard links, so this is no failure of the disk.
-Part::Sealed(body) => disk.link(&path(body.upload), &link).map_err(|error| { tracing::warn!(%error, "cannot hard-link a part of a multipart upload; its bytes are copied"); UploadError::Absent }), } }).await?;
+            self.perform(move || link_part(&*disk, &link, &part)).await?;
         }
         Ok(())
     }
@@ -171,6 +168,18 @@ Part::Sealed(body) => disk.link(&path(body.upload), &link).map_err(|error| { tra
         let cell = self.coming.lock().entry(id).or_default().clone();
         cell.get_or_init(async || upload).await;
         Ok(body)
+    }
+}
+
+fn link_part(disk: &dyn Disk, link: &str, part: &Part) -> Result<(), UploadError> {
+    if_found(disk.remove(link))?;
+    match part {
+        Part::Inline(bytes) => write_durably(disk, link, bytes),
+        // Not every file system has hard links, so this is no failure of the disk.
+        Part::Sealed(body) => disk.link(&path(body.upload), link).map_err(|error| {
+            tracing::warn!(%error, "cannot hard-link a part of a multipart upload; its bytes are copied");
+            UploadError::Absent
+        }),
     }
 }
 

@@ -393,6 +393,19 @@ impl Uploads {
         .await
     }
 
+    /// As [`Self::footer`], also of a joined upload that cannot be opened.
+    pub async fn owner(&self, id: UploadId) -> Result<Option<Footer>, UploadError> {
+        let disk = self.disk.clone();
+        match self.footer(id).await {
+            Err(damaged @ UploadError::Damaged(_)) => {
+                let read =
+                    move || Footer::of_manifest(&*disk.open(&files::manifest_path(id), false).ok()?).ok()?;
+                self.perform(move || read().map(Some).ok_or(damaged)).await
+            }
+            footer => footer,
+        }
+    }
+
     /// When its file was written to last; `None`: that cannot be told.
     pub async fn written_unix_ms(&self, id: UploadId) -> Option<u64> {
         let disk = self.disk.clone();
@@ -418,7 +431,7 @@ impl Uploads {
         let names = self.perform(move || Ok(disk.list(FOLDER)?)).await?;
         let mut all = Vec::new();
         for id in names.iter().filter_map(|name| name.trim_end_matches(files::MANIFEST_SUFFIX).parse().ok()) {
-            match self.footer(id).await {
+            match self.owner(id).await {
                 Ok(footer) => all.push((id, footer)),
                 // Removed meanwhile, or nobody knows whose it is: then it stays.
                 Err(UploadError::Absent) => {}

@@ -152,3 +152,17 @@ async fn more_joins_than_the_disk_has_turns_all_end() {
         assert_eq!(joined.unwrap().hash, body.hash);
     }
 }
+
+#[tokio::test]
+async fn a_manifest_that_lost_both_extent_tables_still_names_its_owner_and_is_freed() {
+    let Scene { disk, parts, body, .. } = Scene::new().await;
+    let env = env(&disk, 1, Blocking::InPlace);
+    let (uploads, id) = (Uploads::open(&env).unwrap(), UploadId(10));
+    uploads.join(&body.name, id, parts).await.unwrap();
+    env.disk.open(&format!("uploads/{id}.joined"), false).unwrap().write_at(0, &[0; 8192]).unwrap();
+    assert!(uploads.footer(id).await.is_err());
+    let (_, footer) = uploads.all().await.unwrap().into_iter().find(|(it, _)| *it == id).unwrap();
+    assert_eq!(footer.unwrap().owner, body.name);
+    uploads.remove(id).await.unwrap();
+    assert_eq!(env.disk.list("joined").unwrap(), [""; 0]);
+}
