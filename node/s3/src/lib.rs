@@ -64,7 +64,7 @@ use error::OrS3 as _;
 use form::Form;
 use gate::{Gate, Routed};
 use intake::{DOCUMENT_BYTES_MAX, Intake};
-use signature::{Verifier, is_signed};
+use signature::{SigningKeys, Verifier, is_signed};
 
 pub use unsupported::is_subresource;
 
@@ -91,6 +91,7 @@ pub struct S3Port {
     ambient: Arc<dyn Ambient>,
     method: MethodMetrics,
     service: S3Service,
+    signing_keys: SigningKeys,
     options: S3Options,
     connections: Arc<OnceLock<Arc<ConnectionLimit>>>,
 }
@@ -120,6 +121,7 @@ impl S3Port {
             addressing,
             ambient,
             service: builder.build(),
+            signing_keys: SigningKeys::default(),
             options: options.clone(),
             connections,
         }
@@ -152,6 +154,7 @@ impl S3Port {
             let verifier = Verifier {
                 api: &self.backend.api,
                 options: &self.options,
+                signing_keys: &self.signing_keys,
                 now_unix_s: self.ambient.unix_ms() / 1000,
             };
             Gate { verifier, addressing: &self.addressing, intake: &intake }

@@ -16,7 +16,7 @@ use super::form::Fields;
 use super::parameters::Parameters;
 use super::{S3Options, is_form, text};
 
-pub(crate) use v4::Chain;
+pub(crate) use v4::{Chain, SigningKeys};
 
 /// S3's limits on the clock skew and on the lifetime of a presigned request.
 const SKEW_S_MAX: u64 = 900;
@@ -29,6 +29,7 @@ pub(crate) const REFUSALS: [&str; 3] =
 pub(crate) struct Verifier<'a> {
     pub(crate) api: &'a ObjectApi,
     pub(crate) options: &'a S3Options,
+    pub(crate) signing_keys: &'a SigningKeys,
     pub(crate) now_unix_s: u64,
 }
 

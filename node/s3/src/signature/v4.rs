@@ -1,8 +1,10 @@
 //! Signature Version 4: in a header, a URL or a form, and on the chunks of a body.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use http::{HeaderMap, HeaderName, HeaderValue, request};
+use parking_lot::Mutex;
 use percent_encoding::{percent_decode_str, percent_encode, utf8_percent_encode};
 use ring::digest::{Context, Digest, SHA256};
 use ring::hmac;
@@ -18,12 +20,19 @@ const EMPTY_SHA256: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495
 /// The first is part of the signature anyway, and CloudFront adds the second.
 const MAY_BE_UNSIGNED: [&str; 2] = ["x-amz-content-sha256", "x-amz-cf-id"];
 
+/// Each lasts a day for one access key. Their names are bounded by the size of a request's headers.
+const SIGNING_KEYS_MAX: usize = 64;
+
 /// A signing key with its time and scope, and the last signature that it has verified.
 pub(crate) struct Chain {
     key: hmac::Key,
     time_and_scope: String,
     previous: String,
 }
+
+/// The signing keys last derived, by secret and scope. The access key is still looked up for each request.
+#[derive(Default)]
+pub(crate) struct SigningKeys(Mutex<BTreeMap<(String, String), hmac::Key>>);
 
 /// Who says to have signed, and when.
 struct Credential<'a> {
@@ -122,15 +131,31 @@ impl<'a> Credential<'a> {
 
     /// Its key's token, and the signing key.
     async fn resolve(&self, verifier: &Verifier<'_>) -> S3Result<(String, Chain)> {
-        let (found, new_key) =
-            (verifier.key(self.id).await?, |bytes: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, bytes));
-        let root = new_key(["AWS4", &found.secret].concat().as_bytes());
-        let key =
-            self.scope.split('/').fold(root, |key, part| new_key(hmac::sign(&key, part.as_bytes()).as_ref()));
+        let found = verifier.key(self.id).await?;
+        let key = verifier.signing_keys.derive(found.secret, self.scope);
         Ok((
             found.token,
             Chain { key, time_and_scope: [self.time, "\n", self.scope].concat(), previous: String::new() },
         ))
+    }
+}
+
+impl SigningKeys {
+    fn derive(&self, secret: String, scope: &str) -> hmac::Key {
+        let name = (secret, scope.to_owned());
+        if let Some(key) = self.0.lock().get(&name) {
+            return key.clone();
+        }
+        let new_key = |bytes: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, bytes);
+        let root = new_key(["AWS4", &name.0].concat().as_bytes());
+        let key =
+            scope.split('/').fold(root, |key, part| new_key(hmac::sign(&key, part.as_bytes()).as_ref()));
+        let mut keys = self.0.lock();
+        if keys.len() == SIGNING_KEYS_MAX {
+            keys.clear();
+        }
+        keys.insert(name, key.clone());
+        key
     }
 }
 
