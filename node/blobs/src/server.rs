@@ -166,8 +166,7 @@ impl BlobServer {
             self.fetcher.wrong_chunks.inc();
         }
         let hash = hash.map_err(|error| self.blobs.judged(error))?;
-        // Who has no topology reads where it has written.
-        if let (Asker::Peer, Some(name)) = (asker, name) {
+        if let Some(name) = name {
             self.sealer.uncache_unless_home(&name, id, asked.index);
         }
         Ok(Reply::WriteChunk(v1::WriteChunkResponse { hash: hash.to_vec().into() }))

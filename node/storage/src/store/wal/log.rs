@@ -25,6 +25,9 @@ const FILL_FRAME_BYTES_MAX: usize = 64 << 10;
 const FILL_BODY_BYTES_MAX: usize = 16 << 10;
 /// Filling pauses for this many frames after either, so that a promise or delete between them does not start it.
 const FILL_PAUSE_FRAMES: u64 = 16;
+/// A frame with a larger body leaves the page cache after its sync, so that the next one reuses its pages. The memtable serves
+/// the body until the checkpoint.
+const CACHED_BODY_BYTES_MAX: usize = 256 << 10;
 
 /// The file of a segment.
 pub(in crate::store) fn segment_path(number: u64) -> String {
@@ -152,6 +155,9 @@ impl Wal {
             sometimes!(synced.is_err(), "a frame of the log cannot be synced");
             synced.map_err(|error| failed("syncing the log failed", &error))?;
             settle(disk).await;
+            if body_bytes_max > CACHED_BODY_BYTES_MAX {
+                self.file.let_go(self.end, frame.len() as u64);
+            }
         }
         self.end += frame.len() as u64;
         self.sequence += 1;
