@@ -58,6 +58,7 @@ impl Room {
 }
 
 /// A part of a body. Its room is taken as long as it lives.
+#[derive(Clone)]
 pub struct Piece {
     pub bytes: Bytes,
     pub is_last: bool,

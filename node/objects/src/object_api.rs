@@ -65,6 +65,7 @@ pub struct ObjectApi {
     budgets: Budgets,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) images: Images,
+    blocking: Blocking,
     shares: Shares,
     hooks: Option<Arc<Hooks>>,
     open_uploads: Arc<OpenUploads>,
@@ -95,6 +96,7 @@ impl ObjectApi {
             multipart: Multipart::new(backend.clone(), permits.clone(), streams.clone()),
             streams,
             images: Images::new(ImageSettings::default(), Blocking::Threads),
+            blocking: Blocking::Threads,
             shares: Shares::new(ShareStore(backend.clone()), authorizer.clone(), limiter.clone()),
             hooks: access.and_then(|access| Hooks::new(&backend, settings.clone(), access)).map(Arc::new),
             limiter,
@@ -112,7 +114,12 @@ impl ObjectApi {
     /// The same, resizing pictures as these say.
     #[must_use]
     pub fn with_images(self, settings: ImageSettings, blocking: Blocking) -> Self {
-        Self { images: Images::new(settings, blocking), ..self }
+        Self { images: Images::new(settings, blocking), blocking, ..self }
+    }
+
+    /// Where a front end may run work that takes a processor for long.
+    pub fn blocking(&self) -> Blocking {
+        self.blocking
     }
 
     /// Authenticates a request, and charges it to its caller as `slots` requests in flight, for which it may wait. Where

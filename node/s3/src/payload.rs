@@ -1,18 +1,19 @@
 //! Stores a decoded body as an object or a part. A wrong length or digest fails the body before anything is committed.
 
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use holdfast_core::error::Error;
+use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, future, stream};
+use holdfast_core::error::{Code, Error};
 use holdfast_core::record::{BODY_BYTES_MAX, Object};
 use holdfast_core::upload::OBJECT_BYTES_MAX;
 use http_body::{Frame, SizeHint};
+use node_env::Blocking;
 use node_http::body::Guarded;
-use node_http::pieces::{Room, pieces_of};
+use node_http::pieces::{Piece, Room, pieces_of};
 use node_http::streamed_put::new_body;
 use node_objects::{MultipartUpload, StreamedPut, Trailer, object_of, object_too_large};
 use s3s::dto::StreamingBlob;
@@ -25,6 +26,8 @@ use super::checksum::Digests;
 use super::error::OrS3 as _;
 use super::intake::Intake;
 
+type Pieces<'a> = BoxStream<'a, Result<Piece, Error>>;
+
 /// What a payload becomes.
 pub(crate) enum Target<'a> {
     Object(StreamedPut),
@@ -33,13 +36,17 @@ pub(crate) enum Target<'a> {
 
 /// A body that is verified as it is read.
 pub(crate) struct Payload {
+    body: Measured,
+    digests: Digests,
+}
+
+/// Fails unless it has its announced length.
+struct Measured {
     source: BoxStream<'static, S3Result<Bytes>>,
     /// The announced bytes that have not arrived.
     remaining: Option<u64>,
-    /// `None` after the end.
-    digests: Option<Digests>,
+
     intake: Intake,
-    verified: Arc<OnceLock<Attributes>>,
 }
 
 impl Payload {
@@ -49,13 +56,7 @@ impl Payload {
         size: Option<u64>,
         digests: Digests,
     ) -> Self {
-        Self {
-            source,
-            remaining: size,
-            digests: Some(digests),
-            intake: call.intake.clone(),
-            verified: Arc::default(),
-        }
+        Self { body: Measured { source, remaining: size, intake: call.intake.clone() }, digests }
     }
 
     /// The body of the request.
@@ -72,7 +73,7 @@ impl Payload {
 
     /// Returns the head of what was stored.
     pub(crate) async fn store(self, call: &Call, target: Target<'_>) -> S3Result<Object> {
-        let (api, size, verified) = (call.api(), self.remaining.unwrap_or(0), self.verified.clone());
+        let (api, size, verified) = (call.api(), self.body.remaining.unwrap_or(0), OnceLock::new());
         if size > OBJECT_BYTES_MAX {
             return Err(object_too_large()).or_s3();
         }
@@ -84,9 +85,9 @@ impl Payload {
             }
         }
         // The intake times the client.
-        let mut pieces =
-            pieces_of(Guarded::untimed(self), BODY_BYTES_MAX, &Room::of(api, &call.context.principal))
-                .boxed();
+        let pieces =
+            pieces_of(Guarded::untimed(self.body), BODY_BYTES_MAX, &Room::of(api, &call.context.principal));
+        let mut pieces = digested(call, pieces.boxed(), self.digests, &verified);
         let mut first = pieces.try_next().await.or_s3()?;
         let body = new_body(&mut first, pieces);
         let trailer = || Trailer {
@@ -103,29 +104,64 @@ impl Payload {
         };
         object_of(&record).cloned().or_s3()
     }
+}
 
+/// Passes the pieces on, the last only if the digests match. MD5 is serial and the slowest step of a put, so another thread
+/// hashes each piece while it is replicated and the next one arrives.
+fn digested<'a>(
+    call: &'a Call,
+    pieces: Pieces<'a>,
+    digests: Digests,
+    verified: &'a OnceLock<Attributes>,
+) -> Pieces<'a> {
+    let state = (pieces, future::ok(Box::new(digests)).boxed());
+    stream::try_unfold(Some(state), move |state| async move {
+        let Some((mut pieces, digests)) = state else { return Ok(None) };
+        let (mut next, mut digests) = (pieces.try_next().await?, digests.await?);
+        if let Some(piece) = next.take_if(|piece| !piece.is_last) {
+            // The whole piece, so that its memory stays charged.
+            let held = piece.clone();
+            let update = move || {
+                digests.update(held.as_ref());
+                digests
+            };
+            let digests = match call.api().blocking() {
+                Blocking::InPlace => future::ok(update()).boxed(),
+                Blocking::Threads => tokio::task::spawn_blocking(update)
+                    .map_err(|_| Error::new(Code::Unavailable, "the node is stopping"))
+                    .boxed(),
+            };
+            return Ok(Some((piece, Some((pieces, digests)))));
+        }
+        next.iter().for_each(|last| digests.update(&last.bytes));
+        let finished = digests.finish(Some(&call.intake.take_trailers()));
+        let (etag, checksum) = finished.map_err(|failure| call.intake.fail(failure))?;
+        verified.get_or_init(|| attributes::of_digests(etag, checksum));
+        Ok(next.map(|last| (last, None)))
+    })
+    .boxed()
+}
+
+impl Measured {
     fn on_next(&mut self, next: Option<Bytes>) -> S3Result<Option<Frame<Bytes>>> {
         let wrong_length = || s3_error!(IncompleteBody, "the body does not have its announced length");
-        if let (Some(data), Some(digests)) = (next, &mut self.digests) {
+        if let Some(data) = next {
             self.remaining = self
                 .remaining
                 .map(|bytes| bytes.checked_sub(data.len() as u64).ok_or_else(wrong_length))
                 .transpose()?;
-            digests.update(&data);
+
             return Ok(Some(Frame::data(data)));
         }
         if self.remaining.is_some_and(|bytes| bytes > 0) {
             return Err(wrong_length());
         }
-        if let Some(digests) = self.digests.take() {
-            let (etag, checksum) = digests.finish(Some(&self.intake.take_trailers()))?;
-            self.verified.get_or_init(|| attributes::of_digests(etag, checksum));
-        }
+
         Ok(None)
     }
 }
 
-impl http_body::Body for Payload {
+impl http_body::Body for Measured {
     type Data = Bytes;
     type Error = Error;
 
