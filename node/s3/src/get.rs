@@ -34,11 +34,15 @@ pub(crate) async fn get_object(call: &mut Call, input: GetObjectInput) -> S3Resu
         charge_for(call.api(), &call.context, &call.charge, object, range.end - range.start).await.or_s3()?;
     call.response_extensions.insert(charge);
     let metrics = call.backend.metrics.clone();
-    let pieces = opened.bytes(range).inspect_ok(move |data| metrics.count_bytes_out(data.len()));
+    let body = if let Some(bytes) = opened.at_hand(range.clone()).or_s3()? {
+        metrics.count_bytes_out(bytes.len());
+        s3s::Body::from(bytes)
+    } else {
+        let pieces = opened.bytes(range).inspect_ok(move |data| metrics.count_bytes_out(data.len()));
+        s3s::Body::http_body_unsync(StreamBody::new(pieces.map_ok(http_body::Frame::data)))
+    };
     Ok(GetObjectOutput {
-        body: Some(
-            s3s::Body::http_body_unsync(StreamBody::new(pieces.map_ok(http_body::Frame::data))).into(),
-        ),
+        body: Some(body.into()),
         last_modified: Some(timestamp(object.modified_unix_ms)),
         metadata: Some(object.metadata.clone().into_iter().collect()),
         ..Default::default()

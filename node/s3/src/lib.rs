@@ -165,8 +165,9 @@ impl S3Port {
         let response = match guarded.await {
             Ok(None) => HttpResponse::default(),
             Ok(Some((request, form))) => {
-                keep_alive::respond(self.call(request, form, intake.clone(), id.clone()), || intake.is_slow())
-                    .await
+                let is_read = request.method().is_safe();
+                let call = self.call(request, form, intake.clone(), id.clone());
+                if is_read { call.await } else { keep_alive::respond(call, || intake.is_slow()).await }
             }
             Err(refusal) => {
                 let (response, code) = error::finish(Err(refusal), None, &id);
