@@ -276,6 +276,8 @@ impl<T: Message> Shared<T> {
             }
             let message = queue.pop_front().expect("its length was just asked");
             self.queued_bytes -= bytes;
+            // At once: the fields behind a body would double the buffer, and copy the body again.
+            self.frame.reserve(1 + prost::length_delimiter_len(bytes) + bytes);
             prost::encoding::message::encode(MESSAGES_FIELD, &message, &mut self.frame);
         }
         let Some(len) = self.frame.len().checked_sub(size_of::<u32>()) else { return Ok(()) };
