@@ -244,6 +244,8 @@ fn absolute_url(is_https: bool, headers: &HeaderMap, path: &str) -> String {
     text(headers, "host").map_or(path.to_owned(), |host| format!("{scheme}://{host}{path}"))
 }
 
+/// A request has few headers, so a scan is faster than parsing and hashing the name.
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    headers.get(name).map(|value| str::from_utf8(value.as_bytes()).unwrap_or("\u{fffd}"))
+    let (_, value) = headers.iter().find(|(own, _)| own.as_str().eq_ignore_ascii_case(name))?;
+    Some(str::from_utf8(value.as_bytes()).unwrap_or("\u{fffd}"))
 }

@@ -50,6 +50,9 @@ pub(crate) fn request(parts: &mut request::Parts, parameters: Parameters) -> S3R
     headers.remove(AUTHORIZATION);
     latin1_to_utf8(headers);
     let stored_headers = STORED_HEADERS.map(|name| {
+        if text(headers, name).is_none() {
+            return String::new();
+        }
         let value = Vec::from_iter(
             headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes())),
         )
