@@ -2,10 +2,12 @@
 //!
 //! A change returns after about a second, when it is in force on the nodes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::error::Code;
+use holdfast_core::error::{Code, Invalid};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_proto::v1;
 use holdfast_proto::v1::access_client::AccessClient;
 
@@ -78,8 +80,7 @@ impl Client {
 
     /// Creates an access key. Its token is not shown again.
     pub async fn create_key(&self, key: AccessKey) -> Result<NewKey, Error> {
-        let request = v1::CreateKeyRequest { request_id: self.request_id(), key: Some(key) };
-        changed(call!(self, AccessClient, create_key, request, CHANGE_WORK_MS))
+        self.add_key(key, None, 0).await
     }
 
     /// Creates an access key with S3 credentials that an app already has. Importing the same key again changes nothing.
@@ -89,18 +90,58 @@ impl Client {
         access_key_id: &str,
         secret_access_key: &str,
     ) -> Result<NewKey, Error> {
+        self.add_key(key, Some((access_key_id, secret_access_key)), 0).await
+    }
+
+    /// Creates a key that stops working at this time, with its signed URLs and share links. `imported`: the id and secret of
+    /// [`Self::import_key`].
+    pub async fn create_expiring_key(
+        &self,
+        key: AccessKey,
+        imported: Option<(&str, &str)>,
+        expires_unix_ms: u64,
+    ) -> Result<NewKey, Error> {
+        // An older node would create a key that never expires.
+        if self.cluster_status().await?.feature_level < FeatureLevel::PINS.number() {
+            return Err(
+                Invalid::new("a key that expires needs feature level 4: upgrade every node first").into()
+            );
+        }
+        self.add_key(key, imported, expires_unix_ms.max(1)).await
+    }
+
+    async fn add_key(
+        &self,
+        key: AccessKey,
+        imported: Option<(&str, &str)>,
+        expires_unix_ms: u64,
+    ) -> Result<NewKey, Error> {
+        let (request_id, key) = (self.request_id(), Some(key));
+        let Some((id, secret)) = imported else {
+            let request = v1::CreateKeyRequest { request_id, key, expires_unix_ms };
+            return changed(call!(self, AccessClient, create_key, request, CHANGE_WORK_MS));
+        };
         let request = v1::ImportKeyRequest {
-            request_id: self.request_id(),
-            key: Some(key),
-            access_key_id: access_key_id.to_owned(),
-            secret_access_key: secret_access_key.to_owned(),
+            request_id,
+            key,
+            access_key_id: id.to_owned(),
+            secret_access_key: secret.to_owned(),
+            expires_unix_ms,
         };
         changed(call!(self, AccessClient, import_key, request, CHANGE_WORK_MS))
     }
 
+    /// When the keys that expire do so, in Unix milliseconds, by their ids.
+    pub async fn key_expiries(&self) -> Result<BTreeMap<String, u64>, Error> {
+        Ok(call!(self, AccessClient, list_keys, v1::ListKeysRequest {}, 0)?
+            .expires_unix_ms
+            .into_iter()
+            .collect())
+    }
+
     /// The access keys, each with its access key id for S3: the imported one, or else its own.
     pub async fn keys_with_s3_ids(&self) -> Result<Vec<(AccessKey, String)>, Error> {
-        let v1::ListKeysResponse { keys, imported_ids } =
+        let v1::ListKeysResponse { keys, imported_ids, .. } =
             call!(self, AccessClient, list_keys, v1::ListKeysRequest {}, 0)?;
         Ok(keys
             .iter()

@@ -60,6 +60,12 @@ impl Client {
         Ok(call!(self, AccessClient, export_settings, request, CHANGE_WORK_MS)?.json)
     }
 
+    /// Tells the cluster, for its metrics, that a backup of `bucket` has succeeded; if that is empty, of everything.
+    pub async fn record_backup(&self, bucket: &str) -> Result<(), Error> {
+        let request = v1::RecordBackupRequest { request_id: self.request_id(), bucket: bucket.to_owned() };
+        changed(call!(self, AccessClient, record_backup, request, CHANGE_WORK_MS)).map(drop)
+    }
+
     /// Adds the exported settings that the cluster lacks, in one change. It replaces no key or issuer, and revives none
     /// that was removed. Needs [`Self::use_attributes`].
     pub async fn import_settings(

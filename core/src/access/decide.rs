@@ -70,6 +70,10 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
             Limits { max_size: link.max_size, ..Limits::default() }.check(action)?;
             link.rules.is_none()
         }
+        // Not even what anybody may: its writes could carry owners and locks, as those of a restore do.
+        Caller::Backup if !caller.has_in_scope(action.bucket, action.key, action.verb) => {
+            return Err(Denial::NoGrant);
+        }
         _ => caller.has_in_scope(action.bucket, action.key, action.verb),
     };
     let is_public =
@@ -160,6 +164,7 @@ impl Caller {
     pub fn has_in_scope(&self, bucket: &str, key: &str, verb: Verb) -> bool {
         match self {
             Self::Admin => true,
+            Self::Backup => matches!(verb, Verb::Read | Verb::List | Verb::History),
             Self::Key { bucket: own, prefix, verbs } => {
                 own.as_ref().is_none_or(|own| own == bucket)
                     && key.starts_with(prefix)

@@ -108,6 +108,8 @@ pub enum Caller {
     Link(Link),
     /// May see status and metrics.
     Monitor,
+    /// May read all objects, versions and settings, and change none.
+    Backup,
     /// May do everything.
     Admin,
 }

@@ -13,7 +13,7 @@ use node_env::Ambient;
 use node_env::trail::{Stage, timed};
 use node_settings::credentials::{Credentials, S3Key};
 use node_settings::data_key::DataKey;
-use node_settings::document::{Document, Snapshot};
+use node_settings::document::{Document, Snapshot, StoredKey};
 use node_settings::issuer::{KeyCache, StoredIssuer};
 use node_settings::jwt::{Verified, claims_bytes, verify_jwt};
 use node_settings::store::SettingsStore;
@@ -182,7 +182,9 @@ impl Authenticator {
                 known => known.map(|(identity, ..)| identity.id),
             };
         let (identity, expires) = if token.starts_with(KEY_PREFIX) {
-            (self.access_key(token, &settings)?, u64::MAX)
+            let key = self.access_key(token, &settings)?;
+            let expires = key.expires_unix_ms;
+            (key, expires)
         } else if token.starts_with(LINK_PREFIX) {
             let identity = unexpired(
                 LinkToken::verify(token, &self.data_key).ok_or(ALTERED)?,
@@ -235,7 +237,7 @@ impl Authenticator {
     /// Errors if the key or issuer that vouches for `identity` is gone.
     pub(crate) fn check_authority(&self, identity: &Identity, document: &Document) -> Result<(), Error> {
         let stands = match identity.authority.split_once(':') {
-            Some(("key", id)) => document.keys.contains_key(id),
+            Some(("key", id)) => document.keys.get(id).map(|key| self.expiry_of(key)).transpose()?.is_some(),
             Some(("issuer", _)) => document
                 .issuers
                 .iter()
@@ -261,7 +263,17 @@ impl Authenticator {
         }
         let key =
             settings.document.keys.get(id).ok_or_else(|| unauthenticated("the access key was revoked"))?;
-        Ok(Identity::new(key.caller()?, format!("key {id}"), format!("key:{id}"), Some(format!("key:{id}"))))
+        let identity =
+            Identity::new(key.caller()?, format!("key {id}"), format!("key:{id}"), Some(format!("key:{id}")));
+        Ok(Identity { expires_unix_ms: self.expiry_of(key)?, ..identity })
+    }
+
+    /// Errors if it has passed.
+    fn expiry_of(&self, key: &StoredKey) -> Result<u64, Error> {
+        match key.expires_unix_ms {
+            Some(at) if at <= self.ambient.unix_ms() => Err(unauthenticated("the access key has expired")),
+            at => Ok(at.unwrap_or(u64::MAX)),
+        }
     }
 
     async fn user(&self, token: &str, settings: &Snapshot, now: u64) -> Result<(Identity, u64), Error> {

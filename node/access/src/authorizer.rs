@@ -138,7 +138,9 @@ impl Authorizer {
 
     /// See `ObjectApi::allow_attributes`.
     pub fn allow_attributes(&self, principal: &mut Principal) -> Result<(), Error> {
-        self.check_admin(&RequestContext::new(principal.clone()))?;
+        if *principal.caller() != Caller::Backup {
+            self.check_admin(&RequestContext::new(principal.clone()))?;
+        }
         self.backend.ready()?;
         if self.backend.feature_level() < FeatureLevel::USAGE {
             return Err(Error::new(

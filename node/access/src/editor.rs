@@ -18,6 +18,7 @@ use node_settings::data_key::DataKey;
 use node_settings::document::{Document, StoredBucket, StoredKey};
 use node_settings::issuer::{Fetch, StoredIssuer};
 use node_settings::store::FRESH_FOR;
+use node_settings::undo_config::YEAR_MS;
 use node_settings::undo_config::dated_rules;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -31,6 +32,8 @@ use crate::share_store::ShareStore;
 const KEY_NAME_BYTES_MAX: usize = 128;
 /// Buckets that are checked for an object at a time.
 const PROBES: usize = 16;
+/// Buckets whose last backup is remembered. Each is a time series.
+const BACKUPS_MAX: usize = 100;
 
 /// Edits the settings for one request. Only `AdminApi::settings` hands one out, after checking the caller.
 pub struct SettingsEditor<'a> {
@@ -118,13 +121,14 @@ impl<'a> SettingsEditor<'a> {
 
     /// The same, with given S3 credentials. Importing the same key again changes nothing.
     pub async fn import_key(&self, request: v1::ImportKeyRequest) -> Result<v1::CreateKeyResponse, Error> {
-        let v1::ImportKeyRequest { request_id, key, access_key_id, secret_access_key } = request;
+        let v1::ImportKeyRequest { request_id, key, access_key_id, secret_access_key, expires_unix_ms } =
+            request;
         if self.backend.feature_level() < FeatureLevel::USAGE {
             return Err(invalid("importing a key needs feature level 3: upgrade every node first"));
         }
         let credentials = Credentials::new(&access_key_id, &secret_access_key)?;
         self.authorizer.authenticator.iter().try_for_each(|it| it.check_import(&credentials))?;
-        self.add_key(v1::CreateKeyRequest { request_id, key }, Some(credentials)).await
+        self.add_key(v1::CreateKeyRequest { request_id, key, expires_unix_ms }, Some(credentials)).await
     }
 
     async fn add_key(
@@ -149,10 +153,17 @@ impl<'a> SettingsEditor<'a> {
             bucket,
             prefix,
             verbs,
+            expires_unix_ms: Some(request.expires_unix_ms).filter(|at| *at > 0),
             s3,
             created_unix_ms: self.backend.ambient().unix_ms(),
         };
         key.caller()?;
+        if key
+            .expires_unix_ms
+            .is_some_and(|at| at <= key.created_unix_ms || at - key.created_unix_ms > 100 * YEAR_MS)
+        {
+            return Err(invalid("a key must expire in the future, and within 100 years"));
+        }
         // From the request, so that a retry gives the same key.
         let id = data_key.mac("holdfast access key id", &request.request_id).to_hex()[..20].to_owned();
         let namesake = |document: &Document| Some(document.key_named(&key.s3.as_ref()?.id)?.0.clone());
@@ -179,11 +190,13 @@ impl<'a> SettingsEditor<'a> {
         let stored = self.document().await?.keys;
         let imported_ids =
             stored.iter().filter_map(|(id, key)| Some((id.clone(), key.s3.as_ref()?.id.clone()))).collect();
+        let expires_unix_ms =
+            stored.iter().filter_map(|(id, key)| Some((id.clone(), key.expires_unix_ms?))).collect();
         let keys = stored.into_iter().map(|(id, key)| {
             let StoredKey { name, role, bucket, prefix, verbs, created_unix_ms, .. } = key;
             v1::AccessKey { id, name, role, bucket, prefix, verbs, created_unix_ms }
         });
-        Ok(v1::ListKeysResponse { keys: keys.collect(), imported_ids })
+        Ok(v1::ListKeysResponse { keys: keys.collect(), imported_ids, expires_unix_ms })
     }
 
     /// Revokes an access key.
@@ -266,6 +279,24 @@ impl<'a> SettingsEditor<'a> {
             &**self.backend.ambient(),
         );
         Ok(v1::ExportedSettings { json: serde_json::to_string(&export).expect("it is text and numbers") })
+    }
+
+    /// Notes that a backup has just succeeded.
+    pub async fn record_backup(&self, request: v1::RecordBackupRequest) -> Result<v1::Changed, Error> {
+        let v1::RecordBackupRequest { request_id, bucket } = request;
+        if !bucket.is_empty() {
+            BucketName::new(&bucket)?;
+        }
+        let record = |Document { backups, .. }: &mut Document| {
+            backups.insert(bucket.clone(), self.backend.ambient().unix_ms());
+            if backups.len() > BACKUPS_MAX
+                && let Some((oldest, _)) = backups.iter().min_by_key(|(name, at)| (name.is_empty(), **at))
+            {
+                backups.remove(&oldest.clone());
+            }
+            Ok(())
+        };
+        self.write("record backup", &bucket, &request_id, &record).await.map(|()| v1::Changed::default())
     }
 
     /// Adds the settings of a backup that the cluster lacks.

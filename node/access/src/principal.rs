@@ -81,7 +81,7 @@ impl Identity {
             Caller::User { claims, .. } => claims_bytes(claims),
             Caller::Link(link) => link.key.len() + 16 * link.rules.as_ref().map_or(0, Vec::len),
             Caller::Key { prefix, .. } => prefix.len(),
-            Caller::Anonymous | Caller::Monitor | Caller::Admin => 0,
+            Caller::Anonymous | Caller::Monitor | Caller::Backup | Caller::Admin => 0,
         };
         size_of::<Self>() + 256 + 2 * self.label.len() + rights
     }
@@ -192,7 +192,7 @@ impl Principal {
         match self.caller() {
             Caller::User { .. } => self.identity.as_ref().map(|identity| identity.id),
             Caller::Anonymous | Caller::Link(_) => Some(self.at_address()),
-            Caller::Key { .. } | Caller::Monitor | Caller::Admin => None,
+            Caller::Key { .. } | Caller::Monitor | Caller::Backup | Caller::Admin => None,
         }
     }
 

@@ -84,6 +84,13 @@ pub async fn backup(
     let generation = draft.commit(&settings)?;
     // What is left there is of objects that were replaced, and the next run empties it as well.
     drop(fs::remove_dir_all(folder.partial_path()));
+    if generation.summary.failed == 0
+        && let Err(error) = client.record_backup(bucket).await
+    {
+        observer.on_warning(&format!(
+            "the backup is complete, but the cluster's metrics do not show it: {error}"
+        ));
+    }
     Ok(BackedUp {
         generation,
         transferred: fetcher.transferred.get(),

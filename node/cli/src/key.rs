@@ -12,6 +12,7 @@ use super::bucket::Listed;
 use super::read_text;
 use crate::bucket::Named;
 use crate::failure::Failure;
+use crate::moment::parse_end;
 use crate::output::{print, print_json, print_rows, time_text};
 
 /// The commands on access keys.
@@ -21,8 +22,8 @@ pub enum KeyCommand {
     Create {
         #[command(flatten)]
         key: Named,
-        /// data: objects. monitor: status and metrics. admin: everything
-        #[arg(long, default_value = "data", value_parser = ["data", "monitor", "admin"])]
+        /// data: objects. monitor: status and metrics. backup: reads everything. admin: everything
+        #[arg(long, default_value = "data", value_parser = ["data", "monitor", "backup", "admin"])]
         role: String,
         /// The only bucket of a data key [default: all]
         #[arg(long, value_parser = BucketName::new)]
@@ -33,6 +34,9 @@ pub enum KeyCommand {
         /// What a data key may do: read, list, create, replace, delete, share, history, purge [default: the first five]
         #[arg(long, value_delimiter = ',')]
         verbs: Vec<Verb>,
+        /// When the key, its signed URLs and its links stop working: 90d, or a time such as 2030-01-31T12:00Z [default: never]
+        #[arg(long, value_name = "TIME", value_parser = parse_end)]
+        expires: Option<u64>,
         /// Import S3 credentials that an app already has: their access key id
         #[arg(long, value_name = "ID", requires = "secret_file")]
         access_key_id: Option<String>,
@@ -59,6 +63,7 @@ impl KeyCommand {
                 bucket,
                 prefix,
                 verbs,
+                expires,
                 access_key_id,
                 secret_file,
                 json,
@@ -75,11 +80,13 @@ impl KeyCommand {
                     verbs,
                     ..AccessKey::default()
                 };
-                let created = match access_key_id.as_ref().zip(secret_file.as_ref()) {
-                    Some((id, file)) => {
-                        connection.client()?.import_key(key, id, read_text(file)?.trim()).await?
-                    }
-                    None => connection.client()?.create_key(key).await?,
+                let (client, secret) =
+                    (connection.client()?, secret_file.as_deref().map(read_text).transpose()?);
+                let created = match (access_key_id.as_deref().zip(secret.as_deref().map(str::trim)), expires)
+                {
+                    (imported, Some(at)) => client.create_expiring_key(key, imported, *at).await?,
+                    (Some((id, secret)), None) => client.import_key(key, id, secret).await?,
+                    (None, None) => client.create_key(key).await?,
                 };
                 if *json {
                     return print_json(&json!({ "id": created.id, "token": created.token }));
@@ -93,11 +100,25 @@ impl KeyCommand {
                 }
                 print(format!("{}\n", created.token).as_bytes())
             }
-            Self::List(Listed { json, connection }) => print_rows(
-                connection.client()?.keys_with_s3_ids().await?.iter().map(row).collect(),
-                &["id", "name", "role", "bucket", "prefix", "verbs", "created", "access_key_id"],
-                *json,
-            ),
+            Self::List(Listed { json, connection }) => {
+                let client = connection.client()?;
+                let (keys, expiries) = (client.keys_with_s3_ids().await?, client.key_expiries().await?);
+                print_rows(
+                    keys.iter().map(|key| row(key, expiries.get(&key.0.id).copied())).collect(),
+                    &[
+                        "id",
+                        "name",
+                        "role",
+                        "bucket",
+                        "prefix",
+                        "verbs",
+                        "created",
+                        "access_key_id",
+                        "expires",
+                    ],
+                    *json,
+                )
+            }
             Self::Revoke(Named { name, connection }) => {
                 let client = connection.client()?;
                 let keys = client.keys_with_s3_ids().await?;
@@ -125,7 +146,7 @@ fn id_of<'a>(name_or_id: &'a str, keys: &'a [(AccessKey, String)]) -> Result<&'a
     }
 }
 
-fn row((key, s3_id): &(AccessKey, String)) -> serde_json::Value {
+fn row((key, s3_id): &(AccessKey, String), expires_unix_ms: Option<u64>) -> serde_json::Value {
     json!({
         "id": key.id,
         "access_key_id": s3_id,
@@ -135,5 +156,6 @@ fn row((key, s3_id): &(AccessKey, String)) -> serde_json::Value {
         "prefix": key.prefix,
         "verbs": key.verbs,
         "created": time_text(key.created_unix_ms),
+        "expires": expires_unix_ms.map(time_text),
     })
 }

@@ -13,6 +13,12 @@ pub(super) fn parse_lifetime(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_secs(left.as_secs() + 1))
 }
 
+/// The same, as the Unix milliseconds of that end.
+pub(super) fn parse_end(text: &str) -> Result<u64, String> {
+    let left = parse_lifetime(text)?;
+    Ok(unix_ms(parse_time(text).ok().or(SystemTime::now().checked_add(left)).ok_or("that is too far ahead")?))
+}
+
 /// A time, or how long ago it was.
 pub(super) fn parse_past(text: &str) -> Result<SystemTime, String> {
     if text.contains(['-', ':']) {

@@ -32,6 +32,7 @@ pub mod reply;
 pub mod route;
 mod stall;
 pub mod status;
+mod status_metrics;
 pub mod streamed_put;
 mod transit;
 pub mod view;

@@ -49,7 +49,7 @@ impl fmt::Debug for LimitCollector {
     }
 }
 
-fn gauges<'a>(
+pub(crate) fn gauges<'a>(
     encoder: &mut DescriptorEncoder<'_>,
     (name, help): (&str, &str),
     label: &str,
@@ -57,8 +57,10 @@ fn gauges<'a>(
 ) -> fmt::Result {
     let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
     for (of, value) in values {
-        ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX))
-            .encode(family.encode_family(&[(label, of)])?)?;
+        ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX)).encode(family.encode_family(&[(
+            label,
+            of.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n"),
+        )])?)?;
     }
     Ok(())
 }

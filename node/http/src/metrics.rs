@@ -19,6 +19,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
 use crate::limit_metrics::LimitCollector;
+use crate::status_metrics::StatusCollector;
 
 /// Upper bounds of the latency histogram, in seconds: from a memory hit to the default deadline.
 const LATENCY_BOUNDS_S: [f64; 16] =
@@ -161,6 +162,7 @@ struct Inner {
     bytes_out: Counter,
     cluster: ClusterGauges,
     report: ReportCollector,
+    status: StatusCollector,
     limits: LimitCollector,
     connections_refused: Counter,
 }
@@ -216,6 +218,8 @@ impl Metrics {
         cluster.register(&mut registry);
         let report = ReportCollector::default();
         registry.register_collector(Box::new(report.clone()));
+        let status = StatusCollector::default();
+        registry.register_collector(Box::new(status.clone()));
         let (limits, connections_refused) = (LimitCollector::default(), Counter::default());
         registry.register_collector(Box::new(limits.clone()));
         let help = "Connections refused because their caller or address had too many";
@@ -231,6 +235,7 @@ impl Metrics {
             bytes_out,
             cluster,
             report,
+            status,
             limits,
             connections_refused,
         };
@@ -245,6 +250,7 @@ impl Metrics {
     /// The text that Prometheus reads (OpenMetrics 1.0), with the cluster as it is now.
     pub fn encode(&self, status: &v1::StatusResponse) -> String {
         self.inner.cluster.set(status);
+        self.inner.status.0.lock().clone_from(status);
         let own = status.nodes.iter().find(|node| node.node_id == status.node_id);
         *self.inner.report.0.lock() = own.and_then(|node| node.report);
         let mut text = String::new();

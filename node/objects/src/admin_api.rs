@@ -95,6 +95,7 @@ impl AdminApi {
         self.check_monitor(context)?;
         Ok(v1::StatusResponse {
             access_warning: self.warning.clone(),
+            backups_unix_ms: self.settings.last_known().document.backups.clone().into_iter().collect(),
             settings_bytes: self.settings.last_known().bytes as u64,
             ..self.backend.status(with_places).await
         })
@@ -169,7 +170,32 @@ impl AdminApi {
 
     /// As [`SettingsEditor::list_buckets`]. Any page may list those of an open cluster, as it may their objects.
     pub async fn list_buckets(&self, context: &RequestContext) -> Result<v1::ListBucketsResponse, Error> {
-        self.settings(&self.authorizer.for_any_page(context))?.list_buckets().await
+        self.for_backup(&self.authorizer.for_any_page(context))?.list_buckets().await
+    }
+
+    /// As [`SettingsEditor::export_settings`], also for a backup key.
+    pub async fn export_settings(
+        &self,
+        context: &RequestContext,
+        request: v1::ExportSettingsRequest,
+    ) -> Result<v1::ExportedSettings, Error> {
+        self.for_backup(context)?.export_settings(request).await
+    }
+
+    /// As [`SettingsEditor::record_backup`], also for a backup key.
+    pub async fn record_backup(
+        &self,
+        context: &RequestContext,
+        request: v1::RecordBackupRequest,
+    ) -> Result<v1::Changed, Error> {
+        self.for_backup(context)?.record_backup(request).await
+    }
+
+    fn for_backup<'a>(&'a self, context: &'a RequestContext) -> Result<SettingsEditor<'a>, Error> {
+        match context.principal.caller() {
+            Caller::Backup => Ok(SettingsEditor::new(context, &self.authorizer, None)),
+            _ => self.settings(context),
+        }
     }
 
     /// The calls on buckets, keys and issuers. They need an admin key as soon as the node has secrets, also while access

@@ -66,7 +66,7 @@ impl<'a> Buckets<'a> {
     /// The buckets in the scope of the caller's key.
     pub async fn list(&self) -> Result<Vec<v1::Bucket>, Error> {
         let scope = match self.authorizer.caller(self.context) {
-            Caller::Admin => &None,
+            Caller::Admin | Caller::Backup => &None,
             Caller::Key { bucket, .. } => bucket,
             _ => {
                 return Err(self.authorizer.logged(

@@ -167,7 +167,7 @@ impl Shares {
             (_, Caller::Anonymous) => {
                 Error::new(Code::Unauthenticated, "a token is needed to manage share links")
             }
-            (_, Caller::Link(_) | Caller::Monitor) => {
+            (_, Caller::Link(_) | Caller::Monitor | Caller::Backup) => {
                 Error::new(Code::Forbidden, "this token has no share links")
             }
         };

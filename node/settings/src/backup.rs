@@ -66,7 +66,7 @@ impl Export {
             document.hooks.retain(|_, hook| hook.bucket == bucket);
             document = Document { buckets: document.buckets, hooks: document.hooks, ..Document::default() };
         }
-        let Document { buckets, mut keys, mut issuers, removed, hooks, requests: _ } = document;
+        let Document { buckets, mut keys, mut issuers, removed, hooks, requests: _, backups: _ } = document;
         let imported = keys.values_mut().filter_map(|key| Some(&mut key.s3.as_mut()?.secret));
         for secret in issuers
             .values_mut()

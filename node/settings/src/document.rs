@@ -31,6 +31,9 @@ pub struct Document {
     pub removed: BTreeMap<String, u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hooks: BTreeMap<String, StoredHook>,
+    /// When the last backup of each bucket ended. The empty name is the whole cluster. From feature level 4.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub backups: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -59,6 +62,9 @@ pub struct StoredKey {
     /// Imported ones. Its own id stays random, so that importing an id again revives no token, URL or ownership.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<Credentials>,
+    /// From feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_unix_ms: Option<u64>,
 }
 
 impl Document {
@@ -87,11 +93,12 @@ impl StoredKey {
     pub fn caller(&self) -> Result<Caller, Error> {
         let has_scope = !(self.bucket.is_empty() && self.prefix.is_empty() && self.verbs.is_empty());
         match &*self.role {
-            "admin" | "monitor" if has_scope => {
+            "admin" | "monitor" | "backup" if has_scope => {
                 Err(invalid("only a data key has a bucket, a prefix or verbs"))
             }
             "admin" => Ok(Caller::Admin),
             "monitor" => Ok(Caller::Monitor),
+            "backup" => Ok(Caller::Backup),
             "data" if self.verbs.is_empty() => Err(invalid("a data key needs at least one verb")),
             "data" => Ok(Caller::Key {
                 bucket: (!self.bucket.is_empty())
@@ -101,7 +108,7 @@ impl StoredKey {
                 prefix: self.prefix.clone(),
                 verbs: parse_verbs(&self.verbs)?,
             }),
-            _ => Err(invalid("a key's role must be admin, monitor or data")),
+            _ => Err(invalid("a key's role must be admin, monitor, backup or data")),
         }
     }
 }

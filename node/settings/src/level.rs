@@ -36,6 +36,7 @@ const UNITS: &[&str] = &["", "k", "K", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"];
 pub(crate) fn check_level(document: &Value, level: FeatureLevel) -> Result<(), Error> {
     let (needed, known) = match level {
         _ if level >= FeatureLevel::PINS => return Ok(()),
+        _ if let Some(name) = field_of_level_4(document) => (FeatureLevel::PINS, Err(name.to_owned())),
         FeatureLevel::USAGE => (FeatureLevel::PINS, known_at_level_3(document)),
         _ => (FeatureLevel::USAGE, known_at_level_2(document)),
     };
@@ -44,6 +45,14 @@ pub(crate) fn check_level(document: &Value, level: FeatureLevel) -> Result<(), E
             "{name:?} needs feature level {needed}, and the cluster is at {level}: upgrade every node first"
         ))
     })
+}
+
+fn field_of_level_4(document: &Value) -> Option<&'static str> {
+    let mut keys = document["keys"].as_object().into_iter().flat_map(|keys| keys.values());
+    let of_key = |key: &Value| {
+        key.get("expires_unix_ms").map(|_| "expires").or((key["role"] == "backup").then_some("backup"))
+    };
+    keys.find_map(of_key).or(document.get("backups").map(|_| "backups"))
 }
 
 /// Errors with the first duration or date whose spelling 0.2.0 refuses.
@@ -121,6 +130,18 @@ mod tests {
 
     const RULE: &str =
         "[[allow]]\nprefix = 'a/'\nverbs = ['read']\nmax-size = 1\nclaims = { any.name = 1 }\n";
+
+    #[test]
+    fn backups_and_expiring_keys_wait_for_level_4() {
+        for document in [
+            json!({ "keys": { "k": { "role": "backup" } } }),
+            json!({ "keys": { "k": { "expires_unix_ms": 1 } } }),
+            json!({ "backups": { "": 1 } }),
+        ] {
+            let levels = [FeatureLevel::HEADERS, FeatureLevel::USAGE, FeatureLevel::PINS];
+            assert_eq!(levels.map(|level| check_level(&document, level).is_ok()), [false, false, true]);
+        }
+    }
 
     fn with_config(config: &str) -> Value {
         json!({ "buckets": { "b": { "config": config, "created_unix_ms": 1 } } })

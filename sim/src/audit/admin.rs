@@ -41,7 +41,11 @@ pub(super) async fn prepare(turn: &mut Turn<'_>) -> Checked {
         let made = ask!(turn, Step, [key], |s| {
             s.admin
                 .settings(&s.context)?
-                .create_key(v1::CreateKeyRequest { request_id: s.request_id(), key: Some(key) })
+                .create_key(v1::CreateKeyRequest {
+                    request_id: s.request_id(),
+                    key: Some(key),
+                    expires_unix_ms: 0,
+                })
                 .await
         });
         let v1::CreateKeyResponse { id, token } = made.map_err(|error| error.to_string())?;

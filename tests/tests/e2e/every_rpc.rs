@@ -53,6 +53,7 @@ const CLIENTS: &[[&str; 4]] = &[
     ["Access/DeleteIssuer", "deleteIssuer", "delete_issuer", "issuer delete"],
     ["Access/ExportSettings", FOR_BACKUPS, "export_settings", "backup"],
     ["Access/ImportSettings", FOR_BACKUPS, "import_settings", "restore"],
+    ["Access/RecordBackup", FOR_BACKUPS, "record_backup", "backup"],
     ["Access/Explain", "explain", "explain", "explain"],
     ["Access/Sign", "signedUrl", "sign", "sign"],
     ["Access/CreateSigner", "signer", "signer", "-for programs that show many objects; `sign` makes one URL"],

@@ -39,6 +39,16 @@ macro_rules! serve {
                 answer(self.admin.list_buckets(&open(request)?.1).await)
             }
 
+            async fn export_settings(&self, request: Request<v1::ExportSettingsRequest>) -> Result<Response<v1::ExportedSettings>, Status> {
+                let (request, context) = open(request)?;
+                answer(self.admin.export_settings(&context, request).await)
+            }
+
+            async fn record_backup(&self, request: Request<v1::RecordBackupRequest>) -> Result<Response<v1::Changed>, Status> {
+                let (request, context) = open(request)?;
+                answer(self.admin.record_backup(&context, request).await)
+            }
+
             $(async fn $rpc(&self, request: Request<$request>) -> Result<Response<$response>, Status> {
                 let ($($message,)? .., context) = open(request)?;
                 answer(async { self.admin.settings(&context)?.$rpc($($message)?).await }.await)
@@ -57,7 +67,6 @@ serve! {
     put_issuer(message): v1::PutIssuerRequest => v1::Changed;
     list_issuers(): v1::ListIssuersRequest => v1::ListIssuersResponse;
     delete_issuer(message): v1::DeleteByName => v1::Changed;
-    export_settings(message): v1::ExportSettingsRequest => v1::ExportedSettings;
     import_settings(message): v1::ImportSettingsRequest => v1::ImportSettingsResponse;
     explain(message): v1::ExplainRequest => v1::ExplainResponse;
 }

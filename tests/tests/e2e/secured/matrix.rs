@@ -59,6 +59,7 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
         | "Usage/AbortUpload"
         | "Access/ExportSettings"
         | "Access/ImportSettings"
+        | "Access/RecordBackup"
         | "Versions/Expire"
         | "Hooks/Put"
         | "Hooks/List"
