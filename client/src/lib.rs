@@ -122,7 +122,7 @@ pub use outcome::Outcome;
 pub use put::PutOptions;
 pub use scrub::{NodeScrub, Scrub, ScrubStage, ScrubStatus};
 pub use shares::{ShareLink, ShareOptions};
-pub use status::{ClusterStatus, NodeReport, NodeStatus, PartitionCounts, WorkerStatus};
+pub use status::{ClusterStatus, EtcdMember, Health, NodeReport, NodeStatus, PartitionCounts, WorkerStatus};
 pub use trust::Trust;
 pub use update::MetadataChange;
 pub use urls::{Signer, SignerOptions, UrlOptions};

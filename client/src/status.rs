@@ -1,5 +1,7 @@
 //! How the cluster does, as one node sees it.
 
+use std::collections::BTreeMap;
+
 use holdfast_core::client::Answer;
 use holdfast_core::ids::NodeId;
 use holdfast_proto::v1;
@@ -139,6 +141,32 @@ pub struct WorkerStatus {
     pub last_step: Option<(String, u64)>,
 }
 
+/// What a cluster's status has beyond [`ClusterStatus`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Health {
+    /// Sentences for the operator.
+    pub warnings: Vec<String>,
+    /// The partitions that would have no quorum after the worst loss of one more `disk`, `machine` or `zone`.
+    pub partitions_at_risk: BTreeMap<String, u32>,
+    /// The `data-dirs` of the machine that answers, each with the reason if its node does not run.
+    pub disks: BTreeMap<String, Option<String>>,
+    /// Empty unless Holdfast runs etcd.
+    pub etcd_members: Vec<EtcdMember>,
+}
+
+/// A member of the etcd that Holdfast runs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct EtcdMember {
+    /// Its client URL.
+    pub url: String,
+    /// It answers, votes and knows a leader.
+    pub healthy: bool,
+    /// `None`: not known.
+    pub certificate_expires_unix_ms: Option<u64>,
+}
+
 impl Client {
     /// Asks a node how the cluster does.
     pub async fn cluster_status(&self) -> Result<ClusterStatus, Error> {
@@ -149,6 +177,29 @@ impl Client {
     pub async fn cluster_status_with_warnings(&self) -> Result<(ClusterStatus, Vec<String>), Error> {
         let (status, answer) = drive(self, Call::read(None, self.timeout_or(None)), send).await.result?;
         Ok((status, answer.warnings))
+    }
+
+    /// The same, with the losses that the cluster survives. Nodes before 0.3.0 report only warnings.
+    pub async fn cluster_health(&self) -> Result<(ClusterStatus, Health), Error> {
+        let (status, answer) = drive(self, Call::read(None, self.timeout_or(None)), send).await.result?;
+        let machine = answer.machine.unwrap_or_default();
+        let member = |it: v1::EtcdMember| EtcdMember {
+            url: it.url,
+            healthy: it.healthy,
+            certificate_expires_unix_ms: Some(it.certificate_expires_unix_s.saturating_mul(1000))
+                .filter(|at| *at > 0),
+        };
+        let health = Health {
+            warnings: answer.warnings,
+            partitions_at_risk: answer.risks.into_iter().map(|it| (it.loss, it.partitions)).collect(),
+            disks: machine
+                .disks
+                .into_iter()
+                .map(|(folder, fault)| (folder, Some(fault).filter(|it| !it.is_empty())))
+                .collect(),
+            etcd_members: machine.etcd_members.into_iter().map(member).collect(),
+        };
+        Ok((status, health))
     }
 
     /// The node that answers, and its background workers. Nodes before 0.3.0 report none.

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use clap::Args;
 use comfy_table::{Cell, CellAlignment, Table, presets};
-use holdfast::{Client, ClientOptions, ClusterStatus, Code, NodeReport, NodeStatus, WorkerStatus};
+use holdfast::{Client, ClientOptions, ClusterStatus, Code, Health, NodeReport, NodeStatus, WorkerStatus};
 use indicatif::BinaryBytes;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::failure::Failure;
-use super::output::{duration_text, print, print_json};
+use super::output::{duration_text, print, print_json, time_text};
 use super::{Connection, Credentials};
 
 /// Between looks while waiting: soon enough for a script, cheap enough for a node.
@@ -70,11 +70,11 @@ impl ShowStatus {
         if self.watch {
             return watch(&client).await;
         }
-        let (status, warnings) = client.cluster_status_with_warnings().await?;
+        let (status, health) = client.cluster_health().await?;
         if self.json {
-            print_json(&status_json(&status, &warnings))
+            print_json(&status_json(&status, &health))
         } else {
-            print(status_text(&status, &warnings).as_bytes())
+            print(status_text(&status, &health).as_bytes())
         }
     }
 }
@@ -102,8 +102,8 @@ async fn watch(client: &Client) -> Result<(), Failure> {
     // From the top left corner, over what stood there.
     let clear = if std::io::stdout().is_terminal() { "\x1b[H\x1b[J" } else { "" };
     loop {
-        let text = match client.cluster_status_with_warnings().await {
-            Ok((status, warnings)) => status_text(&status, &warnings),
+        let text = match client.cluster_health().await {
+            Ok((status, health)) => status_text(&status, &health),
             Err(error) => format!("{error}\n"),
         };
         print(format!("{clear}{text}").as_bytes())?;
@@ -163,7 +163,7 @@ fn is_up(status: &ClusterStatus, node: &NodeStatus) -> bool {
     node.reachable || node.node_id == status.node_id
 }
 
-fn status_text(status: &ClusterStatus, warnings: &[String]) -> String {
+fn status_text(status: &ClusterStatus, health: &Health) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_header([
@@ -204,7 +204,11 @@ fn status_text(status: &ClusterStatus, warnings: &[String]) -> String {
          degraded, {} unavailable; {} {}{}\n{}\nin flight on the responding node: {} requests, {} \
          repairs\n",
         String::from_iter(
-            status.access_warning.iter().chain(warnings).map(|warning| format!("WARNING: {warning}\n"))
+            status
+                .access_warning
+                .iter()
+                .chain(&health.warnings)
+                .map(|warning| format!("WARNING: {warning}\n"))
         ),
         status.cluster,
         status.layout_version,
@@ -226,10 +230,35 @@ fn status_text(status: &ClusterStatus, warnings: &[String]) -> String {
         status.repairs,
     );
     let level = format!("feature level {}", status.feature_level);
-    for line in [level].into_iter().chain(table.lines()).chain(status.nodes.iter().filter_map(zone_text)) {
+    for line in [level]
+        .into_iter()
+        .chain(health_lines(health))
+        .chain(table.lines())
+        .chain(status.nodes.iter().filter_map(zone_text))
+    {
         writeln!(text, "{}", line.trim_end()).expect("writing to a String cannot fail");
     }
     text
+}
+
+fn health_lines(health: &Health) -> impl Iterator<Item = String> {
+    let losses =
+        Vec::from_iter(health.partitions_at_risk.iter().map(|(loss, partitions)| match partitions {
+            0 => format!("a {loss}: yes"),
+            _ => format!("a {loss}: NO ({partitions} partitions)"),
+        }));
+    let members = health.etcd_members.iter().map(|member| {
+        let until = member.certificate_expires_unix_ms.map_or_else(|| "?".to_owned(), time_text);
+        format!(
+            "etcd {}: {}, certificate until {until}",
+            member.url,
+            if member.healthy { "healthy" } else { "DOWN" }
+        )
+    });
+    (!losses.is_empty())
+        .then(|| format!("survives the loss of {}", losses.join(", ")))
+        .into_iter()
+        .chain(members)
 }
 
 fn zone_text(node: &NodeStatus) -> Option<String> {
@@ -294,7 +323,7 @@ fn state_text(status: &ClusterStatus, node: &NodeStatus) -> &'static str {
     }
 }
 
-fn status_json(status: &ClusterStatus, warnings: &[String]) -> Value {
+fn status_json(status: &ClusterStatus, health: &Health) -> Value {
     let nodes = status.nodes.iter().map(|node| {
         json!({
             "node_id": node.node_id.to_string(),
@@ -337,7 +366,14 @@ fn status_json(status: &ClusterStatus, warnings: &[String]) -> Value {
         "registry_connected": status.registry_connected,
         "registry_alarm": status.registry_alarm,
         "access_warning": status.access_warning,
-        "warnings": warnings,
+        "warnings": health.warnings,
+        "partitions_at_risk": health.partitions_at_risk,
+        "disks": health.disks,
+        "etcd_members": Vec::from_iter(health.etcd_members.iter().map(|member| json!({
+            "url": member.url,
+            "healthy": member.healthy,
+            "certificate_expires": member.certificate_expires_unix_ms.map(time_text),
+        }))),
         "feature_level": status.feature_level,
         "nodes": nodes.collect::<Vec<_>>(),
         "partitions": {

@@ -88,6 +88,10 @@ pub trait Disk: Send + Sync + 'static {
     fn lock(&self) -> io::Result<Box<dyn Send + Sync>>;
     /// Bytes that can still be written to the device; 0 if it has no inodes left for new files.
     fn free(&self) -> io::Result<u64>;
+    /// Numbers for the machine, and for the device within it. Zeros: not known. Does not block.
+    fn location(&self) -> (u64, u64) {
+        (0, 0)
+    }
     /// What the device still needs for the calls that have returned, where they return before it is done: whoever works
     /// in place ([`Blocking::InPlace`]) awaits it between a write and its sync, and between a sync and what rests on
     /// it. `None`: nothing. So it is on a real disk, whose calls block for as long as they take. See [`settle`].

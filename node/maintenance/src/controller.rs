@@ -21,6 +21,8 @@ use tokio::time::timeout;
 use crate::anti_entropy::AntiEntropy;
 use crate::members::{follow, new_member, refuse_zones};
 use crate::presence::Presence;
+use crate::reporter::Reporter;
+use crate::risks::lacking_space;
 use crate::survey::Survey;
 
 /// While something moves, how often it is asked whether it has arrived.
@@ -47,6 +49,7 @@ pub(crate) struct Controller {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) survey: Arc<Survey>,
     pub(crate) anti_entropy: Arc<AntiEntropy>,
+    pub(crate) reporter: Arc<Reporter>,
 }
 
 impl Controller {
@@ -111,6 +114,7 @@ impl Controller {
         }
         let known = self.cluster.view().map(|view| view.nodes.clone()).unwrap_or_default();
         let mut nodes = members(layout, (seen, &there), &known, presence, patience, &mut again);
+        self.keep_unless_they_fit(layout, &mut nodes).await;
         let refusal = refuse_zones(layout, &mut nodes, layout.replication);
         if let Some(why) = refusal.as_ref().filter(|_| refusal != presence.refused_zones) {
             tracing::warn!("{why}");
@@ -157,6 +161,27 @@ impl Controller {
         }
         // Until the view shows it.
         Some(LOOK_EVERY)
+    }
+
+    /// Gives up no node whose replicas would fill the other disks of its zone. The status says so.
+    async fn keep_unless_they_fit(&self, layout: &Layout, nodes: &mut BTreeMap<NodeId, Member>) {
+        let is_given_up = |id: &NodeId, member: &Member| {
+            member.leaving == Some(Leaving::Away)
+                && layout.nodes.get(id).is_some_and(|old| old.leaving.is_none())
+        };
+        if !nodes.iter().any(|(id, member)| is_given_up(id, member)) {
+            return;
+        }
+        self.reporter.reports.refresh_reports(LOOK_EVERY, Default::default()).await;
+        let mut staying = nodes.clone();
+        staying.retain(|_, member| member.leaving.is_none());
+        for (zone, _) in lacking_space(layout, &staying, |node| self.reporter.of(node)) {
+            for (_, member) in
+                nodes.iter_mut().filter(|(id, member)| member.zone == zone && is_given_up(id, member))
+            {
+                member.leaving = None;
+            }
+        }
     }
 
     /// Answers the version that is there now, if that is of this one.

@@ -21,6 +21,7 @@ mod rebalancer;
 mod record_copier;
 mod refiller;
 mod reporter;
+mod risks;
 mod scrub;
 mod status;
 mod survey;
@@ -140,9 +141,6 @@ impl Maintenance {
         workers.start("bootstrap", bootstrap.run());
 
         let survey = Arc::new(Survey { cluster: cluster(), anti_entropy: anti_entropy.clone() });
-        let controller =
-            Controller { cluster: cluster(), survey: survey.clone(), anti_entropy: anti_entropy.clone() };
-        workers.start("controller", controller.run(options.patience));
 
         let scrubber =
             Arc::new(Scrubber::new(env.clone(), store(), blob_repair.clone(), options.scrub_every));
@@ -191,6 +189,13 @@ impl Maintenance {
             scrubber,
             on_demand,
         });
+        let controller = Controller {
+            cluster: cluster(),
+            survey: survey.clone(),
+            anti_entropy: anti_entropy.clone(),
+            reporter: reporter.clone(),
+        };
+        workers.start("controller", controller.run(options.patience));
         let editor = LayoutEditor {
             cluster: cluster(),
             survey,

@@ -49,7 +49,10 @@ impl Reporter {
         let strain = self.pacer.strain();
         let scrubbed = self.scrubber.scrub_status();
         let space = self.store.space();
+        let (machine, device) = self.disk.location();
         let report = v1::NodeReport {
+            machine,
+            device,
             compaction: Some(v1::Compaction {
                 garbage_bytes: space.garbage_bytes,
                 running: space.is_compacting,
@@ -77,6 +80,15 @@ impl Reporter {
         let (records, bytes) = each.map(|amount| (amount.records, amount.bytes)).unzip();
         let scrub = (asked.scrub != 0).then(|| self.on_demand.on_scrub(asked.scrub));
         v1::ReportReply { report: Some(report), records, bytes, scrub }
+    }
+
+    /// The latest report of a node.
+    pub(crate) fn of(&self, node: NodeId) -> Option<v1::NodeReport> {
+        if node == self.cluster.me {
+            self.on_report(v1::Report::default()).report
+        } else {
+            self.reports.of(node)
+        }
     }
 
     /// Of those of these nodes that answer.

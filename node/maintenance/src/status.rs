@@ -212,15 +212,9 @@ impl Status {
         if with_places {
             status.places = places(&view.layout, &known.keys().copied().collect::<Vec<_>>());
         }
-        let report_of = |id| {
-            if id == self.cluster.me {
-                self.reporter.on_report(v1::Report::default()).report
-            } else {
-                self.reports.of(id)
-            }
-        };
+
         let nodes = known.into_iter().map(|(id, Part { reachable, replica_of, leads })| {
-            let (entry, report) = (view.nodes.get(&id), report_of(id).filter(|_| reachable));
+            let (entry, report) = (view.nodes.get(&id), self.reporter.of(id).filter(|_| reachable));
             let zones = view.layout.nodes.get(&id).zip(entry).filter(|_| view.registered.contains(&id));
             let not_followed = zones.filter(|(member, entry)| member.zone != entry.zone);
             v1::NodeStatus {
@@ -246,6 +240,7 @@ impl Status {
         });
         status.nodes = nodes.collect();
         status.warnings = status.nodes.iter().filter_map(clock_warning).collect();
+        crate::risks::assess(&view, &mut status);
         status
     }
 }

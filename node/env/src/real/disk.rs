@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Component, Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
@@ -21,13 +21,18 @@ const INODES_MIN: u64 = 32;
 #[derive(Debug)]
 pub struct RealDisk {
     root: PathBuf,
+    location: (u64, u64),
 }
 
 impl RealDisk {
     /// A disk whose data folder is `root`, made with its parents when it is not there.
     pub fn new(root: PathBuf) -> io::Result<Self> {
         create_dir_durably(&root)?;
-        Ok(Self { root })
+        // Containers share it with their host, unlike a name or an address.
+        let boot_id =
+            fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().replace('-', "");
+        let machine = u128::from_str_radix(boot_id.trim(), 16).unwrap_or(0) as u64;
+        Ok(Self { location: (machine, fs::metadata(&root)?.dev()), root })
     }
 
     /// The place of a relative path; refuses one that would leave the folder.
@@ -100,6 +105,10 @@ impl Disk for RealDisk {
         // File systems that allocate inodes as needed report none at all.
         let lacks_inodes = told.f_files > 0 && told.f_favail < INODES_MIN;
         Ok(if lacks_inodes { 0 } else { told.f_bavail.saturating_mul(told.f_frsize) })
+    }
+
+    fn location(&self) -> (u64, u64) {
+        self.location
     }
 
     fn lock(&self) -> io::Result<Box<dyn Send + Sync>> {
