@@ -71,6 +71,15 @@ impl AdminApi {
         }
     }
 
+    /// Whether this node reaches a quorum of most partitions. Asking for all would fail every node over one partition.
+    pub async fn reaches_quorums(&self) -> bool {
+        self.backend
+            .status(false)
+            .await
+            .partitions
+            .is_some_and(|counts| 2 * counts.unavailable < counts.total)
+    }
+
     /// Whether every partition has a quorum, not counting this node if it `is_leaving`.
     pub fn has_quorums(&self, is_leaving: bool) -> bool {
         self.backend.has_quorums(is_leaving)

@@ -505,7 +505,7 @@ impl Parts {
         }
         match route {
             Route::Health => probes::probe((self.store_check)()),
-            Route::Ready => probes::ready(&self.admin, request.uri()),
+            Route::Ready => probes::ready(&self.admin, &request.into_parts().0.uri).await,
             Route::MinioAdmin => probes::no_minio_admin(),
             Route::Metrics => {
                 let context = context_of(request.extensions());

@@ -22,9 +22,17 @@ pub(super) fn probe(result: Result<(), Error>) -> Response<Body> {
 }
 
 /// MinIO's `cluster` probes also ask for quorums, and with `maintenance=true` whether they would outlast this node.
-pub(super) fn ready(admin: &AdminApi, uri: &Uri) -> Response<Body> {
+pub(super) async fn ready(admin: &AdminApi, uri: &Uri) -> Response<Body> {
     let is_leaving = uri.query().is_some_and(|query| query.contains("maintenance=true"));
+    let needs_quorums = uri
+        .query()
+        .unwrap_or_default()
+        .split('&')
+        .any(|pair| pair.starts_with("quorum") && pair != "quorum=false");
     match admin.ready() {
+        Ok(()) if needs_quorums && !Box::pin(admin.reaches_quorums()).await => {
+            reply::text(StatusCode::SERVICE_UNAVAILABLE, "this node reaches too few peers for a quorum\n")
+        }
         Ok(()) if uri.path().contains("/cluster") && !admin.has_quorums(is_leaving) => match is_leaving {
             true => reply::text(
                 StatusCode::PRECONDITION_FAILED,
