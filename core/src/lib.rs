@@ -29,6 +29,7 @@ pub mod image;
 pub mod incarnation;
 pub mod limit;
 pub mod listing;
+pub mod memory;
 pub mod partition_set;
 pub mod pem;
 pub mod placement;

@@ -15,6 +15,7 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
+use holdfast_core::memory::Memory;
 use holdfast_core::record::Record;
 use holdfast_core::versions::VersionId;
 use holdfast_proto::v1;
@@ -42,6 +43,7 @@ use crate::images::{ImageSettings, Images};
 use crate::multipart::Multipart;
 use crate::open_uploads::OpenUploads;
 use crate::permits::Permits;
+use crate::resources::Resources;
 use crate::shares::Shares;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Quotas, Step};
@@ -64,7 +66,7 @@ pub struct ObjectApi {
     watches: Arc<Watches>,
     budgets: Budgets,
     pub(crate) limiter: Arc<Limiter>,
-    pub(crate) images: Images,
+    pub(crate) images: Arc<Images>,
     blocking: Blocking,
     shares: Shares,
     hooks: Option<Arc<Hooks>>,
@@ -79,6 +81,22 @@ impl ObjectApi {
         ambient: Arc<dyn Ambient>,
         access: Option<&AccessOptions>,
     ) -> Self {
+        let limits = access.filter(|it| it.is_enforced).map(|it| it.limits);
+        Self::sharing(
+            operations,
+            ambient,
+            access,
+            Resources::new(Memory::default(), limits, ImageSettings::default(), Blocking::Threads),
+        )
+    }
+
+    /// The same, within the resources of its process.
+    pub fn sharing(
+        operations: impl Operations,
+        ambient: Arc<dyn Ambient>,
+        access: Option<&AccessOptions>,
+        Resources { budgets, limiter, images, blocking }: Resources,
+    ) -> Self {
         let backend = backend_of(operations, ambient);
         let (data_key, is_enforced) =
             access.map(|it| (it.data_key.clone(), it.is_enforced)).unwrap_or_default();
@@ -89,14 +107,13 @@ impl ObjectApi {
         let limits = access.map(|access| access.limits).unwrap_or_default();
         let open_uploads = Arc::new(OpenUploads::new(backend.clone(), limits.uploads));
         let streams = Arc::new(StreamWriter::new(backend.clone()));
-        let budgets = Budgets::new(authorizer.is_enforced);
-        let limiter = Arc::new(Limiter::new(limits, budgets.queue.clone()));
+
         Self {
             copier: Copier::new(backend.clone(), permits.clone(), open_uploads.clone()),
             multipart: Multipart::new(backend.clone(), permits.clone(), streams.clone()),
             streams,
-            images: Images::new(ImageSettings::default(), Blocking::Threads),
-            blocking: Blocking::Threads,
+            images,
+            blocking,
             shares: Shares::new(ShareStore(backend.clone()), authorizer.clone(), limiter.clone()),
             hooks: access.and_then(|access| Hooks::new(&backend, settings.clone(), access)).map(Arc::new),
             limiter,
@@ -114,7 +131,7 @@ impl ObjectApi {
     /// The same, resizing pictures as these say.
     #[must_use]
     pub fn with_images(self, settings: ImageSettings, blocking: Blocking) -> Self {
-        Self { images: Images::new(settings, blocking), blocking, ..self }
+        Self { images: Arc::new(Images::new(settings, Memory::default(), blocking)), blocking, ..self }
     }
 
     /// Where a front end may run work that takes a processor for long.

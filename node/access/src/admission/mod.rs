@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::limit::Limit;
+use holdfast_core::memory::Memory;
 use node_env::counted::Moved;
 use tokio::time::Instant;
 
@@ -77,18 +78,25 @@ pub struct Budgets {
 impl Budgets {
     /// Where access is not enforced, every caller is trusted.
     pub fn new(is_enforced: bool) -> Self {
-        let queue = Budget::new("queue", QUEUE_BYTES, is_enforced);
-        let budget = |name, bytes| Budget::new(name, bytes, is_enforced).with_queue(&queue);
+        Self::within(Memory::default(), is_enforced)
+    }
+
+    /// Smaller ones where memory is short. A user's fifth of each still holds the largest request of its kind.
+    pub fn within(memory: Memory, is_enforced: bool) -> Self {
+        let queue = Budget::new("queue", memory.scale(32 << 20, QUEUE_BYTES), is_enforced);
+        let budget = |name, least_mib: usize, most| {
+            Budget::new(name, memory.scale(least_mib << 20, most), is_enforced).with_queue(&queue)
+        };
         Self {
-            requests: budget("requests", BUDGET_BYTES.get()),
-            reads: budget("reads", BUDGET_BYTES.get()),
-            large_reads: budget("large_reads", BUDGET_BYTES.get()),
-            uploads: budget("uploads", BUDGET_BYTES.get()),
-            small_uploads: budget("small_uploads", SMALL_UPLOADS_BYTES.get()),
-            streams: budget("streams", BUDGET_BYTES.get()),
-            s3: budget("s3", BUDGET_BYTES.get()),
-            watches: budget("watches", BUDGET_BYTES.get()),
-            images: budget("images", IMAGES_BYTES),
+            requests: budget("requests", 88, BUDGET_BYTES.get()),
+            reads: budget("reads", 32, BUDGET_BYTES.get()),
+            large_reads: budget("large_reads", 16, BUDGET_BYTES.get()),
+            uploads: budget("uploads", 32, BUDGET_BYTES.get()),
+            small_uploads: budget("small_uploads", 8, SMALL_UPLOADS_BYTES.get()),
+            streams: budget("streams", 8, BUDGET_BYTES.get()),
+            s3: budget("s3", 24, BUDGET_BYTES.get()),
+            watches: budget("watches", 8, BUDGET_BYTES.get()),
+            images: budget("images", 16, IMAGES_BYTES),
             queue,
         }
     }

@@ -10,6 +10,7 @@ use futures_util::TryStreamExt as _;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::image::{ImageFormat, ImageOptions};
+use holdfast_core::memory::Memory;
 use holdfast_core::record::{BODY_BYTES_MAX, Object, Record};
 use holdfast_core::sometimes;
 use node_access::admission::Charge;
@@ -65,8 +66,11 @@ pub struct Picture {
 }
 
 impl Images {
-    pub(crate) fn new(settings: ImageSettings, blocking: Blocking) -> Self {
-        Self { variants: Variants::new(settings.cache_bytes), pool: Pool::new(settings.workers, blocking) }
+    pub(crate) fn new(settings: ImageSettings, memory: Memory, blocking: Blocking) -> Self {
+        Self {
+            variants: Variants::new(settings.cache_bytes),
+            pool: Pool::new(settings.workers, memory, blocking),
+        }
     }
 
     pub(crate) fn stats(&self) -> ImageStats {
@@ -148,6 +152,9 @@ async fn make(
         return made;
     }
     check_size(source.object())?;
+    if *size > api.budgets().images.capacity_bytes() as u64 {
+        return Err(pool::short_of_memory(api.budgets().images.capacity_bytes()));
+    }
     // The waits for this account's shares come first: once it makes the variant, other accounts wait for it.
     if let Some(account) = api.authorizer.account(principal) {
         api.limiter.pace(principal, account, (RESIZE_OPERATIONS + size / BYTES_PER_OPERATION) as u32).await?;

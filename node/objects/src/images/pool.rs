@@ -7,6 +7,7 @@ use bytes::Bytes;
 use holdfast_core::admission::Account;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::image::ImageOptions;
+use holdfast_core::memory::Memory;
 use node_env::Blocking;
 use node_images::{JOB_BYTES_MAX, Job, Resized};
 use parking_lot::Mutex;
@@ -14,14 +15,17 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Idle accounts are forgotten when there are this many, or twice as many as after the last sweep.
 const SWEEP_AT_MIN: usize = 256;
+/// Enough for a photo of 12 megapixels.
+const JOB_BYTES_MIN: usize = 64 << 20;
 
 /// The workers serve jobs in the order of their arrival. An account has only a few jobs among them at a time, so a newcomer waits
 /// for those few and not for the account's whole backlog.
 pub(super) struct Pool {
     blocking: Blocking,
     workers: Semaphore,
-    /// In bytes. Any job fits alone.
+    /// In bytes.
     memory: Semaphore,
+    memory_bytes: usize,
     /// One more than the workers, so that a source is read while they are busy.
     turns_per_account: usize,
     accounts: Mutex<Accounts>,
@@ -34,11 +38,13 @@ struct Accounts {
 }
 
 impl Pool {
-    pub(super) fn new(workers: usize, blocking: Blocking) -> Self {
+    pub(super) fn new(workers: usize, memory: Memory, blocking: Blocking) -> Self {
+        let memory_bytes = memory.scale(JOB_BYTES_MIN, JOB_BYTES_MAX);
         Self {
             blocking,
             workers: Semaphore::new(workers),
-            memory: Semaphore::new(JOB_BYTES_MAX),
+            memory: Semaphore::new(memory_bytes),
+            memory_bytes,
             turns_per_account: workers + 1,
             accounts: Mutex::default(),
         }
@@ -67,6 +73,9 @@ impl Pool {
         let _worker = self.workers.acquire().await;
         let header = source.clone();
         let job = self.run(move || Job::plan(&header, options)).await?;
+        if job.memory_bytes() > self.memory_bytes {
+            return Err(short_of_memory(self.memory_bytes));
+        }
         on_planned(&job);
         let _memory = self.memory.acquire_many(job.memory_bytes() as u32).await;
         self.run(move || job.run(&source)).await
@@ -83,6 +92,13 @@ impl Pool {
     }
 }
 
+pub(super) fn short_of_memory(bytes: usize) -> Error {
+    Error::new(
+        Code::TooLarge(bytes as u64),
+        "this picture is too large to resize within the node's memory setting",
+    )
+}
+
 pub(super) const STOPPING: Error = Error::new(Code::Unavailable, "the node is stopping");
 
 #[cfg(test)]
@@ -93,7 +109,8 @@ mod tests {
 
     #[tokio::test]
     async fn one_accounts_backlog_does_not_delay_another() {
-        let (pool, [eve, ann]) = (Pool::new(1, Blocking::InPlace), [1, 2].map(Account::Limited));
+        let (pool, [eve, ann]) =
+            (Pool::new(1, Memory::default(), Blocking::InPlace), [1, 2].map(Account::Limited));
         let (first, _second) = (pool.turn(eve).await, pool.turn(eve).await);
         for other in 10..10 + 2 * SWEEP_AT_MIN as u128 {
             drop(pool.turn(Account::Limited(other)).await);
