@@ -94,6 +94,7 @@ pub(crate) fn settings(nodes: usize, zone: &str, lease_ttl: Duration) -> Setting
     let count = u16::try_from(nodes).expect("few nodes");
     Settings {
         data_dir: PathBuf::new(),
+        machine: Default::default(),
         cluster: "sim".to_owned(),
         client_listen: format!("0.0.0.0:{CLIENT_PORT}"),
         peer_listen: format!("0.0.0.0:{PEER_PORT}"),

@@ -21,6 +21,7 @@ mod limit_metrics;
 mod line_speed;
 mod linger;
 pub mod metrics;
+mod metrics_group;
 pub mod negotiation;
 pub mod object_path;
 pub mod page;

@@ -2,8 +2,8 @@
 //!
 //! A request on the hot path touches only counters that were looked up beforehand.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
+use std::sync::{Arc, OnceLock};
 
 use holdfast_proto::v1;
 use node_objects::{BucketUsage, Budgets};
@@ -19,6 +19,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
 use crate::limit_metrics::LimitCollector;
+pub use crate::metrics_group::{Membership, MetricsGroup};
 use crate::status_metrics::StatusCollector;
 
 /// Upper bounds of the latency histogram, in seconds: from a memory hit to the default deadline.
@@ -163,6 +164,7 @@ struct Inner {
     cluster: ClusterGauges,
     report: ReportCollector,
     status: StatusCollector,
+    group: OnceLock<MetricsGroup>,
     limits: LimitCollector,
     connections_refused: Counter,
 }
@@ -236,6 +238,7 @@ impl Metrics {
             cluster,
             report,
             status,
+            group: OnceLock::new(),
             limits,
             connections_refused,
         };
@@ -249,9 +252,19 @@ impl Metrics {
 
     /// The text that Prometheus reads (OpenMetrics 1.0), with the cluster as it is now.
     pub fn encode(&self, status: &v1::StatusResponse) -> String {
+        let Some(group) = self.inner.group.get() else { return self.encode_own(status, &status.node_id) };
+        let buckets = self.inner.limits.buckets.lock().clone();
+        group.encode(status, &buckets)
+    }
+
+    pub(crate) fn set_group(&self, group: &MetricsGroup) {
+        self.inner.group.get_or_init(|| group.clone());
+    }
+
+    pub(crate) fn encode_own(&self, status: &v1::StatusResponse, node_id: &str) -> String {
         self.inner.cluster.set(status);
         self.inner.status.0.lock().clone_from(status);
-        let own = status.nodes.iter().find(|node| node.node_id == status.node_id);
+        let own = status.nodes.iter().find(|node| node.node_id == node_id);
         *self.inner.report.0.lock() = own.and_then(|node| node.report);
         let mut text = String::new();
         encode(&mut text, &self.inner.registry.lock()).expect("writing to a String cannot fail");

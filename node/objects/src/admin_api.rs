@@ -14,6 +14,7 @@ use node_backend::backend::Backend;
 use node_env::Workers;
 use node_settings::issuer::Fetch;
 use node_settings::store::SettingsStore;
+use tokio::sync::watch;
 
 use crate::initial_buckets::{self, InitialBucket};
 use crate::multipart::UnfinishedUploads;
@@ -34,6 +35,7 @@ pub struct AdminApi {
     /// A scrub is polled under one id, and logged once.
     last_scrub: AtomicU64,
     is_creating_buckets: AtomicBool,
+    machine: Option<watch::Receiver<v1::MachineStatus>>,
 }
 
 impl AdminApi {
@@ -54,7 +56,14 @@ impl AdminApi {
             expirer: objects.expirer(),
             last_scrub: AtomicU64::new(0),
             is_creating_buckets: AtomicBool::new(false),
+            machine: None,
         }
+    }
+
+    /// The same, with its process in the status.
+    #[must_use]
+    pub fn on_machine(self, machine: watch::Receiver<v1::MachineStatus>) -> Self {
+        Self { machine: Some(machine), ..self }
     }
 
     /// The nodes and the placement, which every client needs; `None` until there is a layout.
@@ -102,11 +111,18 @@ impl AdminApi {
         with_places: bool,
     ) -> Result<v1::StatusResponse, Error> {
         self.check_monitor(context)?;
+        let mut status = self.backend.status(with_places).await;
+        let machine = self.machine.as_ref().map(|machine| machine.borrow().clone());
+        let faults = machine.iter().flat_map(|machine| &machine.disks).filter(|(_, fault)| !fault.is_empty());
+        status
+            .warnings
+            .extend(faults.map(|(folder, fault)| format!("{folder} on this machine is not in use: {fault}")));
         Ok(v1::StatusResponse {
             access_warning: self.warning.clone(),
             backups_unix_ms: self.settings.last_known().document.backups.clone().into_iter().collect(),
             settings_bytes: self.settings.last_known().bytes as u64,
-            ..self.backend.status(with_places).await
+            machine,
+            ..status
         })
     }
 

@@ -5,6 +5,7 @@
 mod claim;
 pub mod config;
 pub mod engine;
+pub mod host;
 pub mod launch;
 pub mod logging;
 mod otlp;

@@ -13,6 +13,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use crate::config::{ClientTls, Settings, access_warning};
+use crate::host::Host;
 
 /// What a node's start needs for its security.
 pub(crate) struct Secured {
@@ -27,7 +28,7 @@ pub(crate) struct Secured {
 
 impl Secured {
     /// Reads the certificate files. Errors are for people.
-    pub(crate) fn new(env: &Env, settings: &Settings) -> Result<Self, String> {
+    pub(crate) fn new(env: &Env, settings: &Settings, host: &Host) -> Result<Self, String> {
         let (security, mut peer_env) = (&settings.security, env.clone());
         let secrets = security.secrets.as_ref();
         if let Some(secrets) = secrets {
@@ -37,18 +38,19 @@ impl Secured {
             );
         }
         let outbound = Outbound::new(env.net.clone(), security.outbound_ca.as_deref())?;
-        let certificates = Arc::<Certificates>::default();
-        let renewal: Option<BoxFuture<'static, ()>> = match security.client_tls.clone() {
-            None => None,
-            Some(ClientTls::Files(files)) => {
-                files.load(&certificates)?;
-                Some(Box::pin(files.reload(certificates.clone())))
-            }
-            Some(ClientTls::Acme(acme)) => Some(Box::pin(
-                Acme::new(acme, &settings.data_dir, outbound.clone(), certificates.clone())
-                    .run(env.ambient.clone()),
-            )),
-        };
+        let certificates = host.certificates.clone().unwrap_or_default();
+        let renewal: Option<BoxFuture<'static, ()>> =
+            match security.client_tls.clone().filter(|_| host.certificates.is_none()) {
+                None => None,
+                Some(ClientTls::Files(files)) => {
+                    files.load(&certificates)?;
+                    Some(Box::pin(files.reload(certificates.clone())))
+                }
+                Some(ClientTls::Acme(acme)) => Some(Box::pin(
+                    Acme::new(acme, &settings.data_dir, outbound.clone(), certificates.clone())
+                        .run(env.ambient.clone()),
+                )),
+            };
         let issuers = outbound.clone();
         let access = AccessOptions {
             data_key: secrets.map(|secrets| secrets.data_key()),

@@ -25,8 +25,9 @@ use crate::claim::{Claim, check_level, check_predecessor, keep_gate};
 use crate::config::{ClientTls, Settings};
 use crate::engine::{Engine, EngineParts};
 use crate::env::{Env, Listener, tasks};
+use crate::host::Host;
 use crate::http::{ClientPort, StoreCheck, serve_connections};
-use crate::metrics::Metrics;
+use crate::metrics::{Membership, Metrics};
 use crate::otlp::Exporter;
 use crate::peer::{Holder, PeerHandler as _, serve_peers};
 use crate::registry::{NodeEntry, Registration, Registry, RegistryStore, RegistryTiming};
@@ -95,12 +96,24 @@ pub fn serve(
     capacity: u64,
     stop: CancellationToken,
 ) -> BoxFuture<'_, Result<(), ServeError>> {
+    serve_on(Host::new(settings, env.blocking), env, registry_store, settings, capacity, stop)
+}
+
+/// The same, as one of the nodes of a process.
+pub fn serve_on(
+    host: Host,
+    env: Env,
+    registry_store: Arc<dyn RegistryStore>,
+    settings: &Settings,
+    capacity: u64,
+    stop: CancellationToken,
+) -> BoxFuture<'_, Result<(), ServeError>> {
     // The box makes this crate compile the node. Its callers would each compile an `async fn`.
     Box::pin(async move {
         let accept_loss = Arc::new(AtomicBool::new(settings.accept_loss));
         let mut lives = Lives { mends: false, damage: Arc::default(), accept_loss };
         while let Ended::Damaged =
-            serve_once(&env, registry_store.clone(), settings, capacity, &stop, &lives).await?
+            serve_once(&host, &env, registry_store.clone(), settings, capacity, &stop, &lives).await?
         {
             if stop.is_cancelled() {
                 return Ok(());
@@ -131,6 +144,7 @@ struct Lives {
 }
 
 async fn serve_once(
+    host: &Host,
     env: &Env,
     registry_store: Arc<dyn RegistryStore>,
     settings: &Settings,
@@ -142,7 +156,7 @@ async fn serve_once(
     if !settings.fsync {
         tracing::warn!("--no-fsync: a power failure can lose acknowledged writes. For experiments only");
     }
-    let secured = Secured::new(env, settings).map_err(ServeError::Refused)?;
+    let secured = Secured::new(env, settings, host).map_err(ServeError::Refused)?;
     let peer_env = &secured.peer_env.clone();
     let predecessor = check_predecessor(peer_env, &settings.cluster).await;
     let clients = listen(env, &settings.client_listen, "client-listen").await?;
@@ -213,7 +227,7 @@ async fn serve_once(
         features: FeatureLevel::SUPPORTED,
         is_encrypted: settings.security.is_volume_encrypted,
     };
-    let running = Running::start(env, clients, peers, &engine, &store, settings, secured);
+    let running = Running::start(host, env, (clients, peers), &engine, &store, settings, secured);
     exporter.iter().for_each(|exporter| exporter.register(&running.metrics));
     entry.encode().map_err(ServeError::Registry)?;
     tracing::info!(
@@ -329,13 +343,14 @@ struct Running {
     stop_peers: CancellationToken,
     metrics: Metrics,
     _workers: Workers,
+    _membership: Option<Membership>,
 }
 
 impl Running {
     fn start(
+        host: &Host,
         env: &Env,
-        clients: Box<dyn Listener>,
-        peers: Box<dyn Listener>,
+        (clients, peers): (Box<dyn Listener>, Box<dyn Listener>),
         engine: &Engine,
         store: &Store,
         settings: &Settings,
@@ -355,15 +370,20 @@ impl Running {
         metrics.register(|registry| {
             registry.register_collector(Box::new(WorkerCollector(engine.roster().clone())));
         });
+        let membership = host.metrics.as_ref().map(|group| group.join(store.node_id().to_string(), &metrics));
         let extra = health::services(engine.readiness(), stop_clients.clone());
         let checked = store.clone();
         let store_check: StoreCheck = Arc::new(move || match checked.failed() {
             None => Ok(()),
             Some(why) => Err(crate::store::StoreError::Failed(why.to_owned()).into()),
         });
-        let api = ObjectApi::new(engine.clone(), env.ambient.clone(), Some(&secured.access));
-        let api = Arc::new(api.with_images(settings.images, env.blocking));
-        let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)));
+        let api = Arc::new(ObjectApi::sharing(
+            engine.clone(),
+            env.ambient.clone(),
+            Some(&secured.access),
+            host.resources.clone(),
+        ));
+        let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)).on_machine(host.status.subscribe()));
         env.witness.sees_apis([api.clone(), admin.clone()]);
         workers.start("multipart-cleanup", api.multipart().sweeper(settings.upload_expiry));
         workers.start("link-cleanup", api.shares().sweeper());
@@ -395,13 +415,13 @@ impl Running {
             clients,
             port,
             metrics.clone(),
-            env.net.clients_max(),
+            env.net.clients_max().min(host.connections_max) / settings.machine.disks.len().max(1),
             stop_clients.clone(),
             settings.stop_grace,
         ));
         let peers =
             tasks::spawn(serve_peers(peers, engine.identity(), Arc::new(engine.clone()), stop_peers.clone()));
-        Self { clients, peers, stop_clients, stop_peers, metrics, _workers: workers }
+        Self { clients, peers, stop_clients, stop_peers, metrics, _workers: workers, _membership: membership }
     }
 
     /// Until somebody asks for a stop, or the store fails.

@@ -10,6 +10,7 @@ use node_objects::ImageSettings;
 
 use super::amount::{ByteCount, Secret};
 use super::input::{LogFormat, SettingsInput};
+use super::machine::MachineSettings;
 use crate::config::security::Security;
 use crate::config::telemetry::Telemetry;
 use crate::engine::Patience;
@@ -119,6 +120,8 @@ pub struct Settings {
     pub telemetry: Telemetry,
     /// Image resizing.
     pub images: ImageSettings,
+    /// The process that runs it.
+    pub machine: MachineSettings,
 }
 
 impl Settings {
@@ -129,12 +132,17 @@ impl Settings {
             None => SettingsInput::default(),
         };
         let mut input = given.or(file);
+        let generates = super::root::default_credentials(&mut input)?;
         if super::root::needs_own_secret(&input) {
             let Ok(fresh) = super::random_secret().parse::<Secret>();
             // Wrong settings leave no file behind.
             let checked =
                 Self::check(SettingsInput { cluster_secret: Some(fresh.clone()), ..input.clone() })?;
-            input.cluster_secret = Some(super::root::own_secret(&checked.data_dir, &fresh)?);
+            input.cluster_secret =
+                Some(super::root::own_secret(&checked.data_dir, super::root::SECRET_FILE, &fresh)?);
+        }
+        if generates {
+            super::root::keep_password(&mut input)?;
         }
         Self::check(input)
     }
@@ -152,18 +160,22 @@ impl Settings {
         let registry = registry_settings(&input)?;
         let security = Security::check(&input)?;
         let telemetry = Telemetry::check(&input)?;
-        let images = super::images::check(&input)?;
+        let machine = MachineSettings::check(&input)?;
+        let images = super::images::check(&input, machine.memory)?;
+        let disks = machine.disks.len().max(1) as u8;
         let alone = registry == RegistrySettings::Alone;
-        let replication = input.replication.unwrap_or(if alone { 1 } else { 3 });
-        if alone && replication != 1 {
+        let replication = input.replication.unwrap_or(if alone { disks.min(3) } else { 3 });
+        if alone && replication > disks {
             return Err(wrong(
-                "a standalone node keeps one replica: give --etcd or --registry-dir for --replication",
+                "a standalone node keeps one replica per disk: give --etcd or --registry-dir for --replication",
             ));
         }
         if !(1..=REPLICATION_MAX).contains(&replication) {
             return Err(wrong(format!("replication is {replication}: it must be 1 to {REPLICATION_MAX}")));
         }
-        let bootstrap_nodes = input.bootstrap_nodes.unwrap_or(u16::from(replication));
+        let bootstrap_nodes = input
+            .bootstrap_nodes
+            .unwrap_or(u16::from(disks) * u16::from(if alone { 1 } else { replication }));
         if bootstrap_nodes < u16::from(replication) {
             return Err(wrong(format!(
                 "bootstrap-nodes is {bootstrap_nodes}: {replication} replicas need at least \
@@ -209,7 +221,10 @@ impl Settings {
         let client_advertise = input.client_advertise.map(|url| client_url(&url)).transpose()?;
         let peer_advertise = input.peer_advertise.map(|text| address("peer-advertise", text)).transpose()?;
         Ok(Self {
-            data_dir: input.data_dir.unwrap_or_else(|| PathBuf::from("holdfast-data")),
+            data_dir: input
+                .data_dir
+                .or(machine.disks.first().cloned())
+                .unwrap_or_else(|| PathBuf::from("holdfast-data")),
             cluster,
             client_listen,
             peer_listen,
@@ -242,6 +257,7 @@ impl Settings {
             security,
             telemetry,
             images,
+            machine,
         })
     }
 }
@@ -251,7 +267,7 @@ pub(super) fn wrong(what: impl Into<String>) -> ConfigError {
 }
 
 /// MinIO takes lists and ranges of drives, and Docker keeps the quotes of an env file. Each would start an empty store.
-fn check_one_folder(folder: &Path) -> Result<(), ConfigError> {
+pub(super) fn check_one_folder(folder: &Path) -> Result<(), ConfigError> {
     let text = folder.to_string_lossy();
     let is_odd =
         text.starts_with(['"', '\'']) || [",", "...", "://", " /"].iter().any(|part| text.contains(part));
@@ -271,7 +287,7 @@ fn read_file(path: &Path) -> Result<SettingsInput, ConfigError> {
     if text.len() > FILE_BYTES_MAX {
         return Err(wrong(format!("the settings file {shown} is over {FILE_BYTES_MAX} bytes")));
     }
-    toml::from_str(&text).map_err(|error| {
+    let mut input: SettingsInput = toml::from_str(&text).map_err(|error| {
         // The error quotes its line.
         let told = error.to_string();
         let is_secret = |line: &&str| {
@@ -282,7 +298,13 @@ fn read_file(path: &Path) -> Result<SettingsInput, ConfigError> {
         };
         let lines: Vec<_> = told.lines().filter(|line| !is_secret(line)).collect();
         wrong(format!("in the settings file {shown}: {}", lines.join("\n")))
-    })
+    })?;
+    if input.machine_folder == Some(true) {
+        let file =
+            path.canonicalize().map_err(|error| wrong(format!("the settings file {shown}: {error}")))?;
+        super::machine::anchor(&mut input, file.parent().unwrap_or(&file));
+    }
+    Ok(input)
 }
 
 fn registry_settings(input: &SettingsInput) -> Result<RegistrySettings, ConfigError> {

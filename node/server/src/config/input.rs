@@ -29,9 +29,34 @@ pub struct SettingsInput {
     #[serde(skip)]
     pub config: Option<PathBuf>,
 
-    /// The data folder; created if missing. Never share it between nodes or copy it [default: holdfast-data]
+    /// The data folder; created if missing. Never share it between nodes or copy it. Repeated, it means --data-dirs [default: holdfast-data]
     #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "FOLDER")]
     pub data_dir: Option<PathBuf>,
+
+    /// One data folder for each disk. After the first start, a new or empty one needs `holdfast disk add` [default: none]
+    #[arg(long, env = "HOLDFAST_DATA_DIRS", value_name = "FOLDER,…", value_delimiter = ',')]
+    pub data_dirs: Option<Vec<PathBuf>>,
+
+    /// Allow several of --data-dirs on one device [default: false]
+    #[arg(long, env = "HOLDFAST_ALLOW_SHARED_DEVICE", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new())]
+    pub allow_shared_device: Option<bool>,
+
+    /// With --data-dirs or --run-etcd: a folder for the state that belongs to no disk [default: holdfast-state]
+    #[arg(long, env = "HOLDFAST_STATE_DIR", value_name = "FOLDER")]
+    pub state_dir: Option<PathBuf>,
+
+    /// The memory to size budgets and caches for, at least 512Mi [default: the limit of the cgroup, or else the machine's]
+    #[arg(long, env = "HOLDFAST_MEMORY", value_name = "BYTES")]
+    pub memory: Option<ByteCount>,
+
+    /// Holdfast runs the members in --etcd. This machine runs the one with the host of its --peer-advertise, if there is one
+    /// [default: false]
+    #[arg(long, env = "HOLDFAST_RUN_ETCD", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new())]
+    pub run_etcd: Option<bool>,
+
+    /// Only in a file: its paths are relative to its folder, which only the machine at `peer-advertise` may use.
+    #[arg(skip)]
+    pub machine_folder: Option<bool>,
 
     /// Cluster name; a data folder from another cluster is rejected [default: holdfast]
     #[arg(long, env = "HOLDFAST_CLUSTER", value_name = "NAME")]
@@ -56,7 +81,7 @@ pub struct SettingsInput {
     pub peer_advertise: Option<String>,
 
     /// Failure zone (a rack, a room): replicas go to distinct zones where there are enough
-    /// [default: the node's id, so that every node is a zone]
+    /// [default: the node's id, so that every node is a zone; with several disks in a cluster, the machine's address]
     #[arg(long, env = "HOLDFAST_ZONE", value_name = "NAME")]
     pub zone: Option<String>,
 
@@ -211,7 +236,7 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_WORKER_THREADS", value_name = "THREADS")]
     pub worker_threads: Option<u16>,
 
-    /// Memory for resized pictures [default: 256Mi]
+    /// Memory for resized pictures [default: 256Mi, or less with --memory under 6Gi]
     #[arg(long, env = "HOLDFAST_IMAGE_CACHE", value_name = "BYTES")]
     pub image_cache: Option<ByteCount>,
 
@@ -236,6 +261,11 @@ pub struct SettingsInput {
         help_heading = "Security"
     )]
     pub root_password: Option<Secret>,
+
+    /// Without other credentials, a standalone node makes the root user admin, with its password in the data folder's file
+    /// root-password [default: false]
+    #[arg(long, env = "HOLDFAST_GENERATE_CREDENTIALS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Security")]
+    pub generate_credentials: Option<bool>,
 
     /// A file with the value of --root-user, such as a Docker secret [default: none]
     #[arg(long, env = "HOLDFAST_ROOT_USER_FILE", value_name = "FILE", help_heading = "Security")]
@@ -371,9 +401,17 @@ impl SettingsInput {
     /// Takes what is missing from `other`.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
+        let has_folders = self.data_dir.is_some() || self.data_dirs.is_some();
         Self {
             config: self.config.or(other.config),
-            data_dir: self.data_dir.or(other.data_dir),
+            data_dir: self.data_dir.or(other.data_dir.filter(|_| !has_folders)),
+            data_dirs: self.data_dirs.or(other.data_dirs.filter(|_| !has_folders)),
+            allow_shared_device: self.allow_shared_device.or(other.allow_shared_device),
+            state_dir: self.state_dir.or(other.state_dir),
+            memory: self.memory.or(other.memory),
+            run_etcd: self.run_etcd.or(other.run_etcd),
+            machine_folder: self.machine_folder.or(other.machine_folder),
+            generate_credentials: self.generate_credentials.or(other.generate_credentials),
             cluster: self.cluster.or(other.cluster),
             client_listen: self.client_listen.or(other.client_listen),
             peer_listen: self.peer_listen.or(other.peer_listen),

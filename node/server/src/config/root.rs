@@ -12,7 +12,8 @@ use super::check::{ConfigError, wrong};
 use super::{Secret, SettingsInput};
 
 /// In a standalone node's data folder. The data key cannot follow from the root password, which must be able to change.
-const SECRET_FILE: &str = "cluster-secret";
+pub(super) const SECRET_FILE: &str = "cluster-secret";
+const PASSWORD_FILE: &str = "root-password";
 const BUCKETS_MAX: usize = 1000;
 /// More than a valid value has.
 const FILE_BYTES_MAX: u64 = 4096;
@@ -61,17 +62,61 @@ pub(super) fn buckets(input: &SettingsInput) -> Result<Vec<InitialBucket>, Confi
         .collect()
 }
 
+/// With `generate-credentials`, lets a container start without arguments. Answers whether it has made a password.
+pub(super) fn default_credentials(input: &mut SettingsInput) -> Result<bool, ConfigError> {
+    if input.generate_credentials != Some(true) {
+        return Ok(false);
+    }
+    if input.etcd.is_none() && input.registry_dir.is_none() {
+        let local = |listen: &Option<String>| {
+            Some(format!("127.0.0.1:{}", listen.as_ref()?.strip_prefix("0.0.0.0:")?))
+        };
+        let scheme = if input.tls_cert.is_some() { "https" } else { "http" };
+        let url = input
+            .acme_domain
+            .as_ref()
+            .map(|domain| format!("https://{domain}"))
+            .or(local(&input.client_listen).map(|address| format!("{scheme}://{address}")));
+        input.client_advertise = input.client_advertise.take().or(url);
+        input.peer_advertise = input.peer_advertise.take().or(local(&input.peer_listen));
+    }
+    let files = [&input.secrets_file, &input.root_user_file, &input.root_password_file];
+    if input.root_user.is_some() || input.root_password.is_some() || files.iter().any(|file| file.is_some()) {
+        return Ok(false);
+    }
+    if !is_standalone(input) {
+        return Err(wrong(
+            "several nodes or disks cannot generate their credentials: give a secrets-file, or root-user, \
+             root-password and cluster-secret. To serve without authentication, set generate-credentials=false",
+        ));
+    }
+    (input.root_user, input.root_password) = (Some("admin".to_owned()), super::random_secret().parse().ok());
+    Ok(true)
+}
+
+/// Stores the generated password, unless an earlier start has stored one.
+pub(super) fn keep_password(input: &mut SettingsInput) -> Result<(), ConfigError> {
+    let folder = super::Settings::check(input.clone())?.data_dir;
+    input.root_password =
+        input.root_password.as_ref().map(|fresh| own_secret(&folder, PASSWORD_FILE, fresh)).transpose()?;
+    eprintln!("The root user is admin, and its password is in {}", folder.join(PASSWORD_FILE).display());
+    Ok(())
+}
+
+fn is_standalone(input: &SettingsInput) -> bool {
+    input.etcd.is_none() && input.registry_dir.is_none() && input.data_dirs.is_none()
+}
+
 pub(super) fn needs_own_secret(input: &SettingsInput) -> bool {
-    let is_standalone = input.etcd.is_none() && input.registry_dir.is_none();
-    is_standalone
+    is_standalone(input)
         && (input.root_user.is_some() || input.root_user_file.is_some())
         && input.secrets_file.is_none()
         && input.cluster_secret.is_none()
 }
 
-/// The folder's cluster secret, which becomes `fresh` if it has none.
-pub(super) fn own_secret(folder: &Path, fresh: &Secret) -> Result<Secret, ConfigError> {
-    let path = folder.join(SECRET_FILE);
+/// A secret of the folder, which becomes `fresh` if it has none.
+pub(super) fn own_secret(folder: &Path, name: &str, fresh: &Secret) -> Result<Secret, ConfigError> {
+    let path = folder.join(name);
     let read_or_create = || {
         create_dir_durably(folder)?;
         let mut file = fs::File::options().read(true).append(true).create(true).mode(0o600).open(&path)?;

@@ -98,7 +98,7 @@ impl Security {
             (None, Some(_), None) => return Err(wrong("cluster-secret needs root-user and root-password")),
             (None, None, Some(_)) => {
                 return Err(wrong(
-                    "in a cluster, root-user needs the same cluster-secret or secrets-file on every node: try `openssl rand -hex 32`",
+                    "with data-dirs or in a cluster, root-user needs the same cluster-secret or secrets-file on every node: try `openssl rand -hex 32`",
                 ));
             }
         };

@@ -1,6 +1,7 @@
 //! Settings that are valid but probably not what was meant. They keep their effect: a node may have run with them.
 
 use clap::Args as _;
+use holdfast_core::memory::Memory;
 
 use super::{RegistrySettings, Settings, SettingsInput};
 
@@ -19,7 +20,7 @@ const CLIENT_VARIABLES: [&str; 6] = [
 const TYPO_DISTANCE_MAX: usize = 3;
 
 /// One sentence for each. `variables`: the names in the environment.
-pub(crate) fn warnings(settings: &Settings, variables: impl Iterator<Item = String>) -> Vec<String> {
+pub fn warnings(settings: &Settings, variables: impl Iterator<Item = String>) -> Vec<String> {
     let variables = Vec::from_iter(variables);
     let mut warnings = unknown_variables(variables.iter().cloned(), false);
     if settings.security.secrets.is_none()
@@ -36,14 +37,21 @@ pub(crate) fn warnings(settings: &Settings, variables: impl Iterator<Item = Stri
         warnings.push(format!("{name} is ignored: webhooks, issuers, ACME and traces are reached directly"));
     }
     warnings.extend(super::access_warning(settings));
-    warnings.extend(node_env::real::open_folder_warning(&settings.data_dir));
+    if super::machine::available_bytes() < Memory::BYTES_MIN {
+        warnings.push(
+            "this process has under 512 MiB of memory: a flood of requests may get it killed".to_owned(),
+        );
+    }
+    if settings.machine.disks.is_empty() {
+        warnings.extend(node_env::real::open_folder_warning(&settings.data_dir));
+    }
     if settings.security.accept_secrets_change {
         warnings.push(
             "accept-secrets-change is meant for one start: with it, a wrong secrets-file goes unnoticed"
                 .to_owned(),
         );
     }
-    if settings.data_dir.join(".minio.sys").exists() {
+    if settings.machine.disks.is_empty() && settings.data_dir.join(".minio.sys").exists() {
         warnings.push("data-dir holds MinIO's files, which are not read: copy the objects through S3. See docs/minio.md".to_owned());
     }
     if settings.security.root.as_ref().is_some_and(|root| !root.is_token()) {

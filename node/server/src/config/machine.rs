@@ -1,0 +1,148 @@
+//! The settings of the process that runs a machine's nodes, resolved and checked.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use holdfast_core::memory::Memory;
+
+use super::SettingsInput;
+use super::check::{ConfigError, check_one_folder, wrong};
+
+/// Each is a node, and a cluster should have about 30 at most.
+const DISKS_MAX: usize = 32;
+
+/// The default is one folder, ample memory and no etcd of its own.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MachineSettings {
+    /// From `data-dirs`.
+    pub disks: Vec<PathBuf>,
+    /// Whether some of them may be on one device.
+    pub allows_shared_device: bool,
+    /// `None`: it needs none.
+    pub state_dir: Option<PathBuf>,
+    /// For its budgets and caches.
+    pub memory: Memory,
+    /// Whether Holdfast runs the members of etcd.
+    pub runs_etcd: bool,
+    /// Whether the settings are those of a folder that `holdfast init` wrote for one machine.
+    pub is_from_folder: bool,
+}
+
+impl MachineSettings {
+    pub(super) fn check(input: &SettingsInput) -> Result<Self, ConfigError> {
+        let (disks, runs_etcd) =
+            (input.data_dirs.clone().unwrap_or_default(), input.run_etcd.unwrap_or(false));
+        disks.iter().try_for_each(|folder| check_one_folder(folder))?;
+        let has_state = runs_etcd || !disks.is_empty();
+        let least = Memory::BYTES_MIN + Memory::STORE_BYTES * disks.len().saturating_sub(1) as u64;
+        let faults = [
+            (
+                input.data_dirs.is_some() && !(1..=DISKS_MAX).contains(&disks.len()),
+                "data-dirs must have 1 to 32 folders",
+            ),
+            (
+                disks.iter().chain(&input.state_dir).any(|folder| folder.as_os_str().is_empty()),
+                "data-dirs or state-dir has an empty name",
+            ),
+            (
+                input.data_dirs.is_some() && input.data_dir.is_some(),
+                "give either data-dir or data-dirs, not both",
+            ),
+            (
+                input.allow_shared_device == Some(true) && disks.is_empty(),
+                "allow-shared-device needs data-dirs",
+            ),
+            (input.state_dir.is_some() && !has_state, "state-dir needs data-dirs or run-etcd"),
+            (
+                runs_etcd && (input.etcd_ca.is_none() || input.etcd_cert.is_none()),
+                "run-etcd needs etcd, etcd-ca, etcd-cert and etcd-key: see `holdfast init --host`",
+            ),
+            (
+                input.memory.is_some_and(|bytes| bytes.0 < least),
+                &format!("memory must be at least {}Mi", least >> 20),
+            ),
+        ];
+        if let Some((_, fault)) = faults.into_iter().find(|(is_so, _)| *is_so) {
+            return Err(wrong(fault));
+        }
+        Ok(Self {
+            memory: Memory::new(input.memory.map_or_else(available_bytes, |bytes| bytes.0), disks.len()),
+            disks,
+            allows_shared_device: input.allow_shared_device.unwrap_or(false),
+            state_dir: has_state.then(|| input.state_dir.clone().unwrap_or_else(|| "holdfast-state".into())),
+            runs_etcd,
+            is_from_folder: input.machine_folder.unwrap_or(false),
+        })
+    }
+}
+
+/// Makes the paths of a settings file relative to its folder.
+pub(super) fn anchor(it: &mut SettingsInput, folder: &Path) {
+    let paths = [
+        &mut it.data_dir,
+        &mut it.state_dir,
+        &mut it.registry_dir,
+        &mut it.etcd_ca,
+        &mut it.etcd_cert,
+        &mut it.etcd_key,
+        &mut it.secrets_file,
+        &mut it.root_user_file,
+        &mut it.root_password_file,
+        &mut it.tls_cert,
+        &mut it.tls_key,
+        &mut it.outbound_ca,
+    ];
+    for path in paths
+        .into_iter()
+        .flatten()
+        .chain(it.data_dirs.iter_mut().flatten())
+        .filter(|path| !path.as_os_str().is_empty())
+    {
+        *path = folder.join(&path);
+    }
+}
+
+/// The memory of this machine, or the limit of this process. `u64::MAX`: not known.
+pub(super) fn available_bytes() -> u64 {
+    lowest_limit(|path| fs::read_to_string(path).unwrap_or_default()).unwrap_or(u64::MAX)
+}
+
+fn lowest_limit(read: impl Fn(&Path) -> String) -> Option<u64> {
+    let total_kib =
+        read("/proc/meminfo".as_ref()).split_whitespace().nth(1).and_then(|kib| kib.parse::<u64>().ok());
+    let mut limits = Vec::from_iter(total_kib.map(|kib| kib << 10));
+    for line in read("/proc/self/cgroup".as_ref()).lines() {
+        let (root, file, group) = match Vec::from_iter(line.splitn(3, ':'))[..] {
+            [_, "", group] => ("", "memory.max", group),
+            [_, "memory", group] => ("/memory", "memory.limit_in_bytes", group),
+            _ => continue,
+        };
+        // A parent's limit applies too, and a container may have its own group mounted as the root.
+        let files = Path::new(group)
+            .ancestors()
+            .map(|group| format!("/sys/fs/cgroup{root}{}/{file}", group.display()));
+        limits.extend(files.filter_map(|file| read(file.as_ref()).trim().parse::<u64>().ok()));
+    }
+    limits.into_iter().min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lowest_limit_of_either_cgroup_version_counts() {
+        for (groups, file, limit, bytes) in [
+            ("0::/a/b", "a/memory.max", "700\n", 700),
+            ("0::/", "memory.max", "max\n", 2048),
+            ("4:memory:/docker/1\n0::/", "memory/memory.limit_in_bytes", "600\n", 600),
+        ] {
+            let files = [("meminfo", "MemTotal:  2 kB"), ("self/cgroup", groups), (file, limit)];
+            let read = |path: &Path| {
+                files.iter().filter(|(name, _)| path.ends_with(name)).map(|(_, text)| *text).collect()
+            };
+            assert_eq!(lowest_limit(read), Some(bytes));
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! What the nodes of one process share.
+
+use std::sync::Arc;
+
+use holdfast_proto::v1;
+use node_env::Blocking;
+use node_objects::Resources;
+use node_tls::Certificates;
+use tokio::sync::watch;
+
+use crate::config::Settings;
+use crate::http::CONNECTIONS_MAX;
+use crate::metrics::MetricsGroup;
+
+/// With the least memory. An idle connection takes about 30 KiB.
+const CONNECTIONS_MIN: usize = 2048;
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Host {
+    /// For the status of each node.
+    pub status: watch::Sender<v1::MachineStatus>,
+    /// Set if the process renews the client port's certificate for all its nodes.
+    pub certificates: Option<Arc<Certificates>>,
+    pub(crate) resources: Resources,
+    pub(crate) metrics: Option<MetricsGroup>,
+    pub(crate) connections_max: usize,
+}
+
+impl Host {
+    /// For nodes with these settings.
+    pub fn new(Settings { machine, security, images, .. }: &Settings, blocking: Blocking) -> Self {
+        Self {
+            status: watch::Sender::default(),
+            certificates: None,
+            resources: Resources::new(
+                machine.memory,
+                security.is_enforced.then_some(security.limits),
+                *images,
+                blocking,
+            ),
+            metrics: (machine.disks.len() > 1).then(MetricsGroup::default),
+            connections_max: machine.memory.scale(CONNECTIONS_MIN, CONNECTIONS_MAX),
+        }
+    }
+}
