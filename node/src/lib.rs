@@ -30,7 +30,7 @@ pub mod launch {
     /// Runs a node with its console until SIGTERM or SIGINT. Errors are for people.
     pub fn run_node(settings: &crate::config::Settings) -> Result<(), String> {
         crate::page::install(crate::CONSOLE);
-        node_server::launch::run_node(settings)
+        node_machine::run_node(settings)
     }
 }
 

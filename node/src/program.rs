@@ -3,6 +3,7 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
+use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::cli::ClientCommand;
@@ -26,6 +27,9 @@ enum Command {
     Init(crate::init::Init),
     /// Run a node. Without options, it is a single-node store on this machine
     Serve(Box<SettingsInput>),
+    /// Add and remove the disks of a running process on this machine
+    #[command(subcommand)]
+    Disk(node_machine::DiskCommand),
     #[command(flatten)]
     Client(Box<ClientCommand>),
     /// Print a shell completion script
@@ -37,19 +41,40 @@ enum Command {
 
 /// Runs the program with the arguments of this process.
 pub fn main(name: &'static str) -> ExitCode {
-    let mut command = Arguments::command().name(*node_cli::PROGRAM_NAME.get_or_init(|| name));
-    let arguments =
-        Arguments::from_arg_matches(&command.get_matches_mut()).unwrap_or_else(|error| error.exit());
+    let mut command = command(node_cli::PROGRAM_NAME.get_or_init(|| name));
+    let matches = command.get_matches_mut();
+    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match arguments.command {
         Command::Completions { shell } => {
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Arguments::command().name(name), name, &mut script);
+            clap_complete::generate(shell, &mut self::command(name), name, &mut script);
             exit(std::io::stdout().write_all(&script).map_err(|error| error.to_string()))
         }
         Command::Init(init) => exit(init.run()),
-        Command::Serve(input) => serve(*input),
+        Command::Disk(disk) => exit(disk.run()),
+        Command::Serve(mut input) => {
+            let folders = matches.subcommand().and_then(|(_, it)| it.get_many("data_dir"));
+            if let Some(folders) = folders.filter(|it| it.len() > 1 && input.data_dirs.is_none()) {
+                (input.data_dir, input.data_dirs) = (None, Some(folders.cloned().collect()));
+            }
+            // The image sets the variable of the one, and its user may give the other.
+            if input.data_dirs.is_some()
+                && matches.subcommand().and_then(|(_, it)| it.value_source("data_dir"))
+                    == Some(ValueSource::EnvVariable)
+            {
+                input.data_dir = None;
+            }
+            serve(*input)
+        }
         Command::Client(command) => speak(*command),
     }
+}
+
+/// With what the released argument types cannot say.
+fn command(name: &'static str) -> clap::Command {
+    Arguments::command().name(name).mut_subcommand("serve", |serve| {
+        serve.mut_arg("data_dir", |flag| flag.action(clap::ArgAction::Append))
+    })
 }
 
 fn serve(input: SettingsInput) -> ExitCode {

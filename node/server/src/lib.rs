@@ -6,13 +6,15 @@ mod claim;
 pub mod config;
 pub mod engine;
 pub mod host;
-pub mod launch;
+
 pub mod logging;
 mod otlp;
 mod secured;
 pub mod serve;
 mod worker_status;
 
+#[doc(hidden)]
+pub use claim::OWN_FILE;
 pub use node_cluster::{peer, registry, stored_layout};
 pub use node_env::{self as env, pace, pulse};
 pub use node_frontend::{http, metrics, page, service};

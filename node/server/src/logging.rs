@@ -20,7 +20,8 @@ const REEXPORTED: [(&str, &[&str]); 8] = [
 ];
 
 /// Targets of 0.2.0, and where their events come from now.
-const MOVED: [(&str, &str); 21] = [
+const MOVED: [(&str, &str); 22] = [
+    ("node_server::launch", "node_machine"),
     ("node_frontend::http::accept", "node_http::accept"),
     ("node_frontend::http::caller", "node_http::caller"),
     ("node_frontend::http::connection", "node_http::connection"),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, OptionFuture};
 use holdfast_core::error::Invalid;
 use holdfast_core::feature_level::FeatureLevel;
@@ -411,14 +412,16 @@ impl Running {
                 Box::pin(async move { answer.await.unwrap_or_else(|never| match never {}) })
             }),
         );
-        let clients = tasks::spawn(serve_connections(
+        let turn = host.turn_to_accept(engine.readiness(), &mut workers);
+        let serving = serve_connections(
             clients,
             port,
             metrics.clone(),
             env.net.clients_max().min(host.connections_max) / settings.machine.disks.len().max(1),
             stop_clients.clone(),
             settings.stop_grace,
-        ));
+        );
+        let clients = tasks::spawn(turn.then(|()| serving));
         let peers =
             tasks::spawn(serve_peers(peers, engine.identity(), Arc::new(engine.clone()), stop_peers.clone()));
         Self { clients, peers, stop_clients, stop_peers, metrics, _workers: workers, _membership: membership }

@@ -22,6 +22,7 @@ const INODES_MIN: u64 = 32;
 pub struct RealDisk {
     root: PathBuf,
     location: (u64, u64),
+    _pin: Option<File>,
 }
 
 impl RealDisk {
@@ -32,7 +33,14 @@ impl RealDisk {
         let boot_id =
             fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().replace('-', "");
         let machine = u128::from_str_radix(boot_id.trim(), 16).unwrap_or(0) as u64;
-        Ok(Self { location: (machine, fs::metadata(&root)?.dev()), root })
+        Ok(Self { location: (machine, fs::metadata(&root)?.dev()), root, _pin: None })
+    }
+
+    /// The same folder, also after another disk is mounted over its path: a write that hung must not resume on the new one.
+    pub fn pinned(self) -> io::Result<Self> {
+        let pin = File::open(&self.root)?;
+        let root = PathBuf::from(format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&pin)));
+        Ok(if root.exists() { Self { root, _pin: Some(pin), ..self } } else { self })
     }
 
     /// The place of a relative path; refuses one that would leave the folder.

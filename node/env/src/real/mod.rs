@@ -11,7 +11,7 @@ use std::{io, panic};
 
 pub use disk::RealDisk;
 pub use disk::{check_writable, create_dir_durably, create_private_files, open_folder_warning};
-pub use net::RealNet;
+pub use net::{RealNet, SharedPort};
 
 use super::witness::Unwatched;
 use super::{Ambient, Blocking, Env};

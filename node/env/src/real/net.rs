@@ -40,6 +40,27 @@ impl Net for RealNet {
     }
 }
 
+/// The machine's network, with one port on which several nodes accept. A node that stops just takes no more connections.
+pub struct SharedPort(pub std::net::TcpListener);
+
+impl Net for SharedPort {
+    fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
+        RealNet.connect(address)
+    }
+
+    fn listen(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
+        if !self.0.local_addr().is_ok_and(|own| own.to_string() == address) {
+            return RealNet.listen(address);
+        }
+        let socket = self.0.try_clone();
+        Box::pin(async { Ok(Box::new(RealListener(TcpListener::from_std(socket?)?)) as Box<dyn Listener>) })
+    }
+
+    fn clients_max(&self) -> usize {
+        RealNet.clients_max()
+    }
+}
+
 struct RealListener(TcpListener);
 
 impl Listener for RealListener {

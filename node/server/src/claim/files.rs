@@ -11,7 +11,7 @@ use crate::peer::{ACCEPT_STALE_FILE, Holder};
 use node_env::Disk;
 use node_env::checked_file;
 
-pub(crate) const OWN_FILE: &str = "incarnation.json";
+pub const OWN_FILE: &str = "incarnation.json";
 const PEERS_FILE: &str = "peers.json";
 /// Room for the most holders that a gate keeps.
 const FILE_BYTES_MAX: u64 = 16 << 20;

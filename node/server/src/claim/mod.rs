@@ -5,7 +5,7 @@
 
 mod files;
 
-pub(crate) use files::OWN_FILE;
+pub use files::OWN_FILE;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,0 +1,162 @@
+//! Several disks behind one client port: the checks before the start, and each node's settings.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+use node_env::real::{RealAmbient, RealNet, SharedPort, create_dir_durably};
+use node_server::config::{ClientTls, RegistrySettings, Settings};
+use node_server::host::Host;
+use node_server::store::IDENTITY_FILE;
+use node_tls::{Acme, Outbound};
+use tokio::net::TcpListener;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use crate::disk::{Disk, claim_device};
+use crate::marker::{self, MARKER_FILE};
+use crate::node::{check_standalone, own_registry};
+
+/// A folder in the state folder. Once it exists, no disk is marked without `disk add`.
+const STARTED: &str = "disks-marked";
+/// The start leaves a slower disk to its own supervisor.
+const LOOK_MAX: Duration = Duration::from_secs(5);
+
+/// Checked, with the client port bound. Nothing is written yet.
+pub(crate) struct Disks<'a> {
+    state_dir: &'a Path,
+    nodes: Vec<Settings>,
+    port: Arc<SharedPort>,
+    is_first_start: bool,
+}
+
+/// A folder before the start.
+struct Seen {
+    device: Option<u64>,
+    is_marked: bool,
+    has_node: bool,
+}
+
+impl<'a> Disks<'a> {
+    /// `None` without `data-dirs`.
+    pub(crate) async fn check(settings: &'a Settings) -> Result<Option<Self>, String> {
+        let (folders, address) = (&settings.machine.disks, &settings.client_listen);
+        let Some(state_dir) = settings.machine.state_dir.as_deref().filter(|_| !folders.is_empty()) else {
+            return Ok(None);
+        };
+        let absolute = |path: &Path| std::path::absolute(path).unwrap_or_default();
+        for folder in folders {
+            let all = folders.iter().map(|it| &**it).chain([state_dir]);
+            if all.filter(|other| absolute(other).starts_with(absolute(folder))).count() > 1 {
+                return Err(format!(
+                    "{} is given twice, or holds state-dir or another of data-dirs: give separate folders",
+                    folder.display()
+                ));
+            }
+        }
+        let looks = folders.iter().map(|folder| {
+            let folder = absolute(folder);
+            timeout(LOOK_MAX, spawn_blocking(move || look(&folder)))
+        });
+        let seen = Vec::from_iter(
+            folders
+                .iter()
+                .zip(join_all(looks).await)
+                .filter_map(|(folder, it)| Some((folder, it.ok()?.ok()?))),
+        );
+        let is_first_start = !state_dir.join(STARTED).exists()
+            && seen.iter().filter(|(_, it)| !it.is_marked).count() == folders.len();
+        let (mut devices, used) = (BTreeMap::new(), seen.iter().filter(|(_, it)| it.has_node).count());
+        for (folder, it) in seen {
+            if let Some(device) = it.device.filter(|_| it.is_marked || is_first_start) {
+                claim_device(&mut devices, settings, folder, device)?;
+            }
+            if it.has_node && !own_registry(settings).exists() {
+                check_standalone(settings, folder, used)?;
+            }
+        }
+        let unbound = |error| {
+            format!("cannot listen on {address}: {error}. Choose another address with --client-listen")
+        };
+        let port = TcpListener::bind(address).await.and_then(TcpListener::into_std).map_err(unbound)?;
+        let shared =
+            Settings { client_listen: port.local_addr().map_err(unbound)?.to_string(), ..settings.clone() };
+        let nodes =
+            (0..).zip(folders).map(|(at, folder)| of_disk(&shared, at, folder)).collect::<Result<_, _>>()?;
+        Ok(Some(Self { state_dir, nodes, port: Arc::new(SharedPort(port)), is_first_start }))
+    }
+
+    /// Until `stop`, or until no disk is left.
+    pub(crate) async fn run(self, mut host: Host, stop: CancellationToken) -> Result<(), String> {
+        let create = |folder: &Path| {
+            create_dir_durably(folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))
+        };
+        if self.is_first_start {
+            self.nodes.iter().try_for_each(|node| create(&node.data_dir))?;
+            self.nodes.iter().try_for_each(|node| marker::write(&node.data_dir))?;
+        }
+        create(&self.state_dir.join(STARTED))?;
+        let security = &self.nodes[0].security;
+        if let Some(ClientTls::Acme(acme)) = security.client_tls.clone() {
+            let outbound = Outbound::new(Arc::new(RealNet), security.outbound_ca.as_deref())?;
+            tokio::spawn(
+                Acme::new(acme, self.state_dir, outbound, host.certificates.get_or_insert_default().clone())
+                    .run(Arc::new(RealAmbient)),
+            );
+        }
+        let devices = Default::default();
+        let disks = self.nodes.iter().map(|settings| {
+            Disk { settings, host: &host, port: &self.port, devices: &devices, stop: &stop }.run()
+        });
+        let mut status = host.status.subscribe();
+        let all_failed = async {
+            let failed = status.wait_for(|it| {
+                it.disks.values().filter(|fault| !fault.is_empty()).count() == self.nodes.len()
+            });
+            let Some(Ok(status)) = stop.run_until_cancelled(failed).await else { return Ok(()) };
+            stop.cancel();
+            Err(status.disks.iter().fold("no disk can be used".to_owned(), |text, (folder, fault)| {
+                format!("{text}\n{folder}: {fault}")
+            }))
+        };
+        join(join_all(disks), all_failed).await.1
+    }
+}
+
+fn look(folder: &Path) -> Seen {
+    Seen {
+        device: folder.ancestors().find_map(|it| fs::metadata(it).ok()).map(|it| it.dev()),
+        is_marked: folder.join(MARKER_FILE).exists(),
+        has_node: folder.join(IDENTITY_FILE).exists(),
+    }
+}
+
+/// A folder's place in the list gives its peer port, by which a new disk's node replaces the old one.
+fn of_disk(shared: &Settings, at: u16, folder: &Path) -> Result<Settings, String> {
+    let shifted = |address: &String| {
+        let next = address.rsplit_once(':').and_then(|(host, port)| {
+            Some(format!("{host}:{}", port.parse::<u16>().ok().filter(|it| *it > 0)?.checked_add(at)?))
+        });
+        next.ok_or_else(|| {
+            format!("data-dirs needs a fixed peer port for each folder, from {address} upwards")
+        })
+    };
+    let host =
+        || Some(shared.peer_advertise.as_ref().unwrap_or(&shared.peer_listen).rsplit_once(':')?.0.to_owned());
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    Ok(Settings {
+        data_dir: folder.to_owned(),
+        peer_listen: shifted(&shared.peer_listen)?,
+        peer_advertise: shared.peer_advertise.as_ref().map(shifted).transpose()?,
+        zone: shared.zone.clone().or_else(|| host().filter(|_| shared.registry != RegistrySettings::Alone)),
+        worker_threads: Some(
+            shared.worker_threads.unwrap_or(processors).div_ceil(shared.machine.disks.len()),
+        ),
+        ..shared.clone()
+    })
+}

@@ -1,0 +1,11 @@
+//! The process on one machine: a node for each disk, and its member of etcd. It works on the real system, so the simulator runs
+//! only the nodes beneath it.
+
+mod disk;
+mod disks;
+mod launch;
+mod marker;
+mod node;
+
+pub use launch::run_node;
+pub use marker::DiskCommand;

@@ -1,0 +1,89 @@
+//! The file that marks a folder as a mounted disk. Without it, an unmounted disk would look like an empty one.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, fchown};
+use std::path::{Path, PathBuf};
+
+use node_server::config::random_secret;
+
+/// It holds random text, so that a process notices when it is written again.
+pub(crate) const MARKER_FILE: &str = "holdfast-disk";
+
+/// The commands on the folders in `data-dirs`.
+#[derive(clap::Subcommand, Clone, Debug)]
+pub enum DiskCommand {
+    /// Mark a mounted disk for use. A running process with this folder in its data-dirs starts its node within seconds
+    Add {
+        /// The folder, as in data-dirs
+        folder: PathBuf,
+    },
+    /// Stop the node of a disk, so that it can be unmounted. Its data stays, and `disk add` starts it again
+    Remove {
+        /// The folder, as in data-dirs
+        folder: PathBuf,
+    },
+}
+
+/// A marked folder.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Mark {
+    text: String,
+    pub(crate) device: u64,
+}
+
+impl DiskCommand {
+    /// Errors are for people.
+    pub fn run(&self) -> Result<(), String> {
+        match self {
+            Self::Add { folder } => {
+                write(folder)?;
+                let device = |path: &Path| path.metadata().map(|it| it.dev()).ok();
+                if device(folder) == device("/".as_ref()) {
+                    eprintln!("warning: this folder is on the root file system: is the disk mounted?");
+                }
+                println!("Marked {}. `holdfast cluster status` shows its node.", folder.display());
+            }
+            Self::Remove { folder } => {
+                let shown = folder.display();
+                fs::remove_file(folder.join(MARKER_FILE))
+                    .map_err(|error| format!("cannot remove the marker in {shown}: {error}"))?;
+                println!("The node of {shown} stops within seconds. Its data stays.");
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn write(folder: &Path) -> Result<(), String> {
+    let write = || {
+        let (draft, owner) = (folder.join(MARKER_FILE).with_extension("new"), folder.metadata()?);
+        drop(fs::remove_file(&draft));
+        let file = File::create_new(&draft)?;
+        file.write_all_at(random_secret().as_bytes(), 0)?;
+        // Only root can, and only root needs to.
+        drop(fchown(&file, Some(owner.uid()), Some(owner.gid())));
+        file.sync_all()?;
+        fs::rename(draft, folder.join(MARKER_FILE))?;
+        File::open(folder)?.sync_all()
+    };
+    write().map_err(|error| format!("cannot mark {}: {error}", folder.display()))
+}
+
+/// Reads the marker, and writes it back through the device. Blocks for as long as the disk hangs.
+pub(crate) fn probe(folder: &Path) -> Result<Mark, String> {
+    let probe = || {
+        let file = File::options().read(true).write(true).open(folder.join(MARKER_FILE))?;
+        let mark = Mark { text: io::read_to_string((&file).take(256))?, device: file.metadata()?.dev() };
+        // A full disk is no fault, and the store notices failed writes by itself.
+        drop(file.write_all_at(mark.text.as_bytes(), 0).and_then(|()| file.sync_data()));
+        Ok(mark)
+    };
+    probe().map_err(|error: io::Error| match error.kind() {
+        io::ErrorKind::NotFound => format!(
+            "it has no marker: mount its disk and, if that is new, run `holdfast disk add {}`",
+            folder.display()
+        ),
+        _ => format!("its file {MARKER_FILE} cannot be used: {error}"),
+    })
+}

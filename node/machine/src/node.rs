@@ -1,0 +1,163 @@
+//! One node on a real folder: its runtime, its registry, and the checks that need a real file system.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use indicatif::DecimalBytes;
+use node_env::real::{self, RealDisk};
+use node_env::{Env, Net};
+use node_server::config::{EtcdSettings, RegistrySettings, Settings};
+use node_server::host::Host;
+use node_server::registry::RegistryStore;
+use node_server::registry::embedded::EmbeddedStore;
+use node_server::serve::serve_on;
+use tokio_util::sync::CancellationToken;
+
+/// Folder of the embedded registry of a node on its own.
+const OWN_REGISTRY_FOLDER: &str = "registry";
+
+/// Threads for work that blocks; each costs memory once it was used. Far more than disks need: a lookup of etcd's name holds
+/// one for as long as a resolver does not answer.
+const BLOCKING_THREADS_MAX: usize = 64;
+
+const FOLDER_CHECK_EVERY: Duration = Duration::from_secs(3);
+
+pub(crate) fn runtime(settings: &Settings) -> tokio::runtime::Builder {
+    let mut builder = match settings.worker_threads {
+        // One thread needs no scheduler that shares work out.
+        Some(1) => tokio::runtime::Builder::new_current_thread(),
+        threads => {
+            let mut builder = tokio::runtime::Builder::new_multi_thread();
+            threads.map(|threads| builder.worker_threads(threads));
+            builder
+        }
+    };
+    builder.enable_all().thread_name("node").max_blocking_threads(BLOCKING_THREADS_MAX);
+    builder
+}
+
+/// Serves the data folder of `settings` until `stop`.
+pub(crate) async fn run(
+    settings: &Settings,
+    host: Host,
+    net: Arc<dyn Net>,
+    stop: CancellationToken,
+) -> Result<(), String> {
+    let folder = settings.data_dir.display();
+    let unusable = |error| format!("the data folder {folder} cannot be created: {error}");
+    let mut env = Env { net, ..real::env(settings.data_dir.clone()).map_err(unusable)? };
+    if !settings.machine.disks.is_empty() {
+        env.disk =
+            Arc::new(RealDisk::new(settings.data_dir.clone()).and_then(RealDisk::pinned).map_err(unusable)?);
+    }
+    real::check_writable(
+        &settings.data_dir,
+        &["uploads", "joined", "wal", node_server::store::IDENTITY_FILE, node_server::OWN_FILE],
+    )?;
+    if settings.machine.disks.is_empty() {
+        check_standalone(settings, &settings.data_dir, 1)?;
+    }
+    let (capacity, registry) = (capacity(settings)?, registry_store(settings, &env)?);
+    tokio::select! {
+        served = serve_on(host, env.clone(), registry, settings, capacity, stop) => served.map_err(|error| error.to_string()),
+        () = until_removed(&env) => Err(format!("the files in {folder} were deleted or moved, so this node stops: its writes would be lost")),
+    }
+}
+
+/// A member that runs on a registry of its own would take the other nodes for gone, and plan layouts without them.
+pub(crate) fn check_standalone(settings: &Settings, folder: &Path, own_nodes: usize) -> Result<(), String> {
+    let stored = (settings.registry == RegistrySettings::Alone)
+        .then(|| node_server::stored_layout(&RealDisk::new(folder.to_owned()).ok()?));
+    match stored.flatten().map(|layout| layout.held().len()) {
+        Some(nodes) if nodes > own_nodes => Err(format!(
+            "the data folder belongs to a cluster of {nodes} nodes, and this node is started standalone: give the \
+             cluster's --etcd or --registry-dir, or all its --data-dirs and their --state-dir"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Of a standalone machine.
+pub(crate) fn own_registry(settings: &Settings) -> PathBuf {
+    settings.machine.state_dir.as_ref().unwrap_or(&settings.data_dir).join(OWN_REGISTRY_FOLDER)
+}
+
+/// Writes to a deleted file succeed for as long as it is open.
+async fn until_removed(env: &Env) {
+    let mut misses = None;
+    // Twice, because a listing can miss a file that is being renamed.
+    while misses < Some(2) {
+        let is_missing = node_env::on_disk(env, |disk| {
+            let lacks = |(folder, start): (&str, &str)| {
+                disk.list(folder).is_ok_and(|files| !files.iter().any(|file| file.starts_with(start)))
+            };
+            // A repair sets the index aside under a longer name.
+            [("", node_server::store::IDENTITY_FILE), ("", "heads.redb"), ("wal", "")].into_iter().any(lacks)
+        });
+        misses = if is_missing.await { misses.map(|misses| misses + 1) } else { Some(0) };
+        tokio::time::sleep(if misses == Some(0) { FOLDER_CHECK_EVERY } else { FOLDER_CHECK_EVERY / 100 })
+            .await;
+    }
+}
+
+/// The bytes that this node offers. With more than it has it would be given others' shares, until it is full.
+fn capacity(settings: &Settings) -> Result<u64, String> {
+    let folder = settings.data_dir.display();
+    match (settings.capacity, disk_bytes(&settings.data_dir)) {
+        // A file system has somewhat less than the label of its disk says, and some do not tell how much.
+        (Some(capacity), Ok(disk @ 1..)) if capacity > disk.saturating_add(disk / 8) => {
+            let refusal = format!(
+                "capacity is {}, but the disk with {folder} has {}: give less, or none for the whole disk",
+                DecimalBytes(capacity),
+                DecimalBytes(disk)
+            );
+            if !settings.data_dir.join(node_server::store::IDENTITY_FILE).exists() {
+                return Err(refusal);
+            }
+            // A file system may shrink, as one of ZFS does when its neighbours grow: what is there must still be served.
+            tracing::warn!("{refusal}. Using the disk's size until then");
+            Ok(disk)
+        }
+        (Some(capacity), _) | (None, Ok(capacity)) => Ok(capacity),
+        (None, Err(error)) => {
+            Err(format!("the size of the disk with {folder} is not known ({error}): give --capacity"))
+        }
+    }
+}
+
+fn registry_store(settings: &Settings, env: &Env) -> Result<Arc<dyn RegistryStore>, String> {
+    let folder = match &settings.registry {
+        RegistrySettings::Etcd(etcd) => return etcd_store(etcd),
+        RegistrySettings::Shared(folder) => folder.clone(),
+        RegistrySettings::Alone => own_registry(settings),
+    };
+    let store = EmbeddedStore::open(&folder, env.ambient.clone())
+        .map_err(|error| format!("the registry's folder {} cannot be used: {error}", folder.display()))?;
+    Ok(Arc::new(store))
+}
+
+#[cfg(feature = "etcd")]
+fn etcd_store(settings: &EtcdSettings) -> Result<Arc<dyn RegistryStore>, String> {
+    use node_server::registry::etcd::{EtcdConfig, EtcdStore, EtcdTls, EtcdUser};
+    let mut config = EtcdConfig::new(&settings.urls.join(","));
+    config.tls = settings.ca.clone().map(|ca| EtcdTls { ca, identity: settings.identity.clone() });
+    config.user = settings
+        .user
+        .as_ref()
+        .map(|(name, password)| EtcdUser { name: name.clone(), password: password.reveal().to_owned() });
+    let store = EtcdStore::new(config).map_err(|invalid| invalid.to_string())?;
+    Ok(Arc::new(store))
+}
+
+#[cfg(not(feature = "etcd"))]
+fn etcd_store(_settings: &EtcdSettings) -> Result<Arc<dyn RegistryStore>, String> {
+    Err("this binary was built without etcd: use --registry-dir".to_owned())
+}
+
+/// Bytes of the disk that the folder is on. Not what is free: that changes with what the node holds.
+fn disk_bytes(folder: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(folder)?;
+    Ok(disk.f_blocks.saturating_mul(disk.f_frsize))
+}
