@@ -37,6 +37,9 @@ pub fn run_node(settings: &Settings) -> Result<(), String> {
 async fn run(settings: &Settings) -> Result<(), String> {
     let stop = stop_on_signals().map_err(|error| format!("cannot install signal handlers: {error}"))?;
     let host = Host::new(settings, Blocking::Threads);
+    crate::own_folder::check(settings).await?;
+    #[cfg(feature = "etcd")]
+    let etcd = crate::etcd::Etcd::check(settings).await?;
     let disks = Disks::check(settings).await?;
     // Nothing is written before this line.
     let _lock = settings.machine.state_dir.as_deref().map(lock).transpose()?;
@@ -46,6 +49,10 @@ async fn run(settings: &Settings) -> Result<(), String> {
             None => node::run(settings, host.clone(), Arc::new(real::RealNet), stop).await,
         }
     };
+    #[cfg(feature = "etcd")]
+    if let Some(etcd) = etcd {
+        return etcd.beside(nodes, &host).await;
+    }
     nodes.await
 }
 

@@ -3,9 +3,12 @@
 
 mod disk;
 mod disks;
+#[cfg(feature = "etcd")]
+mod etcd;
 mod launch;
 mod marker;
 mod node;
+mod own_folder;
 
 pub use launch::run_node;
 pub use marker::DiskCommand;

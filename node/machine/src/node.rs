@@ -140,15 +140,8 @@ fn registry_store(settings: &Settings, env: &Env) -> Result<Arc<dyn RegistryStor
 
 #[cfg(feature = "etcd")]
 fn etcd_store(settings: &EtcdSettings) -> Result<Arc<dyn RegistryStore>, String> {
-    use node_server::registry::etcd::{EtcdConfig, EtcdStore, EtcdTls, EtcdUser};
-    let mut config = EtcdConfig::new(&settings.urls.join(","));
-    config.tls = settings.ca.clone().map(|ca| EtcdTls { ca, identity: settings.identity.clone() });
-    config.user = settings
-        .user
-        .as_ref()
-        .map(|(name, password)| EtcdUser { name: name.clone(), password: password.reveal().to_owned() });
-    let store = EtcdStore::new(config).map_err(|invalid| invalid.to_string())?;
-    Ok(Arc::new(store))
+    let store = node_server::registry::etcd::EtcdStore::new(crate::etcd::config(settings));
+    Ok(Arc::new(store.map_err(|invalid| invalid.to_string())?))
 }
 
 #[cfg(not(feature = "etcd"))]

@@ -91,6 +91,22 @@ impl CertificateFiles {
         Ok(into.current.write().replace(pair.clone()).is_none_or(|old| old.cert != pair.cert))
     }
 
+    /// When the certificate expires, in Unix seconds. Errors unless the files are a pair that is valid at `unix_s`. Blocks.
+    pub fn valid_until(&self, unix_s: u64) -> Result<u64, String> {
+        let pair = parse_pair(&read_pem(&self.cert)?, &read_pem(&self.key)?)
+            .map_err(|why| format!("{}: {why}", self.cert.display()))?;
+        let (from, until) = Certificates { current: Some(pair).into(), ..Default::default() }
+            .validity_unix_s()
+            .unwrap_or_default();
+        match unix_s.cast_signed() {
+            now if now < from => {
+                Err(format!("{} is not valid yet by this machine's clock", self.cert.display()))
+            }
+            now if now > until => Err(format!("{} has expired", self.cert.display())),
+            _ => Ok(until.cast_unsigned()),
+        }
+    }
+
     /// Polls the files. The old pair stays while the new one is invalid, as between the writes of the two.
     pub async fn reload(self, into: Arc<Certificates>) {
         let mut reported = None;

@@ -142,7 +142,8 @@ impl EtcdConfig {
     }
 
     /// For one connection. Errors when a certificate cannot be read.
-    pub(super) fn options(&self) -> Result<ConnectOptions, Invalid> {
+    #[doc(hidden)]
+    pub fn options(&self) -> Result<ConnectOptions, Invalid> {
         // A member that lost its leader ends its watches then, instead of going on in silence.
         let mut options =
             ConnectOptions::new().with_require_leader(true).with_keep_alive(KEEP_ALIVE.0, KEEP_ALIVE.1);
