@@ -5,21 +5,14 @@ use std::io::Write as _;
 use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use node_cli::quoted;
-use node_env::Ambient as _;
-use node_env::real::{RealAmbient, create_dir_durably};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
-    KeyUsagePurpose,
-};
 
+use node_env::real::create_dir_durably;
+
+use crate::authority::Authority;
 use crate::config::{is_dns_name, random_secret};
-
-const DAY: Duration = Duration::from_secs(86_400);
-/// Apple's systems refuse a longer lifetime, also from a private CA.
-const CERTIFICATE_DAYS: u32 = 825;
+use crate::invite::Cluster;
 
 /// The arguments of `holdfast init`.
 #[derive(clap::Args, Clone, Debug)]
@@ -27,7 +20,8 @@ pub struct Init {
     /// The folder for the files; created if missing. No file is overwritten
     #[arg(default_value = "holdfast")]
     folder: PathBuf,
-    /// Additional names and addresses for the certificate, besides localhost. A new private CA signs it
+    /// Names and addresses for the certificate, besides localhost. A new private CA signs it. With three or more, each is also a
+    /// machine of a cluster, and gets a folder
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = host)]
     host: Vec<String>,
     /// Serve this public name on port 443, with a certificate from Let's Encrypt, whose terms you thereby accept
@@ -38,7 +32,7 @@ pub struct Init {
     no_tls: bool,
 }
 
-fn host(text: &str) -> Result<String, &'static str> {
+pub(crate) fn host(text: &str) -> Result<String, &'static str> {
     if is_dns_name(text) || text.parse::<IpAddr>().is_ok() {
         Ok(text.to_owned())
     } else {
@@ -60,6 +54,7 @@ impl Init {
         let mut config = "# `holdfast serve --help` lists all settings.\n".to_owned()
             + &setting("data-dir", &path("data"))
             + &setting("secrets-file", &path("secrets.toml"));
+        let mut cluster = None;
         let variables = if let Some(domain) = &self.acme_domain {
             config += &[
                 ("acme-domain", &**domain),
@@ -73,14 +68,19 @@ impl Init {
             config += "trusted-proxies = [\"127.0.0.1\"]\n";
             "HOLDFAST_ENDPOINT=http://127.0.0.1:7070".to_owned()
         } else {
-            let [ca, cert, key] = certificates(&self.host)
-                .map_err(|error| format!("cannot generate a certificate: {error}"))?;
+            let (authority, ca) = Authority::new()?;
+            let [cert, key] = authority.issue(&self.host, false)?;
+            // Otherwise the CA's key is dropped, so that trusting it trusts nothing else.
+            cluster = Cluster::of(&folder, &self.host, authority)?;
             files.extend([("ca.pem", 0o644, ca), ("cert.pem", 0o644, cert), ("key.pem", 0o600, key)]);
             config += &(setting("tls-cert", &path("cert.pem")) + &setting("tls-key", &path("key.pem")));
             format!("HOLDFAST_ENDPOINT=https://127.0.0.1:7070 HOLDFAST_CA={}", quoted(&path("ca.pem")))
         };
         files.push(("node.toml", 0o644, config));
         write_new(&folder, &files)?;
+        if let Some(cluster) = cluster {
+            return cluster.create(&self.host);
+        }
         let names: Vec<_> = files.iter().map(|(name, ..)| *name).collect();
         println!(
             "Wrote {} to {}.\nBack up secrets.toml: every node needs the same one.\n",
@@ -109,28 +109,7 @@ fn secrets_file(admin_key: &str) -> String {
     )
 }
 
-/// The CA's certificate, the node's, and the node's key. The CA's key is dropped, so trusting it trusts nothing else.
-fn certificates(hosts: &[String]) -> Result<[String; 3], rcgen::Error> {
-    let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
-    let (mut ca, mut leaf) =
-        (CertificateParams::default(), CertificateParams::new([&names, hosts].concat())?);
-    let from = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_millis(RealAmbient.unix_ms()) - DAY;
-    for (params, name) in [
-        (&mut ca, format!("Holdfast private CA {}", &random_secret()[..8])),
-        (&mut leaf, "Holdfast node".to_owned()),
-    ] {
-        params.distinguished_name.push(DnType::CommonName, name);
-        (params.not_before, params.not_after) = (from, from + CERTIFICATE_DAYS * DAY);
-    }
-    (ca.is_ca, ca.key_usages) =
-        (IsCa::Ca(BasicConstraints::Constrained(0)), vec![KeyUsagePurpose::KeyCertSign]);
-    (leaf.use_authority_key_identifier_extension, leaf.extended_key_usages) =
-        (true, vec![ExtendedKeyUsagePurpose::ServerAuth]);
-    let (ca, key) = (CertifiedIssuer::self_signed(ca, KeyPair::generate()?)?, KeyPair::generate()?);
-    Ok([ca.pem(), leaf.signed_by(&key, &ca)?.pem(), key.serialize_pem()])
-}
-
-fn write_new(folder: &Path, files: &[(&str, u32, String)]) -> Result<(), String> {
+pub(crate) fn write_new(folder: &Path, files: &[(&str, u32, String)]) -> Result<(), String> {
     if let Some(path) =
         files.iter().map(|(name, ..)| folder.join(name)).find(|path| path.symlink_metadata().is_ok())
     {

@@ -3,7 +3,9 @@
 //!
 //! This crate joins the server, the client commands and the console. It is small, because every edit rebuilds it.
 
+mod authority;
 pub mod init;
+mod invite;
 pub mod program;
 
 pub use node_server::*;

@@ -8,6 +8,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::cli::ClientCommand;
 use crate::config::{Settings, SettingsInput};
+use crate::invite::Invite;
 use crate::launch::run_node;
 
 /// Exit code for settings that cannot be used, as clap's for flags that it does not know.
@@ -43,6 +44,10 @@ enum Command {
 pub fn main(name: &'static str) -> ExitCode {
     let mut command = command(node_cli::PROGRAM_NAME.get_or_init(|| name));
     let matches = command.get_matches_mut();
+    if let Some(invite) = matches.subcommand_matches("cluster").and_then(|it| it.subcommand_matches("invite"))
+    {
+        return exit(Invite::from_arg_matches(invite).unwrap_or_else(|error| error.exit()).run());
+    }
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match arguments.command {
         Command::Completions { shell } => {
@@ -72,9 +77,12 @@ pub fn main(name: &'static str) -> ExitCode {
 
 /// With what the released argument types cannot say.
 fn command(name: &'static str) -> clap::Command {
-    Arguments::command().name(name).mut_subcommand("serve", |serve| {
-        serve.mut_arg("data_dir", |flag| flag.action(clap::ArgAction::Append))
-    })
+    Arguments::command()
+        .name(name)
+        .mut_subcommand("cluster", |cluster| cluster.subcommand(Invite::command()))
+        .mut_subcommand("serve", |serve| {
+            serve.mut_arg("data_dir", |flag| flag.action(clap::ArgAction::Append))
+        })
 }
 
 fn serve(input: SettingsInput) -> ExitCode {

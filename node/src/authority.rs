@@ -1,0 +1,74 @@
+//! The private CA of `holdfast init`.
+
+use std::time::Duration;
+
+use node_env::Ambient as _;
+use node_env::real::RealAmbient;
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
+
+use crate::config::random_secret;
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// Apple's systems refuse a longer lifetime, also from a private CA.
+const CERTIFICATE_DAYS: u32 = 825;
+
+/// No browser sees etcd's certificates.
+const ETCD_DAYS: u32 = 3650;
+
+/// A CA that can sign. Errors are for people.
+pub(crate) struct Authority {
+    /// Its subject.
+    pub(crate) name: String,
+    pub(crate) key_pem: String,
+}
+
+impl Authority {
+    /// With its certificate.
+    pub(crate) fn new() -> Result<(Self, String), String> {
+        let key = KeyPair::generate().map_err(failed)?;
+        let this = Self {
+            name: format!("Holdfast private CA {}", &random_secret()[..8]),
+            key_pem: key.serialize_pem(),
+        };
+        let certificate = this.params().self_signed(&key).map_err(failed)?.pem();
+        Ok((this, certificate))
+    }
+
+    /// A certificate for these hosts and localhost, and its key. Only one for etcd is also a client's.
+    pub(crate) fn issue(&self, hosts: &[String], is_for_etcd: bool) -> Result<[String; 2], String> {
+        let issue = || {
+            let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
+            let (days, usages) = if is_for_etcd {
+                (ETCD_DAYS, vec![ServerAuth, ClientAuth])
+            } else {
+                (CERTIFICATE_DAYS, vec![ServerAuth])
+            };
+            let mut leaf = dated(CertificateParams::new([&names, hosts].concat())?, "Holdfast node", days);
+            (leaf.use_authority_key_identifier_extension, leaf.extended_key_usages) = (true, usages);
+            let (issuer, key) =
+                (Issuer::new(self.params(), KeyPair::from_pem(&self.key_pem)?), KeyPair::generate()?);
+            Ok([leaf.signed_by(&key, &issuer)?.pem(), key.serialize_pem()])
+        };
+        issue().map_err(failed)
+    }
+
+    fn params(&self) -> CertificateParams {
+        let mut ca = dated(CertificateParams::default(), &self.name, 3 * ETCD_DAYS);
+        (ca.is_ca, ca.key_usages) =
+            (IsCa::Ca(BasicConstraints::Constrained(0)), vec![KeyUsagePurpose::KeyCertSign]);
+        ca
+    }
+}
+
+fn dated(mut params: CertificateParams, name: &str, days: u32) -> CertificateParams {
+    let from = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_millis(RealAmbient.unix_ms()) - DAY;
+    params.distinguished_name.push(DnType::CommonName, name);
+    (params.not_before, params.not_after) = (from, from + days * DAY);
+    params
+}
+
+fn failed(error: impl std::fmt::Display) -> String {
+    format!("cannot generate a certificate: {error}")
+}
