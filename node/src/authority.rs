@@ -49,7 +49,7 @@ impl Authority {
             (leaf.use_authority_key_identifier_extension, leaf.extended_key_usages) = (true, usages);
             let (issuer, key) =
                 (Issuer::new(self.params(), KeyPair::from_pem(&self.key_pem)?), KeyPair::generate()?);
-            Ok([leaf.signed_by(&key, &issuer)?.pem(), key.serialize_pem()])
+            Ok::<_, rcgen::Error>([leaf.signed_by(&key, &issuer)?.pem(), key.serialize_pem()])
         };
         issue().map_err(failed)
     }

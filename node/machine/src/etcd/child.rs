@@ -135,7 +135,7 @@ impl Child {
             while members.promote(&self.own).await.is_err() {
                 sleep(2 * PAUSE.0).await;
             }
-            std::future::pending().await
+            std::future::pending::<()>().await;
         };
         tokio::select! {
             status = child.wait() => return status.map(Some),

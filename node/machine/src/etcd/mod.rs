@@ -97,7 +97,7 @@ impl Etcd {
             }))
             .await;
             host.status.send_modify(|status| {
-                (status.etcd_members, status.etcd_certificate_expires_unix_s) = (seen.clone(), expiry)
+                (status.etcd_members, status.etcd_certificate_expires_unix_s) = (seen.clone(), expiry);
             });
             sleep(POLL_EVERY).await;
         }

@@ -11,6 +11,7 @@ use crate::peer::{ACCEPT_STALE_FILE, Holder};
 use node_env::Disk;
 use node_env::checked_file;
 
+/// Holds the incarnation of a data folder.
 pub const OWN_FILE: &str = "incarnation.json";
 const PEERS_FILE: &str = "peers.json";
 /// Room for the most holders that a gate keeps.
