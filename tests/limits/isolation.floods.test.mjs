@@ -38,9 +38,13 @@ for (const account of ACCOUNTS) {
   test(`every budget as ${account}`, (t) =>
     flood(t, account, (routes) => [plans.budgetFillers, plans.fullWindows, plans.openStreams].flatMap((plansOf) => plansOf(routes))));
 }
+for (const account of ACCOUNTS) {
+  const all = [plans.everyRoute, plans.budgetFillers, plans.fullWindows, plans.openStreams];
+  test(`within 512 MiB as ${account}`, (t) => flood(t, account, (routes) => all.flatMap((plansOf) => plansOf(routes)), 512 * MIB));
+}
 
-async function flood(t, accountName, plansOf) {
-  const node = await SecuredNode.start(Scope.of(t), binary);
+async function flood(t, accountName, plansOf, memoryBytes = 6144 * MIB) {
+  const node = await SecuredNode.start(Scope.of(t), binary, { more: [`--memory=${memoryBytes}`] });
   const [account, accessKeyId] = await Promise.all([prepareAccount(node, accountName), node.createKey()]);
   const bystander = new Bystander(node);
   assert.deepEqual(await bystander.everySize(), [], "before any flood");
@@ -61,7 +65,7 @@ async function flood(t, accountName, plansOf) {
   }
 
   const [budgets, { peakBytes }] = [await budgetsOf(node), await residentOf(node)];
-  const allowedBytes = budgets.reduce((sum, { capacityBytes }) => sum + SHARE_MAX * capacityBytes, UNCOUNTED_BYTES);
+  const allowedBytes = Math.min(memoryBytes, budgets.reduce((sum, { capacityBytes }) => sum + SHARE_MAX * capacityBytes, UNCOUNTED_BYTES));
   if (budgets.length === 0) failures.push("the node reports no budgets");
   else if (peakBytes > allowedBytes) failures.push(`the resident set reached ${mib(peakBytes)}, more than ${mib(allowedBytes)}`);
   t.diagnostic(`${selected.length} waves; peak resident set ${mib(peakBytes)}`);

@@ -89,11 +89,11 @@ impl Budgets {
         };
         Self {
             requests: budget("requests", 88, BUDGET_BYTES.get()),
-            reads: budget("reads", 32, BUDGET_BYTES.get()),
-            large_reads: budget("large_reads", 16, BUDGET_BYTES.get()),
-            uploads: budget("uploads", 32, BUDGET_BYTES.get()),
+            reads: budget("reads", 80, BUDGET_BYTES.get()),
+            large_reads: budget("large_reads", 36, BUDGET_BYTES.get()),
+            uploads: budget("uploads", 20, BUDGET_BYTES.get()),
             small_uploads: budget("small_uploads", 8, SMALL_UPLOADS_BYTES.get()),
-            streams: budget("streams", 8, BUDGET_BYTES.get()),
+            streams: budget("streams", 18, BUDGET_BYTES.get()),
             s3: budget("s3", 24, BUDGET_BYTES.get()),
             watches: budget("watches", 8, BUDGET_BYTES.get()),
             images: budget("images", 16, IMAGES_BYTES),
