@@ -34,6 +34,7 @@ const SUITES: &[(&str, &[&str])] = &[
     ("node/http/", &["http_conventions::", "bad_input::"]),
     ("node/frontend/", &["http_conventions::", "every_rpc::", "bad_input::"]),
     ("node/images/", &["tests/images/"]),
+    ("node/machine/", &["bad_start::", "settings_and_signals::", "tests/machines/"]),
     ("node/maintenance/", &["grow_and_shrink::", "operators_commands::"]),
     ("node/hooks/", &["tests/hooks/"]),
     ("node/access/", &["secured::"]),
