@@ -13,6 +13,7 @@ use super::settings::{Versioning, some_verbs};
 use super::turn::{SKEW_MS, Session, Turn};
 use super::{BUCKETS, Checked, watches};
 use crate::actors::issuer_named;
+use crate::audit::model::unix_ms;
 
 /// Idle peers tell each other their time every 10 to 20 s.
 const CLOCKS_KNOWN_WITHIN: Duration = Duration::from_secs(21);
@@ -30,6 +31,9 @@ pub(super) async fn prepare(turn: &mut Turn<'_>) -> Checked {
         let random = &mut turn.random;
         let (bucket, prefix, verbs) =
             (random.pick(&["", BUCKETS[0]]), random.pick(&["", "", "u/ann", "team/"]), some_verbs(random));
+        let is_backup = bucket.is_empty() && prefix == "team/";
+        let end_hour = (turn.audit.is_calm && prefix == "u/ann").then_some(2);
+        let expires_unix_ms = end_hour.map_or(0, |hour| unix_ms(hour - 1, 30));
         let key = v1::AccessKey {
             name: "server".into(),
             role: "data".into(),
@@ -38,18 +42,35 @@ pub(super) async fn prepare(turn: &mut Turn<'_>) -> Checked {
             verbs: verbs.iter().map(ToString::to_string).collect(),
             ..Default::default()
         };
+        let (key, prefix, verbs) = match is_backup {
+            true => (
+                v1::AccessKey { name: key.name, role: "backup".into(), ..Default::default() },
+                "",
+                vec!["read", "list", "history"],
+            ),
+            false => (key, prefix, verbs),
+        };
         let made = ask!(turn, Step, [key], |s| {
             s.admin
                 .settings(&s.context)?
                 .create_key(v1::CreateKeyRequest {
                     request_id: s.request_id(),
                     key: Some(key),
-                    expires_unix_ms: 0,
+                    expires_unix_ms,
                 })
                 .await
         });
         let v1::CreateKeyResponse { id, token } = made.map_err(|error| error.to_string())?;
-        turn.audit.model.keys.push(Key { id, token, bucket, prefix, verbs, is_revoked: false });
+        turn.audit.model.keys.push(Key {
+            id,
+            token,
+            bucket,
+            prefix,
+            verbs,
+            is_revoked: false,
+            is_backup,
+            end_hour,
+        });
     }
     for bucket in BUCKETS {
         (turn.name.0, turn.call) = (bucket, "configure");

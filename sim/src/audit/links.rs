@@ -134,8 +134,11 @@ pub(super) async fn list_shares(turn: &mut Turn<'_>) -> Checked {
     let own = live
         .filter(|link| [Role::Admin, link.maker].contains(&who.role))
         .filter_map(|link| link.share_id.clone());
-    let allowed = Refusal::Denied
-        .unless(who.role != Role::Anonymous && model.rights(who, turn.name).admitted().is_ok());
+    let allowed = Refusal::Denied.unless(
+        who.role != Role::Anonymous
+            && !model.rights(who, turn.name).is_backup()
+            && model.rights(who, turn.name).admitted().is_ok(),
+    );
     let expected = allowed.map(|()| BTreeSet::from_iter(own));
     let real = ask!(turn, Read, [], |s| {
         let (mut ids, mut next) = (BTreeSet::new(), Some(String::new()));

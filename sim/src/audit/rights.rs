@@ -36,6 +36,8 @@ pub(super) struct Key {
     pub(super) prefix: &'static str,
     pub(super) verbs: Vec<&'static str>,
     pub(super) is_revoked: bool,
+    pub(super) is_backup: bool,
+    pub(super) end_hour: Option<u64>,
 }
 
 /// A signed URL, a signer's URL or a share link.
@@ -137,6 +139,9 @@ impl<'a> Rights<'a> {
         };
         let needs_no_rule =
             is_public || self.is_in_scope(verb) || link.is_some_and(|link| link.rules.is_none());
+        if self.is_backup() && !self.is_in_scope(verb) {
+            return Err(Denial::NoGrant);
+        }
         let mut grant = if needs_no_rule { Grant::default() } else { self.by_rules(verb, new)? };
         if verb == "read" && link.is_some_and(|link| link.share_id.is_some()) {
             grant.only = self.to("share")?.only.or(grant.only);
@@ -150,9 +155,13 @@ impl<'a> Rights<'a> {
         let origins = &model.settings(name.0).cors_origins;
         let is_refused = who.role != Role::Admin
             && who.origin.is_some_and(|origin| !origins.is_empty() && !origins.contains(&origin))
-            || matches!(link.map_or(who.role, |link| link.maker), Role::Key(at) if model.keys[at].is_revoked)
+            || matches!(link.map_or(who.role, |link| link.maker), Role::Key(at) if model.keys[at].is_revoked || model.keys[at].end_hour.is_some_and(|end| end <= model.hour))
             || link.is_some_and(|link| link.end_hour <= model.hour);
         if is_refused { Err(Denial::Caller) } else { Ok(()) }
+    }
+
+    pub(super) fn is_backup(self) -> bool {
+        matches!(self.who.role, Role::Key(at) if self.model.keys[at].is_backup)
     }
 
     pub(super) fn is_in_scope(self, verb: &str) -> bool {

@@ -18,12 +18,23 @@ enum Who {
     Other,
     Owner,
     Monitor,
+    Backup,
     Admin,
 }
 
-const EVERYBODY: &[Who] =
-    &[Who::Anonymous, Who::Expired, Who::Revoked, Who::Other, Who::Owner, Who::Monitor, Who::Admin];
+const EVERYBODY: &[Who] = &[
+    Who::Anonymous,
+    Who::Expired,
+    Who::Revoked,
+    Who::Other,
+    Who::Owner,
+    Who::Monitor,
+    Who::Backup,
+    Who::Admin,
+];
 const OWNERS: &[Who] = &[Who::Owner, Who::Admin];
+const READERS: &[Who] = &[Who::Owner, Who::Backup, Who::Admin];
+const BACKUPS: &[Who] = &[Who::Backup, Who::Admin];
 const SIGNED_IN: &[Who] = &[Who::Other, Who::Owner, Who::Admin];
 const OPERATORS: &[Who] = &[Who::Monitor, Who::Admin];
 const ADMINS: &[Who] = &[Who::Admin];
@@ -43,9 +54,11 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
     let message = match rpc {
         "Cluster/Topology" => return (EVERYBODY, vec![Vec::new()]),
         "Cluster/Status" => return (OPERATORS, vec![Vec::new()]),
+        "Access/ListBuckets" | "Access/ExportSettings" | "Access/RecordBackup" => {
+            return (BACKUPS, vec![Vec::new()]);
+        }
         "Cluster/ChangeLayout"
         | "Cluster/Scrub"
-        | "Access/ListBuckets"
         | "Access/PutBucket"
         | "Access/DeleteBucket"
         | "Access/CreateKey"
@@ -57,9 +70,7 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
         | "Access/DeleteIssuer"
         | "Usage/ListUploads"
         | "Usage/AbortUpload"
-        | "Access/ExportSettings"
         | "Access/ImportSettings"
-        | "Access/RecordBackup"
         | "Versions/Expire"
         | "Hooks/Put"
         | "Hooks/List"
@@ -147,7 +158,19 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
         "Chunks/Read" => about!(ReadChunkRequest, upload: id, size: 1_u64, hash: hash).encode_to_vec(),
         _ => panic!("{rpc} has no entry in the authorization matrix"),
     };
-    (OWNERS, vec![message])
+    let reads = [
+        "/Get",
+        "/Head",
+        "/GetMany",
+        "/Read",
+        "Objects/List",
+        "Versions/List",
+        "/ListTrash",
+        "/Watch",
+        "/Sign",
+        "/CreateSigner",
+    ];
+    (if reads.iter().any(|end| rpc.ends_with(end)) { READERS } else { OWNERS }, vec![message])
 }
 
 /// The HTTP status that `who` must be refused with.
@@ -164,12 +187,21 @@ fn every_rpc_and_route_admits_only_its_callers() {
     play(async {
         let bed =
             Bed::start(1, &OWN_FOLDER.replace("'read'", "'read', 'share', 'history', 'purge'"), &[]).await;
-        let (revoked, monitor, admin) = tokio::join!(bed.key("admin"), bed.key("monitor"), bed.key("admin"));
+        let (revoked, monitor, backup, admin) =
+            tokio::join!(bed.key("admin"), bed.key("monitor"), bed.key("backup"), bed.key("admin"));
         assert_eq!(bed.ask(&revoked.token, "GET", "/metrics", &[], b"").status, 200);
         bed.admin.revoke_key(&revoked.id).await.unwrap();
         let expired = signed("HS256", APP_SECRET, &json!({ "exp": now_s() - 1 }));
-        let tokens =
-            [String::new(), expired, revoked.token, jwt("bob"), jwt("alice"), monitor.token, admin.token];
+        let tokens = [
+            String::new(),
+            expired,
+            revoked.token,
+            jwt("bob"),
+            jwt("alice"),
+            monitor.token,
+            backup.token,
+            admin.token,
+        ];
         let files = prost_types::FileDescriptorSet::decode(holdfast_proto::DESCRIPTORS).unwrap().file;
         let rpcs: Vec<_> = files
             .iter()
@@ -218,14 +250,14 @@ fn every_rpc_and_route_admits_only_its_callers() {
             let object = format!("/o/b/{KEY}");
             let routes = [
                 ("PUT", &*object, OWNERS),
-                ("GET", &object, OWNERS),
-                ("HEAD", &object, OWNERS),
+                ("GET", &object, READERS),
+                ("HEAD", &object, READERS),
                 ("DELETE", &object, OWNERS),
-                ("GET", "/o/b/users/alice/picture?width=64", OWNERS),
-                ("HEAD", "/o/b/users/alice/picture?width=65&format=webp", OWNERS),
-                ("GET", "/o/b?prefix=users/alice/", OWNERS),
-                ("GET", "/o/b?prefix=users/alice", ADMINS),
-                ("GET", "/o/b", ADMINS),
+                ("GET", "/o/b/users/alice/picture?width=64", READERS),
+                ("HEAD", "/o/b/users/alice/picture?width=65&format=webp", READERS),
+                ("GET", "/o/b?prefix=users/alice/", READERS),
+                ("GET", "/o/b?prefix=users/alice", BACKUPS),
+                ("GET", "/o/b", BACKUPS),
                 ("PUT", "/o/unconfigured/users/alice/file", ADMINS),
                 ("GET", "/metrics", OPERATORS),
                 ("GET", "/healthz", EVERYBODY),
