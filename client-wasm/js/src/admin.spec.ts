@@ -55,6 +55,30 @@ test("an import with a misspelt scope or without a secret is refused", async () 
   }
 });
 
+test("an expiry that a node would ignore creates no key", async () => {
+  const { admin, requests } = scripted([reply([16, 3]), reply([16, 3])]);
+  const key = { name: "shop", expires: new Date("2100-01-01") };
+  const refused = { code: "invalid", message: /feature level 4/ };
+  await assert.rejects(admin.createKey(key), refused);
+  await assert.rejects(admin.importKey({ ...key, accessKeyId: "shop", secretAccessKey: "kept-from-minio" }), refused);
+  for (const expires of [new Date(0), new Date("soon"), "90d", 0, null]) {
+    await assert.rejects(admin.createKey({ ...key, expires: expires as Date }), { code: "invalid" });
+  }
+  assert.deepEqual(requests.map(({ url }) => url.split("/").at(-1)), ["Status", "Status"]);
+});
+
+test("a status has its machine, unless the node is older", async () => {
+  const machine = encode([[1, encode([[1, "/b"], [2, "hangs"]])], [1, encode([[1, "/a"]])], [2, encode([[1, A]])], [3, 7]]);
+  const { admin } = scripted([reply([24, machine]), reply()]);
+  assert.deepEqual((await admin.status()).machine, {
+    disks: [{ folder: "/a", fault: "" }, { folder: "/b", fault: "hangs" }],
+    etcdMembers: [{ url: A, healthy: false, certificateExpires: undefined }],
+    etcdCertificateExpires: new Date(7_000),
+  });
+  const older = await admin.status();
+  assert.deepEqual([older.warnings, older.risks, older.machine], [[], [], undefined]);
+});
+
 test("a refusal is final, but leaves a change with a lost answer in doubt", async () => {
   await assert.rejects(scripted([refusal("forbidden"), reply()]).admin.revokeKey("id"), { code: "forbidden" });
   await assert.rejects(scripted([undefined, refusal("forbidden")]).admin.revokeKey("id"), { code: "outcome-unknown" });

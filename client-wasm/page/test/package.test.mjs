@@ -58,6 +58,16 @@ test("the package on a secured node", async (t) => {
     assert.match(warnings.join("\n"), /^rule 1: the prefix "a " has a space/m);
   });
 
+  await t.test("an imported backup key keeps its expiry, and only reads", async () => {
+    const admin = new Admin({ endpoints: node.url, token });
+    const expires = new Date(Date.now() + 86_400_000);
+    const key = await admin.importKey({ name: "nightly", role: "backup", expires, accessKeyId: "nightly", secretAccessKey: "kept-from-minio" });
+    assert.deepEqual((await admin.listKeys()).map((each) => [each.role, each.expires]), [["backup", expires]]);
+    const backup = new Store({ ...options, token: key.token });
+    assert.equal((await backup.head("taken"))?.size, 1);
+    await assert.rejects(backup.delete("taken"), { code: "forbidden" });
+  });
+
   await t.test("endpoints may have a capital scheme, a final slash, commas and empty entries", async () => {
     const typed = `${node.url.toUpperCase()}/`;
     for (const endpoints of [typed, `${typed},`, `${typed}, ${node.url},,`, [typed, "", " "]]) {

@@ -4,7 +4,7 @@ import { Hooks } from "../generated/holdfast/v1/hooks_pb.js";
 import { Usage } from "../generated/holdfast/v1/usage_pb.js";
 import { Versions } from "../generated/holdfast/v1/versions_pb.js";
 import { bytesOf, hexOf } from "../hex.js";
-import { list, text, texts, unsigned } from "./arguments.js";
+import { list, text, texts, unixMs, unsigned } from "./arguments.js";
 import { Connection } from "./connection.js";
 import { DeliveryQueue } from "./delivery-queue.js";
 import { AdminError } from "./error.js";
@@ -47,6 +47,7 @@ import type {
 const ALL_VERBS = ["read", "list", "create", "replace", "delete"];
 /** How long a node waits for a webhook's receiver. */
 const RECEIVER_TIMEOUT_MS = 15_000;
+const KEY_EXPIRY_FEATURE_LEVEL = 4;
 
 /** Administers a cluster. On a secured one, `status` and `metrics` need a monitor or admin key, the rest an admin key. */
 export class Admin {
@@ -75,6 +76,7 @@ export class Admin {
 
   async createKey(key: KeyRequest, options?: AdminCallOptions): Promise<CreatedKey> {
     const request = keyRequest(key);
+    if (request.expiresUnixMs) await this.#checkKeysExpire(options);
     const reply = await this.#connection.call("change", Access.method.createKey, request, options);
     return { id: reply.id, token: reply.token };
   }
@@ -82,8 +84,16 @@ export class Admin {
   /** Keeps an app's S3 credentials. Importing the same key again changes nothing. Needs feature level 3. */
   async importKey({ accessKeyId, secretAccessKey, ...key }: KeyImport, options?: AdminCallOptions): Promise<CreatedKey> {
     const request = { ...keyRequest(key), ...texts({ accessKeyId, secretAccessKey }) };
+    if (request.expiresUnixMs) await this.#checkKeysExpire(options);
     const reply = await this.#connection.call("change", Access.method.importKey, request, options);
     return { id: reply.id, token: reply.token };
+  }
+
+  /** An older node would ignore the expiry, and create a key that lasts forever. */
+  async #checkKeysExpire(options?: AdminCallOptions): Promise<void> {
+    const { featureLevel } = await this.#connection.call("read", Cluster.method.status, {}, options);
+    if (featureLevel < KEY_EXPIRY_FEATURE_LEVEL)
+      throw new AdminError("invalid", `a key that expires needs feature level ${KEY_EXPIRY_FEATURE_LEVEL}: upgrade every node first`);
   }
 
   /** Also ends the URLs that the key has signed. */
@@ -247,11 +257,12 @@ export class Admin {
 }
 
 function keyRequest(key: KeyRequest) {
-  const { name, role = "data", bucket = "", prefix = "", verbs = role === "data" ? ALL_VERBS : [], ...rest } = key;
+  const { name, role = "data", bucket = "", prefix = "", verbs = role === "data" ? ALL_VERBS : [], expires, ...rest } = key;
   // Ignoring a misspelt scope would widen access.
   const [unknown] = Object.keys(rest);
   if (unknown !== undefined) throw new AdminError("invalid", `a key has no field "${unknown}"`);
-  return { requestId: requestId(), key: { ...texts({ name, role, bucket, prefix }), verbs: list(verbs, "verbs") } };
+  const expiresUnixMs = expires === undefined ? 0n : unixMs(expires, "expires");
+  return { requestId: requestId(), key: { ...texts({ name, role, bucket, prefix }), verbs: list(verbs, "verbs") }, expiresUnixMs };
 }
 
 function layoutFields({ drain = [], undrain = [], replication = 0, shareZones }: LayoutChange) {

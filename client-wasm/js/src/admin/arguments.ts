@@ -18,6 +18,12 @@ export function text(value: unknown, name: string): string {
   return value;
 }
 
+/** Never 0, which on the wire means no expiry. */
+export function unixMs(value: Date, name: string): bigint {
+  if (!(value instanceof Date && value.getTime() > 0)) throw new AdminError("invalid", `${name} must be a Date in the future`);
+  return BigInt(value.getTime());
+}
+
 export function unsigned(value: number, name: string): number {
   if (!Number.isSafeInteger(value) || value < 0)
     throw new AdminError("invalid", `${name} must be a non-negative integer`);

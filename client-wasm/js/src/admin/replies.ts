@@ -23,7 +23,18 @@ export function statusOf(status: wire.StatusResponse): api.FullStatus {
     partitions: { total, whole, degraded, unavailable, moving },
     ...pick(status, "operations", "repairs", "paused", "moved", "movesLeftMs"),
     places: status.places.map(({ replicas, next }) => ({ replicas: indices(replicas), next: indices(next) })),
-    ...pick(status, "replication", "featureLevel", "registryAlarm", "accessWarning"),
+    ...pick(status, "replication", "featureLevel", "registryAlarm", "accessWarning", "warnings"),
+    risks: status.risks.map((risk) => pick(risk, "loss", "partitions", "domains") as api.Risk),
+    machine: status.machine && machineOf(status.machine),
+  };
+}
+
+function machineOf({ disks, etcdMembers, etcdCertificateExpiresUnixS }: wire.MachineStatus): api.MachineStatus {
+  const dateOf = (unixS: bigint) => (unixS ? new Date(1_000 * Number(unixS)) : undefined);
+  return {
+    disks: Object.keys(disks).sort().map((folder) => ({ folder, fault: disks[folder] ?? "" })),
+    etcdMembers: etcdMembers.map((each) => ({ ...pick(each, "url", "healthy"), certificateExpires: dateOf(each.certificateExpiresUnixS) })),
+    etcdCertificateExpires: dateOf(etcdCertificateExpiresUnixS),
   };
 }
 
@@ -72,7 +83,7 @@ export function scrubOf(id: string, scrub: wire.ScrubResponse): api.ScrubStatus 
   return { id, sound: scrub.sound, unhealthyPartitions: scrub.notWhole, nodes };
 }
 
-export function keysOf({ keys, importedIds }: ListKeysResponse): api.AccessKey[] {
+export function keysOf({ keys, importedIds, expiresUnixMs }: ListKeysResponse): api.AccessKey[] {
   return keys.map((key) => ({
     ...pick(key, "id", "name"),
     accessKeyId: importedIds[key.id] ?? key.id,
@@ -80,6 +91,7 @@ export function keysOf({ keys, importedIds }: ListKeysResponse): api.AccessKey[]
     ...pick(key, "bucket", "prefix"),
     verbs: key.verbs as Verb[],
     created: new Date(Number(key.createdUnixMs)),
+    ...(key.id in expiresUnixMs && { expires: new Date(Number(expiresUnixMs[key.id])) }),
   }));
 }
 

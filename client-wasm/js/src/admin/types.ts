@@ -17,17 +17,19 @@ export interface AdminCallOptions {
   readonly timeout?: number;
 }
 
-/** `admin`: everything. `monitor`: status and metrics. `data`: objects only. */
-export type Role = "admin" | "monitor" | "data";
+/** `admin`: everything. `monitor`: status and metrics. `data`: objects only. `backup`: reads all objects, versions and settings. */
+export type Role = "admin" | "monitor" | "data" | "backup";
 
 /** Only a data key has a bucket, a prefix and verbs. The defaults are all buckets and keys, and every verb but `share`, `history` and `purge`. */
 export interface KeyRequest {
   readonly name: string;
-  /** Default: `data`. */
+  /** Default: `data`. `backup` needs feature level 4. */
   readonly role?: Role;
   readonly bucket?: string;
   readonly prefix?: string;
   readonly verbs?: readonly Verb[];
+  /** When the key, its signed URLs and its share links stop working. Default: never. Needs feature level 4. */
+  readonly expires?: Date | undefined;
 }
 
 /** A key with S3 credentials that an app already has. */
@@ -60,11 +62,13 @@ export interface Issuer extends Required<Omit<IssuerRequest, "secret">> {
   readonly hasSecret: boolean;
 }
 
-export interface AccessKey extends Required<KeyRequest> {
+export interface AccessKey extends Required<Omit<KeyRequest, "expires">> {
   readonly id: string;
   /** For S3: the imported ID, or else `id`. */
   readonly accessKeyId: string;
   readonly created: Date;
+  /** Absent if it never expires. An expired key is listed until it is revoked. */
+  readonly expires?: Date;
 }
 
 /** The token cannot be retrieved again. For S3, these are the access key ID and the secret access key. */
@@ -170,6 +174,38 @@ export interface FullStatus extends Omit<ClusterStatus, "nodes"> {
   readonly moved: number;
   /** Why the registry refuses writes, or empty. */
   readonly registryAlarm: string;
+  /** Sentences for the operator, apart from `accessWarning`. */
+  readonly warnings?: readonly string[];
+  /** Empty from nodes older than 0.3. */
+  readonly risks?: readonly Risk[];
+  /** Of the answering node. Undefined from nodes older than 0.3. */
+  readonly machine?: MachineStatus | undefined;
+}
+
+/** The worst single loss of one kind, on top of the nodes that are unreachable now. */
+export interface Risk {
+  readonly loss: "disk" | "machine" | "zone";
+  /** Partitions that would have no quorum. 0: the cluster survives the loss. */
+  readonly partitions: number;
+  /** How many of that kind hold replicas. */
+  readonly domains: number;
+}
+
+export interface MachineStatus {
+  /** Its `data-dirs`, by name. `fault` says why a folder's node does not run, or is empty. */
+  readonly disks: readonly { readonly folder: string; readonly fault: string }[];
+  /** Empty without `run-etcd`. */
+  readonly etcdMembers: readonly EtcdMember[];
+  /** Of this machine's `etcd-cert`, with `run-etcd`. */
+  readonly etcdCertificateExpires: Date | undefined;
+}
+
+export interface EtcdMember {
+  readonly url: string;
+  /** It answers, votes and knows a leader. */
+  readonly healthy: boolean;
+  /** Undefined if it is not known. */
+  readonly certificateExpires: Date | undefined;
 }
 
 export interface LayoutChange {

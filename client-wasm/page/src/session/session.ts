@@ -11,7 +11,8 @@ import { UploadQueue } from "../uploads/upload-queue.js";
 export const ENDPOINT = new URL(".", location.href).href.replace(/\/$/, "");
 
 export interface Session {
-  readonly role: Role;
+  /** A backup key gets the views of a data key. */
+  readonly role: Exclude<Role, "backup">;
   readonly hasToken: boolean;
   readonly accessWarning: string;
   readonly admin: Admin;
