@@ -130,6 +130,24 @@ test("access on a secured node", async (t) => {
     await tab.click("Revoke old-operator");
     await tab.confirm("Revoke key");
     await assert.rejects(new Admin({ endpoints: node.url, token: old.token }).status(), { code: "unauthenticated" });
+  });
+
+  await tab.step("a backup key is marked once it has expired", async () => {
+    await tab.click("New key");
+    await tab.field("Name").fill("nightly");
+    await tab.field("Role").selectOption("backup");
+    await tab.field("Expires").selectOption("In 1 day");
+    await tab.click("Create key");
+    await tab.sees("Key created");
+    await tab.confirm("Done");
+    const row = page.getByRole("row", { name: /nightly.*Backup.*read-only/ });
+    assert.doesNotMatch(await row.innerText(), /Never|Expired/);
+    await page.evaluate("Date.now = () => new Date().getTime() + 2 * 86_400_000; undefined");
+    await tab.click("New key");
+    await tab.confirm("Cancel");
+    await row.getByText("Expired").waitFor();
+    await tab.review("keys-expired");
+    await page.reload();
     await tab.click("Sign out");
   });
 

@@ -11,8 +11,11 @@ import { DEFAULT_VERBS, VERBS } from "./verbs.js";
 const ROLES = {
   data: "Data: objects within a scope",
   monitor: "Monitor: status and metrics",
+  backup: "Backup: reads everything",
   admin: "Admin: everything",
 };
+const LIFETIMES_DAYS = { Never: 0, "In 1 day": 1, "In 7 days": 7, "In 30 days": 30, "In 90 days": 90, "In 1 year": 365 };
+type Lifetime = keyof typeof LIFETIMES_DAYS;
 
 export function CreateKey({ onCreated, onClose }: { onCreated(key: CreatedKey): void; onClose(): void }) {
   const { admin } = useSession();
@@ -21,12 +24,15 @@ export function CreateKey({ onCreated, onClose }: { onCreated(key: CreatedKey): 
   const [bucket, setBucket] = useState("");
   const [prefix, setPrefix] = useState("");
   const [verbs, setVerbs] = useState(DEFAULT_VERBS);
-  const create = () =>
-    admin.createKey({ name, role, ...(role === "data" && { bucket, prefix, verbs }) }).then(onCreated);
+  const [lifetime, setLifetime] = useState<Lifetime>("Never");
+  const create = () => {
+    const expires = lifetime === "Never" ? undefined : new Date(Date.now() + LIFETIMES_DAYS[lifetime] * 86_400_000);
+    return admin.createKey({ name, role, expires, ...(role === "data" && { bucket, prefix, verbs }) }).then(onCreated);
+  };
   return (
     <ActionDialog title="New access key" confirm="Create key" action={create} onClose={onClose}>
       <Field label="Name" required value={name} onValue={setName} />
-      <Select<Role> label="Role" value={role} options={["data", "monitor", "admin"]} labels={ROLES} onValue={setRole} />
+      <Select<Role> label="Role" value={role} options={Object.keys(ROLES) as Role[]} labels={ROLES} onValue={setRole} />
       {role === "data" && (
         <>
           <div className="pair">
@@ -46,6 +52,7 @@ export function CreateKey({ onCreated, onClose }: { onCreated(key: CreatedKey): 
           </fieldset>
         </>
       )}
+      <Select label="Expires" value={lifetime} options={Object.keys(LIFETIMES_DAYS) as Lifetime[]} onValue={setLifetime} />
     </ActionDialog>
   );
 }

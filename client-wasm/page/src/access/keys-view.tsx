@@ -7,8 +7,10 @@ import { Button } from "../ui/controls.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { formatDate, sentence } from "../ui/format.js";
 import { PageHeader, Table } from "../ui/layout.js";
-import { Badge, Empty, Loaded } from "../ui/states.js";
+import { Badge, Empty, Expiry, Loaded } from "../ui/states.js";
 import { CreateKey, Credentials } from "./create-key.js";
+
+const SCOPES = { admin: "Everything", monitor: "Status and metrics", backup: "Everything, read-only" };
 
 export function KeysView() {
   const { admin, hasToken } = useSession();
@@ -63,6 +65,7 @@ export function KeysView() {
                   </>
                 ),
                 created: (key) => formatDate(key.created),
+                expires: ({ expires }) => (expires ? <Expiry date={expires} /> : "Never"),
                 actions: (key) => (
                   <Button aria-label={`Revoke ${key.name}`} onClick={() => setRevoking(key)}>
                     Revoke
@@ -91,6 +94,6 @@ export function KeysView() {
 }
 
 function scopeOf({ role, bucket, prefix }: AccessKey): string {
-  if (role !== "data") return role === "admin" ? "Everything" : "Status and metrics";
+  if (role !== "data") return SCOPES[role];
   return bucket ? `${bucket}/${prefix}` : `All buckets${prefix && `, under ${prefix}`}`;
 }

@@ -5,11 +5,23 @@ import { CircleAlert, LoaderCircle, type LucideIcon } from "lucide-react";
 import type { ReactNode } from "react";
 import { Button } from "./controls.js";
 import { messageOf } from "./errors.js";
+import { formatDate } from "./format.js";
 
 export type Tone = "good" | "warn" | "bad" | "neutral";
 
 export function Badge({ tone = "neutral", children }: { tone?: Tone; children: ReactNode }) {
   return <span className={`badge ${tone}`}>{children}</span>;
+}
+
+/** Judged by the browser's clock. */
+export function Expiry({ date }: { date: Date }) {
+  if (date.getTime() > Date.now()) return formatDate(date);
+  return (
+    <>
+      <Badge tone="bad">Expired</Badge>
+      <small>{formatDate(date)}</small>
+    </>
+  );
 }
 
 export function Notice({ tone, children }: { tone: Tone; children: ReactNode }) {
