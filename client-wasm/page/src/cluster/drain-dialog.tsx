@@ -30,7 +30,7 @@ export function DrainDialog({ node, nodes, onClose }: { node: ShownNode; nodes: 
   };
   return (
     <ActionDialog
-      title={`${verb} ${node.address}?`}
+      title={`${verb} ${node.name}?`}
       confirm={`${verb} node`}
       disabled={!plan}
       action={apply}
@@ -53,7 +53,7 @@ export function DrainDialog({ node, nodes, onClose }: { node: ShownNode; nodes: 
             rows={[...plan.nodes].sort((a, b) => positionOf(a.id) - positionOf(b.id))}
             keyOf={({ id }) => id}
             columns={{
-              node: ({ id }) => nodes[positionOf(id)]?.address ?? id.slice(0, 8),
+              node: ({ id }) => nodes[positionOf(id)]?.name ?? id.slice(0, 8),
               partitions: ({ holds, willHold }) => `${formatNumber(holds)} → ${formatNumber(willHold)}`,
             }}
           />

@@ -93,14 +93,14 @@ export function Scrub({ nodes }: { nodes: ShownNode[] }) {
         return (
           <div key={node.id}>
             <div className="row">
-              <span className="grow">{node.address}</span>
+              <span className="grow">{node.name}</span>
               {progress && progress.damageFound > 0 && (
                 <Badge tone="warn">{plural(progress.damageFound, "error")} since start</Badge>
               )}
               {node.report?.scrubLate && <Badge tone="warn">Overdue</Badge>}
               <small>{progress ? STAGES[progress.stage] : backgroundScrub(node.report)}</small>
             </div>
-            {percent !== undefined && <progress aria-label={`Scrub of ${node.address}`} value={percent} max={100} />}
+            {percent !== undefined && <progress aria-label={`Scrub of ${node.name}`} value={percent} max={100} />}
           </div>
         );
       })}

@@ -5,6 +5,8 @@ import type { FullNodeStatus, FullStatus } from "holdfast/admin";
 export interface ShownNode extends FullNodeStatus {
   readonly letter: string;
   readonly address: string;
+  /** The address, with the letter if other nodes share it, as the disks of one machine do. */
+  readonly name: string;
   readonly isUp: boolean;
   /** Its position in the status, which partition places refer to. */
   readonly index: number;
@@ -22,5 +24,9 @@ export function shownNodes(status: FullStatus): ShownNode[] {
       address: node.url.replace(/^https?:\/\//, "") || node.id.slice(0, 8),
       isUp: node.reachable || node.id === status.nodeId,
       index: status.nodes.indexOf(node),
-    }));
+    }))
+    .map((node, _, all) => {
+      const isShared = all.some((other) => other !== node && other.address === node.address);
+      return { ...node, name: isShared ? `${node.address} (${node.letter})` : node.address };
+    });
 }

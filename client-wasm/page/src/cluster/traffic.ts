@@ -52,12 +52,15 @@ export class Traffic {
   /** Whether it read a known node. `presumedId` is for nodes whose metrics do not name them. */
   async #scrape(url: string, presumedId: string | undefined): Promise<boolean> {
     const samples = await this.#admin.metrics(url, { timeout: INTERVAL_MS }).catch(() => []);
-    const id = samples.find(({ name }) => name === "holdfast_node_info")?.labels.id ?? presumedId;
-    if (samples.length === 0 || id === undefined) return false;
-    const before = this.#latest.get(id);
-    // A node can be read twice in one round.
-    if (before === undefined || performance.now() - before.ms > INTERVAL_MS / 2)
-      this.#latest.set(id, scrapeOf(samples, before));
+    const named = samples.filter(({ name }) => name === "holdfast_node_info").map(({ labels }) => labels);
+    // A process with several disks reports a node for each, told apart by the label `node`.
+    for (const { id, node } of named.length > 0 ? named : [{ id: presumedId, node: undefined }]) {
+      if (samples.length === 0 || id === undefined) return false;
+      const own = samples.filter(({ labels }) => node === undefined || labels.node === node);
+      const before = this.#latest.get(id);
+      // A node can be read twice in one round.
+      if (before === undefined || performance.now() - before.ms > INTERVAL_MS / 2) this.#latest.set(id, scrapeOf(own, before));
+    }
     return true;
   }
 }
