@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 import { Admin } from "../../js/dist/admin.js";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
+import { binary } from "./harness.mjs";
 import { consoleUrl, initSecrets, scratch, startNode, until } from "./nodes.mjs";
 
 test("a secured cluster of four nodes", async (t) => {
@@ -30,6 +32,10 @@ test("a secured cluster of four nodes", async (t) => {
     assert.match(await scrub.locator(".notice").innerText(), /^Scrub complete/);
   });
 
+  await tab.step("four zones on one disk survive only the loss of a zone", async () => {
+    await tab.sees(/Disk\s*No\s*Machine\s*No\s*Zone\s*Yes/);
+  });
+
   await tab.step("a drain shows its plan first, and a stale plan is refused", async () => {
     const row = page.getByRole("row", { name: "rack-4" });
     await row.getByRole("button", { name: "Drain" }).click();
@@ -52,6 +58,27 @@ test("a secured cluster of four nodes", async (t) => {
     await first.kill();
     await page.getByRole("row", { name: "rack-1" }).getByText("Down").waitFor();
     await tab.sees("1 node down");
+    await tab.sees(/Zone\s*No/);
     await tab.review("cluster-degraded");
+  });
+});
+
+test("a machine with three disks", async (t) => {
+  const node = await startNode(t, [`--data-dir=${scratch}/disk-b`, `--data-dir=${scratch}/disk-c`, "--allow-shared-device"]);
+  const tab = await openTab(t);
+  await tab.page.goto(`${await consoleUrl(t, node.url)}#/cluster`);
+
+  await tab.step("the charts cover every disk's node", async () => {
+    await tab.sees("3 of 3");
+    await tab.sees(/Total [\d.]+\/s/);
+    await tab.page.getByText("The charts cover").waitFor({ state: "detached" });
+  });
+
+  await tab.step("a removed disk is marked, and warned of", async () => {
+    execFileSync(binary, ["disk", "remove", `${scratch}/disk-c`], { stdio: "pipe" });
+    await tab.page.getByRole("row", { name: /disk-c.*Not in use/ }).waitFor();
+    await tab.page.getByRole("row", { name: /disk-b.*In use/ }).waitFor();
+    await tab.page.getByRole("status").getByText("disk-c").waitFor();
+    await tab.review("cluster-disks", 1_400);
   });
 });

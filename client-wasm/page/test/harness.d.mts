@@ -15,11 +15,13 @@ export class Scope {
 export class StorageNode {
   static create(scope: Scope, name: string, flags: string[]): Promise<StorageNode>;
   readonly url: string;
+  readonly flags: string[];
   spawn(binary: string): Program;
 }
 
 export const binary: string;
 export const full: boolean;
+export function freePort(): Promise<number>;
 export function launchChromium(scope: Scope): Promise<Browser>;
 export function until(description: string, condition: () => unknown): Promise<void>;
 export function untilServing(program: Program, url: string): Promise<void>;

@@ -6,7 +6,7 @@ import { existsSync, mkdtempSync, readFileSync } from "node:fs";
 import { createServer, request as forward } from "node:http";
 import { extname, join } from "node:path";
 import { pipeline } from "node:stream";
-import { binary, until as poll, Scope, StorageNode, untilServing } from "./harness.mjs";
+import { binary, freePort, until as poll, Scope, StorageNode, untilServing } from "./harness.mjs";
 
 /** @import { TestContext } from "node:test" */
 
@@ -41,6 +41,8 @@ export function initSecrets() {
 /** @param {TestContext} t @param {string[]} flags */
 export async function startNode(t, flags = [], zone = "node") {
   const node = await StorageNode.create(Scope.of(t), zone, ["--no-fsync", "--log=info", ...flags]);
+  const moreDisks = flags.filter((flag) => flag.startsWith("--data-dir=")).length;
+  if (moreDisks > 0) node.flags[0] = `--peer-listen=127.0.0.1:${await adjacentPorts(1 + moreDisks)}`;
   const program = node.spawn(binary);
   await untilServing(program, `${node.url}/readyz`);
   const kill = () => {
@@ -48,6 +50,15 @@ export async function startNode(t, flags = [], zone = "node") {
     return program.exited;
   };
   return { url: node.url, kill, log: () => program.stderr };
+}
+
+/** Reserves a peer port for each disk, and returns the first. @param {number} count */
+async function adjacentPorts(count) {
+  for (const ports = []; ; ) {
+    const last = await freePort();
+    ports.push(last);
+    if (ports.at(-count) === last - count + 1) return last - count + 1;
+  }
 }
 
 /** The console's URL, through a proxy if it is under a path or comes from dist/.

@@ -1,11 +1,12 @@
 /** Cluster health. It polls only while it is visible. */
 
 import { useQuery } from "@tanstack/react-query";
-import type { FullStatus } from "holdfast/admin";
+import type { FullStatus, Risk } from "holdfast/admin";
 import { useSession } from "../session/session.js";
-import { formatBytes, formatNumber, plural } from "../ui/format.js";
+import { formatBytes, formatNumber, plural, sentence } from "../ui/format.js";
 import { PageHeader, Stat } from "../ui/layout.js";
-import { Loaded, Notice } from "../ui/states.js";
+import { Badge, Loaded, Notice } from "../ui/states.js";
+import { Machine } from "./machine.js";
 import { Rebalance, Scrub } from "./maintenance.js";
 import { NodeTable } from "./node-table.js";
 import { shownNodes } from "./nodes.js";
@@ -39,6 +40,7 @@ export function ClusterView() {
 function Overview({ status }: { status: FullStatus }) {
   const nodes = shownNodes(status);
   const down = nodes.filter((node) => !node.isUp).length;
+  const etcdDown = status.machine?.etcdMembers.filter((member) => !member.healthy).length ?? 0;
   const { total, whole, degraded, unavailable } = status.partitions;
   const sum = (field: "bytes" | "freeBytes") =>
     formatBytes(nodes.reduce((bytes, node) => bytes + (node.report?.[field] ?? 0), 0));
@@ -56,6 +58,12 @@ function Overview({ status }: { status: FullStatus }) {
         <Notice tone="warn">The registry is unreachable. Nodes continue with the last known layout.</Notice>
       )}
       {status.registryAlarm && <Notice tone="bad">The registry refuses writes: {status.registryAlarm}</Notice>}
+      {etcdDown > 0 && <Notice tone="warn">{plural(etcdDown, "etcd member")} down.</Notice>}
+      {status.warnings?.map((warning) => (
+        <Notice key={warning} tone="warn">
+          {warning}
+        </Notice>
+      ))}
       <div className="stats">
         <Stat
           label="Nodes up"
@@ -71,11 +79,13 @@ function Overview({ status }: { status: FullStatus }) {
               : `${formatNumber(degraded)} degraded, ${formatNumber(unavailable)} unavailable`
           }
         />
+        <Survival risks={status.risks ?? []} />
         <Stat label="Stored" value={sum("bytes")} note="Including replicas" />
         <Stat label="Free disk space" value={sum("freeBytes")} note="On reachable nodes" />
       </div>
       <TrafficCharts status={status} />
       <NodeTable nodes={nodes} />
+      {status.machine && <Machine {...status.machine} address={nodes.find(({ id }) => id === status.nodeId)?.address} />}
       <div className="columns">
         <Ring nodes={nodes} places={status.places} />
         <div className="stack">
@@ -84,5 +94,21 @@ function Overview({ status }: { status: FullStatus }) {
         </div>
       </div>
     </>
+  );
+}
+
+/** Older nodes report no risks, which must not look like a yes. */
+function Survival({ risks }: { risks: readonly Risk[] }) {
+  if (risks.length === 0) return null;
+  return (
+    <div className="card stat survival">
+      <span className="muted">Survives losing a</span>
+      {risks.map(({ loss, partitions }) => (
+        <div key={loss} className="row" title={`${plural(partitions, "partition")} would have no quorum`}>
+          <span className="grow">{sentence(loss)}</span>
+          {partitions === 0 ? <Badge tone="good">Yes</Badge> : <Badge tone="bad">No</Badge>}
+        </div>
+      ))}
+    </div>
   );
 }

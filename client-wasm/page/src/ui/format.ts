@@ -30,5 +30,5 @@ export function plural(count: number, noun: string): string {
 }
 
 export function sentence(text: string): string {
-  return text.replace(/^(?!https?:|gRPC)./, (first) => first.toUpperCase());
+  return text.replace(/^(?!https?:|gRPC|etcd)./, (first) => first.toUpperCase());
 }
