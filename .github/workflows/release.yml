@@ -24,8 +24,8 @@ jobs:
       matrix:
         include:
           # A binary needs at least its builder's glibc. Ubuntu 22.04 has 2.35, which also suits Debian 12.
-          - { platform: linux-x64, runner: ubuntu-22.04, routes: archive deb node }
-          - { platform: linux-arm64, runner: ubuntu-22.04-arm, routes: archive deb node }
+          - { platform: linux-x64, runner: ubuntu-22.04, routes: archive deb image node }
+          - { platform: linux-arm64, runner: ubuntu-22.04-arm, routes: archive deb image node }
           - { platform: darwin-x64, runner: macos-15-intel, routes: archive node }
           - { platform: darwin-arm64, runner: macos-15, routes: archive node }
     steps:
@@ -43,6 +43,9 @@ jobs:
       - name: Let jemalloc run on kernels with pages of up to 64 KiB
         if: matrix.platform == 'linux-arm64'
         run: echo JEMALLOC_SYS_WITH_LG_PAGE=16 >> "$GITHUB_ENV"
+      - name: Install the tools that assemble the image
+        if: runner.os == 'Linux'
+        run: sudo apt-get update && sudo apt-get install -y debian-archive-keyring mmdebstrap podman uidmap
       - run: cargo xtask dist
       - name: Install the packages, and do a put and a get
         run: node tests/install/run.mjs ${{ matrix.routes }}

@@ -37,6 +37,11 @@ export const deb = async (project, { packages }) => {
 };
 
 /** @type {Route} */
+export const image = async (project, { packages }) => {
+  await project.run(join(REPOSITORY, "tests/install/image.sh"), [verifiedPackage(packages, ".oci.tar")]);
+};
+
+/** @type {Route} */
 export const cargo = async (project, { debug }) => {
   // First, so that a missing etcd is reported before the long build.
   const etcd = await startEtcd(project);

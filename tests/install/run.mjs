@@ -4,14 +4,14 @@ import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { parseArgs } from "node:util";
 
-import { archive, cargo, deb, rustClient } from "./native-routes.mjs";
+import { archive, cargo, deb, image, rustClient } from "./native-routes.mjs";
 import { next, node, npm, npmGit, vite, webpack } from "./npm-routes.mjs";
 import { Project, REPOSITORY } from "./project.mjs";
 
 /** @typedef {(project: Project, options: { packages: string, debug: boolean }) => Promise<void>} Route */
 
 const ROUTES = new Map(
-  Object.entries({ archive, deb, npm, node, vite, webpack, next, cargo, "rust-client": rustClient, "npm-git": npmGit }),
+  Object.entries({ archive, deb, image, npm, node, vite, webpack, next, cargo, "rust-client": rustClient, "npm-git": npmGit }),
 );
 
 const USAGE = `usage: node tests/install/run.mjs [--packages DIR] [--debug] [ROUTE...]
@@ -21,6 +21,7 @@ const USAGE = `usage: node tests/install/run.mjs [--packages DIR] [--debug] [ROU
   ROUTE           ${[...ROUTES.keys()].join(", ")} [default: all]
 
 The routes cargo, rust-client and npm-git build the last commit, in CARGO_TARGET_DIR if it is set.
+The route image needs Podman.
 The route cargo needs protoc, etcd and etcdctl. Browser routes need Chromium, on PATH or named by CHROMIUM.`;
 
 const { values, positionals } = parseArgs({
@@ -35,7 +36,7 @@ const target = process.env.CARGO_TARGET_DIR ?? join(REPOSITORY, "target");
 const options = { packages: resolve(values.packages ?? join(target, "packages")), debug: values.debug ?? false };
 
 for (const [name, route] of ROUTES) {
-  const isSelected = positionals.length > 0 ? positionals.includes(name) : name !== "deb" || process.platform === "linux";
+  const isSelected = positionals.length > 0 ? positionals.includes(name) : !["deb", "image"].includes(name) || process.platform === "linux";
   if (!isSelected) continue;
   test(name, (t) => {
     const project = new Project();

@@ -86,6 +86,12 @@ fn pack(built: &Path, packages: &Path) -> Result {
     } else {
         println!("No .deb is built: that needs Linux with dpkg-deb.");
     }
+    if install::is_there("mmdebstrap") && install::is_there("podman") {
+        let image = packages.join(format!("{name}.oci.tar"));
+        run(Command::new(repository().join("xtask/image")).args([&binary, &archive.join(NOTICES), &image]))?;
+    } else {
+        println!("No image is built: that needs Linux with mmdebstrap and podman.");
+    }
     let script = repository().join("client-wasm/server/pack.mjs");
     run(Command::new("node").arg(script).arg("--binary").arg(&binary).arg("--out").arg(packages))?;
     fs::remove_dir_all(staging)?;
