@@ -1,4 +1,4 @@
-# Three secured nodes and etcd on one machine, to try a cluster. The image is built as the Dockerfile says.
+# Three secured nodes and etcd on one machine, to try a cluster. For the image, see docs/install.md.
 #
 #   export SECRETS_DIR=$HOME/holdfast
 #   holdfast init "$SECRETS_DIR"              # then run the `export` line that it prints
