@@ -205,3 +205,73 @@ tests:
           - { labels: '{alertname="HoldfastScrubLate"}', value: 1 }
           - { labels: '{alertname="HoldfastCensusOld"}', value: 1 }
           - { labels: '{alertname="HoldfastSettingsNearlyFull"}', value: 1 }
+  - name: a risk counts only where there are several domains
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_partitions_at_risk{loss="disk"}', values: '0x70' }
+      - { series: 'holdfast_failure_domains{loss="disk"}', values: '4x70' }
+      - { series: 'holdfast_partitions_at_risk{loss="machine"}', values: '1024x70' }
+      - { series: 'holdfast_failure_domains{loss="machine"}', values: '1x70' }
+      - { series: 'holdfast_partitions_at_risk{loss="zone"}', values: '512x70' }
+      - { series: 'holdfast_failure_domains{loss="zone"}', values: '2x70' }
+    promql_expr_test:
+      - expr: count by (alertname, loss) (ALERTS{alertstate="firing",severity="ticket"})
+        eval_time: 30m
+        exp_samples: []
+      - expr: count by (alertname, loss) (ALERTS{alertstate="firing",severity="ticket"})
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{alertname="HoldfastPartitionsAtRisk",loss="zone"}', value: 1 }
+  - name: a machine's faults alert once, and a node's name the node
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_disk_up{node="a",folder="/c"}', values: '0x40' }
+      - { series: 'holdfast_disk_up{node="b",folder="/c"}', values: '0x40' }
+      - { series: 'holdfast_etcd_member_up{node="a",member="c"}', values: '0x40' }
+      - { series: 'holdfast_etcd_member_up{node="b",member="c"}', values: '0x40' }
+      - { series: 'holdfast_etcd_certificate_expiry_timestamp_seconds{node="a"}', values: '2592600x40' }
+      - { series: 'holdfast_etcd_certificate_expiry_timestamp_seconds{node="b"}', values: '2592600x40' }
+      - { series: 'holdfast_held_bytes{node="a"}', values: '100x40' }
+      - { series: 'holdfast_held_bytes{node="b"}', values: '100x40' }
+      - { series: 'holdfast_disk_up{node="a",folder="/a"}', values: '1x40' }
+      - { series: 'holdfast_etcd_member_up{node="a",member="a"}', values: '1x40' }
+      - { series: 'holdfast_disk_free_bytes{node="a"}', values: '90x40' }
+      - { series: 'holdfast_disk_free_bytes{node="b"}', values: '10x40' }
+    promql_expr_test:
+      - expr: count by (alertname, folder, member, node) (ALERTS{alertstate="firing",severity="ticket"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname, folder, member, node) (ALERTS{alertstate="firing",severity="ticket"})
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="HoldfastDiskDown",folder="/c"}', value: 1 }
+          - { labels: '{alertname="HoldfastEtcdMemberDown",member="c"}', value: 1 }
+          - { labels: '{alertname="HoldfastEtcdCertificateExpires"}', value: 1 }
+          - { labels: '{alertname="HoldfastDiskFillsUp",node="b"}', value: 1 }
+  - name: a backup of the cluster covers a bucket until it is 2 days old
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_backup_timestamp_seconds{bucket=""}', values: '-172200x20' }
+      - { series: 'holdfast_backup_timestamp_seconds{bucket="photos"}', values: '-259200x20' }
+    promql_expr_test:
+      - expr: count by (alertname, bucket) (ALERTS{alertstate="firing",severity="ticket"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname, bucket) (ALERTS{alertstate="firing",severity="ticket"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="HoldfastBackupOld"}', value: 1 }
+          - { labels: '{alertname="HoldfastBucketBackupOld",bucket="photos"}', value: 1 }
+  - name: a one-off backup of a bucket stops alerting after a week
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_backup_timestamp_seconds{bucket="once"}', values: '-604200x20' }
+      - { series: 'holdfast_backup_timestamp_seconds{bucket="daily"}', values: '0x20' }
+    promql_expr_test:
+      - expr: count by (alertname, bucket) (ALERTS{alertstate="firing",severity="ticket"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="HoldfastBucketBackupOld",bucket="once"}', value: 1 }
+      - expr: count by (alertname, bucket) (ALERTS{alertstate="firing",severity="ticket"})
+        eval_time: 20m
+        exp_samples: []

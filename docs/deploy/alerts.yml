@@ -141,3 +141,50 @@ groups:
         annotations:
           summary: Buckets, keys, issuers and hooks take over 80% of their 1 MiB
           do: Follow "The settings are nearly full" in docs/operations.md.
+      - alert: HoldfastPartitionsAtRisk
+        # No layout survives the loss of its only disk, machine or zone.
+        expr: max by (loss) (holdfast_partitions_at_risk > 0 and holdfast_failure_domains > 1)
+        # A node that is down raises it too, and HoldfastPartitionsDegraded reports that first.
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: Losing one {{ $labels.loss }} would leave some partitions without a quorum
+          do: Follow "One loss would stop the cluster" in docs/operations.md.
+      - alert: HoldfastDiskDown
+        # Each node of a machine reports all its disks.
+        expr: min without (node) (holdfast_disk_up) == 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: The disk at {{ $labels.folder }} has failed, hangs or is not mounted
+          do: Follow "Replace a disk" in docs/operations.md.
+      - alert: HoldfastEtcdMemberDown
+        expr: min by (member) (holdfast_etcd_member_up) == 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: The etcd member {{ $labels.member }} is down, has no quorum, or is unreachable from a node
+          do: Follow "The members of etcd" in docs/operations.md.
+      - alert: HoldfastEtcdCertificateExpires
+        # Nothing renews it automatically.
+        expr: min without (node) (holdfast_etcd_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        labels: { severity: ticket }
+        annotations:
+          summary: A machine's certificate for etcd expires within 30 days, or has expired
+          do: Run `holdfast cluster invite HOST --renew`, and copy the new files to the machine. For the chart, see docs/kubernetes.md.
+      - alert: HoldfastBackupOld
+        # For daily backups. The metric is absent until the first one.
+        expr: time() - max(holdfast_backup_timestamp_seconds{bucket=""}) > 2 * 86400
+        labels: { severity: ticket }
+        annotations:
+          summary: The last complete backup of the cluster is over 2 days old
+          do: Check the schedule and output of `holdfast backup`, and whether its key has expired.
+      - alert: HoldfastBucketBackupOld
+        # It may have been a one-off, so the alert ends when it is a week old. A backup of the cluster covers every bucket.
+        expr: >-
+          (time() - max by (bucket) (holdfast_backup_timestamp_seconds{bucket!=""}) > 2 * 86400) < 7 * 86400
+          unless on () time() - holdfast_backup_timestamp_seconds{bucket=""} <= 2 * 86400
+        labels: { severity: ticket }
+        annotations:
+          summary: The last complete backup of the bucket {{ $labels.bucket }} is over 2 days old
+          do: Unless it was a one-off, check the schedule and output of `holdfast backup`, and whether its key has expired.
