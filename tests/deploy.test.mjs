@@ -43,7 +43,7 @@ test("the containers are secured, and probed over https", () => {
     }
     assert.doesNotMatch(read(file), /CLIENT_ADVERTISE.*http:/);
   }
-  assert.match(read("kubernetes.yml"), /httpGet: .*scheme: HTTPS/);
+  assert.match(read("kubernetes.yml"), /httpGet: .*readyz\?quorum=true.*scheme: HTTPS/);
 });
 
 test("both nginx listeners pass the client's address on", () => {

@@ -44,7 +44,7 @@ metadata:
 spec:
   serviceName: holdfast-nodes
   replicas: 3
-  # The first layout waits for all three.
+  # The first layout waits for all three, and no pod is ready without a quorum.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: holdfast }
@@ -96,7 +96,7 @@ spec:
           # Load balancers take a moment to notice that it is going; until then it answers. Needs Kubernetes 1.30.
           lifecycle: { preStop: { sleep: { seconds: 5 } } }
           readinessProbe:
-            httpGet: { path: /readyz, port: client, scheme: HTTPS }
+            httpGet: { path: "/readyz?quorum=true", port: client, scheme: HTTPS }
             # A restarted node has another address, and the cluster's DNS tells the others the old one for up to half a minute:
             # the next one must not be taken away before. The price: clients wait for so long when all were down.
             initialDelaySeconds: 40
