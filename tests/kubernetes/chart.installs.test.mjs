@@ -1,0 +1,114 @@
+// Follows docs/kubernetes.md. Needs Helm, Kubernetes' programs, etcd, bubblewrap and promtool.
+
+import assert from "node:assert/strict";
+import { symlinkSync, writeFileSync } from "node:fs";
+import { test } from "node:test";
+
+import { ROOT, read, snippets } from "../docs/markdown.mjs";
+import { until } from "../harness/wait.mjs";
+import { enterLab, Operator } from "../machines/lab.mjs";
+import { ControlPlane, ZONES } from "./control-plane.mjs";
+import { startKubelet } from "./kubelet.mjs";
+
+enterLab();
+
+const steps = (heading) => snippets("docs/kubernetes.md", heading, ["sh"])[0];
+const install = (values) => steps("Install").replace("replicas=3", `settings.join-delay-s=1,settings.wave=1024,${values}`);
+const UPGRADE = "helm upgrade holdfast docs/deploy/chart --reuse-values --set";
+const CLI = "kubectl exec holdfast-0 -- holdfast";
+const HOST = "holdfast.storage.svc.cluster.local";
+
+test("the chart lints, and refuses wrong values", async (t) => {
+  const operator = new Operator(t);
+  const chart = `${ROOT}/docs/deploy/chart --kube-version 1.30.0 --set image=x`;
+  await operator.run(`helm lint --strict ${chart}; helm lint --strict ${chart},replicas=3,ingress.host=a,monitoring.tokenSecret=a,backup.claim=a`);
+  writeFileSync(operator.path("values"), "settings: { copy-rate: 50000000, s3-presigned-v2: false }");
+  assert.match(await operator.run(`helm template ${chart} -f values`), /COPY_RATE, value: "50000000".*V2, value: "false"/s);
+  assert.match(await operator.run(`helm template ${chart},replicas=6,spread=zones --kube-version 1.35.0`), /HOLDFAST_ZONE/);
+  for (const [values, reason] of Object.entries({
+    "image=": /set image/,
+    "replica=3": /replica.* not allowed/,
+    "backup.kepp=3": /kepp.* not allowed/,
+    "settings.data-dir=/a": /data-dir/,
+    "buckets={Photos}": /buckets.*pattern/,
+    "replicas=2": /1, or 3 or more/,
+    "replicas=3,resources.limits.memory=0.5Gi": /768Mi/,
+    "replicas=4,spread=zones": /needs Kubernetes 1.35/,
+    "etcdSecret=a": /one pod has no etcd/,
+    "ingress.class=a": /need ingress.host/,
+    "monitoring.labels.a=b": /needs monitoring.tokenSecret/,
+    "backup.tokenSecret=a": /needs backup.claim/,
+    "backup.claim=a,backup.keep=3": /need backup.tokenSecret/,
+  })) {
+    await operator.assertRefused(`helm template ${chart} --set '${values}'`, reason);
+  }
+  for (const name of JSON.parse(read("docs/deploy/chart/values.schema.json")).properties.settings.propertyNames.enum) {
+    assert(read("docs/settings.md").includes(`\`${name}\``), `${name} is no setting`);
+  }
+});
+
+test("one pod grows into three, and keeps its secrets and objects", async (t) => {
+  const plane = await startPlane(t);
+  await plane.run(`${install("replicas=1")}\necho meow | ${CLI} put photos/cat`);
+  await plane.assertRefused("kubectl run plain --image=x", /violates PodSecurity "restricted/);
+  await plane.run(steps("Grow one pod into three"));
+  await assertServes(plane, 3);
+  await plane.assertRefused(`${UPGRADE} replicas=1`, /cannot become one pod/);
+
+  const secrets = () => Promise.all(["holdfast", "holdfast-etcd"].map((name) => plane.secret(name)));
+  const before = await secrets();
+  await plane.run(steps("Upgrade the pods"));
+  await plane.run(`helm uninstall holdfast --cascade foreground --wait\n${install("replicas=3")}`);
+  assert.deepEqual(await secrets(), before);
+  await assertServes(plane, 3);
+  await plane.run(`${steps("Secrets")}\nkubectl rollout status statefulset/holdfast`);
+  assert.notDeepEqual(await secrets(), before);
+
+  await plane.run(`${UPGRADE} replicas=4`);
+  await assertServes(plane, 4);
+  await plane.assertRefused(`kubectl delete secret holdfast; ${UPGRADE} replicas=4`, /their Secret is gone/);
+});
+
+test("a cluster over zones with given secrets is monitored, backed up and repaired", async (t) => {
+  const plane = await startPlane(t);
+  await plane.run(`holdfast init own --host=${HOST} --host=holdfast-{0..2}.holdfast-nodes.storage.svc.cluster.local
+    kubectl create secret generic tls --from-file={tls.crt=own/cert,tls.key=own/key,ca.crt=own/ca}.pem
+    kubectl create secret generic holdfast --from-literal={root-user,root-password,cluster-secret}=$(openssl rand -hex 32)
+    ${install("replicas=3,spread=zones,existingSecret=holdfast,tlsSecret=tls,ingress.host=files.example,ingress.tlsSecret=tls")}
+    echo meow | ${CLI} put photos/cat
+    kubectl wait pdb/holdfast --for=jsonpath={.status.disruptionsAllowed}=1`);
+  assert.deepEqual((await plane.call("pods")).items.map((pod) => ZONES[pod.spec.nodeName]).sort(), ["east", "north", "west"]);
+
+  const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+  await plane.call("persistentvolumeclaims", "POST", { metadata: { name: "backups" }, spec: claim });
+  const [backup, restore] = snippets("docs/kubernetes.md", "Monitoring and backups", ["sh", "sh"]);
+  await plane.run(`${backup}\n${CLI} rm photos/cat\n${restore}`);
+
+  const [{ scheme, tlsConfig, authorization }] = JSON.parse(await plane.run("kubectl get podmonitor holdfast -o jsonpath={.spec.podMetricsEndpoints}"));
+  const token = (await plane.secret(authorization.credentials.name))[authorization.credentials.key];
+  const metrics = await plane.run(`curl -fsS --cacert own/ca.pem --oauth2-bearer ${token} ${scheme}://${tlsConfig.serverName}:7070/metrics`);
+  for (const name of ['backup_timestamp_seconds{bucket=""}', "etcd_member_up{member=", "etcd_certificate_expiry_timestamp_seconds ", "partitions_at_risk{loss="]) {
+    assert(metrics.includes(`\nholdfast_${name}`), name);
+  }
+  assert.match(await plane.run("kubectl get prometheusrule holdfast -o jsonpath={.spec} > rules; promtool check rules rules"), /\d\d rules found/);
+
+  await plane.run(steps("Replace a volume"));
+  await assertServes(plane, 3);
+  await plane.run("kubectl create -n default --dry-run=server -f docs/deploy/kubernetes.yml");
+});
+
+async function startPlane(t) {
+  const plane = await new ControlPlane(t).start();
+  symlinkSync(`${ROOT}/docs`, plane.path("docs"));
+  startKubelet(plane);
+  return plane;
+}
+
+async function assertServes(plane, pods) {
+  await plane.run(`${CLI} cluster wait --nodes ${pods} --timeout 2m`);
+  await until("etcd has three members, and each partition three replicas", async () => {
+    const { etcd_members, nodes } = JSON.parse(await plane.run(`${CLI} cluster status --json`));
+    return etcd_members.filter((member) => member.healthy).length === 3 && nodes.reduce((sum, node) => sum + node.replica_of, 0) === 3 * 1024;
+  });
+  assert.equal(await plane.run(`kubectl exec holdfast-${pods - 1} -- holdfast get photos/cat`), "meow\n");
+}
