@@ -3,7 +3,6 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::cli::ClientCommand;
@@ -62,13 +61,7 @@ pub fn main(name: &'static str) -> ExitCode {
             if let Some(folders) = folders.filter(|it| it.len() > 1 && input.data_dirs.is_none()) {
                 (input.data_dir, input.data_dirs) = (None, Some(folders.cloned().collect()));
             }
-            // The image sets the variable of the one, and its user may give the other.
-            if input.data_dirs.is_some()
-                && matches.subcommand().and_then(|(_, it)| it.value_source("data_dir"))
-                    == Some(ValueSource::EnvVariable)
-            {
-                input.data_dir = None;
-            }
+
             serve(*input)
         }
         Command::Client(command) => speak(*command),

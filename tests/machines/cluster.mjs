@@ -32,7 +32,7 @@ export class Cluster extends Operator {
   }
 
   serve(name) {
-    this.machines[name] = this.spawn(`cd ${name}; exec nsenter --net=/run/netns/${name} ${SERVE.trim().replace("a.example", `${name}.example`)} ${this.flags}`);
+    this.machines[name] = this.spawn(`cd ${name}; HOLDFAST_DATA_DIR=/dev/null exec nsenter --net=/run/netns/${name} ${SERVE.trim().replace("a.example", `${name}.example`)} ${this.flags}`);
   }
 
   kill(name, signal = "SIGKILL") {

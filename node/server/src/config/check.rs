@@ -126,11 +126,17 @@ pub struct Settings {
 
 impl Settings {
     /// From flags and environment (`given`), and the file that those may name.
-    pub fn resolve(given: SettingsInput) -> Result<Self, ConfigError> {
+    pub fn resolve(mut given: SettingsInput) -> Result<Self, ConfigError> {
         let file = match &given.config {
             Some(path) => read_file(path)?,
             None => SettingsInput::default(),
         };
+        // The image sets this variable, which must not hide the disks that its user gives.
+        if (given.data_dirs.is_some() || file.data_dirs.is_some() || file.machine_folder == Some(true))
+            && given.data_dir == std::env::var_os("HOLDFAST_DATA_DIR").map(PathBuf::from)
+        {
+            given.data_dir = None;
+        }
         let mut input = given.or(file);
         let generates = super::root::default_credentials(&mut input)?;
         if super::root::needs_own_secret(&input) {
