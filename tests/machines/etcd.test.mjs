@@ -40,7 +40,10 @@ test("no write is lost through kills, a partition, a replacement and a fourth ma
   await cluster.kill("c");
   await cluster.untilEtcd("++-");
   await load.goesOn();
+  await cluster.run("ip link set to-c nomaster");
   await cluster.install("c");
+  await until("c waits for the others", () => /cannot join etcd yet/.test(cluster.machines.c.stderr));
+  await cluster.run("ip link set to-c master switch");
   await cluster.untilEtcd("+++");
   assert.match(cluster.machines.c.stderr, /removed this machine's former member/);
   await cluster.untilHealthy(3);

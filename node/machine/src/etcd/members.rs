@@ -2,10 +2,12 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use etcd_client::{Client, Error, Member, MemberAddOptions};
 use node_server::registry::etcd::EtcdConfig;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -65,8 +67,10 @@ impl Members {
 
     /// Makes a place for a member without data, and answers its flags. Each step can be repeated after an error.
     pub(super) async fn join(&self, own: &Address) -> Result<[String; 2], String> {
-        // Members serve no client before their first quorum. If they do run, etcd itself refuses to found the cluster again.
-        let Ok(mut listed) = self.list().await else { return Ok(self.founding()) };
+        // Members serve no client before their first quorum.
+        let Ok(mut listed) = self.list().await else {
+            return self.check_reached().await.map(|()| self.founding());
+        };
         let is_own = |member: &&Member| member.peer_urls() == [own.peer_url()];
         // It has forgotten its votes, so its id must not return.
         if let Some(old) =
@@ -126,6 +130,23 @@ impl Members {
             .await
             .map_err(|_| format!("{url} does not answer"))?
             .map_err(|error| format!("{url}: {error}"))
+    }
+
+    /// etcd refuses to found a cluster again only if it reaches a member, so a partition must not pass for a first start.
+    async fn check_reached(&self) -> Result<(), String> {
+        for Address { host, port } in &self.all {
+            let address = format!("{host}:{}", port + 1);
+            match timeout(CALL_TIMEOUT, TcpStream::connect(&address))
+                .await
+                .unwrap_or_else(|late| Err(late.into()))
+            {
+                Err(error) if error.kind() != ErrorKind::ConnectionRefused => {
+                    return Err(format!("cannot reach {address}: {error}"));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     async fn list(&self) -> Result<Vec<Member>, String> {
