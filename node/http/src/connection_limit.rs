@@ -34,7 +34,7 @@ pub struct ConnectionLimit {
 /// The open connections of each account, or of each address.
 #[derive(Clone)]
 pub struct Seats {
-    max: u32,
+    pub max: u32,
     taken: Arc<Mutex<BTreeMap<u128, u32>>>,
 }
 
@@ -79,6 +79,11 @@ impl ConnectionLimit {
 }
 
 impl Seats {
+    /// Those of accounts, and those of addresses.
+    pub fn for_port(max: u32) -> [Self; 2] {
+        [max, max.saturating_mul(ACCOUNTS_PER_ADDRESS)].map(Self::new)
+    }
+
     pub fn new(max: u32) -> Self {
         Self { max, taken: Arc::default() }
     }

@@ -9,7 +9,7 @@ use node_tls::Certificates;
 use tokio::sync::watch;
 
 use crate::config::Settings;
-use crate::http::CONNECTIONS_MAX;
+use crate::http::{CONNECTIONS_MAX, Seats};
 use crate::metrics::MetricsGroup;
 
 /// With the least memory. An idle connection takes about 30 KiB.
@@ -23,6 +23,7 @@ pub struct Host {
     /// Set if the process renews the client port's certificate for all its nodes.
     pub certificates: Option<Arc<Certificates>>,
     was_ready: watch::Sender<bool>,
+    pub(crate) seats: [Seats; 2],
     pub(crate) resources: Resources,
     pub(crate) metrics: Option<MetricsGroup>,
     pub(crate) connections_max: usize,
@@ -34,6 +35,7 @@ impl Host {
         Self {
             status: watch::Sender::default(),
             certificates: None,
+            seats: Seats::for_port(security.address_connections),
             was_ready: watch::Sender::default(),
             resources: Resources::new(
                 machine.memory,

@@ -76,13 +76,14 @@ impl Secured {
     /// The client port behind its connection limit and TLS.
     pub(crate) fn client_port(
         &self,
+        host: &Host,
         port: &ClientPort,
         mut listener: Box<dyn Listener>,
         settings: &Settings,
     ) -> Box<dyn Listener> {
         let security = &settings.security;
         if security.is_enforced {
-            listener = port.limit_connections(listener, security.address_connections);
+            listener = port.limit_connections_to(listener, host.seats.clone());
         }
         if security.client_tls.is_some() { self.certificates.clone().secure(listener) } else { listener }
     }

@@ -402,7 +402,7 @@ impl Running {
         let port =
             ClientPort::over(api, admin, env.ambient.clone(), metrics.clone(), store_check, extra, options);
         port.observe(settings.telemetry.requests, engine.tracer().cloned());
-        let clients = secured.client_port(&port, clients, settings);
+        let clients = secured.client_port(host, &port, clients, settings);
         secured.renewal.into_iter().for_each(|worker| workers.start("certificates", worker));
         let calls = port.clone();
         env.net.offer(

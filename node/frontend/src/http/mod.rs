@@ -18,6 +18,8 @@ pub use node_http::accept::CONNECTIONS_MAX;
 pub use node_http::accept::serve_connections;
 pub use node_http::body::{DRAIN_BYTES_MAX, MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX};
 pub use node_http::caller::TrustedProxies;
+#[doc(hidden)]
+pub use node_http::connection_limit::Seats;
 pub use node_s3::S3Options;
 pub use port::{ClientPort, StoreCheck};
 pub use request_log::RequestLogOptions;

@@ -34,7 +34,7 @@ use node_env::{Ambient, Listener};
 use node_http::body::{MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, ToItsEnd, until_sent};
 use node_http::caller::{TrustedProxies, context_of, token_of};
 use node_http::code_label::code_label;
-use node_http::connection_limit::{ACCOUNTS_PER_ADDRESS, ConnectionLimit, Limited, Seats};
+use node_http::connection_limit::{ConnectionLimit, Limited, Seats};
 use node_http::framing::{discard, has_unknown_coding};
 use node_http::metrics::{MethodMetrics, Metrics};
 use node_http::object_path::Target;
@@ -188,17 +188,26 @@ impl<O> ClientPort<O> {
     /// Limits each account to `max` connections, and each address on `listener` to four times that. Only the first call
     /// sets the accounts' limit.
     pub fn limit_connections(&self, listener: Box<dyn Listener>, max: u32) -> Box<dyn Listener> {
+        self.limit_connections_to(listener, Seats::for_port(max))
+    }
+
+    /// The same, with the counts of a port that several nodes share.
+    pub fn limit_connections_to(
+        &self,
+        listener: Box<dyn Listener>,
+        [accounts, addresses]: [Seats; 2],
+    ) -> Box<dyn Listener> {
         let parts = &self.sorter.parts;
         let limit = parts.connections.get_or_init(|| {
             let (proxies, refused) = (parts.proxies.clone(), parts.metrics.connections_refused());
-            Arc::new(ConnectionLimit { accounts: Seats::new(max), proxies, api: parts.api.clone(), refused })
+            Arc::new(ConnectionLimit { accounts, proxies, api: parts.api.clone(), refused })
         });
-        let (limit, max) = (limit.clone(), max.saturating_mul(ACCOUNTS_PER_ADDRESS));
+        let (limit, max) = (limit.clone(), addresses.max);
         let on_refused = move |address: IpAddr| {
             let reason = format!("this address is over its limit of {max} connections");
             limit.refuse(&Principal::anonymous(Some(address), None), reason);
         };
-        Box::new(Limited { listener, addresses: Seats::new(max), proxies: parts.proxies.clone(), on_refused })
+        Box::new(Limited { listener, addresses, proxies: parts.proxies.clone(), on_refused })
     }
 
     /// Sets which requests are logged, and where they are traced. Only the first call counts.
