@@ -21,6 +21,7 @@ test("a disk that fills, fails or is not mounted takes only its own node", async
   const operator = new Operator(t);
   const serve = `exec ${SERVE.trim()} ${QUICK}`;
   await operator.assertRefused(serve, /\/run\/a and \/run\/b are on one device.*--allow-shared-device/);
+  await operator.assertRefused("exec holdfast serve --data-dirs /not-mounted", /root file system/);
   assert.equal(await operator.run("test ! -e /run/a; ls"), "bin\n");
   await operator.run(mount("a b c"));
   const first = operator.spawn(serve);

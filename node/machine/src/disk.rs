@@ -21,6 +21,7 @@ use crate::node;
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 /// Linux's own timeout for a command to a disk.
 const HUNG_AFTER: Duration = Duration::from_secs(30);
+const HUNG: &str = "its disk has not answered for 30 s";
 /// A node that keeps coming back would never be replaced, so it stays down after this many failures, each within
 /// [`FORGIVEN_AFTER`] of its start.
 const FAILURES_MAX: u32 = 4;
@@ -89,7 +90,10 @@ impl Disk<'_> {
             }
         };
         let outcome = tokio::select! {
-            ended = &mut ended => return ended.unwrap_or_else(|_| Err("its node has panicked".to_owned())),
+            ended = &mut ended => return match ended {
+                Ok(Ok(())) if !self.stop.is_cancelled() => Err(HUNG.to_owned()),
+                ended => ended.unwrap_or_else(|_| Err("its node has panicked".to_owned())),
+            },
             outcome = watched => outcome,
             () = self.stop.cancelled() => Ok(()),
         };
@@ -125,11 +129,11 @@ impl Disk<'_> {
         if let Ok(probed) = timeout(HUNG_AFTER, &mut probing).await {
             return probed.map_err(|error| error.to_string())?;
         }
-        let fault = format!("its disk has not answered for {} s", HUNG_AFTER.as_secs());
-        self.report(fault.clone());
+
+        self.report(HUNG.to_owned());
         node.cancel();
         while mounts() == before && timeout(PROBE_EVERY, &mut probing).await.is_err() {}
-        Err(fault)
+        Err(HUNG.to_owned())
     }
 
     /// Empty: the node runs.

@@ -20,7 +20,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::disk::{Disk, claim_device};
 use crate::marker::{self, MARKER_FILE};
-use crate::node::{check_standalone, own_registry};
 
 /// A folder in the state folder. Once it exists, no disk is marked without `disk add`.
 const STARTED: &str = "disks-marked";
@@ -32,7 +31,9 @@ pub(crate) struct Disks<'a> {
     state_dir: &'a Path,
     nodes: Vec<Settings>,
     port: Arc<SharedPort>,
-    is_first_start: bool,
+
+    /// At the first start.
+    to_mark: Vec<&'a Path>,
 }
 
 /// A folder before the start.
@@ -69,16 +70,22 @@ impl<'a> Disks<'a> {
                 .zip(join_all(looks).await)
                 .filter_map(|(folder, it)| Some((folder, it.ok()?.ok()?))),
         );
-        let is_first_start = !state_dir.join(STARTED).exists()
-            && seen.iter().filter(|(_, it)| !it.is_marked).count() == folders.len();
-        let (mut devices, used) = (BTreeMap::new(), seen.iter().filter(|(_, it)| it.has_node).count());
-        for (folder, it) in seen {
-            if let Some(device) = it.device.filter(|_| it.is_marked || is_first_start) {
-                claim_device(&mut devices, settings, folder, device)?;
+        let (is_first_start, root) = (!state_dir.join(STARTED).exists(), look("/".as_ref()).device);
+        let (mut devices, mut to_mark, has_data) =
+            (BTreeMap::new(), Vec::new(), seen.iter().any(|(_, it)| it.has_node && it.is_marked));
+        for (folder, it) in seen.into_iter().filter(|(_, it)| it.is_marked || is_first_start) {
+            if !(it.is_marked || it.has_node || it.device != root || settings.machine.allows_shared_device) {
+                // The state folder was lost, and the other disks can serve.
+                if has_data {
+                    continue;
+                }
+                return Err(format!(
+                    "{} is on the root file system: mount its disk, or set --allow-shared-device",
+                    folder.display()
+                ));
             }
-            if it.has_node && !own_registry(settings).exists() {
-                check_standalone(settings, folder, used)?;
-            }
+            it.device.map_or(Ok(()), |device| claim_device(&mut devices, settings, folder, device))?;
+            to_mark.extend((!it.is_marked).then_some(&**folder));
         }
         let unbound = |error| {
             format!("cannot listen on {address}: {error}. Choose another address with --client-listen")
@@ -88,7 +95,7 @@ impl<'a> Disks<'a> {
             Settings { client_listen: port.local_addr().map_err(unbound)?.to_string(), ..settings.clone() };
         let nodes =
             (0..).zip(folders).map(|(at, folder)| of_disk(&shared, at, folder)).collect::<Result<_, _>>()?;
-        Ok(Some(Self { state_dir, nodes, port: Arc::new(SharedPort(port)), is_first_start }))
+        Ok(Some(Self { state_dir, nodes, port: Arc::new(SharedPort(port)), to_mark }))
     }
 
     /// Until `stop`, or until no disk is left.
@@ -96,10 +103,7 @@ impl<'a> Disks<'a> {
         let create = |folder: &Path| {
             create_dir_durably(folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))
         };
-        if self.is_first_start {
-            self.nodes.iter().try_for_each(|node| create(&node.data_dir))?;
-            self.nodes.iter().try_for_each(|node| marker::write(&node.data_dir))?;
-        }
+        self.to_mark.iter().try_for_each(|folder| create(folder).and_then(|()| marker::write(folder)))?;
         create(&self.state_dir.join(STARTED))?;
         let security = &self.nodes[0].security;
         if let Some(ClientTls::Acme(acme)) = security.client_tls.clone() {

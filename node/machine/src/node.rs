@@ -1,13 +1,13 @@
 //! One node on a real folder: its runtime, its registry, and the checks that need a real file system.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::DecimalBytes;
 use node_env::real::{self, RealDisk};
-use node_env::{Env, Net};
+use node_env::{Disk, Env, Net};
 use node_server::config::{EtcdSettings, RegistrySettings, Settings};
 use node_server::host::Host;
 use node_server::registry::RegistryStore;
@@ -17,6 +17,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Folder of the embedded registry of a node on its own.
 const OWN_REGISTRY_FOLDER: &str = "registry";
+/// In a data folder whose cluster is only the disks of a standalone machine.
+const ONE_MACHINE_FILE: &str = "standalone";
 
 /// Threads for work that blocks; each costs memory once it was used. Far more than disks need: a lookup of etcd's name holds
 /// one for as long as a resolver does not answer.
@@ -56,9 +58,7 @@ pub(crate) async fn run(
         &settings.data_dir,
         &["uploads", "joined", "wal", node_server::store::IDENTITY_FILE, node_server::OWN_FILE],
     )?;
-    if settings.machine.disks.is_empty() {
-        check_standalone(settings, &settings.data_dir, 1)?;
-    }
+    check_standalone(settings, &*env.disk)?;
     let (capacity, registry) = (capacity(settings)?, registry_store(settings, &env)?);
     tokio::select! {
         served = serve_on(host, env.clone(), registry, settings, capacity, stop) => served.map_err(|error| error.to_string()),
@@ -67,21 +67,24 @@ pub(crate) async fn run(
 }
 
 /// A member that runs on a registry of its own would take the other nodes for gone, and plan layouts without them.
-pub(crate) fn check_standalone(settings: &Settings, folder: &Path, own_nodes: usize) -> Result<(), String> {
-    let stored = (settings.registry == RegistrySettings::Alone)
-        .then(|| node_server::stored_layout(&RealDisk::new(folder.to_owned()).ok()?));
-    match stored.flatten().map(|layout| layout.held().len()) {
-        Some(nodes) if nodes > own_nodes => Err(format!(
+fn check_standalone(settings: &Settings, disk: &dyn Disk) -> Result<(), String> {
+    if settings.registry != RegistrySettings::Alone {
+        drop(disk.remove(ONE_MACHINE_FILE));
+        return Ok(());
+    }
+    let has_siblings = settings.machine.disks.len() > 1;
+    match node_server::stored_layout(disk).map(|layout| layout.held().len()) {
+        _ if has_siblings && disk.open(ONE_MACHINE_FILE, false).is_ok() => Ok(()),
+        Some(nodes @ 2..) => Err(format!(
             "the data folder belongs to a cluster of {nodes} nodes, and this node is started standalone: give the \
-             cluster's --etcd or --registry-dir, or all its --data-dirs and their --state-dir"
+             cluster's --etcd or --registry-dir, or all of the machine's --data-dirs"
         )),
+        _ if has_siblings => disk
+            .open(ONE_MACHINE_FILE, true)
+            .and_then(|_| disk.sync_dir(""))
+            .map_err(|error| format!("the data folder cannot be written: {error}")),
         _ => Ok(()),
     }
-}
-
-/// Of a standalone machine.
-pub(crate) fn own_registry(settings: &Settings) -> PathBuf {
-    settings.machine.state_dir.as_ref().unwrap_or(&settings.data_dir).join(OWN_REGISTRY_FOLDER)
 }
 
 /// Writes to a deleted file succeed for as long as it is open.
@@ -131,7 +134,9 @@ fn registry_store(settings: &Settings, env: &Env) -> Result<Arc<dyn RegistryStor
     let folder = match &settings.registry {
         RegistrySettings::Etcd(etcd) => return etcd_store(etcd),
         RegistrySettings::Shared(folder) => folder.clone(),
-        RegistrySettings::Alone => own_registry(settings),
+        RegistrySettings::Alone => {
+            settings.machine.state_dir.as_ref().unwrap_or(&settings.data_dir).join(OWN_REGISTRY_FOLDER)
+        }
     };
     let store = EmbeddedStore::open(&folder, env.ambient.clone())
         .map_err(|error| format!("the registry's folder {} cannot be used: {error}", folder.display()))?;
