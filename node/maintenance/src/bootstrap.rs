@@ -1,6 +1,6 @@
 //! Makes the first layout, and restores the layout of a registry that was emptied or rolled back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use node_env::Workers;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
+use crate::MaintenanceOptions;
 use crate::members::new_member;
 
 /// How often the registry is given a layout that it should hold and does not.
@@ -49,14 +50,18 @@ enum Why {
 pub(crate) struct Bootstrap {
     cluster: Arc<Cluster>,
     bootstrap_nodes: usize,
+    waits_for_zones: bool,
     replication: u8,
     /// There is a new layout, which the registry may lack.
     in_force: Notify,
 }
 
 impl Bootstrap {
-    pub(crate) fn new(cluster: Arc<Cluster>, bootstrap_nodes: usize, replication: u8) -> Self {
-        Self { in_force: Notify::default(), cluster, bootstrap_nodes, replication }
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        &MaintenanceOptions { bootstrap_nodes, waits_for_zones, replication, .. }: &MaintenanceOptions,
+    ) -> Self {
+        Self { in_force: Notify::default(), cluster, bootstrap_nodes, waits_for_zones, replication }
     }
 
     pub(crate) fn on_layout(&self, _: &ClusterView) {
@@ -120,6 +125,14 @@ impl Bootstrap {
                              the old registrations to expire or check --peer-advertise"
                         );
                     }
+                    return Tried::Nothing;
+                }
+                let zones = BTreeSet::from_iter(nodes.values().map(|entry| &entry.zone)).len();
+                if self.waits_for_zones && zones < usize::from(self.replication) {
+                    tracing::warn!(
+                        zones,
+                        "no first layout yet: start a machine in another zone, or set --bootstrap-nodes"
+                    );
                     return Tried::Nothing;
                 }
                 match plan_first(&nodes, self.replication) {

@@ -60,6 +60,8 @@ pub use status::Status;
 pub struct MaintenanceOptions {
     /// The first layout is made when so many nodes are registered.
     pub bootstrap_nodes: usize,
+    /// And only once they are in a zone for each replica.
+    pub waits_for_zones: bool,
     /// The first layout's replication factor.
     pub replication: u8,
     /// How long a tombstone is kept.
@@ -136,7 +138,7 @@ impl Maintenance {
         };
         workers.start("leader-balancing", balancer.run());
 
-        let bootstrap = Arc::new(Bootstrap::new(cluster(), options.bootstrap_nodes, options.replication));
+        let bootstrap = Arc::new(Bootstrap::new(cluster(), &options));
         cluster().observe(&bootstrap, Bootstrap::on_layout);
         workers.start("bootstrap", bootstrap.run());
 

@@ -215,7 +215,8 @@ async fn serve_once(
     let export =
         |otlp| Exporter::new(otlp, secured.outbound.clone(), env.ambient.clone(), (&settings.cluster, me));
     let (tracer, mut exporter) = settings.telemetry.otlp.as_ref().map(export).unzip();
-    let engine = Engine::start_behind(parts, claim.gate.clone(), tracer).map_err(ServeError::Layout)?;
+    let engine = Engine::start_behind(parts, claim.gate.clone(), tracer, settings.machine.waits_for_zones)
+        .map_err(ServeError::Layout)?;
 
     let entry = NodeEntry {
         client_url: addresses.client_url,

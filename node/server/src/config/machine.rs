@@ -27,6 +27,8 @@ pub struct MachineSettings {
     pub runs_etcd: bool,
     /// Whether the settings are those of a folder that `holdfast init` wrote for one machine.
     pub is_from_folder: bool,
+    /// Whether the first layout waits for a zone for each replica: a count of nodes says little where machines have several.
+    pub waits_for_zones: bool,
 }
 
 impl MachineSettings {
@@ -67,6 +69,9 @@ impl MachineSettings {
             return Err(wrong(fault));
         }
         Ok(Self {
+            waits_for_zones: input.bootstrap_nodes.is_none()
+                && (input.etcd.is_some() || input.registry_dir.is_some())
+                && (disks.len() > 1 || input.machine_folder == Some(true)),
             memory: Memory::new(input.memory.map_or_else(available_bytes, |bytes| bytes.0), disks.len()),
             disks,
             allows_shared_device: input.allow_shared_device.unwrap_or(false),

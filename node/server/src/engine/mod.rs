@@ -103,7 +103,7 @@ impl Engine {
     /// Starts serving the cluster from an opened store. Reads the stored layout, so that a node which comes back while
     /// the registry is away serves at once. Errors when that cannot be read.
     pub fn start(parts: EngineParts) -> io::Result<Self> {
-        Self::start_behind(parts, Arc::default(), None)
+        Self::start_behind(parts, Arc::default(), None, false)
     }
 
     /// The same, with the gate that knows this process's incarnation, and what continues peers' traces.
@@ -111,6 +111,7 @@ impl Engine {
         parts: EngineParts,
         gate: Arc<Gate>,
         tracer: Option<Tracer>,
+        waits_for_zones: bool,
     ) -> io::Result<Self> {
         let EngineParts { env, store, .. } = parts;
         let mut life = [0; 8];
@@ -123,6 +124,7 @@ impl Engine {
         let replication =
             Arc::new(Replication::start(&env, &cluster, &store, parts.upload_expiry, parts.copy_rate)?);
         let options = MaintenanceOptions {
+            waits_for_zones,
             bootstrap_nodes: parts.bootstrap_nodes,
             replication: parts.replication,
             tombstone_expiry: parts.tombstone_expiry,
