@@ -34,6 +34,8 @@ const KEY_NAME_BYTES_MAX: usize = 128;
 const PROBES: usize = 16;
 /// Buckets whose last backup is remembered. Each is a time series.
 const BACKUPS_MAX: usize = 100;
+/// So that a read-only key cannot keep the settings changing.
+const BACKUP_PRECISION_MS: u64 = 60_000;
 
 /// Edits the settings for one request. Only `AdminApi::settings` hands one out, after checking the caller.
 pub struct SettingsEditor<'a> {
@@ -284,11 +286,18 @@ impl<'a> SettingsEditor<'a> {
     /// Notes that a backup has just succeeded.
     pub async fn record_backup(&self, request: v1::RecordBackupRequest) -> Result<v1::Changed, Error> {
         let v1::RecordBackupRequest { request_id, bucket } = request;
-        if !bucket.is_empty() {
-            BucketName::new(&bucket)?;
+        let (known, now) = (self.document().await?, self.backend.ambient().unix_ms());
+        if !(bucket.is_empty()
+            || known.buckets.contains_key(&bucket)
+            || self.has_objects(&BucketName::new(&bucket)?).await?)
+        {
+            return Err(Error::new(Code::NotFound, "there is no such bucket"));
+        }
+        if known.backups.get(&bucket).is_some_and(|at| at.abs_diff(now) < BACKUP_PRECISION_MS) {
+            return Ok(v1::Changed::default());
         }
         let record = |Document { backups, .. }: &mut Document| {
-            backups.insert(bucket.clone(), self.backend.ambient().unix_ms());
+            backups.insert(bucket.clone(), now);
             if backups.len() > BACKUPS_MAX
                 && let Some((oldest, _)) = backups.iter().min_by_key(|(name, at)| (name.is_empty(), **at))
             {

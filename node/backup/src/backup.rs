@@ -85,6 +85,7 @@ pub async fn backup(
     // What is left there is of objects that were replaced, and the next run empties it as well.
     drop(fs::remove_dir_all(folder.partial_path()));
     if generation.summary.failed == 0
+        && prefix.is_empty()
         && let Err(error) = client.record_backup(bucket).await
     {
         observer.on_warning(&format!(
