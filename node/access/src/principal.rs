@@ -142,6 +142,14 @@ impl Principal {
         }
     }
 
+    /// Until when the URLs that it signs can last. A user's outlive its token.
+    pub(crate) fn key_expires_unix_ms(&self) -> u64 {
+        self.identity
+            .as_ref()
+            .filter(|it| it.authority.starts_with("key:"))
+            .map_or(u64::MAX, |it| it.expires_unix_ms)
+    }
+
     /// Whether it is a user or a key. Anybody may hold a signed URL.
     pub(crate) fn is_signed_in(&self) -> bool {
         !matches!(self.caller(), Caller::Anonymous | Caller::Link(_))

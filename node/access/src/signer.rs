@@ -36,6 +36,7 @@ pub async fn sign(
         return Err(invalid("a signed URL with image options can only read"));
     }
     let expires_unix_ms = now_unix_ms + 1000 * if expires_in_s == 0 { LINK_S_DEFAULT } else { expires_in_s };
+    let expires_unix_ms = expires_unix_ms.min(context.principal.key_expires_unix_ms());
     let token = delegate(authorizer, context, &name.bucket, &key, &verbs).await?.map(|(link, data_key)| {
         let max_size = Some(max_size).filter(|max| *max > 0);
         LinkToken { expires_unix_ms, max_size, ..link }.viewing(&view).sign(data_key)
@@ -60,6 +61,7 @@ pub async fn create_signer(
     let phase = authorizer.pseudonym(&context.principal) as u64;
     let SignerTerm { renews_unix_ms, expires_unix_ms } =
         SignerTerm::new(now_unix_ms, expires_in_s, window_s, phase)?;
+    let expires_unix_ms = expires_unix_ms.min(context.principal.key_expires_unix_ms());
     let mut response = v1::CreateSignerResponse {
         expires_unix_ms,
         renew_in_ms: renews_unix_ms - now_unix_ms,
