@@ -88,7 +88,7 @@ impl Budgets {
             Budget::new(name, memory.scale(least_mib << 20, most), is_enforced).with_queue(&queue)
         };
         Self {
-            requests: budget("requests", 88, BUDGET_BYTES.get()),
+            requests: budget("requests", 104, BUDGET_BYTES.get()),
             reads: budget("reads", 80, BUDGET_BYTES.get()),
             large_reads: budget("large_reads", 36, BUDGET_BYTES.get()),
             uploads: budget("uploads", 20, BUDGET_BYTES.get()),
