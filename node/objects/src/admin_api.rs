@@ -113,10 +113,15 @@ impl AdminApi {
         self.check_monitor(context)?;
         let mut status = self.backend.status(with_places).await;
         let machine = self.machine.as_ref().map(|machine| machine.borrow().clone());
+        let own = status
+            .nodes
+            .iter()
+            .find(|node| node.node_id == status.node_id)
+            .map_or("this machine", |node| &node.client_url);
         let faults = machine.iter().flat_map(|machine| &machine.disks).filter(|(_, fault)| !fault.is_empty());
         status
             .warnings
-            .extend(faults.map(|(folder, fault)| format!("{folder} on this machine is not in use: {fault}")));
+            .extend(faults.map(|(folder, fault)| format!("{folder} at {own} is not in use: {fault}")));
         Ok(v1::StatusResponse {
             access_warning: self.warning.clone(),
             backups_unix_ms: self.settings.last_known().document.backups.clone().into_iter().collect(),
