@@ -57,7 +57,7 @@ test("no write is lost through kills, a partition, a replacement and a fourth ma
   assert.throws(() => process.kill(cluster.etcdPid("b"), 0), /ESRCH/);
   await cluster.untilEtcd("+-+");
   assert.match((await cluster.status()).etcd_members[2].certificate_expires, /^20/);
-  assert.match((await load.send("GET", `${url("a")}/metrics`)).text, /etcd_member_up\{member="https:..b.example:7068"\} 0/);
+  assert.match((await load.send("GET", `${url("a")}/metrics`)).text, /etcd_member_up\{member="https:..b.example:7068"\} 0.*\nholdfast_etcd_certificate_expiry_timestamp_seconds \d{10}/s);
   await load.verify(url("d"));
 });
 

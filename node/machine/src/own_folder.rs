@@ -52,7 +52,7 @@ pub(crate) async fn check(settings: &Settings) -> Result<(), String> {
 
 /// In Unix seconds.
 pub(crate) fn valid_until(files: &CertificateFiles) -> Result<u64, String> {
-    files
-        .valid_until(RealAmbient.unix_ms() / 1000)
-        .map_err(|why| format!("{why}: `holdfast cluster invite HOST --renew` writes new certificates"))
+    files.valid_until(RealAmbient.unix_ms() / 1000).map_err(|why| {
+        format!("{why}: replace it. For a machine's folder, run `holdfast cluster invite HOST --renew`")
+    })
 }

@@ -26,9 +26,10 @@ fn every_metric_that_an_alert_or_a_panel_asks_for_is_there() {
     assert_eq!(get("/o/watched/none").status, 404);
     play(until("there was a census", READY_MAX, async || get("/metrics").text().contains("census_age")));
     // Only a node with TLS has a certificate: tests/operations looks for that one.
-    // Only a hook has a queue: tests/hooks looks for its age.
+    // Only a hook has a queue: tests/hooks looks for its age. tests/machines looks for etcd's certificate.
     let told = get("/metrics").text()
-        + "holdfast_certificate_expiry_timestamp_seconds holdfast_hook_oldest_event_seconds";
+        + "holdfast_certificate_expiry_timestamp_seconds holdfast_hook_oldest_event_seconds"
+        + " holdfast_etcd_certificate_expiry_timestamp_seconds";
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/deploy");
     for file in ["alerts.yml", "dashboard.json"] {
         let asked = fs::read_to_string(folder.join(file)).unwrap();
