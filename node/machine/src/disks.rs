@@ -128,7 +128,9 @@ impl<'a> Disks<'a> {
                 format!("{text}\n{folder}: {fault}")
             }))
         };
-        join(join_all(disks), all_failed).await.1
+        let outcome = join(join_all(disks), all_failed).await.1;
+        self.port.close();
+        outcome
     }
 }
 

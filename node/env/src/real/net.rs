@@ -43,6 +43,13 @@ impl Net for RealNet {
 /// The machine's network, with one port on which several nodes accept. A node that stops just takes no more connections.
 pub struct SharedPort(pub std::net::TcpListener);
 
+impl SharedPort {
+    /// Frees the port, which a thread that hangs on its disk would keep even after the process has exited.
+    pub fn close(&self) {
+        drop(socket2::SockRef::from(&self.0).shutdown(std::net::Shutdown::Both));
+    }
+}
+
 impl Net for SharedPort {
     fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
         RealNet.connect(address)
