@@ -37,7 +37,7 @@ test("a disk that fills, fails or is not mounted takes only its own node", async
   assert.doesNotMatch(spawnSync("promtool", ["check", "metrics"], { input: classic, encoding: "utf8" }).stderr, /parsing error/);
 
   takeLastByte("/run/a/other");
-  await untilStatus(({ nodes }) => nodes.some((node) => node.full));
+  await untilStatus(({ nodes, partitions_at_risk: { disk } }) => nodes.some((node) => node.full) && disk === 1024);
   await load.goesOn();
   await operator.run("rm /run/a/other");
   await healthy();

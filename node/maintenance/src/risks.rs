@@ -14,18 +14,25 @@ pub(crate) fn assess(view: &ClusterView, status: &mut v1::StatusResponse) {
         reachable.filter_map(|node| Some((node.node_id.parse().ok()?, node.report))),
     );
     let (is_up, report_of) = (|node| up.contains_key(&node), |node| *up.get(&node)?);
+    // A full node is no part of a quorum for new objects.
+    let full = BTreeSet::from_iter(
+        status.nodes.iter().filter(|it| it.full).filter_map(|it| it.node_id.parse::<NodeId>().ok()),
+    );
+    let counts = |node| is_up(node) && !full.contains(&node);
     let located = |node| report_of(node).filter(|report: &v1::NodeReport| report.machine != 0).ok_or(node);
     // Older nodes do not report their machine, and its address is the next best sign.
-    let by_address = layout.risk(|node| Some(view.nodes.get(&node)?.peer_address.rsplit_once(':')?.0), is_up);
-    let by_kernel = layout.risk(|node| located(node).map(|it| it.machine), is_up);
+    let by_address =
+        layout.risk(|node| Some(view.nodes.get(&node)?.peer_address.rsplit_once(':')?.0), counts);
+    let by_kernel = layout.risk(|node| located(node).map(|it| it.machine), counts);
     let machine = Risk {
         partitions: by_address.partitions.max(by_kernel.partitions),
         domains: by_address.domains.min(by_kernel.domains),
     };
-    let disk = layout.risk(|node| located(node).map(|it| (it.machine, it.device)), is_up);
-    let zone = layout.risk(|node| layout.nodes.get(&node).map(|member| &member.zone), is_up);
-    let is_settled =
-        layout.moves() == 0 && status.nodes.iter().all(|node| node.report.is_some() || node.replica_of == 0);
+    let disk = layout.risk(|node| located(node).map(|it| (it.machine, it.device)), counts);
+    let zone = layout.risk(|node| layout.nodes.get(&node).map(|member| &member.zone), counts);
+    let is_settled = layout.moves() == 0
+        && full.is_empty()
+        && status.nodes.iter().all(|node| node.report.is_some() || node.replica_of == 0);
     for (loss, Risk { partitions, domains }) in [("disk", disk), ("machine", machine), ("zone", zone)] {
         status.risks.push(v1::Risk {
             loss: loss.to_owned(),
@@ -37,6 +44,9 @@ pub(crate) fn assess(view: &ClusterView, status: &mut v1::StatusResponse) {
 "losing one of the {domains} {loss}s would leave {partitions} partitions without a quorum: use three \
                  or more {loss}s, and give the nodes of one machine the same zone"));
         }
+    }
+    if layout.replication == 1 && disk.domains > 1 {
+        status.warnings.push("each object has one replica, so any disk's failure loses data: run `holdfast cluster apply --replication 3`".to_owned());
     }
     status.warnings.extend(layout.overloaded_zones().map(|zone| {
         format!("zone {zone} holds much more than its share of the capacity: add or replace a disk there")
