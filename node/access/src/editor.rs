@@ -322,7 +322,9 @@ impl<'a> SettingsEditor<'a> {
             is_enforced: self.authorizer.is_enforced,
             salt: self.backend.fresh_upload_id().0 as u64,
         };
-        let imported = export.import(&mut self.document().await?, &target);
+        let mut planned = self.document().await?;
+        let imported = export.import(&mut planned, &target);
+        self.authorizer.settings.check_level(&planned)?;
         if request.dry_run || !imported.items.iter().any(|item| item.restored) {
             return Ok(imported);
         }

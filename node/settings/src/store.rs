@@ -282,11 +282,16 @@ impl SettingsStore {
         Ok(())
     }
 
-    pub(crate) fn put_of(&self, document: &Document, version: Option<Version>) -> Result<Put, Error> {
-        let level = self.backend.feature_level();
-        if level < FeatureLevel::SUPPORTED {
-            check_level(&serde_json::to_value(document).expect("it is text and numbers"), level)?;
+    /// Errors if some member would not understand the document.
+    pub fn check_level(&self, document: &Document) -> Result<(), Error> {
+        match self.backend.feature_level() {
+            FeatureLevel::SUPPORTED => Ok(()),
+            level => check_level(&serde_json::to_value(document).expect("it is text and numbers"), level),
         }
+    }
+
+    pub(crate) fn put_of(&self, document: &Document, version: Option<Version>) -> Result<Put, Error> {
+        self.check_level(document)?;
         let mut body = serde_json::to_vec(document).expect("it is text and numbers");
         if let Some(key) = &self.data_key {
             body = key.seal(body, &**self.backend.ambient());
