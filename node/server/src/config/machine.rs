@@ -84,6 +84,12 @@ impl MachineSettings {
 
 /// Makes the paths of a settings file relative to its folder.
 pub(super) fn anchor(it: &mut SettingsInput, folder: &Path) {
+    if it.data_dirs.is_none() {
+        it.data_dir.get_or_insert("data".into());
+    }
+    if it.data_dirs.is_some() || it.run_etcd == Some(true) {
+        it.state_dir.get_or_insert("state".into());
+    }
     let paths = [
         &mut it.data_dir,
         &mut it.state_dir,
