@@ -15,8 +15,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Idle accounts are forgotten when there are this many, or twice as many as after the last sweep.
 const SWEEP_AT_MIN: usize = 256;
-/// Enough for a photo of 12 megapixels.
-const JOB_BYTES_MIN: usize = 64 << 20;
+/// Enough for a progressive JPEG of 12 megapixels.
+const JOB_BYTES_MIN: usize = 128 << 20;
 
 /// The workers serve jobs in the order of their arrival. An account has only a few jobs among them at a time, so a newcomer waits
 /// for those few and not for the account's whole backlog.
