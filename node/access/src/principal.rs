@@ -143,7 +143,7 @@ impl Principal {
     }
 
     /// Until when the URLs that it signs can last. A user's outlive its token.
-    pub(crate) fn key_expires_unix_ms(&self) -> u64 {
+    pub fn key_expires_unix_ms(&self) -> u64 {
         self.identity
             .as_ref()
             .filter(|it| it.authority.starts_with("key:"))

@@ -15,7 +15,7 @@ pub(super) fn parse_lifetime(text: &str) -> Result<Duration, String> {
 
 /// The same, as the Unix milliseconds of that end.
 pub(super) fn parse_end(text: &str) -> Result<u64, String> {
-    let left = parse_lifetime(text)?;
+    let left = if text.contains(['-', ':']) { parse_lifetime(text)? } else { parse_age(text)? };
     Ok(unix_ms(parse_time(text).ok().or(SystemTime::now().checked_add(left)).ok_or("that is too far ahead")?))
 }
 

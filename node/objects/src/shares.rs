@@ -88,6 +88,8 @@ impl Shares {
         }
         self.make_space(context, &name.bucket).await?;
         let expires = (expires_in_s > 0).then(|| self.store.0.ambient().unix_ms() + 1000 * expires_in_s);
+        let expires = Some(expires.unwrap_or(u64::MAX).min(principal.key_expires_unix_ms()))
+            .filter(|at| *at < u64::MAX);
         // Without an authority, a link that was made while access was open opens nothing later.
         let rights = delegated.map(|(rights, _)| rights).unwrap_or_default();
         let authority = principal.identity().map(lasting_authority).unwrap_or_default();

@@ -158,7 +158,9 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
         "Chunks/Read" => about!(ReadChunkRequest, upload: id, size: 1_u64, hash: hash).encode_to_vec(),
         _ => panic!("{rpc} has no entry in the authorization matrix"),
     };
+    // A rewind lists first, and is then refused key by key.
     let reads = [
+        "/Rewind",
         "/Get",
         "/Head",
         "/GetMany",
