@@ -38,7 +38,7 @@ describe("credentials", { concurrency: true }, () => {
     const urls = await Promise.all([cli.run("sign", "b/k"), cli.run("share", "create", "b/k")]);
     const statuses = async () => (await Promise.all([server.object("GET", "b/k", { token }), ...urls.map((url) => fetch(url.trim()))])).map((it) => it.status);
     assert.deepEqual(await statuses(), [200, 200, 200]);
-    assert((await fetch(urls[0].trim())).headers.get("cache-control").match(/max-age=(\d+)/)[1] <= 15);
+    assert(JSON.parse(await cli.run("sign", "b/k", "--json")).expires_unix_ms <= Date.now() + 15_000);
     await until("the key has expired", async () => /has expired/.test((await server.object("GET", "b/k", { token })).text));
     assert.deepEqual(await statuses(), [401, 401, 401]);
     assert(Date.parse((await server.json("key", "list"))[0].expires) <= Date.now());
