@@ -473,6 +473,7 @@ impl Plan {
     pub fn world_options(&self) -> WorldOptions {
         let ms = Duration::from_millis;
         WorldOptions {
+            zones: None,
             mode: self.mode,
             nodes: if self.has_verb(Verb::Store) { 0 } else { self.nodes },
             clients: self.clients,

@@ -198,7 +198,11 @@ impl AntiEntropy {
         let held = view.held_by(self.cluster.me);
         let others = view.layout.nodes.keys().filter(|node| **node != self.cluster.me);
         let shared = others.map(|node| (*node, &held & &view.held_by(*node)));
-        let shared: Vec<_> = shared.filter(|(_, shared)| all || !shared.is_empty()).collect();
+        // The disks of one machine share nothing, and would report each other's partitions as degraded until the next full round.
+        let zone_of = |node: &NodeId| view.layout.nodes.get(node).map(|member| &member.zone);
+        let shared: Vec<_> = shared
+            .filter(|(node, shared)| all || !shared.is_empty() || zone_of(node) == zone_of(&self.cluster.me))
+            .collect();
         let asked = shared.iter().map(async |(node, shared)| {
             let told = self.compare_with(*node, shared, &own).await;
             told.map(|told| (*node, told))

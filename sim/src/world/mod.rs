@@ -78,6 +78,8 @@ pub struct WorldOptions {
     pub nodes: usize,
     /// Clients, named `c0`, `c1` and so on.
     pub clients: usize,
+    /// The nodes take these many zones in turn. `None`: each is its own.
+    pub zones: Option<usize>,
     /// How long packets take.
     pub link: LinkOptions,
     /// How long a node's registration outlives its last sign of life.
@@ -119,6 +121,7 @@ pub struct WorldOptions {
 impl Default for WorldOptions {
     fn default() -> Self {
         Self {
+            zones: None,
             mode: Mode::default(),
             nodes: 3,
             clients: 1,

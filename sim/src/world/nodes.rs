@@ -21,7 +21,10 @@ impl World {
         let name = format!("n{}", self.nodes.len());
         let host = self.fabric.add_machine(&name, options.link);
         let mut random = self.random.fork(&name);
-        let mut settings = settings(options.nodes, &zone_of(&name), options.lease_ttl);
+        let zone = options
+            .zones
+            .map_or_else(|| zone_of(&name), |zones| format!("zone-{}", self.nodes.len() % zones));
+        let mut settings = settings(options.nodes, &zone, options.lease_ttl);
         crate::released::CLUSTER.clone_into(&mut settings.cluster);
         settings.fsync = options.fsync;
         settings.checkpoint_log = options.checkpoint_log;

@@ -14,6 +14,7 @@
 
 mod harm;
 mod on_demand;
+mod zones;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
