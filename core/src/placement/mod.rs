@@ -29,6 +29,6 @@ pub use layout::{Layout, Leaving, Member, PartitionLayout};
 pub use loss::Loss;
 pub use plan::{PlanError, REPLICATION_MAX, first_layout};
 pub use restore::Restore;
-pub use risk::{Risk, Space};
+pub use risk::{Placements, Risk, Space};
 pub use waves::WAVE_DEFAULT;
 pub use zones::{Crowding, keep_zones_apart};

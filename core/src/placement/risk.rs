@@ -1,8 +1,9 @@
 //! What the loss of nodes does to a layout.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
 
-use super::{Layout, Member, has_majority};
+use super::{Layout, Member};
 use crate::ids::NodeId;
 
 /// The loss of the worst of some failure domains, such as machines.
@@ -23,33 +24,54 @@ pub struct Space {
     pub free_bytes: u64,
 }
 
-impl Layout {
+/// How many partitions have the same nodes. A small cluster has few such groups, and every status goes through them.
+pub struct Placements<'a>(BTreeMap<Nodes<'a>, usize>);
+
+/// A partition's replicas and, while it moves, its next ones.
+type Nodes<'a> = (&'a [NodeId], Option<&'a [NodeId]>);
+
+impl Placements<'_> {
     /// The nodes that are not up count as lost too. A moving partition needs both of its quorums.
     pub fn risk<D: Ord>(&self, domain_of: impl Fn(NodeId) -> D, is_up: impl Fn(NodeId) -> bool) -> Risk {
-        let holders = BTreeSet::from_iter(
-            self.partitions.iter().flat_map(|place| place.replicas.iter().chain(place.goal())),
-        );
-        let nodes =
-            BTreeMap::from_iter(holders.into_iter().map(|node| (*node, (domain_of(*node), is_up(*node)))));
-        let (mut lost, mut unavailable) =
-            (BTreeMap::from_iter(nodes.values().map(|(domain, _)| (domain, 0))), 0);
-        for place in &self.partitions {
-            let survives = |domain: Option<&D>| {
-                [&place.replicas[..], place.goal()]
-                    .iter()
-                    .all(|list| has_majority(list, |node| nodes[&node].1 && Some(&nodes[&node].0) != domain))
+        let (mut domains, mut nodes, mut lost, mut unavailable) =
+            (BTreeMap::new(), BTreeMap::new(), BTreeMap::new(), 0);
+        // The number of a node's domain, if it is up.
+        let mut number = |node: &NodeId| {
+            *nodes.entry(*node).or_insert_with(|| {
+                let next = domains.len();
+                is_up(*node).then_some(*domains.entry(domain_of(*node)).or_insert(next))
+            })
+        };
+        for (&(replicas, next), count) in &self.0 {
+            let all = Vec::from_iter(replicas.iter().chain(next.unwrap_or_default()).map(&mut number));
+            let survives = |domain| {
+                <[_; 2]>::from(all.split_at(replicas.len())).iter().all(|list| {
+                    list.is_empty()
+                        || 2 * list.iter().filter(|it| it.is_some() && **it != domain).count() > list.len()
+                })
             };
             if !survives(None) {
-                unavailable += 1;
+                unavailable += count;
                 continue;
             }
-            for domain in
-                BTreeSet::from_iter(place.replicas.iter().chain(place.goal()).map(|node| &nodes[node].0))
-            {
-                *lost.entry(domain).or_default() += usize::from(!survives(Some(domain)));
+            for (at, domain) in all.iter().enumerate() {
+                if !all[..at].contains(domain) && !survives(*domain) {
+                    *lost.entry(*domain).or_insert(0) += count;
+                }
             }
         }
-        Risk { partitions: unavailable + lost.values().max().unwrap_or(&0), domains: lost.len() }
+        Risk { partitions: unavailable + lost.into_values().max().unwrap_or(0), domains: domains.len() }
+    }
+}
+
+impl Layout {
+    /// Its partitions, grouped by their nodes.
+    pub fn placements(&self) -> Placements<'_> {
+        let mut counts = BTreeMap::new();
+        for place in &self.partitions {
+            *counts.entry((&place.replicas[..], place.next.as_deref())).or_default() += 1;
+        }
+        Placements(counts)
     }
 
     /// How many bytes the `staying` nodes lack to take over from the others of a zone of several nodes. Unless there are more
@@ -82,18 +104,18 @@ impl Layout {
     pub fn overloaded_zones(&self) -> impl Iterator<Item = &str> {
         let staying = || self.nodes.iter().filter(|(_, member)| member.leaving.is_none());
         let mut zones = BTreeMap::<&str, (u128, u128)>::new();
-        for (node, member) in staying() {
+        let are_shared =
+            BTreeSet::from_iter(staying().map(|(_, member)| &member.zone)).len() < staying().count();
+        for (node, member) in staying().filter(|_| are_shared) {
             let (replicas, capacity) = zones.entry(&member.zone).or_default();
             *replicas += self.partitions.iter().filter(|place| place.goal().contains(node)).count() as u128;
             *capacity += u128::from(member.capacity);
         }
         let all = zones.values().fold((0, 0), |sum, zone| (sum.0 + zone.0, sum.1 + zone.1));
-        let are_shared = zones.len() < staying().count();
+
         zones
             .into_iter()
-            .filter(move |(_, (replicas, capacity))| {
-                are_shared && 2 * replicas * all.1 > 3 * capacity * all.0
-            })
+            .filter(move |(_, (replicas, capacity))| 2 * replicas * all.1 > 3 * capacity * all.0)
             .map(|(zone, _)| zone)
     }
 }
@@ -116,13 +138,13 @@ mod tests {
         {
             let layout = layout(zones);
             assert_eq!(
-                layout.risk(|node| &layout.nodes[&node].zone, |node| node.0 != down),
+                layout.placements().risk(|node| &layout.nodes[&node].zone, |node| node.0 != down),
                 Risk { partitions, domains },
                 "{zones}"
             );
         }
-        assert!(layout("abcdef").risk(|node| node.0 / 3, |_| true).partitions >= 512);
-        assert_eq!(layout("abc").risk(|node| node, |node| node.0 == 0).partitions, 1024);
+        assert!(layout("abcdef").placements().risk(|node| node.0 / 3, |_| true).partitions >= 512);
+        assert_eq!(layout("abc").placements().risk(|node| node, |node| node.0 == 0).partitions, 1024);
     }
 
     #[test]

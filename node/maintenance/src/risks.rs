@@ -20,16 +20,17 @@ pub(crate) fn assess(view: &ClusterView, status: &mut v1::StatusResponse) {
     );
     let counts = |node| is_up(node) && !full.contains(&node);
     let located = |node| report_of(node).filter(|report: &v1::NodeReport| report.machine != 0).ok_or(node);
+    let placements = layout.placements();
     // Older nodes do not report their machine, and its address is the next best sign.
     let by_address =
-        layout.risk(|node| Some(view.nodes.get(&node)?.peer_address.rsplit_once(':')?.0), counts);
-    let by_kernel = layout.risk(|node| located(node).map(|it| it.machine), counts);
+        placements.risk(|node| Some(view.nodes.get(&node)?.peer_address.rsplit_once(':')?.0), counts);
+    let by_kernel = placements.risk(|node| located(node).map(|it| it.machine), counts);
     let machine = Risk {
         partitions: by_address.partitions.max(by_kernel.partitions),
         domains: by_address.domains.min(by_kernel.domains),
     };
-    let disk = layout.risk(|node| located(node).map(|it| (it.machine, it.device)), counts);
-    let zone = layout.risk(|node| layout.nodes.get(&node).map(|member| &member.zone), counts);
+    let disk = placements.risk(|node| located(node).map(|it| (it.machine, it.device)), counts);
+    let zone = placements.risk(|node| layout.nodes.get(&node).map(|member| &member.zone), counts);
     let is_settled = layout.moves() == 0
         && full.is_empty()
         && status.nodes.iter().all(|node| node.report.is_some() || node.replica_of == 0);
