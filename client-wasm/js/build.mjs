@@ -55,7 +55,7 @@ async function buildOnDemand(options) {
 /** They import the package by its name, so that an application has one copy of it, chosen by its own export conditions. */
 async function buildIntegrations(options) {
   const external = ["holdfast", "react", "react/*", "@uppy/*"];
-  for (const [name, js] of [["react", '"use client";'], ["uppy", ""], ["next", ""]]) {
+  for (const [name, js] of [["react", '"use client";'], ["uppy", ""], ["next", ""], ["folders", ""], ["preview", ""]]) {
     if (existsSync(here(`src/${name}.ts`))) await build({ ...common, ...options, entryPoints: [`src/${name}.ts`], outdir: "dist", external, banner: { js } });
   }
 }

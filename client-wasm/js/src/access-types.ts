@@ -14,15 +14,15 @@ export type TokenSource =
 
 /**
  * An action that a rule can allow. `create` writes a new key, `replace` an existing one, and `share` makes a share link.
- * `history` reaches old versions and the trash, and `purge` removes them for good.
+ * `history` reaches old versions and the trash, and `purge` removes them for good. `grant` shares with other users.
  */
-export type Verb = "read" | "list" | "create" | "replace" | "delete" | "share" | "history" | "purge";
+export type Verb = "read" | "list" | "create" | "replace" | "delete" | "share" | "history" | "purge" | "grant";
 
 /** Options of `signedUrl`. The signature covers the version and the image options. */
 export interface SignedUrlOptions extends CallOptions, UrlOptions {
   /** From one second to seven days; rounded up to seconds. Default: one hour. */
   readonly expiresIn?: Duration;
-  /** Default: `["read"]`. Nodes refuse `share`, `history` and `purge`. */
+  /** Default: `["read"]`. Nodes refuse `share`, `history`, `purge` and `grant`. */
   readonly verbs?: readonly Exclude<Verb, "list">[];
   /** The largest upload in bytes. Default: the signer's own limit. */
   readonly maxSize?: number;
@@ -119,6 +119,14 @@ export interface LockConfig {
   readonly retain?: string;
 }
 
+/** The claims by which grants may name their recipients. Users must not be able to edit them. */
+export interface GrantsConfig {
+  /** The claim with the address, and the claim that is true once it is verified. Default: no grants to addresses. */
+  readonly email?: { readonly claim: string; readonly verified: string };
+  /** Claims that list a user's groups. */
+  readonly groups?: readonly string[];
+}
+
 /** A bucket's settings. */
 export interface BucketConfig extends WriteLimits {
   /** Objects can be read without a token. */
@@ -132,6 +140,7 @@ export interface BucketConfig extends WriteLimits {
   /** The sizes that anonymous callers and share links may ask for: `400` allows that width, height or square, `"400x300"` that box. */
   readonly imageSizes?: readonly (number | string)[];
   readonly allow?: readonly Rule[];
+  readonly grants?: GrantsConfig;
   /** Keeps every overwritten and deleted object. Once on, it can only be suspended. */
   readonly versioning?: boolean | "suspended";
   /** Versioning that keeps old versions for this long, such as `"30d"`. */

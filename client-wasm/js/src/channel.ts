@@ -42,8 +42,10 @@ export class Channel {
   readonly #usesTokens: boolean;
   /** A view without a token must not fall back on the credentials of its store. */
   readonly #isView: boolean;
+  readonly #tokenPrefix: string;
 
-  constructor(handle: CoreHandle, transport: Transport, headers: StoreOptions["headers"], usesTokens: boolean, isView = false) {
+  constructor(handle: CoreHandle, transport: Transport, headers: StoreOptions["headers"], usesTokens: boolean, isView = false, tokenPrefix = "") {
+    this.#tokenPrefix = tokenPrefix;
     this.#isView = isView;
     this.#handle = handle;
     this.#transport = transport;
@@ -60,7 +62,7 @@ export class Channel {
     const { prefix, body } = frame(parts, (bytes) => this.#prefixBytes(bytes));
     const headers = {
       ...(this.#headers && await unless(request.signal, this.#callerHeaders())),
-      ...(token !== undefined && { authorization: `Bearer ${token}` }),
+      ...(token !== undefined && { authorization: `Bearer ${this.#tokenPrefix}${token}` }),
       "content-type": CONTENT_TYPE,
       "x-grpc-web": "1",
       // At most 8 digits.

@@ -17,7 +17,16 @@ import { type Credential, Tokens } from "./tokens.js";
 import type { Transport } from "./transport.js";
 import type { StoreOptions } from "./types.js";
 
-/** One per store, and one per view of `withToken`, which takes from its parent everything that belongs to no user. */
+/** How a view of `withToken` or `through` derives from its store. */
+export interface View {
+  readonly parent: Client;
+  /** See {@link Client.grant}. */
+  readonly grant: string;
+  /** The parent's, if the view has the same user. */
+  readonly tokens?: Tokens | undefined;
+}
+
+/** One per store, and one per view, which takes from its parent everything that belongs to no user. */
 export class Client {
   readonly handle: CoreHandle;
   readonly hasher: Hasher;
@@ -31,13 +40,17 @@ export class Client {
   /** Calls may have different users' credentials, so they share no token, batch or stream. */
   readonly isolatesCalls: boolean;
   readonly parent: Client | undefined;
+  /** Precedes the token in each request, to name a grant. Empty: none. */
+  readonly grant: string;
   readonly uploadBuffers: SharedBuffers;
   readonly #closing = new AbortController();
   readonly #delaying = new Set<Promise<unknown>>();
   readonly #source: CoreSource;
   #isLoaded = false;
 
-  constructor(source: CoreSource, handle: CoreHandle, hasher: Hasher, transport: Transport, options: Partial<StoreOptions> = {}, parent?: Client) {
+  constructor(source: CoreSource, handle: CoreHandle, hasher: Hasher, transport: Transport, options: Partial<StoreOptions> = {}, view?: View) {
+    const parent = view?.parent;
+    this.grant = view?.grant ?? "";
     const { headers, token, singleUser } = options;
     this.isolatesCalls = (typeof token === "function" || typeof headers === "function") && (singleUser ?? isBrowser()) !== true;
     this.parent = parent;
@@ -55,8 +68,8 @@ export class Client {
       probe: (url, signal) => this.discovery.probe(url, signal),
     }, this.closed);
     this.connection = this.monitor.connection;
-    this.channel = new Channel(handle, this.monitor, headers, token !== undefined, parent !== undefined);
-    this.tokens = token === undefined ? undefined : new Tokens(token, this.closed);
+    this.channel = new Channel(handle, this.monitor, headers, token !== undefined, parent !== undefined, this.grant);
+    this.tokens = token === undefined ? undefined : view?.tokens ?? new Tokens(token, this.closed);
     this.discovery = parent?.discovery ?? new Discovery(handle, this.channel, this.closed, this.monitor, this.isolatesCalls);
     this.queue = parent?.queue ?? new FlowQueue(handle, this.monitor);
   }

@@ -28,4 +28,9 @@ export class ObjectUrls {
     const query = queries.filter(Boolean).join("&");
     return objectUrl(base, this.bucket, key) + (query && `?${query}`);
   }
+
+  /** The token is in the path, where relative URLs keep it. */
+  ofFolder(folder: string, token: string): string {
+    return token === "" ? this.of(folder, []) : `${this.publicUrl ?? this.#endpoints[0]}/_s/${encodeURIComponent(this.bucket)}/${token}/`;
+  }
 }

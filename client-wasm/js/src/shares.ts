@@ -6,9 +6,9 @@ import type { Limits } from "./limits.js";
 import type { ObjectUrls } from "./object-urls.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { run } from "./run.js";
-import { parametersOf, queryOf, resolved } from "./url-query.js";
-import type { ObjectRef, ShareLink, ShareOptions } from "./url-types.js";
-import { text } from "./words.js";
+import { folderOf, parametersOf, queryOf, resolved } from "./url-query.js";
+import type { FolderShareOptions, ObjectRef, ShareLink, ShareOptions } from "./url-types.js";
+import { check, shown, text } from "./words.js";
 
 /** The nodes' limit: ten years. */
 const EXPIRES_DAYS_MAX = 3_653;
@@ -28,11 +28,21 @@ export async function createShare(client: Client, urls: ObjectUrls, object: Obje
   return linkOf(urls, await call(client, urls.bucket, key, "Create", fields, limits));
 }
 
-export async function listShares(client: Client, urls: ObjectUrls, prefix: string, limits: Limits): Promise<ShareLink[]> {
+export async function createFolderShare(client: Client, urls: ObjectUrls, prefix: string, options: FolderShareOptions, limits: Limits): Promise<ShareLink> {
+  const { expiresIn, list = false } = options;
+  check(typeof list === "boolean", `list must be true or false, not ${shown(list)}`);
+  const fields: Field[] = [
+    [1, crypto.getRandomValues(new Uint8Array(16))], [2, urls.bucket], [3, folderOf(prefix)],
+    [4, expiresIn === undefined ? 0 : secondsOf(expiresIn, "expiresIn", EXPIRES_DAYS_MAX)], [5, Number(list)],
+  ];
+  return linkOf(urls, await call(client, urls.bucket, "", "CreateFolder", fields, limits));
+}
+
+export async function listShares(client: Client, urls: ObjectUrls, method: "List" | "ListAll", prefix: string, limits: Limits): Promise<ShareLink[]> {
   const links: ShareLink[] = [];
   let pageToken = "";
   do {
-    const page = await call(client, urls.bucket, "", "List", [[1, urls.bucket], [2, text(prefix, "the prefix")], [3, pageToken]], limits);
+    const page = await call(client, urls.bucket, "", method, [[1, urls.bucket], [2, text(prefix, "the prefix")], [3, pageToken]], limits);
     links.push(...page.repeated(1).map((bytes) => linkOf(urls, new Message(bytes))));
     pageToken = page.text(2);
   } while (pageToken !== "");
@@ -52,14 +62,18 @@ function call(client: Client, bucket: string, key: string, method: string, field
 
 function linkOf(urls: ObjectUrls, share: Message): ShareLink {
   const [key, version, token, expiresMs] = [share.text(2), share.text(3), share.text(4), share.number(7)];
+  const [creator, folder] = [share.text(5), share.number(10) === 1];
+  // A token covers the version. An open cluster gives neither a token nor a creator.
+  const url = folder ? urls.ofFolder(key, token) : urls.of(key, [queryOf(token === "" ? { version } : { token }), share.text(8)]);
   return {
     id: share.text(1),
     key,
     version: version || undefined,
     pinned: share.number(9) === 1,
-    // A token covers the version. An open cluster gives none.
-    url: urls.of(key, [queryOf(token === "" ? { version } : { token }), share.text(8)]),
-    creator: share.text(5) || undefined,
+    folder,
+    lists: share.number(11) === 1,
+    url: token === "" && creator !== "" ? "" : url,
+    creator: creator || undefined,
     created: new Date(share.number(6)),
     expires: expiresMs === 0 ? null : new Date(expiresMs),
   };

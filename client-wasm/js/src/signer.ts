@@ -10,7 +10,7 @@ import { encode, Message } from "./protobuf.js";
 import { Renewal } from "./renewal.js";
 import { run } from "./run.js";
 import type { UrlOptions } from "./types.js";
-import { parametersOf, queryOf, resolved, srcsetOf } from "./url-query.js";
+import { folderOf, parametersOf, queryOf, resolved, srcsetOf } from "./url-query.js";
 import type { Signer, SignerOptions } from "./url-types.js";
 import { check, shown, text } from "./words.js";
 
@@ -24,6 +24,7 @@ interface SigningKey {
   readonly secret: Uint8Array;
   readonly expiresMs: number;
   readonly renewInMs: number;
+  readonly hasFolders: boolean;
 }
 
 /** All its requests carry tokens of the caller in `limits`. It has no private fields, so it works through a Proxy. */
@@ -47,15 +48,17 @@ export async function createSigner(client: Client, urls: ObjectUrls, prefix: str
     return { changed: current.grant !== before.grant || hexOf(current.secret) !== hexOf(before.secret), dueInMs: answer.renewInMs };
   });
 
-  const sign = (key: string, given: UrlOptions): string => {
+  const tokenFor = (key: string, signed: readonly string[]): string => {
     check(key.startsWith(prefix), `the key ${shown(key)} is outside the signer's prefix ${shown(prefix)}`);
-    const parameters = parametersOf(given);
-    const token = client.handle.use((core) => {
+    return client.handle.use((core) => {
       // Refuses a key that no object can have.
       core.headRequest(urls.bucket, key);
-      const signed = new TextEncoder().encode([key, ...Object.values(parameters)].join("\0"));
-      return current.grant && `${current.grant}.${hexOf(core.urlMac(current.secret, signed))}`;
+      return current.grant && `${current.grant}.${hexOf(core.urlMac(current.secret, new TextEncoder().encode(signed.join("\0"))))}`;
     });
+  };
+  const sign = (key: string, given: UrlOptions): string => {
+    const parameters = parametersOf(given);
+    const token = tokenFor(key, [key, ...Object.values(parameters)]);
     return urls.of(key, [queryOf({ token, ...parameters }, given.download)]);
   };
   return {
@@ -75,6 +78,11 @@ export async function createSigner(client: Client, urls: ObjectUrls, prefix: str
       const [key, pinned] = resolved(object, given);
       return srcsetOf(widths, pinned, (each) => sign(key, each));
     },
+    folderUrl(folder) {
+      const token = tokenFor(folderOf(folder), ["", "folder", folder]);
+      check(current.hasFolders, "folder URLs need cluster feature level 4: upgrade every node");
+      return urls.ofFolder(folder, token && `${token}.${base64url(folder)}`);
+    },
     subscribe: (listener) => renewal.subscribe(listener),
     renew: () => renewal.run(),
   };
@@ -84,6 +92,10 @@ function signingKeyOf(bytes: Uint8Array): SigningKey {
   const reply = new Message(bytes);
   const [grant, secret] = [reply.text(1), new Uint8Array(reply.repeated(2)[0] ?? [])];
   return grant === ""
-    ? { grant, secret, expiresMs: NEVER_MS, renewInMs: Infinity }
-    : { grant, secret, expiresMs: reply.number(3), renewInMs: reply.number(4) };
+    ? { grant, secret, expiresMs: NEVER_MS, renewInMs: Infinity, hasFolders: true }
+    : { grant, secret, expiresMs: reply.number(3), renewInMs: reply.number(4), hasFolders: reply.number(5) === 1 };
+}
+
+function base64url(value: string): string {
+  return btoa(String.fromCharCode(...new TextEncoder().encode(value))).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 }

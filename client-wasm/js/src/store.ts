@@ -4,7 +4,7 @@ import type { Buckets, PrefixUsage, SignedUrlOptions, TokenSource } from "./acce
 import { bucketsOf } from "./buckets.js";
 import { Buffers } from "./buffers.js";
 import { Caller } from "./caller.js";
-import { Client } from "./client.js";
+import { Client, type View } from "./client.js";
 import { conditionOf } from "./conditions.js";
 import type { Connection } from "./connection-types.js";
 import { CoreHandle, type CoreSource, Method } from "./core-host.js";
@@ -12,6 +12,8 @@ import { endedBy } from "./ended-by.js";
 import { endpointsOf } from "./endpoints.js";
 import { NotFoundError } from "./errors.js";
 import { BULK_GETS, COALESCED_GETS, Reader } from "./get.js";
+import type { Grant, Grants, WhoAmI } from "./grant-types.js";
+import { grantsOf, tokenPrefixOf } from "./grants.js";
 import { Hasher } from "./hasher.js";
 import { bytesOf } from "./hex.js";
 import { CALLER, type Gate, type Limits, limitsOf, remaining, type StepOptions } from "./limits.js";
@@ -29,9 +31,10 @@ import { PlatformTransport } from "./platform-transport.js";
 import { monotonic } from "./progress.js";
 import { BULK_PUTS, COALESCED_PUTS, Writer } from "./put.js";
 import { run } from "./run.js";
+import { isBrowser } from "./runtime.js";
 import type { Tokens } from "./tokens.js";
 import type {
-  CallOptions, ClusterOptions, ClusterStatus, CopyOptions, CursorPage, DeleteOptions, DeletePrefixOptions, GetOptions, Listing,
+  CallOptions, ClusterOptions, ClusterStatus, CopyOptions, CursorPage, DeleteOptions, DeletePrefixOptions, FindOptions, FindResult, GetOptions, Listing,
   ListOptions, ListPageOptions, ManyResult, MetadataOptions, ObjectHead, ObjectInfo, ObjectResponse, Outcome, PutBody,
   PutItem, PutOptions, StoreOptions, UnfinishedUpload, UpdateOptions, Updater, Upload, UrlOptions,
 } from "./types.js";
@@ -53,6 +56,8 @@ export class BaseStore {
   readonly buckets: Buckets;
   /** Creates, lists and revokes links that last until they are revoked. */
   readonly shares: Shares;
+  /** Shares files and folders with other users. */
+  readonly grants: Grants;
   /** Lists, reads, restores, locks and purges old versions. */
   readonly versions: Versions;
   /** Lists deleted objects, brings them back, and purges them. */
@@ -68,28 +73,31 @@ export class BaseStore {
   readonly #reader: Reader;
   /** As they were at construction. */
   readonly #options: StoreOptions;
-  readonly #newView: (token: TokenSource | undefined) => BaseStore;
+  readonly #newView: (token: TokenSource | undefined, view: View) => BaseStore;
+  /** In a browser, the views of `through`. */
+  readonly #grantViews = new Map<string, BaseStore>();
   #watches: Watches | undefined;
   readonly #timeoutMs: number | undefined;
   /** In a public method `this` may be a Proxy, as under Vue's `ref()`, and a Proxy has no private fields. */
   private readonly [UNPROXIED] = (): BaseStore => this;
 
   /** @internal */
-  constructor(options: StoreOptions, source: CoreSource, parts: PartSources, hasher = new Hasher(), parent?: Client) {
+  constructor(options: StoreOptions, source: CoreSource, parts: PartSources, hasher = new Hasher(), view?: View) {
     warnOfUnknown("Store", options);
-    const handle = parent?.handle ?? new CoreHandle(endpointsOf(options.endpoints), options.endpointsOnly);
+    const handle = view?.parent.handle ?? new CoreHandle(endpointsOf(options.endpoints), options.endpointsOnly);
     this.bucket = text(options.bucket, "the bucket");
     this.#timeoutMs = options.timeout ?? undefined;
-    this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options, parent);
+    this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options, view);
     // By name, because a spread would lose inherited options.
     this.#options = captured("Store", options);
     // A view is an instance of the entry's class, whose constructor takes no parent.
-    this.#newView = (token) => Reflect.construct(BaseStore, [{ ...this.#options, token }, source, parts, hasher, this.#client], new.target);
+    this.#newView = (token, derived) => Reflect.construct(BaseStore, [{ ...this.#options, token }, source, parts, hasher, derived], new.target);
     this.connection = this.#client.connection;
     const identity = { closed: this.#client.closed, tokens: typeof options.token === "function" ? this.#client.tokens : undefined };
     this.identity = () => identity;
     this.#parts = new PartLoader(this.#client, parts);
     this.buckets = bucketsOf(this.#client, this.#parts, (given) => this.#limits(given));
+    this.grants = grantsOf(this.#client, this.#parts, this.bucket, (given) => this.#limits(given));
     this.#urls = new ObjectUrls(handle.endpoints, this.bucket, options.publicUrl);
     this.shares = this.#sharesOf(this.#client, this.#urls);
     this.#writer = new Writer(this.#client, this.#parts, this.bucket, COALESCED_PUTS);
@@ -102,7 +110,33 @@ export class BaseStore {
    * the topology and the queue, but no token, batch or stream. Closing it is optional, and ends only its own calls.
    */
   withToken(token: TokenSource | null | undefined): this {
-    return this[UNPROXIED]().#newView(token ?? undefined) as this;
+    const store = this[UNPROXIED]();
+    return store.#newView(token ?? undefined, { parent: store.#client, grant: store.#client.grant }) as this;
+  }
+
+  /**
+   * A view with the user's own rights and those of a grant. It follows this store's token. In a browser, one grant gives the
+   * same view until that is closed, so a component may call this while it renders.
+   */
+  through(grant: Pick<Grant, "id" | "bucket"> | string): this {
+    const [store, prefix] = [this[UNPROXIED](), tokenPrefixOf(grant, this.bucket)];
+    const [parent, known] = [store.#client, store.#grantViews.get(prefix)];
+    if (known !== undefined && known.#client.closed.aborted === parent.closed.aborted) {
+      return known as this;
+    }
+    const view = store.#newView(store.#options.token, { parent, grant: prefix, tokens: parent.tokens });
+    // On a server, one request must not close the view of another.
+    if (isBrowser()) {
+      store.#grantViews.set(prefix, view);
+    }
+    return view as this;
+  }
+
+  /** The caller, as the nodes see it in this bucket. */
+  async whoami(options: CallOptions = {}): Promise<WhoAmI> {
+    const store = this[UNPROXIED]();
+    const limits = store.#limits(captured("whoami", options));
+    return store.#parts.use("calls", limits, (part) => part.whoami({ client: store.#client, bucket: this.bucket, options, limits }));
   }
 
   /**
@@ -216,12 +250,22 @@ export class BaseStore {
     return deleteMany(keys, (key) => this.delete(key, remaining(limits)), limits);
   }
 
-  /** Deletes the objects whose keys begin with `prefix`, and counts them. Not atomic: after an error, call it again. */
+  /**
+   * Deletes the objects whose keys begin with `prefix`, and counts them. Then revokes the grants there, if the caller may.
+   * Not atomic: after an error, call it again.
+   */
   async deletePrefix(prefix: string, options: DeletePrefixOptions = {}): Promise<number> {
     warnOfUnknown("deletePrefix", options);
     const store = this[UNPROXIED]();
     const bound = store.#bound(options);
-    return store.#parts.use("calls", store.#limits(bound), (part) => part.deletePrefix(this, prefix, bound));
+    const limits = store.#limits(bound);
+    return store.#parts.use("calls", limits, async (part) => {
+      const deleted = await part.deletePrefix(this, prefix, bound);
+      if (!bound.dryRun && !bound.keepGrants) {
+        await part.revokeGrantsUnder({ client: store.#client, bucket: this.bucket, options, limits }, prefix);
+      }
+      return deleted;
+    });
   }
 
   /**
@@ -283,6 +327,13 @@ export class BaseStore {
   async listPage(prefix = "", options: ListPageOptions = {}): Promise<CursorPage> {
     warnOfUnknown("listPage", options);
     return this[UNPROXIED]().#page(prefix, options.cursor ?? "", options);
+  }
+
+  /** The first or newest objects under `prefix`, optionally by part of their names. A node scans the prefix, so debounce searches. */
+  async find(prefix = "", options: FindOptions = {}): Promise<FindResult> {
+    const [store, given] = [this[UNPROXIED](), captured("find", options)];
+    const limits = store.#limits(given);
+    return store.#parts.use("calls", limits, (part) => part.find(store.#client, this.bucket, prefix, given, limits));
   }
 
   /** The objects and bytes under `prefix`, and the limits on the caller's writes there. Needs the right to list it. */
@@ -393,16 +444,23 @@ export class BaseStore {
   }
 
   #sharesOf(client: Client, urls: ObjectUrls): Shares {
+    const listing = (method: "List" | "ListAll"): Shares["list"] => async (prefix = "", options = {}) => {
+      const limits = this.#limits(captured("shares", options));
+      return this.#parts.use("urls", limits, (part) => part.listShares(client, urls, method, prefix, limits));
+    };
     return {
       create: async (key, options = {}) => {
         const given = captured("shares.create", options);
         const limits = this.#limits(given);
         return this.#parts.use("urls", limits, (part) => part.createShare(client, urls, key, given, limits));
       },
-      list: async (prefix = "", options = {}) => {
-        const limits = this.#limits(captured("shares", options));
-        return this.#parts.use("urls", limits, (part) => part.listShares(client, urls, prefix, limits));
+      createFolder: async (prefix, options = {}) => {
+        const given = captured("shares.createFolder", options);
+        const limits = this.#limits(given);
+        return this.#parts.use("urls", limits, (part) => part.createFolderShare(client, urls, prefix, given, limits));
       },
+      list: listing("List"),
+      listAll: listing("ListAll"),
       revoke: async (id, options = {}) => {
         const limits = this.#limits(captured("shares", options));
         return this.#parts.use("urls", limits, (part) => part.revokeShare(client, urls.bucket, id, limits));

@@ -167,6 +167,25 @@ export interface DeletePrefixOptions extends CallOptions {
   readonly dryRun?: boolean;
   /** Called after each page of keys, with the count so far. */
   readonly onProgress?: (progress: { readonly deleted: number }) => void;
+  /** Empties a folder that stays shared. By default the grants under the prefix are revoked, if the caller has `grant` there. */
+  readonly keepGrants?: boolean;
+}
+
+/** Options of `find`. */
+export interface FindOptions extends CallOptions {
+  /** `newest` is by `modified`. Default: `key`. */
+  readonly sort?: "key" | "newest" | undefined;
+  /** From 1 to 1,000. Default: 50. */
+  readonly limit?: number | undefined;
+  /** Part of the key after the prefix, in any case. */
+  readonly name?: string | undefined;
+}
+
+/** The best matches, in the order asked for. */
+export interface FindResult {
+  readonly objects: ObjectInfo[];
+  /** False: the search stopped after 500,000 keys, and later keys may match too. */
+  readonly complete: boolean;
 }
 
 /** Changes to an object's attributes. Omitted ones stay, and the empty string removes a header. */

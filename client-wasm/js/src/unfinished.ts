@@ -32,5 +32,5 @@ export async function unfinished(client: Client, bucket: string, limits: Limits)
 /** The notes of the user who made a call. */
 export async function notesOf(client: Client, bucket: string, limits: Limits): Promise<UploadNotes> {
   const user = await callingUser(limits);
-  return new UploadNotes(client.handle.endpoints, bucket, client.tokens && user);
+  return new UploadNotes(client.handle.endpoints, bucket, client.tokens && user, client.grant);
 }

@@ -29,11 +29,11 @@ export class UploadNotes {
   /** Of the notes that name no user: those of stores without a token, and all that version 0.1 wrote. */
   readonly #ownerless: string;
 
-  /** `user` is undefined for a store without a token. */
-  constructor(endpoints: readonly string[], bucket: string, user: string | undefined) {
+  /** `user` is undefined for a store without a token. A put through a `grant` can go on only through it, so it is noted apart. */
+  constructor(endpoints: readonly string[], bucket: string, user: string | undefined, grant = "") {
     const prefixOf = (...owner: string[]): string => `holdfast ${JSON.stringify([[...endpoints].sort(), bucket, ...owner])} `;
-    this.#ownerless = prefixOf();
-    this.#prefix = user === undefined ? this.#ownerless : prefixOf(user);
+    this.#ownerless = grant === "" ? prefixOf() : prefixOf(user ?? "", grant);
+    this.#prefix = user === undefined || grant !== "" ? this.#ownerless : prefixOf(user);
   }
 
   /** A put of this file begins. */

@@ -40,6 +40,12 @@ export function resolved(object: ObjectRef, options: UrlOptions): [key: string, 
   return [text(object.key, "the key"), options.version === undefined ? { ...options, version: object.version } : options];
 }
 
+/** `folder`, if it can be in a URL. Browsers would resolve `.` and `..` to another folder. */
+export function folderOf(folder: string): string {
+  check(text(folder, "the folder").endsWith("/") && !/(^|\/)\.\.?\//.test(folder), `a folder must end with "/" and have no "." or ".." in its path, unlike ${shown(folder)}`);
+  return folder;
+}
+
 /** The value of a `srcset` attribute, with one URL for each width. */
 export function srcsetOf(widths: readonly number[], options: UrlOptions, urlOf: (options: UrlOptions) => string): string {
   if (!Array.isArray(widths)) {

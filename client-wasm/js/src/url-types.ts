@@ -42,6 +42,8 @@ export interface Signer {
   url(object: ObjectRef, options?: UrlOptions): string;
   /** The value of `<img srcset>`. `format` defaults to `auto`. With `width` and `height`, each candidate has their aspect ratio. */
   srcset(object: ObjectRef, widths: readonly number[], options?: UrlOptions): string;
+  /** A URL that ends with `/`, and opens every key in the folder when the rest of the key is appended. It does not list. */
+  folderUrl(folder: string): string;
   /**
    * While it has a subscriber, the signer renews itself. `listener` is called when its URLs have changed, and when another
    * user's sign-in has ended the renewals. Returns the function that unsubscribes.
@@ -51,7 +53,7 @@ export interface Signer {
   renew(): Promise<void>;
 }
 
-/** A URL that reads one object until it expires or is revoked. */
+/** A URL that reads one object or folder until it expires or is revoked. */
 export interface ShareLink {
   /** For `revoke`. It is not secret. */
   readonly id: string;
@@ -60,6 +62,11 @@ export interface ShareLink {
   readonly version: string | undefined;
   /** It reads the key only while that has the bytes that were shared. */
   readonly pinned: boolean;
+  /** `key` is a prefix, and `url` ends with `/`. */
+  readonly folder: boolean;
+  /** A folder's URL gives a listing. */
+  readonly lists: boolean;
+  /** Empty for another user's link from `listAll`. */
   readonly url: string;
   /** `user:ISSUER:SUBJECT`, `key:ID` or `root`. Undefined on an open cluster. */
   readonly creator: string | undefined;
@@ -76,6 +83,12 @@ export interface ShareOptions extends CallOptions, ImageOptions {
   readonly expiresIn?: Duration | undefined;
 }
 
+/** Options of `shares.createFolder`. */
+export interface FolderShareOptions extends CallOptions, Pick<ShareOptions, "expiresIn"> {
+  /** The link also lists the folder: as HTML for browsers, otherwise as JSON. Needs the verb `list`. */
+  readonly list?: boolean | undefined;
+}
+
 /** The share links of a bucket. */
 export interface Shares {
   /**
@@ -83,8 +96,12 @@ export interface Shares {
    * Needs the verbs `read` and `share` on the key. Rejects with `NotFoundError` if there is no such object or version.
    */
   create(object: ObjectRef, options?: ShareOptions): Promise<ShareLink>;
+  /** A link to everything under `prefix`, which ends with `/`, including later uploads. Append the rest of a key to its URL. */
+  createFolder(prefix: string, options?: FolderShareOptions): Promise<ShareLink>;
   /** The caller's own links to keys that begin with `prefix`, newest first. An admin key gets everybody's. */
   list(prefix?: string, options?: CallOptions): Promise<ShareLink[]>;
+  /** Everybody's links, newest first. Needs `grant` on the prefix. Those of others can be revoked, but have no URL. */
+  listAll(prefix?: string, options?: CallOptions): Promise<ShareLink[]>;
   /** False if there was no such link, perhaps because an earlier attempt of this call revoked it. */
   revoke(id: string, options?: CallOptions): Promise<boolean>;
 }

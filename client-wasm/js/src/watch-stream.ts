@@ -181,7 +181,8 @@ export class WatchStream {
       this.#refused = wasOpen ? undefined : credential;
       return backoffMs(0, BACKOFF_MS_MIN, BACKOFF_MS_MAX);
     }
-    const isFinal = this.#refusals >= REFUSALS_MAX;
+    // A grant that has ended does not come back.
+    const isFinal = this.#refusals >= REFUSALS_MAX || (error.code === "forbidden" && this.client.grant !== "");
     for (const view of this.#active()) {
       if (isFinal) {
         view.onFailed(error);

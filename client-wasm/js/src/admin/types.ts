@@ -113,6 +113,8 @@ export interface ExplainRequest {
   readonly contentType?: string;
   /** Settings in TOML or JSON to try in place of the bucket's own. */
   readonly config?: string;
+  /** The id of a grant that the request goes through. */
+  readonly grant?: string;
 }
 
 export interface Explanation {
