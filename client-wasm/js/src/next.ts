@@ -26,10 +26,12 @@ export interface PublicLoaderOptions {
   readonly version?: string | undefined;
   /** The object's type. An AVIF or SVG is shown as it is. Default: judged by the key's extension. */
   readonly contentType?: string | undefined;
+  /** Shows a GIF, WebP or APNG as its original, since a resized one is only the first frame. */
+  readonly animated?: boolean | undefined;
 }
 
 /** Options of {@link signerLoader}. */
-export interface SignerLoaderOptions extends Pick<UrlOptions, "version" | "format">, Pick<PublicLoaderOptions, "contentType"> {
+export interface SignerLoaderOptions extends Pick<UrlOptions, "version" | "format">, Pick<PublicLoaderOptions, "contentType" | "animated"> {
   /** Width divided by height. Crops the centre of the picture to it. */
   readonly aspectRatio?: number | undefined;
 }
@@ -38,7 +40,7 @@ export interface SignerLoaderOptions extends Pick<UrlOptions, "version" | "forma
  * For a bucket that anybody may read. Anonymous callers get only its `image_sizes` at the default quality, so the width is
  * rounded up to one of them, and `quality` is ignored. A `src` that begins with `/` or is a URL stays as it is.
  */
-export function publicLoader({ url, bucket, sizes = IMAGE_SIZES, version, contentType }: PublicLoaderOptions): ImageLoader {
+export function publicLoader({ url, bucket, sizes = IMAGE_SIZES, version, contentType, animated }: PublicLoaderOptions): ImageLoader {
   if (!/^(\/|https?:\/\/[^/])[^\s?#]*$/.test(String(url))) {
     throw new TypeError(`publicLoader: url must be an http:// or https:// address without a query, not ${JSON.stringify(url)}`);
   }
@@ -54,7 +56,7 @@ export function publicLoader({ url, bucket, sizes = IMAGE_SIZES, version, conten
       return src;
     }
     const query = new URLSearchParams(version === undefined ? {} : { version });
-    if (!needsOriginal(src, contentType)) {
+    if (!needsOriginal(src, contentType, animated)) {
       query.set("width", String(ascending.find((size) => size >= width) ?? ascending.at(-1)));
       query.set("format", "auto");
     }
@@ -64,7 +66,7 @@ export function publicLoader({ url, bucket, sizes = IMAGE_SIZES, version, conten
 
 /** For private pictures, at any width and quality. Call it in each render, so that it has the renewed signer. */
 export function signerLoader(signer: Pick<Signer, "url">, options: SignerLoaderOptions = {}): ImageLoader {
-  const { version = null, format = "auto", aspectRatio, contentType } = options;
+  const { version = null, format = "auto", aspectRatio, contentType, animated } = options;
   if (typeof signer?.url !== "function") {
     throw new TypeError("signerLoader needs a signer: render the <Image> once useSigner has one");
   }
@@ -72,7 +74,7 @@ export function signerLoader(signer: Pick<Signer, "url">, options: SignerLoaderO
     throw new TypeError(`signerLoader: aspectRatio must be a positive number, not ${aspectRatio}`);
   }
   return ({ src, width: wanted, quality }) => {
-    if (needsOriginal(src, contentType)) {
+    if (needsOriginal(src, contentType, animated)) {
       return signer.url(src, { version });
     }
     const width = Math.max(1, Math.floor(Math.min(wanted, PIXELS_MAX, PIXELS_MAX * (aspectRatio ?? 1))));

@@ -2,8 +2,10 @@
 
 import type { PrefixUsage } from "../access-types.js";
 import type { StoreError } from "../errors.js";
+import type { Grant, Grants } from "../grant-types.js";
 import type { ObjectInfo, PutOptions } from "../types.js";
-import type { ImageOptions, Signer, SignerOptions } from "../url-types.js";
+import type { ImageOptions, ShareLink, Shares, Signer, SignerOptions } from "../url-types.js";
+import type { Trash, TrashEntry, VersionInfo, Versions } from "../version-types.js";
 
 /** Equal objects stay in key order. Define a function outside the component, or every render sorts again. */
 export type ListingSort = "key" | "newest" | "oldest" | "largest" | "smallest" | ((a: ObjectInfo, b: ObjectInfo) => number);
@@ -14,6 +16,14 @@ export interface UseListingOptions {
   readonly sort?: ListingSort | undefined;
   /** Keys that contain it after the prefix are rolled up into `prefixes`. */
   readonly delimiter?: string | undefined;
+  /** Shown on the server, and in the browser while the status is `loading`. */
+  readonly initial?: InitialListing | null | undefined;
+}
+
+/** The result of `listPage` or `find`, which may have passed through JSON. */
+export interface InitialListing {
+  readonly objects: readonly (Omit<ObjectInfo, "modified"> & { readonly modified: Date | string })[];
+  readonly prefixes?: readonly string[] | undefined;
 }
 
 /** Options of `useSigner`. Components share a signer if these and the prefix are equal. */
@@ -33,6 +43,8 @@ export interface UsePictureOptions extends ImageOptions, UseSignerOptions {
   readonly prefix?: string | undefined;
   /** The candidates of `srcSet`, in pixels. */
   readonly widths?: readonly number[] | undefined;
+  /** Shows a GIF, WebP or APNG as its original, since a resized one is only the first frame. */
+  readonly animated?: boolean | undefined;
 }
 
 /** The result of `usePicture`. */
@@ -99,4 +111,56 @@ export interface UploadsState {
   readonly upload: (key: string, body: UploadBody, options?: PutOptions) => Promise<ObjectInfo>;
   /** Removes the uploads that are `done`, `error` or `cancelled`. */
   readonly clear: () => void;
+}
+
+/** What the hooks for grants, links, the trash and versions share. Their functions change only with the store. */
+export interface ListState {
+  /** True until the first answer or error. */
+  readonly loading: boolean;
+  /** Why the last fetch failed. While `error.retryable` is set, the list stays and the hook keeps trying. */
+  readonly error: StoreError | undefined;
+  /** Fetches again. It never rejects: a failure sets `error`. */
+  readonly refresh: () => Promise<void>;
+}
+
+/** The result of `useGrants`. */
+export interface GrantsState extends ListState, Pick<Grants, "create" | "invite" | "revoke"> {
+  /** Newest first, with open invitations. */
+  readonly grants: readonly Grant[];
+}
+
+/** The result of `useReceivedGrants`. */
+export interface ReceivedGrantsState extends ListState, Pick<Grants, "accept"> {
+  /** Newest first. */
+  readonly grants: readonly Grant[];
+  /** Gives up a grant, unless it is a group's. */
+  readonly leave: Grants["revoke"];
+}
+
+/** The result of `useShareLinks`. */
+export interface ShareLinksState extends ListState, Pick<Shares, "create" | "createFolder" | "revoke"> {
+  /** Newest first. */
+  readonly links: readonly ShareLink[];
+}
+
+/** Options of `useTrash` and `useVersions`. */
+export interface UseHistoryOptions {
+  /** The most entries to fetch. Default: 1,000. */
+  readonly limit?: number | undefined;
+}
+
+/** The result of `useTrash`. */
+export interface TrashState extends ListState, Pick<Trash, "undelete" | "purge" | "empty"> {
+  /** In key order. */
+  readonly entries: readonly TrashEntry[];
+  /** False while loading, and if there are more than `limit`. */
+  readonly complete: boolean;
+}
+
+/** The result of `useVersions`. */
+export interface VersionsState extends ListState, Pick<Versions, "restore" | "purge"> {
+  /** Newest first. */
+  readonly versions: readonly VersionInfo[];
+  /** False while loading, and if there are more than `limit`. */
+  readonly complete: boolean;
 }

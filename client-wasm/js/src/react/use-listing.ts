@@ -6,6 +6,7 @@ import type { BaseStore } from "../store.js";
 import type { ObjectInfo } from "../types.js";
 import type { WatchSnapshot } from "../watch-types.js";
 import type { ListingSort, UseListingOptions } from "./types.js";
+import { useInitial } from "./use-initial.js";
 import { useSource } from "./use-source.js";
 
 type Comparator = (a: ObjectInfo, b: ObjectInfo) => number;
@@ -19,9 +20,9 @@ const ORDERS = new Map<ListingSort, Comparator>([
 ]);
 
 /** A live listing of the keys that begin with `prefix`. Unchanged objects keep their identity. */
-export function useListing(store: BaseStore, prefix = "", { sort = "key", delimiter }: UseListingOptions = {}): WatchSnapshot {
+export function useListing(store: BaseStore, prefix = "", { sort = "key", delimiter, initial }: UseListingOptions = {}): WatchSnapshot {
   const open = useCallback(() => store.watch(prefix, delimiter === undefined ? {} : { delimiter }), [store, prefix, delimiter]);
-  const snapshot = useSource(store, LOADING, open);
+  const snapshot = useInitial(store, prefix, { initial, delimiter }, useSource(store, LOADING, open));
   const objects = useMemo(() => sorted(snapshot.objects, sort), [snapshot.objects, sort]);
   return useMemo(() => ({ ...snapshot, objects }), [snapshot, objects]);
 }

@@ -27,11 +27,11 @@ export function useSigner(store: BaseStore, prefix: string | null | undefined, {
 
 /** The `src` and `srcSet` of an `<img>`. Pass an ObjectInfo, so that the browser caches the picture without revalidating it. */
 export function usePicture(store: BaseStore, object: ObjectRef | null | undefined, options: UsePictureOptions = {}): PictureState {
-  const { prefix, widths, expiresIn, window, ...image } = options;
+  const { prefix, widths, animated, expiresIn, window, ...image } = options;
   const key = typeof object === "string" ? object : object?.key;
   const folder = key === undefined ? undefined : prefix ?? key.slice(0, key.lastIndexOf("/") + 1);
   const { signer, error } = useSigner(store, folder, { expiresIn, window });
-  const isOriginal = needsOriginal(key ?? "", (object as { contentType?: string } | null | undefined)?.contentType);
+  const isOriginal = needsOriginal(key ?? "", (object as { contentType?: string } | null | undefined)?.contentType, animated);
   // Callers pass new literals on every render, and each URL costs a MAC.
   const request = JSON.stringify([key, typeof object === "object" && object?.version, widths, image, isOriginal]);
   // biome-ignore lint/correctness/useExhaustiveDependencies: `request` stands for the object and the options.

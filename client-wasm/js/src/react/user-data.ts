@@ -1,5 +1,6 @@
 /** What the hooks keep for one user of one store. The next user gets another instance, so nothing needs to be wiped. */
 
+import type { ListSource } from "./list-source.js";
 import type { SharedSource } from "./source.js";
 import { UploadList } from "./upload-list.js";
 
@@ -8,6 +9,8 @@ const SOURCES_KEPT = 256;
 
 export class UserData {
   readonly uploads: UploadList;
+  /** The lists that are mounted now. */
+  readonly lists = new Set<ListSource<unknown>>();
   readonly #sources = new Map<string, SharedSource<unknown>>();
 
   constructor(uploads = new UploadList()) {
