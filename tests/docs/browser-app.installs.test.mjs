@@ -1,18 +1,17 @@
 // Follows docs/browser-app.md in Chromium. esbuild stands in for Vite, which tests/install and the gallery cover.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { test } from "node:test";
 
 import { installLauncher } from "../../client-wasm/server/stage.mjs";
 import { binary } from "../harness/settings.mjs";
 import { until } from "../harness/wait.mjs";
-import { playwright, serve } from "../browser/serve.mjs";
 import { ROOT, snippets } from "./markdown.mjs";
+import { openPage } from "./page.mjs";
 import { openProject } from "./project.mjs";
 
 const GUIDE = "docs/browser-app.md";
@@ -78,33 +77,4 @@ async function operateGallery(page) {
   assert.match(await page.getByRole("img").getAttribute("alt"), /^users\/bob\/.*dog\.jpg$/);
   await page.setInputFiles("input", { name: "dog.jpg", mimeType: "image/jpeg", buffer });
   await page.getByRole("img").nth(1).waitFor();
-}
-
-/** Bundles `scripts`, of which the first is the entry, and opens the page in Chromium. */
-async function openPage(t, { folder, localize }, html, scripts) {
-  for (const [name, code] of Object.entries(scripts)) writeFileSync(join(folder, name), localize(code));
-  const [entry] = Object.keys(scripts);
-  const { outputFiles } = await require("esbuild").build({
-    entryPoints: [join(folder, entry)],
-    nodePaths: [join(PACKAGE, "node_modules")],
-    bundle: true,
-    format: "esm",
-    jsx: "automatic",
-    write: false,
-  });
-  const site = await serve(async (path, _request, response) => {
-    if (path === "/index.html") response.setHeader("content-type", "text/html").end(html);
-    else if (path === `/${entry}`) response.setHeader("content-type", "text/javascript").end(outputFiles[0].text);
-    // The package's wasm core and worker, which it looks for beside the bundle.
-    else response.writeHead(302, { location: `/dist/${basename(path)}` }).end();
-    return true;
-  });
-  t.after(() => site.close());
-  const executablePath = process.env.CHROMIUM ?? execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
-  const browser = await playwright.chromium.launch({ executablePath, args: ["--no-proxy-server"] });
-  t.after(() => browser.close());
-  const page = await browser.newPage();
-  page.on("pageerror", (error) => t.diagnostic(error.message));
-  await page.goto(new URL("/index.html", site.url).href);
-  return page;
 }
