@@ -107,7 +107,7 @@ function grantOf(bucket: string, grant: Message): Grant {
     created: new Date(grant.number(6)),
     expires: expiryOf(grant.number(7)),
     pinned: grant.number(8) === 1,
-    ...nonEmpty(grant, { invitation: 9, creatorEmail: 11, acceptedEmail: 12 }),
+    ...nonEmpty(grant, { invitation: 9, creatorEmail: 11, acceptedEmail: 12, pinnedHash: 13 }),
   };
 }
 

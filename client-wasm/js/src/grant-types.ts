@@ -38,6 +38,8 @@ export interface Grant {
   readonly expires: Date | null;
   /** It reads the file only while that has the bytes that were shared. */
   readonly pinned: boolean;
+  /** The `hash` of those bytes. */
+  readonly pinnedHash?: string;
   /** The secret of an open invitation. Only its creator gets it. */
   readonly invitation?: string;
 }

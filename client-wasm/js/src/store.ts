@@ -10,7 +10,7 @@ import type { Connection } from "./connection-types.js";
 import { CoreHandle, type CoreSource, Method } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { endpointsOf } from "./endpoints.js";
-import { NotFoundError } from "./errors.js";
+import { errorOf, NotFoundError } from "./errors.js";
 import { BULK_GETS, COALESCED_GETS, Reader } from "./get.js";
 import type { Grant, Grants, WhoAmI } from "./grant-types.js";
 import { grantsOf, tokenPrefixOf } from "./grants.js";
@@ -64,8 +64,8 @@ export class BaseStore {
   readonly trash: Trash;
   /** Whether the store can reach its nodes. */
   readonly connection: Connection;
-  /** @internal For `holdfast/react`. `tokens` is undefined unless the token comes from a function. */
-  readonly identity: () => { readonly closed: AbortSignal; readonly tokens: Tokens | undefined };
+  /** @internal For `holdfast/react` and `holdfast/folders`. `tokens` is undefined unless the token comes from a function. */
+  readonly identity: () => { readonly closed: AbortSignal; readonly tokens: Tokens | undefined; readonly errorOf: typeof errorOf };
   readonly #client: Client;
   readonly #parts: PartLoader;
   readonly #urls: ObjectUrls;
@@ -93,7 +93,7 @@ export class BaseStore {
     // A view is an instance of the entry's class, whose constructor takes no parent.
     this.#newView = (token, derived) => Reflect.construct(BaseStore, [{ ...this.#options, token }, source, parts, hasher, derived], new.target);
     this.connection = this.#client.connection;
-    const identity = { closed: this.#client.closed, tokens: typeof options.token === "function" ? this.#client.tokens : undefined };
+    const identity = { closed: this.#client.closed, tokens: typeof options.token === "function" ? this.#client.tokens : undefined, errorOf };
     this.identity = () => identity;
     this.#parts = new PartLoader(this.#client, parts);
     this.buckets = bucketsOf(this.#client, this.#parts, (given) => this.#limits(given));

@@ -6,7 +6,7 @@ import type { CallOptions, UrlOptions } from "./types.js";
 /** Milliseconds, or a number with the unit `ms`, `s`, `m`, `h` or `d`, such as `"90s"` or `"7d"`. */
 export type Duration = number | string;
 
-/** Makes a node resize or convert a JPEG, PNG, WebP or GIF. Nothing is enlarged. */
+/** Makes a node resize or convert a JPEG, PNG, WebP, GIF or HEIC. Nothing is enlarged. */
 export interface ImageOptions {
   /** Pixels, from 1 to 4,096. Without `height` the aspect ratio is kept. */
   readonly width?: number | undefined;
@@ -16,7 +16,7 @@ export interface ImageOptions {
   readonly fit?: "cover" | "contain" | undefined;
   /** From 1 to 100. Default: 80. */
   readonly quality?: number | undefined;
-  /** `auto` is WebP for browsers that accept it. Default: the source's format, or PNG for a GIF. */
+  /** `auto` is WebP for browsers that accept it. Default: the source's format, but PNG for a GIF and JPEG for a HEIC. */
   readonly format?: "jpeg" | "png" | "webp" | "auto" | undefined;
 }
 
