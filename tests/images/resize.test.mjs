@@ -64,7 +64,7 @@ test("bad input gets an error that names the cause", async (t) => {
     [progressive, "width=400", 413, /9200 x 9200 pixels needs \d+ MiB/],
     ["<!doctype html><script>alert(1)</script>", "width=400", 400, /is HTML/],
     ['<svg xmlns="http://www.w3.org/2000/svg"/>', "format=png", 400, /SVG/],
-    [Buffer.concat([Buffer.from("\0\0\0\x18ftypheic"), Buffer.alloc(3 << 20)]), "width=400", 400, /HEIC/],
+    [Buffer.concat([Buffer.from("\0\0\0\x18ftypavif"), Buffer.alloc(3 << 20)]), "width=400", 400, /AVIF/],
     [jpeg, "width=0", 400, /width must be a whole number from 1 to 4096/],
     [jpeg, "format=tiff", 400, /format must be/],
   ]) {

@@ -30,6 +30,16 @@ pub(crate) struct Header {
     pub(crate) bytes_per_pixel: usize,
     /// What an odd file could take beyond that: a WebP's code tables, or a copy of a JPEG without its end marker.
     pub(crate) extra_bytes: usize,
+    pub(crate) tiles: TileCost,
+}
+
+/// What a HEIC's tiles cost. They may be far larger than the picture that is cut from them.
+#[derive(Debug, Default)]
+pub(crate) struct TileCost {
+    /// For the largest, since they are decoded one at a time.
+    pub(crate) memory_bytes: usize,
+    /// For all of them.
+    pub(crate) work_pixels: u64,
 }
 
 /// A source's pixels.
@@ -45,6 +55,8 @@ impl Header {
     pub(crate) fn read(kind: Kind, source: &[u8]) -> Result<Self, Error> {
         let WebpChunks { frame_pixels, table_bytes } = match kind {
             Kind::Jpeg => return jpeg::header(source),
+            #[cfg(feature = "heic")]
+            Kind::Heic => return crate::heic::header(source).map_err(crate::heic::refusal),
             Kind::Png => check_png(source).map(|()| WebpChunks::default())?,
             Kind::Webp => read_webp(source)?,
             Kind::Gif => WebpChunks::default(),
@@ -58,6 +70,7 @@ impl Header {
             kind,
             size,
             extra_bytes: table_bytes,
+            tiles: TileCost::default(),
             orientation: orientation_in(decoder.exif_metadata().ok().flatten().as_deref()),
             has_alpha: colour.has_alpha(),
             // A conversion to 8 bits or a premultiplied copy; WebP's decoder has a canvas and a frame of its own.
@@ -82,12 +95,14 @@ impl Header {
         // A progressive JPEG also has a bit for each of its 16-bit coefficients.
         let of_jpeg =
             if self.kind == Kind::Jpeg { 4 * area(self.decoded_size(geometry)) + whole / 16 } else { 0 };
-        METADATA_BYTES_MAX + whole + of_jpeg
+        METADATA_BYTES_MAX + whole + of_jpeg + self.tiles.memory_bytes
     }
 
     pub(crate) fn decode(&self, source: &[u8], geometry: &Geometry) -> Result<Decoded, Error> {
         let (pixels, eighths) = match self.kind {
             Kind::Jpeg => (jpeg::decode(source, geometry)?, jpeg::eighths(geometry)),
+            #[cfg(feature = "heic")]
+            Kind::Heic => (crate::heic::decode(source).map_err(crate::heic::refusal)?, 8),
             kind => (self.decode_whole(source).map_err(|error| kind.damaged(error))?, 8),
         };
         let scale = f64::from(eighths) / 8.0;
@@ -125,7 +140,7 @@ fn decoder(kind: Kind, source: &[u8], frame_bytes: u64) -> ImageResult<Box<dyn I
         Kind::Png => Box::new(PngDecoder::with_limits(Cursor::new(source), limits.clone())?),
         Kind::Webp => Box::new(WebPDecoder::new(Cursor::new(source))?),
         Kind::Gif => Box::new(GifDecoder::new(Cursor::new(source))?),
-        Kind::Jpeg => unreachable!("it has a module of its own"),
+        _ => unreachable!("it has a module of its own"),
     };
     decoder.set_limits(limits).map(|()| decoder)
 }

@@ -9,7 +9,7 @@ use zune_jpeg::zune_core::colorspace::ColorSpace;
 use zune_jpeg::zune_core::options::{DecoderOptions, JpegScale};
 
 use crate::colour::{Channels, Pixels};
-use crate::decode::{Header, METADATA_BYTES_MAX, orientation_in};
+use crate::decode::{Header, METADATA_BYTES_MAX, TileCost, orientation_in};
 use crate::kind::Kind;
 
 /// Encoders write about ten. Each costs a pass over the whole picture, however few bytes it has.
@@ -31,6 +31,7 @@ pub(crate) fn header(source: &[u8]) -> Result<Header, Error> {
         size: (width as u32, height as u32),
         orientation: orientation_in(decoder.exif().map(Vec::as_slice)),
         has_alpha: false,
+        tiles: TileCost::default(),
         extra_bytes: source.len(),
         bytes_per_pixel: size_of::<i16>() * coefficients.unwrap_or(0),
     })

@@ -4,6 +4,9 @@ use std::fmt;
 
 use holdfast_core::error::{Code, Error};
 
+const FORMATS: &str =
+    if cfg!(feature = "heic") { "JPEG, PNG, WebP, GIF and HEIC" } else { "JPEG, PNG, WebP and GIF" };
+
 /// A format that can be decoded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
@@ -15,6 +18,9 @@ pub enum Kind {
     Webp,
     /// The same.
     Gif,
+    /// HEVC in a HEIF container. Of several images, the primary one.
+    #[cfg(feature = "heic")]
+    Heic,
 }
 
 impl Kind {
@@ -25,9 +31,11 @@ impl Kind {
             [0x89, b'P', b'N', b'G', ..] => Ok(Self::Png),
             [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Ok(Self::Webp),
             [b'G', b'I', b'F', b'8', ..] => Ok(Self::Gif),
+            #[cfg(feature = "heic")]
+            _ if is_heic(start) => Ok(Self::Heic),
             _ => Err(Error::owned(
                 Code::Invalid,
-                format!("the object is {}: only JPEG, PNG, WebP and GIF can be resized", describe(start)),
+                format!("the object is {}: only {FORMATS} can be resized", describe(start)),
             )),
         }
     }
@@ -48,8 +56,30 @@ impl fmt::Display for Kind {
             Self::Png => "PNG",
             Self::Webp => "WebP",
             Self::Gif => "GIF",
+            #[cfg(feature = "heic")]
+            Self::Heic => "HEIC",
         })
     }
+}
+
+fn is_heic(start: &[u8]) -> bool {
+    !is_avif(start)
+        && brands(start).any(|brand| matches!(brand, [b'h', b'e', b'i' | b'v', _] | b"mif1" | b"msf1"))
+}
+
+fn is_avif(start: &[u8]) -> bool {
+    brands(start).any(|brand| brand.starts_with(b"avi"))
+}
+
+/// The first words of an `ftyp` box. HEIC and AVIF may have the same major brand, and differ only in a later one.
+fn brands(start: &[u8]) -> impl Iterator<Item = &[u8; 4]> {
+    let (words, count) = match start.as_chunks().0 {
+        [size, [b'f', b't', b'y', b'p'], words @ ..] => {
+            (words, u32::from_be_bytes(*size).saturating_sub(8) / 4)
+        }
+        _ => (&[][..], 0),
+    };
+    words.iter().take(count.min(32) as usize)
 }
 
 fn describe(start: &[u8]) -> &'static str {
@@ -57,11 +87,9 @@ fn describe(start: &[u8]) -> &'static str {
     let is_markup = text.trim_start_matches('\u{feff}').trim_start().starts_with('<');
     match start {
         [] => "empty",
-        [_, _, _, _, b'f', b't', b'y', b'p', brand @ ..] => match brand {
-            [b'a', b'v', b'i', ..] => "an AVIF picture",
-            [b'h', b'e', b'i' | b'v', ..] | [b'm', b'i' | b's', b'f', b'1', ..] => "a HEIC picture",
-            _ => "a video or audio file",
-        },
+        _ if is_avif(start) => "an AVIF picture",
+        _ if is_heic(start) => "a HEIC picture",
+        [_, _, _, _, b'f', b't', b'y', b'p', ..] => "a video or audio file",
         [b'I', b'I', 42, 0, ..] | [b'M', b'M', 0, 42, ..] => "a TIFF or camera raw picture",
         [0xff, 0x0a, ..] | [_, _, _, _, b'J', b'X', b'L', b' ', ..] => "a JPEG XL picture",
         [b'B', b'M', _, _, _, _, 0, 0, ..] => "a BMP picture",

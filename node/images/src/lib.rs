@@ -9,6 +9,8 @@ mod colour;
 mod container;
 mod decode;
 mod encode;
+#[cfg(feature = "heic")]
+mod heic;
 mod jpeg;
 mod kind;
 mod resize;
@@ -91,7 +93,8 @@ impl Job {
     pub fn pixels(&self) -> u64 {
         let area = |(width, height): (u32, u32)| u64::from(width) * u64::from(height);
         let skipped_per_pixel = if self.header.bytes_per_pixel == 0 { 32 } else { 4 };
-        area(self.header.decoded_size(&self.geometry)).max(area(self.header.size) / skipped_per_pixel)
+        let decoded = area(self.header.decoded_size(&self.geometry)).max(self.header.tiles.work_pixels);
+        decoded.max(area(self.header.size) / skipped_per_pixel)
     }
 
     fn pixel_bytes(&self) -> usize {
@@ -120,6 +123,8 @@ impl Job {
             (Some(ImageFormat::Webp), _) | (None, Kind::Webp) => Encoding::Webp,
             (Some(ImageFormat::Jpeg), _) | (None | Some(ImageFormat::Auto), Kind::Jpeg) => Encoding::Jpeg,
             (Some(ImageFormat::Auto), Kind::Webp) if !has_alpha => Encoding::Jpeg,
+            #[cfg(feature = "heic")]
+            (None | Some(ImageFormat::Auto), Kind::Heic) if !has_alpha => Encoding::Jpeg,
             _ => Encoding::Png,
         }
     }

@@ -13,7 +13,7 @@ fn picture() -> DynamicImage {
     RgbImage::from_fn(96, 64, |x, y| Rgb([(x * 7) as u8, (y * 11) as u8, (x * y) as u8])).into()
 }
 
-fn files() -> [Vec<u8>; 5] {
+fn files() -> [Vec<u8>; 6] {
     let [jpeg, png, webp] = [Encoding::Jpeg, Encoding::Png, Encoding::Webp]
         .map(|encoding| encoding.encode(picture(), 80).unwrap());
     let (mut gif, mut progressive) = (Vec::new(), Vec::new());
@@ -21,7 +21,7 @@ fn files() -> [Vec<u8>; 5] {
     let mut encoder = jpeg_encoder::Encoder::new(&mut progressive, 80);
     encoder.set_progressive(true);
     encoder.encode(picture().as_bytes(), 96, 64, jpeg_encoder::ColorType::Rgb).unwrap();
-    [jpeg, png, webp, gif, progressive]
+    [jpeg, png, webp, gif, progressive, include_bytes!("../../../tests/images/heic/phone.heic").to_vec()]
 }
 
 fn resize(source: &[u8], options: ImageOptions) -> Result<Resized, Error> {
@@ -35,9 +35,9 @@ fn width(pixels: u32) -> ImageOptions {
 #[test]
 fn a_result_has_its_sources_format_unless_another_is_asked_for() {
     let types = |options| files().map(|file| resize(&file, options).unwrap().content_type[6..].to_owned());
-    assert_eq!(types(width(10)), ["jpeg", "png", "webp", "png", "jpeg"]);
-    assert_eq!(types(width(10).format(ImageFormat::Auto)), ["jpeg", "png", "jpeg", "png", "jpeg"]);
-    assert_eq!(types(width(10).format(ImageFormat::Webp)), ["webp"; 5]);
+    assert_eq!(types(width(10)), ["jpeg", "png", "webp", "png", "jpeg", "jpeg"]);
+    assert_eq!(types(width(10).format(ImageFormat::Auto)), ["jpeg", "png", "jpeg", "png", "jpeg", "jpeg"]);
+    assert_eq!(types(width(10).format(ImageFormat::Webp)), ["webp"; 6]);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_jpeg_needs_no_end_marker() {
 
 #[test]
 fn declared_dimensions_are_refused_before_any_pixel() {
-    let [mut jpeg, _, _, mut gif, mut progressive] = files();
+    let [mut jpeg, _, _, mut gif, mut progressive, _] = files();
     let declare = |file: &mut [u8], marker: u8, side: u16| {
         let frame = file.windows(4).position(|bytes| bytes == [0xff, marker, 0, 17]).unwrap();
         file[frame + 5..frame + 9].copy_from_slice(&[side.to_be_bytes(); 2].concat());
@@ -101,7 +101,7 @@ fn other_formats_are_named() {
     for (file, name) in [
         (&b"<!doctype html><html><svg>"[..], "HTML"),
         (b"\xef\xbb\xbf<?xml version='1.0'?><svg>", "SVG"),
-        (b"\0\0\0\x18ftypheic", "HEIC"),
+        (b"\0\0\0\x18ftypmif1\0\0\0\0mif1avif", "AVIF"),
         (b"\0\0\0\x18ftypavif", "AVIF"),
         (b"", "empty"),
         (b"meow", "not a picture"),

@@ -49,8 +49,8 @@ async function checkPins(cluster, key, paddingBytes) {
 
 export async function undecodableLinks({ cluster }) {
   const store = cluster.store("alice", { bucket: "team" });
-  const heic = await store.put("a.heic", "\0\0\0\x18ftypheic\0\0\0\0mif1heic", { contentType: "image/heic" });
-  for (const object of [heic, heic.key]) await assert.rejects(store.shares.create(object, { width: 1600 }), { code: "invalid", message: /HEIC/ });
-  assert.deepEqual(await store.shares.list(heic.key), []);
-  assert.equal(await statusOf((await store.shares.create(heic)).url), 200);
+  const avif = await store.put("a.avif", "\0\0\0\x18ftypavif\0\0\0\0mif1avif", { contentType: "image/avif" });
+  for (const object of [avif, avif.key]) await assert.rejects(store.shares.create(object, { width: 1600 }), { code: "invalid", message: /AVIF/ });
+  assert.deepEqual(await store.shares.list(avif.key), []);
+  assert.equal(await statusOf((await store.shares.create(avif)).url), 200);
 }
