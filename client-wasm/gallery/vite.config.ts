@@ -12,7 +12,7 @@ export default defineConfig({
   logLevel: "warn",
   resolve: {
     alias: [
-      { find: /^holdfast$/, replacement: join(PACKAGE, "index.js") },
+      { find: /^holdfast$/, replacement: join(PACKAGE, "browser.js") },
       { find: /^holdfast\/(\w+)$/, replacement: join(PACKAGE, "$1.js") },
     ],
     // The package's folder has copies of its own.

@@ -43,6 +43,8 @@ function configuration(appUrl: string): Configuration {
     pkce: { required: () => true },
     clientBasedCORS: (_context, origin) => origin === appUrl,
     findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub }) }),
+    extraTokenClaims: (_context, token) =>
+      "accountId" in token ? { email: `${token.accountId}@example.com`, email_verified: true, teams: ["staff"] } : undefined,
     issueRefreshToken: () => true,
     // Two tabs can then stay signed in as different users.
     expiresWithSession: () => false,

@@ -1,16 +1,17 @@
-/** The sign-in page, and then that user's gallery. */
+/** The sign-in page, and then that user's drive. */
 
 import { useCallback, useEffect, useRef, useState } from "react";
 
 import type { Auth } from "./auth/auth.js";
-import { Problem, useAction } from "./controls.js";
-import { Gallery } from "./gallery.js";
+import { Problem } from "./controls.js";
+import { Drive } from "./drive.js";
 import { type Library, openLibrary } from "./library.js";
+import { useAction } from "./use-async.js";
 
 export function App({ auth }: { auth: Auth }) {
   const [library, setLibrary] = useState<Library | "signed-out">();
   const [name, setName] = useState("alice");
-  const { run, isBusy, error } = useAction();
+  const { run, submit, isBusy, error } = useAction();
   const enter = useCallback(async () => {
     const user = await auth.currentUser();
     setLibrary(user === undefined ? "signed-out" : openLibrary(user, auth));
@@ -26,23 +27,18 @@ export function App({ auth }: { auth: Auth }) {
   if (typeof library === "object") {
     const signOut = () => run(async () => {
       setLibrary("signed-out");
+      if (!location.hash.startsWith("#invitation=")) location.hash = "";
       await library.store.close();
       await auth.signOut();
     });
-    return <Gallery library={library} onSignOut={signOut} />;
+    return <Drive library={library} onSignOut={signOut} />;
   }
   if (library === undefined && !error) return null;
   return (
     <main>
-      <form
-        className="panel"
-        onSubmit={(event) => {
-          event.preventDefault();
-          run(() => auth.signIn(name.trim()).then(enter));
-        }}
-      >
-        <h1>Holdfast <span>Gallery</span></h1>
-        <h2>Your photos, private until you share them</h2>
+      <form className="panel" onSubmit={submit(() => auth.signIn(name.trim()).then(enter))}>
+        <h1>Holdfast <span>Drive</span></h1>
+        <h2>Your files, private until you share them</h2>
         <p>This page talks directly to the object store. There is no backend.</p>
         <div className="row">
           {auth.asksForName && <input aria-label="User name" required value={name} onChange={({ target }) => setName(target.value)} />}

@@ -1,15 +1,18 @@
-/** One user's photos: a Store, and the folder that `rules.toml` gives that user. */
+/** A Store and the files that it reaches: the user's own, or those of one grant. */
 
-import { type ObjectInfo, Store } from "holdfast";
+import { type Grant, Store } from "holdfast";
+import { renamePrefix } from "holdfast/folders";
 
 import type { Auth } from "./auth/auth.js";
-
-export const PHOTO_TYPES = ["image/jpeg", "image/png", "image/webp", "image/gif"];
+import { hrefOf } from "./route.js";
 
 export interface Library {
   readonly user: string;
   readonly store: Store;
-  readonly folder: string;
+  /** The top folder, or a shared file's key. */
+  readonly root: string;
+  /** Absent for the user's own files. */
+  readonly grant?: Grant;
 }
 
 export function openLibrary(user: string, auth: Auth): Library {
@@ -20,19 +23,43 @@ export function openLibrary(user: string, auth: Auth): Library {
     token: auth.accessToken,
   });
   // Rules escape `%` and `/` when they expand `{sub}`.
-  return { user, store, folder: `users/${user.replace(/[%/]/g, encodeURIComponent)}/` };
+  return { user, store, root: `users/${user.replace(/[%/]/g, encodeURIComponent)}/` };
 }
 
-/** Phones give many photos the same name, so each gets a folder. An interrupted upload resumes only under its earlier key. */
-export async function newKey({ store, folder }: Library, name: string, size: number | null): Promise<string> {
-  // This fails without a token, which the upload then reports.
-  const interrupted = await store.unfinished().catch(() => []);
-  return interrupted.find(({ key, file }) => key.endsWith(`/${name}`) && file.size === size)?.key ?? `${folder}${crypto.randomUUID()}/${name}`;
+export const isFolder = (path: string): boolean => path.endsWith("/");
+export const parentOf = (path: string): string => path.replace(/[^/]*\/?$/, "");
+/** Whether `path` is `outer`, or inside it. */
+export const covers = (outer: string, path: string): boolean => (isFolder(outer) ? path.startsWith(outer) : path === outer);
+/** It only hides buttons. The node decides. */
+export const mayEdit = ({ grant }: Library): boolean => grant?.role !== "viewer";
+export const folderHref = ({ grant }: Library, folder: string): string => hrefOf({ ...(grant && { grant: grant.id }), folder });
+
+export async function remove(library: Library, path: string): Promise<void> {
+  await unshare(library, path);
+  await (isFolder(path) ? library.store.deletePrefix(path) : library.store.delete(path));
 }
 
-/** A link outlives its object, and would count towards the user's limit. */
-export async function deletePhoto({ store }: Library, { key }: ObjectInfo): Promise<void> {
-  const links = (await store.shares.list(key)).filter((link) => link.key === key);
-  await Promise.all(links.map((link) => store.shares.revoke(link.id)));
-  await store.delete(key);
+/** Resolves to the new path. A folder keeps its grants. */
+export async function rename(library: Library, path: string, name: string): Promise<string> {
+  const target = parentOf(path) + name + (isFolder(path) ? "/" : "");
+  if (isFolder(path)) {
+    // Merging also continues an interrupted rename.
+    const exists = (await library.store.listPage(target, { pageSize: 1 })).objects.length > 0;
+    if (exists && !confirm(`${name} exists. Merge the folders? Everybody with access to it will see these files.`)) return path;
+    await renamePrefix(library.store, path, target);
+  } else {
+    await library.store.rename(path, target, { ifNoneMatch: "*" });
+    await unshare(library, path);
+  }
+  return target;
+}
+
+/** Links and grants outlive their files. Only the owner can end them. */
+async function unshare({ store, grant }: Library, path: string): Promise<void> {
+  if (grant) return;
+  const [links, grants] = await Promise.all([store.shares.list(path), store.grants.list(path)]);
+  await Promise.all([
+    ...links.filter((link) => covers(path, link.key)).map(({ id }) => store.shares.revoke(id)),
+    ...grants.filter((given) => covers(path, given.path)).map(({ id }) => store.grants.revoke(id)),
+  ]);
 }

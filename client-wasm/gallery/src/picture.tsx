@@ -1,37 +1,45 @@
 /**
  * Private pictures, resized by the node. All of them share one signer, whose URLs are the same after a reload and
- * name the photo's version, so the browser's cache answers without a request.
+ * name the file's version, so the browser's cache answers without a request.
  */
 
 import type { ObjectInfo } from "holdfast";
-import { usePicture } from "holdfast/react";
-import { ImageOff } from "lucide-react";
-import { type ComponentProps, memo, useEffect, useState } from "react";
+import { previewOf } from "holdfast/preview";
+import { type UsePictureOptions, usePicture } from "holdfast/react";
+import { FileText, ImageOff } from "lucide-react";
+import { type ComponentProps, memo, useEffect, useMemo, useState } from "react";
 
 import type { Library } from "./library.js";
 import { nameOf } from "./text.js";
 
 interface Props {
   readonly library: Library;
-  readonly photo: ObjectInfo;
+  readonly file: ObjectInfo;
 }
 
-export const Thumbnail = memo(function Thumbnail({ library, photo }: Props) {
-  const picture = usePicture(library.store, photo, { prefix: library.folder, width: 400, height: 400, widths: [200, 400, 600] });
-  return <Picture library={library} {...picture} alt="" sizes="(max-width: 40rem) 33vw, 200px" loading="lazy" />;
+export const Thumbnail = memo(function Thumbnail(props: Props) {
+  return <Picture {...props} options={{ width: 400, height: 400, widths: [200, 400, 600] }} alt="" sizes="(max-width: 50rem) 33vw, 200px" loading="lazy" />;
 });
 
-export function LargePicture({ library, photo }: Props) {
-  const picture = usePicture(library.store, photo, { prefix: library.folder, width: 1200, widths: [800, 1200, 1600, 2048] });
-  return <Picture library={library} {...picture} alt={nameOf(photo.key)} sizes="(max-width: 50rem) 100vw, calc(100vw - 22rem)" />;
+export function LargePicture(props: Props) {
+  const options = { width: 1200, widths: [800, 1200, 1600, 2048] };
+  return <Picture {...props} options={options} alt={nameOf(props.file.key)} sizes="(max-width: 50rem) 100vw, calc(100vw - 22rem)" />;
 }
 
-function Picture({ library, error, alt, src, srcSet, ...rest }: { library: Library; error: unknown } & ComponentProps<"img">) {
-  const [hasFailed, setFailed] = useState(false);
+function Picture({ library: { store, root }, file, options, alt, ...rest }: Props & { options: UsePictureOptions } & ComponentProps<"img">) {
+  const isPicture = file.contentType.startsWith("image/");
+  const { src, srcSet, error } = usePicture(store, isPicture ? file : null, { prefix: root, ...options });
+  // It comes with the listing, so it shows before any picture is requested.
+  const { placeholder } = useMemo(() => previewOf(file), [file]);
+  const [state, setState] = useState<"loading" | "loaded" | "failed">("loading");
   // An <img> does not retry, so one that failed offline is created again.
-  useEffect(() => (hasFailed ? library.store.connection.subscribe(() => setFailed(false)) : undefined), [library, hasFailed]);
-  if (hasFailed || (error && src === undefined)) {
-    return <ImageOff className="no-preview" role="img" aria-hidden={false} aria-label="No preview" />;
-  }
-  return src && <img {...rest} alt={alt} srcSet={srcSet} src={src} draggable={false} onError={() => setFailed(true)} />;
+  useEffect(() => (state === "failed" ? store.connection.subscribe(() => setState("loading")) : undefined), [store, state]);
+  const Icon = isPicture ? ImageOff : FileText;
+  return (
+    <span className="picture" style={placeholder && state !== "loaded" ? { backgroundImage: `url(${placeholder})` } : {}}>
+      {!isPicture || state === "failed" || (error && !src)
+        ? <Icon size={40} strokeWidth={1.25} role="img" aria-hidden={false} aria-label="No preview" />
+        : src && <img {...rest} alt={alt} srcSet={srcSet} src={src} draggable={false} onLoad={() => setState("loaded")} onError={() => setState("failed")} />}
+    </span>
+  );
 }

@@ -1,11 +1,15 @@
 /** Names, sizes, dates and errors as the page shows them. */
 
-import { ConditionFailedError, ForbiddenError, QuotaExceededError, TooLargeError, UnauthenticatedError } from "holdfast";
+import { ConditionFailedError, type Grant, QuotaExceededError, TooLargeError, UnauthenticatedError } from "holdfast";
 
-import { PHOTO_TYPES } from "./library.js";
+export const ROLES = { viewer: "Viewer", editor: "Editor" };
 
-export function nameOf(key: string): string {
-  return key.slice(key.lastIndexOf("/") + 1);
+export function nameOf(path: string): string {
+  return /([^/]*)\/?$/.exec(path)?.[1] ?? "";
+}
+
+export function grantText({ role, creator, creatorEmail }: Grant): string {
+  return `${ROLES[role]} · from ${creatorEmail ?? creator.replace(/^user:[^:]*:/, "")}`;
 }
 
 export function sizeText(bytes: number): string {
@@ -19,14 +23,8 @@ export function dateText(date: Date): string {
 
 export function errorText(error: unknown): string {
   if (error instanceof UnauthenticatedError) return `Please sign out and sign in again: ${error.message}`;
-  return error instanceof Error ? error.message : String(error);
-}
-
-/** The refusals that `rules.toml` and `ifNoneMatch` can cause, in a user's words. */
-export function refusalText(error: unknown, file: File | undefined): string {
-  if (error instanceof ConditionFailedError) return "You already have this photo.";
+  if (error instanceof ConditionFailedError) return "This name is taken.";
   if (error instanceof TooLargeError) return "This file is too large.";
-  if (error instanceof QuotaExceededError) return "Your storage is full. Delete some photos first.";
-  if (error instanceof ForbiddenError && !PHOTO_TYPES.includes(file?.type ?? "")) return "This file's type is not JPEG, PNG, WebP or GIF.";
-  return errorText(error);
+  if (error instanceof QuotaExceededError) return `There is not enough space: ${error.message}`;
+  return error instanceof Error ? error.message : String(error);
 }

@@ -5,7 +5,7 @@ import { useUploads } from "holdfast/react";
 import { Pause, Play, RotateCw, X } from "lucide-react";
 
 import { IconButton, Problem } from "./controls.js";
-import { nameOf, refusalText, sizeText } from "./text.js";
+import { nameOf, sizeText } from "./text.js";
 
 export function Uploads({ store }: { store: Store }) {
   const { uploads, clear } = useUploads(store);
@@ -19,11 +19,11 @@ export function Uploads({ store }: { store: Store }) {
         {failures > 0 && <button type="button" onClick={clear}>Dismiss errors</button>}
       </div>
       <ul>
-        {shown.map(({ id, key, file, state, loaded, total, error, pause, resume, cancel, retry }) => (
+        {shown.map(({ id, key, state, loaded, total, error, pause, resume, cancel, retry }) => (
           <li key={id} className="row">
             <div className="grow">
               <div className="name">{nameOf(key)}</div>
-              {state === "error" ? <Problem error={refusalText(error, file)} /> : (
+              {state === "error" ? <Problem error={error} /> : (
                 <label>
                   <progress value={loaded} max={total || 1} />
                   <small>{state === "paused" ? "Paused at " : ""}{sizeText(loaded)} of {sizeText(total)}</small>

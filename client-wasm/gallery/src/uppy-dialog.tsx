@@ -1,19 +1,19 @@
-/** Uppy's Dashboard, to preview and rename photos before they are uploaded. It is loaded on first use. */
+/** Uppy's Dashboard, to preview and rename files before they are uploaded. It is loaded on first use. */
 
 import Uppy, { type Meta } from "@uppy/core";
 import Dashboard from "@uppy/dashboard";
+import type { Store } from "holdfast";
+import { describe } from "holdfast/preview";
 import { Holdfast, type HoldfastBody } from "holdfast/uppy";
 import { useEffect } from "react";
 
 import "@uppy/core/css/style.min.css";
 import "@uppy/dashboard/css/style.min.css";
 
-import { type Library, newKey, PHOTO_TYPES } from "./library.js";
-
-export default function UppyDialog({ library, onClose }: { library: Library; onClose(): void }) {
+export default function UppyDialog({ store, folder, onClose }: { store: Store; folder: string; onClose(): void }) {
   useEffect(() => {
-    const uppy = new Uppy<Meta, HoldfastBody>({ restrictions: { allowedFileTypes: PHOTO_TYPES } })
-      .use(Holdfast, { store: library.store, key: ({ meta, size }) => newKey(library, meta.name, size) })
+    const uppy = new Uppy<Meta, HoldfastBody>()
+      .use(Holdfast, { store, prefix: folder, putOptions: async ({ data }) => ({ metadata: await describe(data as Blob) }) })
       .use(Dashboard, {
         theme: "auto",
         metaFields: [{ id: "name", name: "Name" }],
@@ -30,6 +30,6 @@ export default function UppyDialog({ library, onClose }: { library: Library; onC
       void uppy.getPlugin("Dashboard")?.closeModal({ manualClose: false });
       uppy.destroy();
     };
-  }, [library, onClose]);
+  }, [store, folder, onClose]);
   return null;
 }

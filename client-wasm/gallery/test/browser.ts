@@ -21,7 +21,7 @@ export function button(parent: Page | Locator, name: string): Locator {
 export async function signInLocally(page: Page, name: string): Promise<void> {
   await page.getByLabel("User name").fill(name);
   await button(page, "Sign in").click();
-  await page.locator("#photos li, #empty").first().waitFor();
+  await page.locator("main li, #empty").first().waitFor();
 }
 
 /** Signs in at the provider, and loads `in-page.ts`. */
@@ -29,7 +29,7 @@ export async function signIn(page: Page, account: string): Promise<void> {
   await button(page, "Sign in").click();
   await button(page, `Continue as ${account}`).click();
   await page.locator("#user", { hasText: account }).waitFor();
-  await page.locator("#photos li, #empty").first().waitFor();
+  await page.locator("main li, main .panel").first().waitFor();
   await page.evaluate('import("/test/in-page.ts").then(() => undefined)');
 }
 
@@ -48,12 +48,12 @@ export async function addPhoto(page: Page, name: string, seed: number, paddingBy
 export async function deletePhoto(page: Page, name: string): Promise<void> {
   await card(page, name).click();
   page.once("dialog", (dialog) => void dialog.accept());
-  await button(page, "Delete").click();
+  await button(page.getByRole("dialog"), "Delete").click();
   await card(page, name).waitFor({ state: "detached" });
 }
 
 export function card(page: Page, name: string): Locator {
-  return page.locator("#photos li", { hasText: name });
+  return page.locator("#files li", { hasText: name });
 }
 
 /** Waits for an image, and resolves to the URL that the browser chose. Fails if it is broken. */
@@ -65,14 +65,14 @@ export function loaded(image: Locator): Promise<string> {
   }));
 }
 
-/** A displayed photo's key, which has a random part. */
+/** A displayed photo's key. */
 export async function keyOf(page: Page, name: string): Promise<string> {
   return decodeURIComponent(new URL(await loaded(card(page, name).locator("img"))).pathname.replace("/o/gallery/", ""));
 }
 
 /** The displayed photos, in their order. */
 export function photoNames(page: Page): Promise<string[]> {
-  return page.locator("#photos span").allTextContents();
+  return page.locator("#files .name").allTextContents();
 }
 
 /** Saves screenshots at the widths of a desktop and a phone, if `$GALLERY_SHOTS` names a folder. */

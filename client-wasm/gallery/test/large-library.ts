@@ -40,11 +40,11 @@ export async function visitLibrary(page: Page, link: { readonly bytes: number },
   const [startMs, startBytes] = [performance.now(), link.bytes];
   const seconds = (): string => `${((performance.now() - startMs) / 1000).toFixed(1)} s`;
   await enter();
-  const cards = page.locator("#photos li");
+  const cards = page.locator("#files li");
   await cards.nth(count - 1).locator("img").waitFor({ state: "attached" });
   await loaded(cards.first().locator("img"));
   const first = seconds();
-  const urls = await page.locator("#photos img").evaluateAll(async (all: HTMLImageElement[]) => {
+  const urls = await page.locator("#files img").evaluateAll(async (all: HTMLImageElement[]) => {
     for (const image of all) {
       if (!image.complete) {
         image.scrollIntoView({ block: "center" });

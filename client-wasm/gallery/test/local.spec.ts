@@ -1,8 +1,8 @@
 /** The gallery as `npm start` runs it, in Chromium. Later tests use the first one's photos. */
 
 import assert from "node:assert/strict";
-import { rmSync } from "node:fs";
-import { relative } from "node:path";
+import { rmSync, writeFileSync } from "node:fs";
+import { join, relative } from "node:path";
 import { after, before, describe, test } from "node:test";
 
 import type { Browser, Page } from "playwright-core";
@@ -73,12 +73,13 @@ describe("gallery with local rules", { timeout: 240_000 }, () => {
   test("share links open without sign-in, are listed after a reload, and end singly or with their photo", async () => {
     const links = page.getByRole("textbox", { name: "Link" });
     await card(page, "lake.jpg").click();
+    await screenshot(page, "viewer");
+    await button(page, "Share").click();
     await button(page, "Create link").click();
     const lasting = await links.inputValue();
     await page.getByLabel("Lifetime").selectOption("For a day");
     await button(page, "Create link").click();
     const expiring = await page.locator(".links li", { hasText: "Expires" }).getByRole("textbox").inputValue();
-    await screenshot(page, "viewer");
     assert.deepEqual([await status(lasting), await status(expiring), await status(lasting.replace(/\?.*/, ""))], [200, 200, 401]);
 
     await page.reload();
@@ -96,13 +97,14 @@ describe("gallery with local rules", { timeout: 240_000 }, () => {
   test("refused uploads show their reason, a repeated name keeps both files, and a file that is no picture gets a placeholder", async () => {
     const buffer = Buffer.from("<h1>hello</h1>");
     await page.setInputFiles("#pick", [
-      { name: "notes.txt", mimeType: "text/plain", buffer },
       { name: "hills.jpg", mimeType: "image/jpeg", buffer },
       { name: "page.jpg", mimeType: "image/jpeg", buffer },
     ]);
+    writeFileSync(join(folder, "huge.bin"), Buffer.alloc(51 << 20));
+    await page.setInputFiles("#pick", join(folder, "huge.bin"));
     const reason = (name: string): Promise<string> => page.locator(".uploads li", { hasText: name }).getByRole("alert").innerText();
-    assert.match(await reason("notes.txt"), /not JPEG/);
-    await card(page, "hills.jpg").nth(1).waitFor();
+    assert.match(await reason("huge.bin"), /too large/);
+    await card(page, "hills (2).jpg").waitFor();
     await card(page, "page.jpg").getByLabel("No preview").waitFor();
     await screenshot(page, "errors");
     await button(page, "Dismiss errors").click();
@@ -128,6 +130,22 @@ describe("gallery with local rules", { timeout: 240_000 }, () => {
     await signInLocally(page, "bob");
     assert.deepEqual(await photoNames(page), []);
     await screenshot(page, "empty");
+  });
+
+  test("renaming a folder to a name that exists asks before it merges", async () => {
+    const save = async (action: string, name: string): Promise<void> => {
+      await button(page, action).click();
+      await page.getByRole("textbox", { name: "Name" }).fill(name);
+      await button(page, "Save").click();
+      await page.getByRole("dialog").waitFor({ state: "detached" });
+    };
+    for (const name of ["Old", "New"]) await save("New folder", name);
+    await page.getByRole("link", { name: "Old" }).click();
+    for (const [answer, name] of [["dismiss", "Old"], ["accept", "New"]] as const) {
+      page.once("dialog", (dialog) => void dialog[answer]());
+      await save("Rename", "New");
+      await page.locator(".title", { hasText: name }).waitFor();
+    }
   });
 
   test("the development server does not serve the admin key, and no page threw an error", async () => {

@@ -11,7 +11,7 @@ import { launchChromium } from "../../../tests/harness/browsers.mjs";
 import { Scope } from "../../../tests/harness/scope.mjs";
 import { OidcStack } from "../dev/oidc-stack.js";
 import { ROOT } from "../dev/repository.js";
-import { addPhoto, card, deletePhoto, keyOf, loaded, photoNames, signIn, stateFolder } from "./browser.js";
+import { addPhoto, button, card, deletePhoto, keyOf, loaded, photoNames, signIn, stateFolder } from "./browser.js";
 
 describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
   const hosts = new Set<string>();
@@ -194,6 +194,19 @@ describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
     await loaded(card(alice, "live.jpg").locator("img"));
     await deletePhoto(alice, "live.jpg");
     await phone.locator("li", { hasText: "live.jpg" }).waitFor({ state: "detached" });
+  });
+
+  test("an invitation outlasts the sign-in, and reaches no server in a URL", async () => {
+    const urls: string[] = [];
+    const { invitation } = await alice.evaluate(() => testing.store().grants.invite("users/alice/", { role: "viewer" }));
+    await button(bob, "Sign out").click();
+    await bob.goto(`${stack.url}/#invitation=${invitation}`);
+    bob.on("request", (request) => urls.push(request.url()));
+    await signIn(bob, "bob");
+    await button(bob, "Accept invitation").click();
+    await bob.getByText("Viewer · from alice@example.com").waitFor();
+    await loaded(card(bob, "dunes").locator("img"));
+    assert.deepEqual([...urls, bob.url()].filter((url) => url.includes(invitation)), []);
   });
 
   test("the node's console asks for a token", async () => {

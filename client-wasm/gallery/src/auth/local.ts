@@ -28,7 +28,8 @@ export async function signOut(): Promise<void> {
 }
 
 async function fetchToken(user: string): Promise<string> {
-  const response = await fetch(`${import.meta.env.VITE_TOKEN_URL}?${new URLSearchParams({ user })}`, { method: "POST" });
+  const body = JSON.stringify({ email: `${user}@example.com`, email_verified: true, teams: ["staff"] });
+  const response = await fetch(`${import.meta.env.VITE_TOKEN_URL}?${new URLSearchParams({ user })}`, { method: "POST", body });
   if (!response.ok) {
     throw new Error(await response.text());
   }

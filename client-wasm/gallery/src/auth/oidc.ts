@@ -18,7 +18,8 @@ export async function currentUser(): Promise<string | undefined> {
   const url = new URL(location.href);
   if (url.searchParams.has("state")) {
     history.replaceState(null, "", "/");
-    await users.signinRedirectCallback(url.href);
+    const { state } = await users.signinRedirectCallback(url.href);
+    location.hash = String(state ?? "");
   }
   return (await users.getUser())?.profile.sub;
 }
@@ -30,7 +31,8 @@ export async function accessToken({ refresh }: { readonly refresh: boolean }): P
 }
 
 export function signIn(): Promise<void> {
-  return users.signinRedirect({ prompt: "login" });
+  // The fragment may hold an invitation. This state stays in the browser.
+  return users.signinRedirect({ prompt: "login", state: location.hash });
 }
 
 export function signOut(): Promise<void> {

@@ -1,0 +1,72 @@
+/** Who has access to a file or folder: gives, lists and revokes grants. */
+
+import type { Grant, GrantRole, ObjectInfo } from "holdfast";
+import { useGrants } from "holdfast/react";
+import { useState } from "react";
+
+import { CopyField, Problem } from "./controls.js";
+import { covers, isFolder, type Library } from "./library.js";
+import { hrefOf } from "./route.js";
+import { dateText, nameOf, ROLES } from "./text.js";
+import { useAction } from "./use-async.js";
+
+const KINDS = {
+  "E-mail": { example: "bob@example.com", recipient: (email: string) => ({ email }) },
+  User: { example: "bob", recipient: (user: string) => ({ user }) },
+  Group: { example: "staff", recipient: (value: string) => ({ claim: "teams", value }) },
+  Invitation: undefined,
+};
+
+export function People({ library: { store, root }, item }: { library: Library; item: ObjectInfo | string }) {
+  const path = typeof item === "string" ? item : item.key;
+  // From the root, because a grant on an enclosing folder gives access too.
+  const { grants, create, invite, revoke, error } = useGrants(store, root);
+  const [kindName, setKindName] = useState<keyof typeof KINDS>("E-mail");
+  const [who, setWho] = useState("");
+  const [role, setRole] = useState<GrantRole>("viewer");
+  const action = useAction();
+  const kind = KINDS[kindName];
+  const add = () => (kind ? create(item, { to: kind.recipient(who.trim()), role }) : invite(item, { role })).then(() => setWho(""));
+
+  return (
+    <div className="people">
+      <form onSubmit={action.submit(add)}>
+        <select aria-label="Share by" value={kindName} onChange={({ target }) => setKindName(target.value as keyof typeof KINDS)}>
+          {Object.keys(KINDS).map((name) => <option key={name}>{name}</option>)}
+        </select>
+        {kind
+          ? <input aria-label="Recipient" required autoCapitalize="none" placeholder={kind.example} value={who} onChange={({ target }) => setWho(target.value)} />
+          : <small>A link for one person</small>}
+        {/* A file's editor would also see any later file of its name, so only folders have editors. */}
+        <select aria-label="Role" disabled={!isFolder(path)} value={role} onChange={({ target }) => setRole(target.value as GrantRole)}>
+          {Object.entries(ROLES).map(([value, text]) => <option key={value} value={value}>{text}</option>)}
+        </select>
+        <button type="submit" className="primary" disabled={action.isBusy}>Add</button>
+      </form>
+      <Problem error={action.error ?? error} />
+      <ul>
+        {grants.filter((grant) => covers(grant.path, path)).map((grant) => (
+          <li key={grant.id}>
+            <div className="row">
+              <span className="avatar" aria-hidden>{[...recipientText(grant)][0]}</span>
+              <div className="grow">
+                <div className="name">{recipientText(grant)}</div>
+                <small>{ROLES[grant.role]}{grant.expires && ` · expires ${dateText(grant.expires)}`}</small>
+              </div>
+              {grant.path === path
+                ? <button type="button" disabled={action.isBusy} onClick={() => action.run(() => revoke(grant.id))}>Revoke</button>
+                : <small className="name">Through {nameOf(grant.path)}</small>}
+            </div>
+            {grant.invitation && <CopyField label="Invitation" value={new URL(hrefOf({ invitation: grant.invitation }), location.href).href} />}
+          </li>
+        ))}
+      </ul>
+    </div>
+  );
+}
+
+function recipientText({ to, acceptedEmail }: Grant): string {
+  if (to === null) return "Invitation, not yet accepted";
+  if ("user" in to) return acceptedEmail ?? to.user;
+  return "email" in to ? to.email : `${to.value} (group)`;
+}

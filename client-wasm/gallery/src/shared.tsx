@@ -1,0 +1,87 @@
+/** The recipient's side of grants: the list, one shared file or folder, and invitations. */
+
+import { ForbiddenError, type Store } from "holdfast";
+import { useReceivedGrants } from "holdfast/react";
+import { FileText, Folder } from "lucide-react";
+import { useCallback, useEffect } from "react";
+
+import { Empty, NoAccess, Problem } from "./controls.js";
+import { FolderView } from "./folder.js";
+import { Grid } from "./grid.js";
+import { isFolder, type Library } from "./library.js";
+import { hrefOf } from "./route.js";
+import { grantText, nameOf } from "./text.js";
+import { useAction, useFetched } from "./use-async.js";
+
+/** Nodes announce changes to files, but not to grants. */
+const POLL_MS = 5_000;
+
+export function SharedWithMe({ own: { store, root } }: { own: Library }) {
+  const { grants: received, leave, loading, error } = usePolledGrants(store);
+  // Users also receive what they share with their own groups.
+  const grants = received.filter(({ path }) => !path.startsWith(root));
+  const me = useFetched(useCallback((signal: AbortSignal) => store.whoami({ signal }), [store])).value;
+  const action = useAction();
+  return (
+    <>
+      <h2 className="title">Shared with me</h2>
+      <Problem error={action.error ?? error} />
+      <ul id="received">
+        {grants.map((grant) => (
+          <li key={grant.id} className="tile row">
+            {isFolder(grant.path) ? <Folder /> : <FileText />}
+            <a className="grow" href={hrefOf({ grant: grant.id })}>
+              <div className="name">{nameOf(grant.path)}</div>
+              <small>{grantText(grant)}</small>
+            </a>
+            {grant.to && "claim" in grant.to
+              ? <small>{grant.to.value}</small>
+              : <button type="button" onClick={() => confirm(`Give up your access to ${nameOf(grant.path)}?`) && action.run(() => leave(grant.id))}>Leave</button>}
+          </li>
+        ))}
+      </ul>
+      {grants.length === 0 && !loading && !error && (
+        <Empty title="Nothing is shared with you">{me && `Others can share with you as ${me.email ?? me.user}.`}</Empty>
+      )}
+    </>
+  );
+}
+
+export function SharedItem({ own, id, folder }: { own: Library; id: string; folder: string | undefined }) {
+  const { grants, loading, error } = usePolledGrants(own.store);
+  const grant = grants.find((received) => received.id === id);
+  if (grant === undefined) return loading || error ? <Problem error={error} /> : <NoAccess />;
+  const library = { ...own, store: own.store.through(grant), root: grant.path, grant };
+  return isFolder(grant.path) ? <FolderView key={folder} library={library} folder={folder ?? grant.path} /> : <SharedFile library={library} />;
+}
+
+/** It takes a click, because mail scanners open links, and the wrong account may be signed in. */
+export function Invitation({ store, invitation }: { store: Store; invitation: string }) {
+  const { accept } = useReceivedGrants(store);
+  const { submit, isBusy, error } = useAction();
+  return (
+    <form className="panel" onSubmit={submit(async () => location.replace(hrefOf({ grant: (await accept(invitation)).id })))}>
+      <h2>You are invited to shared files</h2>
+      <p>Only one account can accept. The sender will see your e-mail address.</p>
+      <button type="submit" className="primary" disabled={isBusy}>Accept invitation</button>
+      <Problem error={error instanceof ForbiddenError ? "This invitation is used, expired or revoked." : error} />
+    </form>
+  );
+}
+
+/** A file's grant cannot list. */
+function SharedFile({ library }: { library: Library }) {
+  const { store, root } = library;
+  const { value: file, error } = useFetched(useCallback((signal: AbortSignal) => store.head(root, { signal }), [store, root]));
+  if (file === undefined) return <Problem error={error} />;
+  return <><h2 className="title">{nameOf(root)}</h2><Grid library={library} folders={[]} files={file ? [file] : []}><NoAccess /></Grid></>;
+}
+
+function usePolledGrants(store: Store) {
+  const received = useReceivedGrants(store);
+  useEffect(() => {
+    const timer = setInterval(() => document.hidden || received.refresh(), POLL_MS);
+    return () => clearInterval(timer);
+  }, [received.refresh]);
+  return received;
+}
