@@ -64,7 +64,7 @@ async function operateGallery(page) {
   await page.waitForFunction((bytes) => document.querySelector("meter")?.value === bytes, buffer.length);
   assert.equal((await sharp(await download(await page.getAttribute("figure > a", "href"))).metadata()).width, 1600);
 
-  await Promise.all([page.waitForResponse(/Shares\/List$/), page.getByText("Links").click()]);
+  await page.getByText("Links").click();
   await page.getByRole("button", { name: "Create link" }).click();
   const link = await page.getAttribute("details a", "href");
   assert.equal((await sharp(await download(link)).metadata()).width, 1600);
