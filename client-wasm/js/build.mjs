@@ -40,13 +40,14 @@ if (process.argv.includes("--tests")) {
 async function buildOnDemand(options) {
   // esbuild makes a chunk for each set of importers. With every part importing the entry, all shared code has the same set.
   const importEntry = ({ path }) => ({ contents: `import "../browser.js";\n${readFileSync(path, "utf8")}`, loader: "ts" });
-  const plugin = { name: "one-shared-chunk", setup: (hooks) => hooks.onLoad({ filter: /[\\/]parts[\\/](calls|large|urls|versions|watch)\.ts$/ }, importEntry) };
+  const plugin = { name: "one-shared-chunk", setup: (hooks) => hooks.onLoad({ filter: /[\\/]parts[\\/](calls|engine|large|urls|versions|watch)\.ts$/ }, importEntry) };
   const { outputFiles } = await build({
     ...common, ...options, entryPoints: ["src/browser.ts"], outdir: "dist", splitting: true, chunkNames: "browser-[name]-[hash]",
-    plugins: [plugin], ignoreAnnotations: true, write: false,
+    // An import that is dropped for having no side effects still places its code.
+    plugins: [plugin], logOverride: { "ignored-bare-import": "silent" }, write: false,
   });
   // A retry fetches only the part's own file again, so no two parts may share a chunk that the entry does not load.
-  if (outputFiles.length !== 7) throw new Error(`expected the entry, one shared chunk and five parts: ${outputFiles.map(({ path }) => path)}`);
+  if (outputFiles.length !== 8) throw new Error(`expected the entry, one shared chunk and six parts: ${outputFiles.map(({ path }) => path)}`);
   // Minifying drops these comments.
   const ignored = "import(/* webpackIgnore: true */ /* @vite-ignore */ `";
   for (const { path, text } of outputFiles) writeFileSync(path, text.replaceAll("import(`", ignored));

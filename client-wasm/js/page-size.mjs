@@ -8,6 +8,8 @@ import { gzipSync } from "node:zlib";
 
 import { build } from "esbuild";
 
+/** The script that a first listing waits for, gzipped. */
+const ENTRY_BYTES_MAX = 25_000;
 /** Script, chunks and wasm, gzipped. */
 export const PAGE_BYTES_MAX = 104_000;
 
@@ -59,11 +61,13 @@ export async function pageSizes() {
   const sum = (names) => names.reduce((total, name) => total + gzipped(files.get(name) ?? assert.fail(name)), 0);
   const later = [...files.keys()].filter((name) => !scripts.includes(name) && name.endsWith(".js")).sort();
   const onDemand = Object.fromEntries(later.map((name) => [/^browser-([a-z]+)/.exec(name)?.[1] ?? name, sum([name])]));
-  return { script: sum(scripts), wasm: sum(["core_bg.wasm"]), total: sum([...scripts, "core_bg.wasm"]), onDemand };
+  const engine = later.find((name) => name.startsWith("browser-engine")) ?? assert.fail("no engine");
+  return { script: sum(scripts), wasm: sum(["core_bg.wasm"]), total: sum([...scripts, engine, "core_bg.wasm"]), onDemand };
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const { script, wasm, total } = await pageSizes();
-  console.log(`a page that lists, puts and gets downloads ${total} B gzip: ${script} B of script and ${wasm} B of wasm`);
+  const { script, total } = await pageSizes();
+  console.log(`a page downloads ${script} B gzip for its first listing, and ${total} B to put and get`);
+  assert(script <= ENTRY_BYTES_MAX, `the entry is over ${ENTRY_BYTES_MAX} B: move code into src/parts`);
   assert(total <= PAGE_BYTES_MAX, `that is over ${PAGE_BYTES_MAX} B: move code into src/parts`);
 }

@@ -4,7 +4,7 @@
  * nor puts an unsent mutation in doubt. A call that has stalled while the browser was offline runs again too.
  */
 
-import { Call } from "./call.js";
+import type { Call } from "./call.js";
 import type { Client } from "./client.js";
 import { OutcomeUnknownError, UnauthenticatedError } from "./errors.js";
 import type { Ticket } from "./flow-queue.js";
@@ -39,7 +39,7 @@ export async function authorizedCall<T>(client: Client, operation: Operation<T>,
       if (!isFresh) {
         client.handle.use((core) => operation.mutation?.onAdmitted(core));
       }
-      call = new Call(client, operation, limits, ticket, credential?.token);
+      call = new client.engine.Call(client, operation, limits, ticket, credential?.token);
       return await call.run();
     } catch (error) {
       const hasNoToken = call === undefined && error instanceof UnauthenticatedError;

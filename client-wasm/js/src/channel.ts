@@ -1,10 +1,11 @@
 /** One grpc-web exchange with one node: headers, framing, and telling a node's answer from anything else. No retries. */
 
 import { unless } from "./abort.js";
-import { type CoreHandle, parse } from "./core-host.js";
+import { type CoreHandle, isCoreLoaded } from "./core-host.js";
 import { isDowngrade } from "./endpoints.js";
 import type { Fault } from "./errors.js";
 import { CONTENT_TYPE, frame, NotAReplyError, parseReply } from "./grpc-web.js";
+import { readFault } from "./messages.js";
 import { grpcRefusal, httpRefusal, Refusal } from "./refusal.js";
 import { requestIdOf } from "./request-id.js";
 import { NoReplyError, type Transport, type TransportReply, type TransportRequest } from "./transport.js";
@@ -90,18 +91,18 @@ export class Channel {
     if (reply.status === 0 && reply.body !== undefined) {
       return { message: reply.body, requestId };
     }
-    const fault = this.#handle.use((core) => core.statusError(reply.details));
-    if (fault === "") {
+    const fault = readFault(this.#handle, reply.details);
+    if (fault === undefined) {
       throw grpcRefusal(url, reply.status, reply.message)
         ?? new NotAReplyError(`gRPC status ${reply.status} without Holdfast's error details: ${reply.message}`);
     }
-    return { fault: { ...parse<Fault>(fault), requestId } };
+    return { fault: { ...fault, requestId } };
   }
 
   #prefixBytes(framedBytes: number): number {
     const excess = framedBytes - REQUEST_BYTES_MAX;
     const fits = excess > 0 && excess <= PREFIX_BYTES_MAX;
-    return fits && this.#handle.use((core) => core.featureLevel()) >= PREFIX_FEATURE_LEVEL ? excess : 0;
+    return fits && isCoreLoaded() && this.#handle.use((core) => core.featureLevel()) >= PREFIX_FEATURE_LEVEL ? excess : 0;
   }
 
   async #callerHeaders(): Promise<Record<string, string>> {

@@ -9,13 +9,17 @@ import type { Connection } from "./connection-types.js";
 import { type CoreHandle, type CoreSource, loadCore } from "./core-host.js";
 import { Discovery } from "./discovery.js";
 import { errorOf } from "./errors.js";
-import { FlowQueue } from "./flow-queue.js";
+import { FirstReads } from "./first-reads.js";
+import type { FlowQueue } from "./flow-queue.js";
 import type { Hasher } from "./hasher.js";
 import { type Limits, signalsOf, throwIfEnded, waitDeadline, within } from "./limits.js";
+import type { PartSource } from "./parts/loader.js";
 import { isBrowser } from "./runtime.js";
 import { type Credential, Tokens } from "./tokens.js";
 import type { Transport } from "./transport.js";
 import type { StoreOptions } from "./types.js";
+
+type Engine = typeof import("./parts/engine.js");
 
 /** How a view of `withToken` or `through` derives from its store. */
 export interface View {
@@ -34,7 +38,7 @@ export class Client {
   readonly connection: Connection;
   readonly channel: Channel;
   readonly discovery: Discovery;
-  readonly queue: FlowQueue;
+  readonly firstReads: FirstReads;
   /** Undefined without the `token` option. */
   readonly tokens: Tokens | undefined;
   /** Calls may have different users' credentials, so they share no token, batch or stream. */
@@ -46,9 +50,13 @@ export class Client {
   readonly #closing = new AbortController();
   readonly #delaying = new Set<Promise<unknown>>();
   readonly #source: CoreSource;
+  readonly #engine: PartSource<Engine>;
+  #queue: FlowQueue | undefined;
   #isLoaded = false;
 
-  constructor(source: CoreSource, handle: CoreHandle, hasher: Hasher, transport: Transport, options: Partial<StoreOptions> = {}, view?: View) {
+  constructor(
+    source: CoreSource, engine: PartSource<Engine>, handle: CoreHandle, hasher: Hasher, transport: Transport, options: Partial<StoreOptions> = {}, view?: View,
+  ) {
     const parent = view?.parent;
     this.grant = view?.grant ?? "";
     const { headers, token, singleUser } = options;
@@ -61,6 +69,7 @@ export class Client {
     }
     this.uploadBuffers = parent?.uploadBuffers ?? new SharedBuffers();
     this.#source = source;
+    this.#engine = engine;
     this.handle = handle;
     this.hasher = hasher;
     this.monitor = parent?.monitor ?? new ConnectionMonitor(transport, {
@@ -71,7 +80,18 @@ export class Client {
     this.channel = new Channel(handle, this.monitor, headers, token !== undefined, parent !== undefined, this.grant);
     this.tokens = token === undefined ? undefined : view?.tokens ?? new Tokens(token, this.closed);
     this.discovery = parent?.discovery ?? new Discovery(handle, this.channel, this.closed, this.monitor, this.isolatesCalls);
-    this.queue = parent?.queue ?? new FlowQueue(handle, this.monitor);
+    this.firstReads = parent?.firstReads ?? new FirstReads(this, options.bucket ?? "");
+  }
+
+  /** Only after {@link load}. */
+  get engine(): Engine {
+    return this.#engine.module as Engine;
+  }
+
+  /** Only after {@link load}. */
+  get queue(): FlowQueue {
+    this.#queue ??= this.parent?.queue ?? new this.engine.FlowQueue(this.handle, this.monitor);
+    return this.#queue;
   }
 
   /** Aborted by {@link close}, also the parent's, with the error for the calls. */
@@ -90,7 +110,7 @@ export class Client {
     while (!this.#isLoaded) {
       const message = "the wasm core was not loaded in time: nothing was sent";
       try {
-        await within(waitDeadline(limits), signalsOf(limits), loadCore(this.#source), () => errorOf({ code: "timeout", message }));
+        await within(waitDeadline(limits), signalsOf(limits), loadCore(this.#source, this.#engine), () => errorOf({ code: "timeout", message }));
         this.#isLoaded = true;
       } catch (error) {
         await (this.monitor.ready(limits) ?? Promise.reject(error));

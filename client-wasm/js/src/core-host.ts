@@ -6,32 +6,47 @@
  */
 
 import { errorOf, type Fault, InternalError } from "./errors.js";
-import { __wbg_reset_state as resetState, Core, initSync, Method } from "./generated/core.js";
+import type * as generated from "./generated/core.js";
+import type { PartSource } from "./parts/loader.js";
 
-export { Core, Method };
+export type Core = generated.Core;
+export type Method = generated.Method;
+/** Importing the original would put the bindings into the entry. The type checks each number. */
+export const Method: { readonly [Name in keyof typeof generated.Method]: (typeof generated.Method)[Name] } = {
+  Put: 0, Get: 1, Head: 2, Delete: 3, List: 4, Outcome: 5, PutMany: 6, GetMany: 7, Status: 8,
+};
+
+type Bindings = Pick<typeof generated, "__wbg_reset_state" | "Core" | "initSync">;
 
 /** Where the core's module comes from. */
 export type CoreSource = () => Promise<WebAssembly.Module>;
 
 let loading: Promise<void> | undefined;
+/** Set together with `compiled`. */
+let bindings: Bindings;
 let compiled: WebAssembly.Module | undefined;
 let memory: WebAssembly.Memory | undefined;
 /** Rises with every trap: what was made under an older number is gone. */
 let generation = 0;
 
-/** Loads the core, once. A failure is not remembered. */
-export function loadCore(source: CoreSource): Promise<void> {
-  loading ??= source().then((module) => {
-    memory = initSync({ module }).memory;
+/** Loads the core and the part with its bindings, once. A failure is not remembered. */
+export function loadCore(source: CoreSource, part: PartSource<Bindings>): Promise<void> {
+  loading ??= Promise.all([source(), part.load?.()]).then(([module]) => {
+    bindings = part.module as Bindings;
+    memory = bindings.initSync({ module }).memory;
     compiled = module;
   }).catch((cause: unknown) => {
     loading = undefined;
-    const hint = "Is core_bg.wasm served beside the package's script? Does the page's Content-Security-Policy allow "
+    const hint = "Are core_bg.wasm and all of the package's scripts served? Does the page's Content-Security-Policy allow "
       + "'wasm-unsafe-eval'? Does vite dev (Vite 7 and older) have optimizeDeps.exclude: [\"holdfast\"]? Otherwise "
       + "import from \"holdfast/inline\", or call preload() with the module.";
     throw new InternalError({ code: "internal", message: "the wasm core could not be loaded" }, { cause, hint });
   });
   return loading;
+}
+
+export function isCoreLoaded(): boolean {
+  return compiled !== undefined;
 }
 
 /** The module that was loaded, for another thread. */
@@ -64,7 +79,7 @@ export class CoreHandle {
     try {
       if (this.#core === undefined || this.#generation !== generation) {
         this.#generation = generation;
-        this.#core = new Core([...this.endpoints]);
+        this.#core = new bindings.Core([...this.endpoints]);
         if (this.endpointsOnly) {
           this.#core.useEndpointsOnly();
         }
@@ -89,7 +104,7 @@ export class CoreHandle {
   #onTrap(cause: unknown): InternalError {
     if (this.#generation === generation) {
       generation += 1;
-      resetState();
+      bindings.__wbg_reset_state();
       memory = currentMemory();
     }
     const message = "the wasm core failed and was restarted: please report this";
@@ -99,7 +114,7 @@ export class CoreHandle {
 
 /** Once initialised, `initSync` does nothing but answer with what the instance exports. */
 function currentMemory(): WebAssembly.Memory {
-  return initSync({ module: new Uint8Array() }).memory;
+  return bindings.initSync({ module: new Uint8Array() }).memory;
 }
 
 /** What the core wrote. It is ours, so its shape is what its sources say. */

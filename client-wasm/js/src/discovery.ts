@@ -2,7 +2,7 @@
 
 import { type Channel, type Reply, requestIdOfRejection } from "./channel.js";
 import type { ConnectionMonitor } from "./connection.js";
-import { type CoreHandle, parse } from "./core-host.js";
+import { type CoreHandle, isCoreLoaded, parse } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { errorOf, type Fault, type StoreError } from "./errors.js";
 import { asOutage } from "./failure.js";
@@ -49,7 +49,7 @@ export class Discovery {
 
   /** Whether a topology has arrived. */
   get isReady(): boolean {
-    return this.#handle.use((core) => core.knowsTopology());
+    return isCoreLoaded() && this.#handle.use((core) => core.knowsTopology());
   }
 
   /** The nodes' addresses in the latest topology. */
@@ -64,7 +64,7 @@ export class Discovery {
 
   /** Starts a topology request or a probe in the background if one is due, and returns whether it did. */
   refreshSoon(): boolean {
-    if (this.#closed.aborted || this.#monitor.holds()) {
+    if (this.#closed.aborted || this.#monitor.holds() || !isCoreLoaded()) {
       return false;
     }
     try {

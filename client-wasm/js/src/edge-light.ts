@@ -17,7 +17,7 @@ export class Store extends BaseStore {
 
 /** Loads the wasm core now, and not on first need. It is part of the bundle, so it needs no source. */
 export function preload(): Promise<void> {
-  return loadCore(ownCore);
+  return loadCore(ownCore, BUNDLED.engine);
 }
 
 /** Next.js compiles the module outside its sandbox, so wasm-bindgen's `instanceof` would take it for bytes. */

@@ -3,6 +3,7 @@
 import type { Client } from "./client.js";
 import type { Limits } from "./limits.js";
 import { infoOf, readList } from "./messages.js";
+import { plainRead } from "./operation.js";
 import { encode, Message } from "./protobuf.js";
 import { run } from "./run.js";
 import type { FindOptions, FindResult, ObjectInfo } from "./types.js";
@@ -27,7 +28,7 @@ export async function find(client: Client, bucket: string, prefix: string, optio
   for (let cursor = "", scanned = 0; scanned < SCANNED_MAX;) {
     const wanted = sort === "key" ? limit - objects.length : limit;
     const request = encode([[1, bucket], [2, text(prefix, "the prefix")], [3, sort], [4, wanted], [5, text(name, "name")], [6, cursor]]);
-    const [reply, found] = await run(client, { path: "holdfast.v1.Search/Find", bucket, key: "", workMs: SCAN_WORK_MS, encode: () => request, read }, limits);
+    const [reply, found] = await run(client, { path: "holdfast.v1.Search/Find", bucket, key: "", workMs: SCAN_WORK_MS, ...plainRead(request), read }, limits);
     objects.push(...found);
     if (sort === "newest") {
       // Later answers have later keys, so a stable sort breaks ties by key.

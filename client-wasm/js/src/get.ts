@@ -1,30 +1,21 @@
-/** Reads an object, alone or in a batch, and presents it as a Response. */
+/** A get: reads its options at once, waits for the core, and leaves the requests to fetcher.ts. */
 
 import { callingUser } from "./authorized-call.js";
-import type { BatchKind } from "./batch.js";
-import { Batcher } from "./batcher.js";
 import type { Buffers } from "./buffers.js";
 import type { Client } from "./client.js";
 import { versionOf } from "./conditions.js";
-import { type Core, Method, parse } from "./core-host.js";
-import { inlineProgress } from "./download-progress.js";
-import { objectUrl } from "./endpoints.js";
 import { errorOf } from "./errors.js";
 import { attributed } from "./failure.js";
-import { streamOf } from "./large-get.js";
+import type { Fetcher } from "./fetcher.js";
 import type { Limits } from "./limits.js";
-import { infoOf, readGetMany, readWhole, type WireGot } from "./messages.js";
-import type { Operation } from "./operation.js";
 import { throughOutage } from "./patience.js";
 import { PIECE_BYTES } from "./pieces.js";
 import { monotonic } from "./progress.js";
-import { run } from "./run.js";
-import { asByteStrings } from "./stored-headers.js";
 import type { ByteRange, GetOptions, ObjectResponse } from "./types.js";
 import { text } from "./words.js";
 
 /** The largest body that a batch returns (larger ones are fetched alone), and the most gets in a batch. */
-interface BatchSizes {
+export interface BatchSizes {
   readonly bodyBytesMax: number;
   readonly itemsMax: number;
 }
@@ -33,14 +24,6 @@ interface BatchSizes {
 export const COALESCED_GETS: BatchSizes = { bodyBytesMax: 16 << 10, itemsMax: 100 };
 /** The items of `getMany` finish together anyway. */
 export const BULK_GETS: BatchSizes = { bodyBytesMax: PIECE_BYTES, itemsMax: 250 };
-/** Keys and conditions of one batch. */
-const BATCH_BYTES_MAX = 256 << 10;
-/** Nodes below this feature level ignore the limit on bodies in a batch. */
-const LIMIT_FEATURE_LEVEL = 2;
-/** Where a batch is likely to hurt, up to this many concurrent gets go alone. */
-const UNBATCHED_MAX = 64;
-/** The assumed size of a body that a batch did not return. The core's estimate would follow the batch's short answer. */
-const LEFT_OVER_BYTES = 256 << 10;
 
 /** Encoded fields that make the requests of a get name a version. */
 export interface VersionSelector {
@@ -48,38 +31,17 @@ export interface VersionSelector {
   readonly chunk: Uint8Array;
 }
 
-/** A node's answer; an inline body lies in `message`. */
-interface Fetched {
-  readonly got: WireGot;
-  readonly message: Uint8Array<ArrayBuffer>;
-  readonly url: string;
-  readonly version?: VersionSelector | undefined;
-}
-
-type OnProgress = GetOptions["onProgress"];
-
 /** Reads objects from one bucket. */
 export class Reader {
   readonly #client: Client;
   readonly #bucket: string;
-  readonly #bodyBytesMax: number;
-  readonly #batcher: Batcher<Fetched>;
-  #lastBodyBytes = 0;
-  #pending = 0;
+  readonly #sizes: BatchSizes;
+  #fetcher: Fetcher | undefined;
 
-  constructor(client: Client, bucket: string, { bodyBytesMax, itemsMax }: BatchSizes) {
-    const kind: BatchKind<Fetched> = {
-      path: "holdfast.v1.Objects/GetMany",
-      download: true,
-      itemsMax,
-      bytesMax: BATCH_BYTES_MAX,
-      trailer: (core) => core.getManyLimit(bodyBytesMax),
-      read: (message, url) => readGetMany(client.handle, message).map((got) => ("error" in got ? got : { value: { got, message, url } })),
-    };
+  constructor(client: Client, bucket: string, sizes: BatchSizes) {
     this.#client = client;
     this.#bucket = bucket;
-    this.#bodyBytesMax = bodyBytesMax;
-    this.#batcher = new Batcher(client, kind);
+    this.#sizes = sizes;
   }
 
   /** `buffers`: the pool that the body's consumer returns each chunk to, if it does. */
@@ -92,95 +54,19 @@ export class Reader {
     try {
       await this.#client.load(limits);
       await callingUser(limits);
-      const fetched = await throughOutage(this.#client, limits, () => this.#fetch(key, range, known, limits, onProgress, version));
+      this.#fetcher ??= new this.#client.engine.Fetcher(this.#client, this.#bucket, this.#sizes);
+      const fetcher = this.#fetcher;
+      const fetched = await throughOutage(this.#client, limits, () => fetcher.fetch(key, range, known, limits, onProgress, version));
       const currentVersion = fetched.got.info.version;
       if (wanted !== "*" && wanted !== currentVersion) {
         const message = "the object changed: read it again from the start";
         throw errorOf({ code: "condition-failed", message, currentVersion }, { endpoint: fetched.url });
       }
-      return this.#response(key, fetched, range, limits, buffers, onProgress);
+      return fetcher.response(key, fetched, range, limits, buffers, onProgress);
     } catch (error) {
       limits.signal?.throwIfAborted();
       throw attributed(error, key);
     }
-  }
-
-  async #fetch(key: string, range: string, known: string, limits: Limits, onProgress: OnProgress, version?: VersionSelector): Promise<Fetched> {
-    const { handle } = this.#client;
-    const encode = (core: Core, asItem: boolean): Uint8Array => core.getRequest(this.#bucket, key, range, known, asItem);
-    const item = handle.use((core) => encode(core, true));
-    await this.#client.monitor.ready(limits);
-    let downloadBytes = 0;
-    const encodeItem = (): Uint8Array[] => {
-      downloadBytes = LEFT_OVER_BYTES;
-      return [item];
-    };
-    const operation: Operation<Fetched> = {
-      path: version ? "holdfast.v1.Versions/Get" : "holdfast.v1.Objects/Get",
-      bucket: this.#bucket,
-      key,
-      get downloadBytes() {
-        return downloadBytes;
-      },
-      encode: (core) => (version ? [encode(core, false), version.get] : encode(core, false)),
-      onDownload: onProgress && (() => inlineProgress((size, share) => {
-        const { start, end } = this.#wanted(range, size);
-        onProgress({ loaded: Math.floor(share * (end - start)), total: end - start });
-      })),
-      read: (message, { url }) => ({ got: readWhole<WireGot>(handle, Method.Get, message), message, url, version }),
-    };
-    if (version) {
-      return run(this.#client, operation, limits);
-    }
-    this.#pending += 1;
-    try {
-      const fetched = this.#pending <= UNBATCHED_MAX && this.#mayBatchHurt()
-        ? await run(this.#client, operation, limits)
-        : await this.#batcher.submit({ operation, bytes: item.byteLength, encode: encodeItem }, limits);
-      this.#lastBodyBytes = fetched.got.upload === "" ? fetched.got.info.size : 0;
-      return fetched;
-    } finally {
-      this.#pending -= 1;
-    }
-  }
-
-  /** A batch wastes a round trip on large bodies, or, at an old node, returns them all in one slow answer. */
-  #mayBatchHurt(): boolean {
-    const needsLimit = this.#bodyBytesMax < PIECE_BYTES;
-    return this.#lastBodyBytes > this.#bodyBytesMax
-      || (needsLimit && this.#client.handle.use((core) => core.featureLevel()) < LIMIT_FEATURE_LEVEL);
-  }
-
-  #wanted(range: string, size: number): { start: number; end: number } {
-    return parse(this.#client.handle.use((core) => core.bytesWanted(range, size)));
-  }
-
-  #response(
-    key: string, { got, message, url, version }: Fetched, range: string, limits: Limits, buffers: Buffers | undefined, onProgress: OnProgress,
-  ): ObjectResponse {
-    const [client, bucket, info] = [this.#client, this.#bucket, infoOf(got.info)];
-    const headers = new Headers({
-      ...asByteStrings(got.info.headers),
-      "content-type": info.contentType,
-      etag: `"${info.version}"`,
-      "last-modified": info.modified.toUTCString(),
-      "accept-ranges": "bytes",
-    });
-    let body: BodyInit | null = null;
-    if (!got.notModified) {
-      const { start, end } = this.#wanted(range, info.size);
-      onProgress?.({ loaded: got.upload === "" ? end - start : 0, total: end - start });
-      headers.set("content-length", String(end - start));
-      if (range !== "") {
-        headers.set("content-range", `bytes ${start}-${end - 1}/${info.size}`);
-      }
-      body = got.upload === ""
-        ? message.subarray(got.bodyAt + start, got.bodyAt + end)
-        : streamOf({ client, bucket, key, got, url, limits, buffers, onProgress, selector: version?.chunk }, start, end);
-    }
-    const response = new Response(body, { status: got.notModified ? 304 : range === "" ? 200 : 206, headers });
-    // Plain HTTP serves no old version.
-    return Object.defineProperties(response, { info: { value: info }, url: { value: version ? "" : objectUrl(url, bucket, key) } }) as ObjectResponse;
   }
 }
 

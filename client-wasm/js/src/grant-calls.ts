@@ -5,6 +5,7 @@ import { StoreError } from "./errors.js";
 import type { Grant, GrantRole, Group, InviteOptions, Recipient, WhoAmI } from "./grant-types.js";
 import type { GrantCall } from "./grants.js";
 import { renewed } from "./limits.js";
+import { plainRead } from "./operation.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { run } from "./run.js";
 import type { ObjectRef } from "./url-types.js";
@@ -80,8 +81,9 @@ export async function whoami(call: GrantCall): Promise<WhoAmI> {
 
 function send({ client, bucket, limits }: GrantCall, method: string, fields: readonly Field[]): Promise<Message> {
   const request = encode(fields);
+  const encoding = ["List", "Received", "WhoAmI"].includes(method) ? plainRead(request) : { encode: () => request };
   const workMs = method === "Revoke" ? REVOKE_WORK_MS : 0;
-  return run(client, { path: `holdfast.v1.Grants/${method}`, bucket, key: "", workMs, encode: () => request, read: (message) => new Message(message) }, limits);
+  return run(client, { path: `holdfast.v1.Grants/${method}`, bucket, key: "", workMs, ...encoding, read: (message) => new Message(message) }, limits);
 }
 
 function encodeRecipient(to: Recipient): Uint8Array {

@@ -5,6 +5,7 @@ import { coreFromBase64 } from "./core-from-base64.js";
 import { CoreHandle, loadCore } from "./core-host.js";
 import type { WorkerReply, WorkerRequest } from "./hash-job.js";
 import { Hasher } from "./hasher.js";
+import { BUNDLED } from "./parts/bundled.js";
 
 /** A worker whose messages the test sends, or loses. The real one runs in the browsers of `e2e/`. */
 class HeldWorker extends EventTarget {
@@ -25,7 +26,7 @@ class HeldWorker extends EventTarget {
 }
 
 test("a job whose message is lost gets no other's bytes, and does not wait for ever", async () => {
-  await loadCore(coreFromBase64);
+  await loadCore(coreFromBase64, BUNDLED.engine);
   const [worker, handle] = [new HeldWorker(), new CoreHandle(["http://127.0.0.1:1"])];
   const hasher = new Hasher(() => worker as unknown as Worker);
   const hash = (byte: number): ReturnType<Hasher["run"]> => hasher.run(handle, { kind: "chunk", index: 0 }, Uint8Array.of(byte));

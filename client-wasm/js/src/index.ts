@@ -19,5 +19,5 @@ export class Store extends BaseStore {
 
 /** Loads the wasm core now, and not on first need; from `source` where it is served elsewhere. */
 export function preload(source?: PreloadSource): Promise<void> {
-  return loadCore(source === undefined ? coreFromUrl : () => moduleOf(source));
+  return loadCore(source === undefined ? coreFromUrl : () => moduleOf(source), BUNDLED.engine);
 }

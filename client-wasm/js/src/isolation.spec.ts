@@ -56,12 +56,24 @@ const CALLS: Readonly<Record<string, (store: Store, key: string) => Promise<unkn
   signedUrl: (store) => store.signedUrl("alice"),
   signer: (store) => store.signer("").then((signer) => signer.renew()),
   withToken: (store) => store.withToken(token).get("alice"),
+  through: (store) => through(store).get("alice"),
+  "through watch": (store) => next(through(store).watch()),
+  whoami: (store) => store.whoami(),
+  find: (store) => store.find(),
+  "grants.create": ({ grants }) => grants.create("alice", { to: { user: "bob" }, role: "viewer" }),
+  "grants.invite": ({ grants }) => grants.invite("alice", { role: "viewer" }),
+  "grants.accept": ({ grants }) => grants.accept(ID),
+  "grants.list": ({ grants }) => grants.list(),
+  "grants.received": ({ grants }) => next(grants.received()),
+  "grants.revoke": ({ grants }) => grants.revoke(ID),
   "buckets.list": ({ buckets }) => buckets.list(),
   "buckets.create": ({ buckets }) => buckets.create("b"),
   "buckets.configure": ({ buckets }) => buckets.configure("b", ""),
   "buckets.delete": ({ buckets }) => buckets.delete("b"),
   "shares.create": ({ shares }) => shares.create("alice"),
   "shares.list": ({ shares }) => shares.list(),
+  "shares.createFolder": ({ shares }) => shares.createFolder("alice/"),
+  "shares.listAll": ({ shares }) => shares.listAll(),
   "shares.revoke": ({ shares }) => shares.revoke(ID),
   "versions.list": ({ versions }) => next(versions.list("alice")),
   "versions.listAll": ({ versions }) => next(versions.listAll()),
@@ -88,6 +100,8 @@ const EVERY_CALL = Object.entries({ ...CALLS, ...UNAUTHORIZED_CALLS });
 
 const request = new AsyncLocalStorage<Visitor>();
 const token = ({ refresh } = { refresh: false }): string | undefined => VISITORS[request.getStore() ?? "throwing"](refresh);
+/** A view takes no token from `headers`. */
+const through = (store: Store): Store => (store.identity().tokens ? store : store.withToken(token)).through(ID);
 const always = (store: Store) => (): Store => store;
 
 /** The ways in which a server gets the Store for a request. */

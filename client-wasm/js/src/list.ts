@@ -3,6 +3,7 @@
 import type { CoreHandle } from "./core-host.js";
 import { infoOf, readList } from "./messages.js";
 import type { Operation } from "./operation.js";
+import { encode, type Field } from "./protobuf.js";
 import type { CursorPage, Listing, ListOptions } from "./types.js";
 import { text } from "./words.js";
 
@@ -24,11 +25,17 @@ export function pageRequest(handle: CoreHandle, scope: Scope, cursor: string, pa
     path: "holdfast.v1.Objects/List",
     key: "",
     encode: (core) => core.listRequest(...scope, cursor, pageSize),
+    firstRequest: () => encodeList(scope, cursor, pageSize),
     read(message) {
       const { objects, prefixes, token } = readList(handle, message);
       return { objects: objects.map(infoOf), prefixes, cursor: token || null };
     },
   };
+}
+
+/** A ListRequest, without the core and its checks. */
+export function encodeList(scope: Scope, cursor = "", pageSize = 0): Uint8Array {
+  return encode([...scope, cursor, pageSize >>> 0].flatMap((value, at): Field[] => (value ? [[at + 1, value]] : [])));
 }
 
 /** Each iteration calls `begin`, and starts at the first page. */

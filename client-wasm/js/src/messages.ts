@@ -1,7 +1,8 @@
 /** Answers, read by the core through its scratch, as the values that applications get. */
 
-import { type Core, type CoreHandle, Method, parse } from "./core-host.js";
+import { type Core, type CoreHandle, isCoreLoaded, Method, parse } from "./core-host.js";
 import type { Fault } from "./errors.js";
+import { decodeFault, decodeHead, decodeList } from "./first-replies.js";
 import { headerFieldsOf } from "./stored-headers.js";
 import type { ObjectInfo, RecordedAttributes, StoredHeaders } from "./types.js";
 
@@ -21,6 +22,12 @@ export interface WireGot {
   /** In hex; not empty: the body comes in chunks, by this name. */
   readonly upload: string;
   readonly bodyAt: number;
+}
+
+/** A HeadResponse as the core writes it. */
+export interface WireHead {
+  readonly info: WireInfo;
+  readonly replicas: string[];
 }
 
 /** A ListResponse as the core writes it. */
@@ -43,8 +50,25 @@ export function readWhole<T>(handle: CoreHandle, method: Method, message: Uint8A
   return parse<T>(handle.use((core) => core.read(method, fillWhole(handle, core, message), false)));
 }
 
-/** Reads a listing's page, however long. */
+/** Reads a HeadResponse, also before the core is loaded. */
+export function readHead(handle: CoreHandle, message: Uint8Array): WireHead {
+  return isCoreLoaded() ? readWhole(handle, Method.Head, message) : decodeHead(message);
+}
+
+/** Reads a google.rpc.Status, also before the core is loaded. Undefined: it is not from a node. */
+export function readFault(handle: CoreHandle, status: Uint8Array): Fault | undefined {
+  if (!isCoreLoaded()) {
+    return decodeFault(status);
+  }
+  const json = handle.use((core) => core.statusError(status));
+  return json === "" ? undefined : parse(json);
+}
+
+/** Reads a listing's page, however long, also before the core is loaded. */
 export function readList(handle: CoreHandle, message: Uint8Array): WireList {
+  if (!isCoreLoaded()) {
+    return decodeList(message);
+  }
   const objects: WireInfo[] = [];
   const prefixes: string[] = [];
   let token = "";

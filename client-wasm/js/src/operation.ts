@@ -39,6 +39,8 @@ export interface Operation<T> {
   prepare?(): Promise<void>;
   /** The request message, whole or in parts. */
   encode(core: Core, envelope: Envelope): Uint8Array | Uint8Array[];
+  /** The same message, for a read that may precede the core: see first-reads.ts. `read` must then work without the core. */
+  readonly firstRequest?: (() => Uint8Array) | undefined;
   /** Provides memory for an answer that is known to fit. */
   readonly room?: (() => Uint8Array<ArrayBuffer>) | undefined;
   /** Reads the answer to the request that was encoded with `envelope`; may throw a StoreError. */
@@ -53,6 +55,11 @@ export interface Operation<T> {
   readonly onUpload?: ((bytes: number) => void) | undefined;
   /** Called for each attempt. Returns the function that sees the pieces of its reply, unverified, as they arrive. */
   readonly onDownload?: ((url: string) => (piece: Uint8Array) => void) | undefined;
+}
+
+/** For a read whose request and reply need no core. */
+export function plainRead(request: Uint8Array): Pick<Operation<unknown>, "encode" | "firstRequest"> {
+  return { encode: () => request, firstRequest: () => request };
 }
 
 /** The load that each of its requests puts on the link. */

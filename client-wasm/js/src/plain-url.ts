@@ -2,10 +2,10 @@
 
 import type { Client } from "./client.js";
 import { REFRESH_TIMEOUT_MS } from "./discovery.js";
-import { type Limits, limitsOf } from "./limits.js";
+import { type Limits, limitsOf, throwIfEnded } from "./limits.js";
 import type { ObjectUrls } from "./object-urls.js";
 import type { UrlOptions } from "./types.js";
-import { parametersOf, queryOf, resolved, srcsetOf } from "./url-query.js";
+import { checkKey, parametersOf, queryOf, resolved, srcsetOf } from "./url-query.js";
 import type { ObjectRef } from "./url-types.js";
 import { text } from "./words.js";
 
@@ -27,6 +27,11 @@ export async function plainSrcset(
 /** The best address that has answered this store; empty if none has. */
 async function nodeFor(client: Client, urls: ObjectUrls, key: string, limits: Limits): Promise<string> {
   const { handle, discovery } = client;
+  if (client.firstReads.areDue && (urls.publicUrl !== undefined || handle.endpoints.length === 1)) {
+    throwIfEnded(limits);
+    checkKey(key);
+    return "";
+  }
   await client.load(limits);
   const answered = (): string => handle.use((core) => core.answeredUrl(urls.bucket, key));
   if (urls.publicUrl === undefined) {

@@ -1,4 +1,4 @@
-/** The part of protobuf that the Access, Usage, Versions and Watch services need. The wasm core encodes all other messages. */
+/** The part of protobuf that first reads and the smaller services need. The wasm core encodes all other messages. */
 
 import { concatenated } from "./buffers.js";
 import { NotAReplyError } from "./grpc-web.js";
@@ -10,6 +10,8 @@ const VARINT = 0;
 const DELIMITED = 2;
 /** Sizes of the fixed-width wire types. */
 const FIXED_BYTES: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
+
+let decoder: TextDecoder;
 
 /** Encodes the fields in the order given. */
 export function encode(fields: readonly Field[]): Uint8Array {
@@ -77,7 +79,7 @@ export class Message {
 
   texts(field: number): string[] {
     // A key may begin with U+FEFF.
-    const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+    decoder ??= new TextDecoder("utf-8", { ignoreBOM: true });
     return this.repeated(field).map((bytes) => decoder.decode(bytes));
   }
 

@@ -2,7 +2,7 @@
 
 import { callingUser } from "./authorized-call.js";
 import type { BatchItem, BatchKind } from "./batch.js";
-import { Batcher } from "./batcher.js";
+import type { Batcher } from "./batcher.js";
 import { REQUEST_BYTES_MAX } from "./channel.js";
 import type { Client } from "./client.js";
 import { type Core, Method } from "./core-host.js";
@@ -40,7 +40,8 @@ export class Writer {
   readonly #parts: PartLoader;
   readonly #bucket: string;
   readonly #bodyBytesMax: number;
-  readonly #batcher: Batcher<ObjectInfo>;
+  readonly #kind: BatchKind<ObjectInfo>;
+  #batcher: Batcher<ObjectInfo> | undefined;
 
   constructor(client: Client, parts: PartLoader, bucket: string, { bodyBytesMax, bytesMax }: BatchSizes) {
     const read: BatchKind<ObjectInfo>["read"] = (message) =>
@@ -49,7 +50,7 @@ export class Writer {
     this.#parts = parts;
     this.#bucket = bucket;
     this.#bodyBytesMax = bodyBytesMax;
-    this.#batcher = new Batcher(client, { path: "holdfast.v1.Objects/PutMany", download: false, itemsMax: BATCH_ITEMS_MAX, bytesMax, read });
+    this.#kind = { path: "holdfast.v1.Objects/PutMany", download: false, itemsMax: BATCH_ITEMS_MAX, bytesMax, read };
   }
 
   /** Stores `pieces`, the body of `put`. Calls `startClock` after a stream's first MiB, which may be as slow as it likes. */
@@ -77,6 +78,7 @@ export class Writer {
       return await throughOutage(client, limits, async () => {
         await client.discovery.ready(limits);
         const item = this.#item(head, body.small, mutation, onProgress);
+        this.#batcher ??= new client.engine.Batcher(client, this.#kind);
         return body.small.size <= this.#bodyBytesMax ? this.#batcher.submit(item, limits) : run(client, item.operation, limits);
       }).catch((error: unknown) => Promise.reject(attributed(error, head.key, mutation)));
     } catch (error) {

@@ -14,7 +14,11 @@ import { text } from "./words.js";
 export const DRY_RUN: Envelope = { op: PLACEHOLDER_OP, retry: true, url: "", attempt: 1 };
 
 /** Carries an operation out. `held`: a ticket that the caller already has for it, which this releases. */
-export async function run<T>(client: Client, operation: Operation<T>, given: Limits, held?: Ticket): Promise<T> {
+export function run<T>(client: Client, operation: Operation<T>, given: Limits, held?: Ticket): Promise<T> {
+  return client.firstReads.run(client, operation, given, (limits) => runInCore(client, operation, limits, held));
+}
+
+async function runInCore<T>(client: Client, operation: Operation<T>, given: Limits, held?: Ticket): Promise<T> {
   const key = text(operation.key, "the key");
   let [ticket, limits] = [held, given];
   try {

@@ -3,7 +3,7 @@
 import type { SignedUrlOptions } from "./access-types.js";
 import { SIGNED_DAYS_MAX, secondsOf } from "./duration.js";
 import type { ObjectUrls } from "./object-urls.js";
-import type { Operation } from "./operation.js";
+import { type Operation, plainRead } from "./operation.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { parametersOf, queryOf } from "./url-query.js";
 import { check, text } from "./words.js";
@@ -26,7 +26,7 @@ export function signing(urls: ObjectUrls, key: string, options: SignedUrlOptions
     path: "holdfast.v1.Access/Sign",
     bucket: urls.bucket,
     key,
-    encode: () => request,
+    ...plainRead(request),
     read(message, { url }) {
       const response = new Message(message);
       return () => {

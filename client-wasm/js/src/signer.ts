@@ -1,16 +1,19 @@
 /** The CreateSigner RPC, and the URLs that are signed with its key. */
 
+import { blake3 } from "@noble/hashes/blake3.js";
+
 import type { Client } from "./client.js";
 import { SIGNED_DAYS_MAX, secondsOf } from "./duration.js";
 import { hexOf } from "./hex.js";
 import { type Limits, limitsOf, throwIfEnded } from "./limits.js";
 import type { ObjectUrls } from "./object-urls.js";
+import { plainRead } from "./operation.js";
 import { warnOfUnknown } from "./option-names.js";
 import { encode, Message } from "./protobuf.js";
 import { Renewal } from "./renewal.js";
 import { run } from "./run.js";
 import type { UrlOptions } from "./types.js";
-import { folderOf, parametersOf, queryOf, resolved, srcsetOf } from "./url-query.js";
+import { checkKey, folderOf, parametersOf, queryOf, resolved, srcsetOf } from "./url-query.js";
 import type { Signer, SignerOptions } from "./url-types.js";
 import { check, shown, text } from "./words.js";
 
@@ -35,7 +38,7 @@ export async function createSigner(client: Client, urls: ObjectUrls, prefix: str
   };
   const request = encode([[1, urls.bucket], [2, text(prefix, "the prefix")], [3, seconds("expiresIn")], [4, seconds("window")]]);
   const fetchKey = (within: Limits): Promise<SigningKey> =>
-    run(client, { path: "holdfast.v1.Access/CreateSigner", bucket: urls.bucket, key: "", encode: () => request, read: signingKeyOf }, within);
+    run(client, { path: "holdfast.v1.Access/CreateSigner", bucket: urls.bucket, key: "", ...plainRead(request), read: signingKeyOf }, within);
 
   let current = await fetchKey(limits);
   const renewal = new Renewal(current.renewInMs, client.closed, async () => {
@@ -50,11 +53,8 @@ export async function createSigner(client: Client, urls: ObjectUrls, prefix: str
 
   const tokenFor = (key: string, signed: readonly string[]): string => {
     check(key.startsWith(prefix), `the key ${shown(key)} is outside the signer's prefix ${shown(prefix)}`);
-    return client.handle.use((core) => {
-      // Refuses a key that no object can have.
-      core.headRequest(urls.bucket, key);
-      return current.grant && `${current.grant}.${hexOf(core.urlMac(current.secret, new TextEncoder().encode(signed.join("\0"))))}`;
-    });
+    checkKey(key);
+    return current.grant && `${current.grant}.${hexOf(blake3(new TextEncoder().encode(signed.join("\0")), { key: current.secret }))}`;
   };
   const sign = (key: string, given: UrlOptions): string => {
     const parameters = parametersOf(given);

@@ -19,7 +19,7 @@ import { bytesOf } from "./hex.js";
 import { CALLER, type Gate, type Limits, limitsOf, remaining, type StepOptions } from "./limits.js";
 import { listingOf, pageRequest, scopeOf } from "./list.js";
 import { deleteMany, getMany, putMany } from "./many.js";
-import { infoOf, readWhole, type WireInfo } from "./messages.js";
+import { infoOf, readHead, readWhole } from "./messages.js";
 import { Mutation } from "./mutation.js";
 import { ObjectUrls } from "./object-urls.js";
 import type { Operation } from "./operation.js";
@@ -29,6 +29,7 @@ import { PartLoader, type PartSources } from "./parts/loader.js";
 import { piecesOf } from "./pieces.js";
 import { PlatformTransport } from "./platform-transport.js";
 import { monotonic } from "./progress.js";
+import { encode } from "./protobuf.js";
 import { BULK_PUTS, COALESCED_PUTS, Writer } from "./put.js";
 import { run } from "./run.js";
 import { isBrowser } from "./runtime.js";
@@ -87,7 +88,7 @@ export class BaseStore {
     const handle = view?.parent.handle ?? new CoreHandle(endpointsOf(options.endpoints), options.endpointsOnly);
     this.bucket = text(options.bucket, "the bucket");
     this.#timeoutMs = options.timeout ?? undefined;
-    this.#client = new Client(source, handle, hasher, new PlatformTransport(options.fetch), options, view);
+    this.#client = new Client(source, parts.engine, handle, hasher, new PlatformTransport(options.fetch), options, view);
     // By name, because a spread would lose inherited options.
     this.#options = captured("Store", options);
     // A view is an instance of the entry's class, whose constructor takes no parent.
@@ -219,8 +220,9 @@ export class BaseStore {
       path: "holdfast.v1.Objects/Head",
       key,
       encode: (core) => core.headRequest(this.bucket, key),
+      firstRequest: () => encode([[1, this.bucket], [2, text(key, "the key")]]),
       read: (message) => {
-        const head = readWhole<{ info: WireInfo; replicas: string[] }>(handle, Method.Head, message);
+        const head = readHead(handle, message);
         return { ...infoOf(head.info), replicas: head.replicas };
       },
     }, options);

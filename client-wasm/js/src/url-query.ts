@@ -5,8 +5,9 @@ import type { UrlOptions } from "./types.js";
 import type { ObjectRef } from "./url-types.js";
 import { check, shown, text, wrongType } from "./words.js";
 
-/** The nodes' limit. */
+/** The nodes' limits. */
 const PIXELS_MAX = 4_096;
+const KEY_BYTES_MAX = 1_024;
 /** More than any layout needs. */
 const CANDIDATES_MAX = 64;
 
@@ -38,6 +39,14 @@ export function resolved(object: ObjectRef, options: UrlOptions): [key: string, 
     return [text(object, "the key"), options];
   }
   return [text(object.key, "the key"), options.version === undefined ? { ...options, version: object.version } : options];
+}
+
+/** Refuses a key that no object can have, in the core's words. */
+export function checkKey(key: string): void {
+  check(key !== "", "the key is empty: give 1 to 1024 bytes of UTF-8");
+  check(new TextEncoder().encode(key).byteLength <= KEY_BYTES_MAX, "the key is longer than 1024 bytes");
+  check(!/\p{Cc}/u.test(key), "the key contains a control character, such as NUL or a line break");
+  check(!/(^|\/)\.\.?(\/|$)/.test(key), "'.' and '..' cannot be path segments of a key: URLs drop them");
 }
 
 /** `folder`, if it can be in a URL. Browsers would resolve `.` and `..` to another folder. */

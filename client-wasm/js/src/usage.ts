@@ -1,14 +1,14 @@
 /** The Usage.Get RPC. */
 
 import type { PrefixUsage, Quota } from "./access-types.js";
-import type { Operation } from "./operation.js";
+import { type Operation, plainRead } from "./operation.js";
 import { encode, Message } from "./protobuf.js";
 import { text } from "./words.js";
 
 /** Any node answers it. */
 export function usageRequest(bucket: string, prefix: string): Omit<Operation<PrefixUsage>, "bucket"> {
   const request = encode([[1, bucket], [2, text(prefix, "the prefix")]]);
-  return { path: "holdfast.v1.Usage/Get", key: "", encode: () => request, read: (message) => usageOf(new Message(message)) };
+  return { path: "holdfast.v1.Usage/Get", key: "", ...plainRead(request), read: (message) => usageOf(new Message(message)) };
 }
 
 function usageOf(usage: Message): PrefixUsage {

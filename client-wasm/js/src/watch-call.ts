@@ -2,10 +2,11 @@
 
 import { unless } from "./abort.js";
 import type { Client } from "./client.js";
-import { parse } from "./core-host.js";
+import { isCoreLoaded } from "./core-host.js";
 import { errorOf, type Fault, type StoreError } from "./errors.js";
 import { now } from "./limits.js";
-import { infoOf, readList } from "./messages.js";
+import { encodeList } from "./list.js";
+import { infoOf, readFault, readList } from "./messages.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import type { WatchView } from "./watch-view.js";
 
@@ -86,7 +87,7 @@ export class WatchCall {
 
   #add(view: WatchView): Field[] {
     try {
-      const scope = this.#client.handle.use((core) => core.listRequest(...view.scope, "", 0));
+      const scope = isCoreLoaded() ? this.#client.handle.use((core) => core.listRequest(...view.scope, "", 0)) : encodeList(view.scope);
       this.views.push(view);
       this.#incomplete.add(view);
       return view.isUnlisted ? [[1, scope], [2, this.views.length - 1]] : [[1, scope]];
@@ -97,7 +98,10 @@ export class WatchCall {
   }
 
   #onMessage(bytes: Uint8Array, endpoint: string, token: string | undefined, requestId: string | undefined): void {
-    const { handle, discovery } = this.#client;
+    const { handle, discovery, firstReads } = this.#client;
+    if (!isCoreLoaded()) {
+      firstReads.preloadSoon();
+    }
     // Failover needs the other nodes' addresses. Refreshing them on heartbeats would be most of an idle page's traffic.
     if (!this.isOpen || !discovery.isReady) {
       discovery.refreshSoon();
@@ -119,7 +123,7 @@ export class WatchCall {
     } else if (detail !== undefined) {
       // The core reads an ErrorDetail only inside a google.rpc.Status.
       const status = encode([[3, encode([[2, detail]])]]);
-      const error = errorOf({ ...parse<Fault>(handle.use((core) => core.statusError(status))), requestId }, { endpoint });
+      const error = errorOf({ ...readFault(handle, status) as Fault, requestId }, { endpoint });
       if (error.retryable) {
         this.#controller.abort(error);
       } else {

@@ -18,6 +18,8 @@ import type { WatchView } from "./watch-view.js";
 const [BACKOFF_MS_MIN, BACKOFF_MS_MAX] = [250, 10_000];
 /** An error that is not retryable is final after this many: the next try may have a fresh token, or an upgraded node. */
 const REFUSALS_MAX = 3;
+/** So many UTF-16 units are within the 1,024 bytes of a prefix. The core judges longer scopes. */
+const SHORT_SCOPE_MAX = 341;
 const NO_NODE = "the watch has no connection to a node";
 
 /** Stands in while the token function has given nothing. */
@@ -136,9 +138,11 @@ export class WatchStream {
         throw monitor.offlineError(NO_NODE);
       }
       await monitor.ready(limits);
-      await this.client.load(limits);
-      // Reports invalid endpoints.
-      this.client.handle.use(() => undefined);
+      if (!this.client.firstReads.areDue || this.#active().some(({ scope }) => scope.join("").length > SHORT_SCOPE_MAX)) {
+        await this.client.load(limits);
+        // Reports invalid endpoints.
+        this.client.handle.use(() => undefined);
+      }
       url = await this.#nodes.choose(signal);
       const refused = this.#refused;
       this.#refused = undefined;

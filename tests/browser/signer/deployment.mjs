@@ -23,6 +23,10 @@ export async function deploy(scope) {
   const browser = await launchChromium(scope);
   const { buckets } = new Store({ bucket: "photos", endpoints, token: adminKey });
   await buckets.create("photos", { allow: [{ prefix: "users/{sub}/", verbs: ["read", "list", "create", "replace", "delete", "share"] }] });
+  await buckets.create("drive", {
+    grants: { email: { claim: "email", verified: "email_verified" }, groups: ["teams"] },
+    allow: [{ prefix: "users/{sub}/", verbs: ["read", "list", "create", "replace", "delete", "share", "grant"] }],
+  });
   await buckets.create("team", { trash: "1d", allow: [{ prefix: "", verbs: ["read", "list", "create", "replace", "delete", "share", "history"] }] });
   await buckets.create("public", { publicRead: true, imageSizes: [100, "60x30"] });
   /** The options of a Store for this user. */

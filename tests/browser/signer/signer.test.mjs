@@ -1,7 +1,9 @@
-// Signers, signed links, share links, videos and on-demand loading. The last scenario kills a node.
+// Signers, signed links, share links, grants, videos and on-demand loading. The last scenario kills a node.
 
 import { describeScenarios } from "../../harness/scenarios.mjs";
 import { deploy } from "./deployment.mjs";
+import * as firstLoad from "./first-load.mjs";
+import * as grants from "./grants.mjs";
 import * as links from "./links.mjs";
 import { originals } from "./originals.mjs";
 import * as parts from "./parts.mjs";
@@ -9,4 +11,4 @@ import * as pinned from "./pinned.mjs";
 import * as signers from "./signers.mjs";
 import { killedNode } from "./video.mjs";
 
-describeScenarios("signers", deploy, { ...signers, ...links, ...pinned, originals, ...parts, killedNode });
+describeScenarios("signers", deploy, { ...signers, ...links, ...pinned, ...grants, originals, ...parts, ...firstLoad, killedNode });

@@ -1,5 +1,6 @@
 import { Access } from "../generated/holdfast/v1/access_pb.js";
 import { Cluster } from "../generated/holdfast/v1/cluster_pb.js";
+import { Grants } from "../generated/holdfast/v1/grants_pb.js";
 import { Hooks } from "../generated/holdfast/v1/hooks_pb.js";
 import { Usage } from "../generated/holdfast/v1/usage_pb.js";
 import { Versions } from "../generated/holdfast/v1/versions_pb.js";
@@ -125,14 +126,16 @@ export class Admin {
 
   /** Why a request would be allowed or denied. Quota usage and origins are not checked. */
   async explain(request: ExplainRequest, options?: AdminCallOptions): Promise<Explanation> {
-    const { bucket, key, verb, token = "", claims, issuer = "", size = 0, contentType = "", config } = request;
+    const { bucket, key, verb, token = "", claims, issuer = "", size = 0, contentType = "", config, grant } = request;
     const fields = {
       ...texts({ bucket, key, verb, token, issuer, contentType }),
       ...(config !== undefined && texts({ config })),
       claims: claims ? JSON.stringify(claims) : "",
       size: BigInt(unsigned(size, "size")),
     };
-    const { allowed, lines } = await this.#connection.call("read", Access.method.explain, fields, options);
+    const { allowed, lines } = grant === undefined
+      ? await this.#connection.call("read", Access.method.explain, fields, options)
+      : await this.#connection.call("read", Grants.method.explain, { request: fields, id: text(grant, "the grant") }, options);
     return { allowed, lines };
   }
 

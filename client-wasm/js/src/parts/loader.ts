@@ -1,4 +1,4 @@
-/** Gives calls the code that a page need not download for listings, gets and small puts. The entry decides where it comes from. */
+/** Gives calls the code that a page need not download for its first listing. The entry decides where it comes from. */
 
 import type { Client } from "../client.js";
 import { errorOf, type StoreError } from "../errors.js";
@@ -10,6 +10,7 @@ const HINT = "Is the browser online? Does the server still have this page's scri
 
 interface Modules {
   readonly calls: typeof import("./calls.js");
+  readonly engine: typeof import("./engine.js");
   readonly large: typeof import("./large.js");
   readonly urls: typeof import("./urls.js");
   readonly versions: typeof import("./versions.js");
@@ -51,8 +52,10 @@ export class PartLoader {
     const late = (): Error => errorOf({ code: "timeout", message }, { hint: HINT });
     for (let failures = 0, deadline = waitDeadline(limits); source.module === undefined; failures += 1) {
       throwIfEnded(limits);
-      // The core downloads meanwhile. The call itself reports its failure.
-      this.#client.load(limits).catch(() => undefined);
+      if (name === "large" || name === "versions") {
+        // These have no first reads, so the core downloads meanwhile. The call itself reports its failure.
+        this.#client.load(limits).catch(() => undefined);
+      }
       const attempt = Promise.resolve(source.load?.()).then(() => undefined, (cause: unknown) => errorOf({ code: "network", message }, { hint: HINT, cause }));
       const error = await within(waitDeadline(limits), signalsOf(limits), attempt, late);
       if (error !== undefined) {

@@ -1,6 +1,6 @@
 /** All parts as chunks. Bundlers follow the literal imports. */
 
-// Several parts use these, and a retry cannot fetch a chunk that only parts share.
+// Several parts use it, and a retry cannot fetch a chunk that only parts share.
 import "../duration.js";
 
 import type { PartSource, PartSources } from "./loader.js";
@@ -10,6 +10,7 @@ const FAILED_URL = /^Failed to fetch dynamically imported module: (\S+)$/;
 
 export const ON_DEMAND: PartSources = {
   calls: chunk(() => import("./calls.js")),
+  engine: chunk(() => import("./engine.js")),
   large: chunk(() => import("./large.js")),
   urls: chunk(() => import("./urls.js")),
   versions: chunk(() => import("./versions.js")),
