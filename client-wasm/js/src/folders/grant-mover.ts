@@ -1,11 +1,9 @@
 /** Moves the grants of a renamed folder. A grant whose successor might open more, or last longer, gets none. */
 
-import type { Grant as Listed } from "../grant-types.js";
+import type { Grant } from "../grant-types.js";
 import type { ObjectInfo } from "../types.js";
 import { isFolder, type Job, tolerating } from "./job.js";
 import type { Plan } from "./rename-plan.js";
-
-type Grant = Listed & { readonly pinnedHash?: string | undefined };
 
 /** A lifetime counts from the request's arrival, so it is shortened by more than the request may take. */
 const [CREATE_TIMEOUT_MS, EXPIRY_MARGIN_MS] = [20_000, 30_000];

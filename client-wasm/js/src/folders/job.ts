@@ -1,13 +1,12 @@
 /** What the steps of one ZIP or rename share: the store, the signal, and the user who began it. */
 
-import { type ErrorCode, errorOf, type Fault, type StoreError } from "../errors.js";
+import type { ErrorCode, Fault, StoreError } from "../errors.js";
 import type { BaseStore } from "../store.js";
 import type { CallOptions } from "../types.js";
 import { ANONYMOUS, changeOfUser } from "../user.js";
 
 export class Job {
   readonly store: BaseStore;
-  readonly #name: string;
   readonly #signal: AbortSignal | undefined;
   readonly #owner: Promise<string>;
 
@@ -17,10 +16,9 @@ export class Job {
       throw new TypeError(`${name}: the first argument must be a Store of the same version of holdfast`);
     }
     this.store = store;
-    this.#name = name;
     this.check(typeof options === "object" && options !== null, "the options must be an object");
     for (const option of Object.keys(options)) {
-      this.check(option === "signal" || known.includes(option), `there is no option "${option}", only ${known.join(", ")} and signal`);
+      this.check(option === "signal" || known.includes(option), `${name} has no option "${option}", only ${known.join(", ")} and signal`);
     }
     this.check(options.onProgress === undefined || typeof options.onProgress === "function", "onProgress must be a function");
     this.#signal = options.signal;
@@ -49,7 +47,7 @@ export class Job {
 
   /** Made by the store's bundle, so that `instanceof` works in the application. */
   error(fault: Fault, key?: string): StoreError {
-    return Object.assign({ errorOf }, this.store.identity()).errorOf({ ...fault, message: `${this.#name}: ${fault.message}` }, { key });
+    return this.store.identity().errorOf(fault, { key });
   }
 
   async #user(): Promise<string> {

@@ -55,7 +55,7 @@ export async function checkQuota(job: Job, { from, to, moves }: Plan, copiedFirs
     const charged = keepsSources ? [...moves, ...copiedFirst] : from.startsWith(prefix) ? copiedFirst : moves.filter(({ copy }) => !copy);
     const needed = charged.reduce((sum, { source }) => sum + Math.max(source.size, CHARGED_BYTES_MIN), 0);
     if (needed > Math.max(0, limit - used)) {
-      const message = `it needs ${needed} bytes, and ${used} of ${limit} are used${keepsSources ? "; the old files stay in the trash" : ""}`;
+      const message = `the rename needs ${needed} bytes, and ${used} of ${limit} are used${keepsSources ? "; the old files stay in the trash" : ""}`;
       throw job.error({ code: "quota-exceeded", message, limit, used });
     }
   }
