@@ -11,10 +11,12 @@ export const require = createRequire(join(PACKAGE, "package.json"));
 
 const [album] = snippets("docs/react.md", "A photo album", ["tsx"]);
 const [download] = snippets("docs/react.md", "Pictures", ["tsx"]);
+const [people] = snippets("docs/react.md", "Sharing and history", ["tsx"]);
+const [, files] = snippets("docs/react.md", "A first listing from the server", ["tsx", "tsx"]);
 const [, dashboard] = snippets("docs/uppy.md", "Upload with the Dashboard", ["sh", "js"]);
 const [photoUploader] = snippets("docs/uppy.md", "Options", ["ts"]);
 /** Imported as `manual:NAME`. */
-export const EXAMPLES = { album, download, dashboard, "photo-uploader": photoUploader };
+export const EXAMPLES = { album, download, people, files, dashboard, "photo-uploader": photoUploader };
 
 /** Resolves to the script and the style sheet of `entry`, a file beside this one. */
 export async function bundle(entry, { react = 19, platform = "browser" } = {}) {

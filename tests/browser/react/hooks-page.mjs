@@ -5,9 +5,12 @@ import { createElement, memo, StrictMode, useLayoutEffect } from "react";
 import { flushSync } from "react-dom";
 import { createRoot, hydrateRoot } from "react-dom/client";
 
+export * from "holdfast/preview";
 export * from "holdfast/react";
 export { Album } from "manual:album";
 export { Download } from "manual:download";
+export { Files } from "manual:files";
+export { People } from "manual:people";
 
 export const h = createElement;
 /** What the last call of `probe` has committed, oldest first. */

@@ -6,7 +6,7 @@ import { join } from "node:path";
 
 import { EXAMPLES, PACKAGE } from "./bundle.mjs";
 
-const WITHOUT_PEERS = ["holdfast", "holdfast/inline", "holdfast/admin", "holdfast/next"];
+const WITHOUT_PEERS = ["holdfast", "holdfast/inline", "holdfast/admin", "holdfast/next", "holdfast/folders", "holdfast/preview"];
 
 async function run(scope, script, ...args) {
   const program = scope.spawn(script, process.execPath, [script, ...args]);
@@ -29,7 +29,7 @@ export const scenarios = {
     await typeCheck(["plain.ts"], false);
 
     for (const name of ["react", "@types", "@uppy"]) symlinkSync(join(PACKAGE, "node_modules", name), join(scope.folder, "node_modules", name));
-    const typed = ["album", "download", "photo-uploader"];
+    const typed = ["album", "download", "people", "files", "photo-uploader"];
     for (const name of typed) write(`${name}.tsx`, EXAMPLES[name]);
     write("untyped-uppy.ts", `import Uppy from "@uppy/core"; import type { Store } from "holdfast"; import Holdfast from "holdfast/uppy";
       export const create = (store: Store) => new Uppy().use(Holdfast, { store, key: (file) => file.name });`);

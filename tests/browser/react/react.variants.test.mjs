@@ -1,6 +1,7 @@
 // Further paths through the hooks and Uppy, and React 18.
 
 import { describeWithReact } from "./deployment.mjs";
+import * as drive from "./drive.mjs";
 import * as hooks from "./hooks.mjs";
 import * as peers from "./peers.mjs";
 import * as uploads from "./uploads.mjs";
@@ -13,6 +14,7 @@ describeWithReact(19, { ...hooks.variants, ...uploads.variants, ...uppy.variants
 describeWithReact(18, {
   album: hooks.scenarios.album,
   hydration: hooks.scenarios.hydration,
+  "initial-listing": drive.scenarios["initial-listing"],
   "changed-arguments": users.scenarios["changed-arguments"],
   "next-user": users.scenarios["next-user"],
 });

@@ -2,12 +2,12 @@
 
 import type { BaseStore } from "../store.js";
 import type { TrashState, UseHistoryOptions, VersionsState } from "./types.js";
-import { listHook } from "./use-list.js";
+import { listHook, useList } from "./use-list.js";
 
 /** Each change fetches the list again. */
 const LIMIT = 1_000;
 
-const useDeleted = /* @__PURE__ */ listHook({
+const TRASH = /* @__PURE__ */ listHook({
   name: "useTrash",
   topic: "history",
   fetch: (store, prefix, call) => store.trash.list(prefix, call),
@@ -15,7 +15,7 @@ const useDeleted = /* @__PURE__ */ listHook({
   commands: ({ trash: { undelete, purge, empty } }) => ({ undelete, purge, empty }),
 });
 
-const useKept = /* @__PURE__ */ listHook({
+const VERSIONS = /* @__PURE__ */ listHook({
   name: "useVersions",
   topic: "history",
   fetch: (store, key, call) => store.versions.list(key, call),
@@ -25,10 +25,10 @@ const useKept = /* @__PURE__ */ listHook({
 
 /** The deleted objects whose keys begin with `prefix`. Needs the verbs `list` and `history`. */
 export function useTrash(store: BaseStore, prefix = "", { limit = LIMIT }: UseHistoryOptions = {}): TrashState {
-  return useDeleted(store, prefix, limit);
+  return useList(TRASH, store, prefix, limit);
 }
 
 /** One key's versions. Needs the verb `history`. */
 export function useVersions(store: BaseStore, key: string, { limit = LIMIT }: UseHistoryOptions = {}): VersionsState {
-  return useKept(store, key, limit);
+  return useList(VERSIONS, store, key, limit);
 }

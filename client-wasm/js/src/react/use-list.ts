@@ -17,23 +17,27 @@ export interface ListHook<Item, Shown, Own extends Commands> extends ListKind<It
   commands(store: BaseStore): Own;
 }
 
-/** Infers the types of a hook's definition, and returns the hook. */
-export function listHook<Item, Shown, Own extends Commands>(kind: ListHook<Item, Shown, Own>) {
-  return function useList(store: BaseStore, path: string, limit = Infinity): ListState & Shown & Own {
-    if (typeof path !== "string") {
-      throw new TypeError(`${kind.name}: the second argument must be a string, not ${typeof path}`);
-    }
-    if (!(limit >= 1 && Math.floor(limit) === limit)) {
-      throw new TypeError(`${kind.name}: limit must be a positive whole number, not ${limit}`);
-    }
-    const open = useCallback(
-      (data: UserData) => data.shared(JSON.stringify([kind.name, path, limit]), () => new ListSource({ kind, store, path, limit }, data.lists)),
-      [store, path, limit],
-    );
-    const snapshot = useSource<ListSnapshot<Item>>(store, NO_LIST, open);
-    const commands = useMemo(() => refreshing(store, kind.topic, kind.commands(store)), [store]);
-    return useMemo(() => ({ loading: snapshot.loading, error: snapshot.error, ...kind.show(snapshot), ...commands }), [snapshot, commands]);
-  };
+/** Infers the types of a definition. */
+export function listHook<Item, Shown, Own extends Commands>(kind: ListHook<Item, Shown, Own>): typeof kind {
+  return kind;
+}
+
+export function useList<Item, Shown, Own extends Commands>(
+  kind: ListHook<Item, Shown, Own>, store: BaseStore, path: string, limit = Infinity,
+): ListState & Shown & Own {
+  if (typeof path !== "string") {
+    throw new TypeError(`${kind.name}: the second argument must be a string, not ${typeof path}`);
+  }
+  if (!(limit >= 1 && Math.floor(limit) === limit)) {
+    throw new TypeError(`${kind.name}: limit must be a positive whole number, not ${limit}`);
+  }
+  const open = useCallback(
+    (data: UserData) => data.shared(JSON.stringify([kind.name, path, limit]), () => new ListSource({ kind, store, path, limit }, data.lists)),
+    [kind, store, path, limit],
+  );
+  const snapshot = useSource<ListSnapshot<Item>>(store, NO_LIST, open);
+  const commands = useMemo(() => refreshing(store, kind.topic, kind.commands(store)), [kind, store]);
+  return useMemo(() => ({ loading: snapshot.loading, error: snapshot.error, ...kind.show(snapshot), ...commands }), [kind, snapshot, commands]);
 }
 
 /** Makes each command refresh the topic's lists. So does a failed one, which may have had an effect. */

@@ -3,9 +3,9 @@
 import type { Grant } from "../grant-types.js";
 import type { BaseStore } from "../store.js";
 import type { GrantsState, ReceivedGrantsState, ShareLinksState } from "./types.js";
-import { listHook } from "./use-list.js";
+import { listHook, useList } from "./use-list.js";
 
-const useGiven = /* @__PURE__ */ listHook({
+const GIVEN = /* @__PURE__ */ listHook({
   name: "useGrants",
   topic: "grants",
   fetch: (store, prefix, call) => store.grants.list(prefix, call),
@@ -13,7 +13,7 @@ const useGiven = /* @__PURE__ */ listHook({
   commands: ({ grants: { create, invite, revoke } }) => ({ create, invite, revoke }),
 });
 
-const useReceived = /* @__PURE__ */ listHook({
+const RECEIVED = /* @__PURE__ */ listHook({
   name: "useReceivedGrants",
   topic: "grants",
   fetch: (store, _, call) => store.grants.received(call),
@@ -21,7 +21,7 @@ const useReceived = /* @__PURE__ */ listHook({
   commands: ({ grants: { accept, revoke } }) => ({ accept, leave: revoke }),
 });
 
-const useLinks = /* @__PURE__ */ listHook({
+const LINKS = /* @__PURE__ */ listHook({
   name: "useShareLinks",
   topic: "links",
   fetch: (store, prefix, call) => store.shares.list(prefix, call),
@@ -31,17 +31,17 @@ const useLinks = /* @__PURE__ */ listHook({
 
 /** Who has access to the paths that begin with `prefix`. Needs the verb `grant` on it. */
 export function useGrants(store: BaseStore, prefix = ""): GrantsState {
-  return useGiven(store, prefix);
+  return useList(GIVEN, store, prefix);
 }
 
 /** What others have shared with the user. */
 export function useReceivedGrants(store: BaseStore): ReceivedGrantsState {
-  return useReceived(store, "");
+  return useList(RECEIVED, store, "");
 }
 
 /** The user's own links to the paths that begin with `prefix`. */
 export function useShareLinks(store: BaseStore, prefix = ""): ShareLinksState {
-  return useLinks(store, prefix);
+  return useList(LINKS, store, prefix);
 }
 
 function newestFirst(a: Grant, b: Grant): number {
