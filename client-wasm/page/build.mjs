@@ -31,7 +31,7 @@ const { metafile, outputFiles } = await build({
   metafile: true,
   format: "esm",
   target: "es2022",
-  alias: { holdfast: here("../js/dist/index.js"), "holdfast/admin": here("../js/dist/admin.js") },
+  alias: { holdfast: here("../js/dist/index.js"), "holdfast/admin": here("../js/dist/admin.js"), "holdfast/folders": here("../js/dist/folders.js") },
   legalComments: "none",
   banner: { js: "/*! Third-party licenses: ../licenses.txt */" },
   logLevel: "warning",

@@ -163,7 +163,7 @@ test("access on a secured node", async (t) => {
     await tab.signIn(scoped.token);
     await tab.field("Bucket").fill("photos");
     await tab.field("Prefix").fill("users/ann/");
-    assert.deepEqual(await views(), ["Files", "Links"]);
+    assert.deepEqual(await views(), ["Files", "Links", "Grants"]);
     await tab.review("open-bucket");
     await tab.click("Open");
     await tab.field("Select a.txt").click();

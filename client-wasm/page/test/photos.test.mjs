@@ -99,7 +99,7 @@ test("photos on a secured node", async (t) => {
   await tab.step("the keyboard moves in two dimensions, and a preview is resized", async () => {
     await page.locator("[role=grid]:focus").waitFor();
     await tab.press("ArrowDown", "ArrowRight", "ArrowUp", "ArrowRight", "ArrowRight", "ArrowLeft", "Enter");
-    const preview = page.getByAltText("alps.jpg");
+    const preview = page.getByAltText("bay.jpg");
     await until(() => preview.evaluate((/** @type {HTMLImageElement} */ image) => image.naturalWidth === 800));
     await thumbnailsLoaded();
     await tab.review("thumbnails-details");
@@ -132,7 +132,7 @@ test("photos on a secured node", async (t) => {
     await page.getByRole("columnheader", { name: "Name" }).click();
     await tab.field("Search names").fill("AL");
     await tab.sees("0 folders, 2 files");
-    await startsWith("Valley.webp", "alps.jpg");
+    await startsWith("alps.jpg", "Valley.webp");
     await tab.field("Search names").fill("trip");
     await tab.sees("No matches");
     await tab.field("Search names").fill("");

@@ -3,6 +3,7 @@
 import { reviews } from "./browser.mjs";
 import "./access.test.mjs";
 import "./cluster.test.mjs";
+import "./drive.test.mjs";
 import "./files.test.mjs";
 import "./history.test.mjs";
 import "./photos.test.mjs";

@@ -19,6 +19,7 @@ const TEMPLATES = {
     '[[allow]]\nprefix = "users/{sub}/"\nverbs = ["read", "list", "create", "replace", "delete"]\nquota = "1Gi"',
   "Team folders": '[[allow]]\nprefix = "teams/{teams}/"\nverbs = ["read", "list"]',
   "Share links": '[[allow]]\nprefix = "users/{sub}/"\nverbs = ["read", "share"]',
+  Grants: '[[allow]]\nprefix = "users/{sub}/"\nverbs = ["read", "list", "create", "replace", "delete", "grant"]',
   "Public read": "public_read = true",
   "Object ACLs": "object_acls = true",
   "Bucket quota": 'quota = "100Gi"',

@@ -19,6 +19,7 @@ const INITIAL = {
   claims: '{"sub": "ann"}',
   issuer: "",
   token: "",
+  grant: "",
   size: "",
   contentType: "",
 };
@@ -30,7 +31,7 @@ export function TryRequest({ bucket, config }: { bucket: string; config: string 
     value: form[name],
     onValue: (value: string) => setForm({ ...form, [name]: value }),
   });
-  const { caller, verb, key, claims, issuer, token, size, contentType } = form;
+  const { caller, verb, key, claims, issuer, token, grant, size, contentType } = form;
   const isWrite = verb === "create" || verb === "replace";
   const inputs = JSON.stringify([form, config]);
   const trial = useMutation({
@@ -42,6 +43,7 @@ export function TryRequest({ bucket, config }: { bucket: string; config: string 
         verb: verb as Verb,
         ...(caller === "User" && { claims: parseClaims(claims), issuer }),
         ...(caller === "Token" && { token: token.trim() }),
+        ...(caller !== "Anonymous" && grant.trim() !== "" && { grant: grant.trim() }),
         ...(isWrite && { size: parseSize(size || 0), contentType }),
       }),
   });
@@ -63,6 +65,7 @@ export function TryRequest({ bucket, config }: { bucket: string; config: string 
         )}
         {caller === "Token" && <Field label="Access key or JWT" type="password" required {...bind("token")} />}
         <Field label={verb === "list" ? "Prefix" : "Object key"} {...bind("key")} />
+        {caller !== "Anonymous" && <Field label="Through a grant" placeholder="Optional: an ID from Grants" {...bind("grant")} />}
         {isWrite && (
           <div className="pair">
             <Field label="Size" placeholder="5Mi" {...bind("size")} />

@@ -1,5 +1,5 @@
 import type { Verb } from "holdfast";
 
-/** Without those that must be chosen: `share` publishes files for good, `history` shows deleted ones, and `purge` destroys them. */
+/** Without those that must be chosen: `share` and `grant` let others in, `history` shows deleted ones, and `purge` destroys them. */
 export const DEFAULT_VERBS: readonly Verb[] = ["read", "list", "create", "replace", "delete"];
-export const VERBS: readonly Verb[] = [...DEFAULT_VERBS, "share", "history", "purge"];
+export const VERBS: readonly Verb[] = [...DEFAULT_VERBS, "share", "grant", "history", "purge"];

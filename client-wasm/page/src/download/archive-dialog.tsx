@@ -1,12 +1,12 @@
 import { useQuery } from "@tanstack/react-query";
 import type { Store } from "holdfast";
+import { safeName } from "holdfast/folders";
 import { useId, useState } from "react";
 import { type Entry, nameOf } from "../files/entry.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { formatBytes, plural } from "../ui/format.js";
 import { ErrorNotice, Loading, Notice } from "../ui/states.js";
 import { buildArchive, LIMITS, planArchive } from "./archive.js";
-import { safeName } from "./archive-names.js";
 import { saveArchive } from "./save.js";
 
 /** Chunks arrive far more often than the progress needs rendering. */

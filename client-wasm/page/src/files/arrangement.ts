@@ -28,7 +28,7 @@ export function filtered({ prefixes, objects }: Contents, text: string): Content
   return { prefixes: prefixes.filter(matches), objects: objects.filter(matches) };
 }
 
-/** A listing arrives in key order, which is therefore the order by name and among equals. */
+/** The contents must be in name order, which is also the order among equals. */
 export function sorted({ prefixes, objects }: Contents, order: Order): Entry[] {
   const join = (folders: readonly Entry[], files: readonly Entry[]) => folders.concat(files);
   if (order === "name") return join(prefixes, objects);

@@ -1,7 +1,9 @@
 import type { Store } from "holdfast";
 import { useRef, useState } from "react";
+import { revokeGrantsUnder } from "../grants/grants.js";
 import { type Undoable, undoableDelete } from "../history/undo-bar.js";
 import { isInTrash, useVersioning, type Versioning } from "../history/versioning.js";
+import { useSession } from "../session/session.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { plural } from "../ui/format.js";
 import { type Entry, keyOf } from "./entry.js";
@@ -30,6 +32,8 @@ interface Props {
 }
 
 export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onClose }: Props) {
+  const { hasToken } = useSession();
+  const folders = entries.filter((entry) => typeof entry === "string");
   const [progress, setProgress] = useState(0);
   const deleted = useRef<string[]>([]).current;
   const query = useVersioning(store, prefix);
@@ -52,6 +56,8 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onClo
         onUndoable(isKept ? undoableDelete(store, deleted) : undefined);
       }
     }
+    // They would open a later folder of the same name.
+    for (const folder of hasToken ? folders : []) await revokeGrantsUnder(store, folder, signal);
     onDone();
   };
   return (
@@ -65,9 +71,10 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onClo
     >
       <KeyList keys={entries.map(keyOf)} />
       <p aria-live="polite">
-        {entries.some((entry) => typeof entry === "string") && "Folders are deleted with everything in them. "}
+        {folders.length > 0 && "Folders are deleted with everything in them. "}
         {CONSEQUENCES[state]}
       </p>
+      {hasToken && folders.length > 0 && <small>Grants in these folders are revoked for good, if you may manage them.</small>}
     </ActionDialog>
   );
 }

@@ -35,6 +35,6 @@ export function kindOf(entry: Entry): "folder" | "image" | "video" | "audio" | "
 export function isResizable({ key, size, contentType, contentEncoding }: ObjectInfo): boolean {
   if (size === 0 || size > PICTURE_BYTES_MAX || contentEncoding) return false;
   // Many S3 clients give every object this type.
-  if (contentType.endsWith("/octet-stream")) return /\.(jpe?g|png|webp|gif)$/i.test(key);
-  return /^image\/(jpe?g|png|webp|gif)\b/i.test(contentType);
+  if (contentType.endsWith("/octet-stream")) return /\.(jpe?g|png|webp|gif|hei[cf])$/i.test(key);
+  return /^image\/(jpe?g|png|webp|gif|hei[cf])\b/i.test(contentType);
 }

@@ -8,7 +8,7 @@ import { useVirtualizer } from "@tanstack/react-virtual";
 import { ArrowDown, ArrowUp } from "lucide-react";
 import { formatBytes, formatDate, sentence } from "../ui/format.js";
 import { directionOf, type Order, orderAfterClick, type SortColumn } from "./arrangement.js";
-import { type Entry, keyOf, nameOf } from "./entry.js";
+import { type Entry, folderOf, keyOf, nameOf } from "./entry.js";
 import { EntryIcon } from "./entry-icon.js";
 import { type GridProps, useGridInput } from "./use-grid-input.js";
 
@@ -16,6 +16,7 @@ import { type GridProps, useGridInput } from "./use-grid-input.js";
 const ROW_PX = 40;
 
 interface Props extends GridProps {
+  folder: string;
   order: Order;
   onOrder(order: Order): void;
 }
@@ -81,7 +82,7 @@ export function FileList(props: Props) {
               style={{ top: index * ROW_PX }}
               onClick={(event) => onClick(event, entry, index)}
             >
-              <Cells entry={entry} isSelected={selection.has(key)} />
+              <Cells entry={entry} folder={props.folder} isSelected={selection.has(key)} />
             </div>
           );
         })}
@@ -106,8 +107,9 @@ function Heading({ column, order, onOrder }: { column: SortColumn } & Pick<Props
   );
 }
 
-function Cells({ entry, isSelected }: { entry: Entry; isSelected: boolean }) {
+function Cells({ entry, folder, isSelected }: { entry: Entry; folder: string; isSelected: boolean }) {
   const info = typeof entry === "string" ? undefined : entry;
+  const subfolder = info && folderOf(info.key).slice(folder.length);
   return (
     <>
       <span role="gridcell" className="check">
@@ -116,6 +118,7 @@ function Cells({ entry, isSelected }: { entry: Entry; isSelected: boolean }) {
       <span role="gridcell" className="name" title={keyOf(entry)}>
         <EntryIcon entry={entry} />
         <bdi>{nameOf(entry)}</bdi>
+        {subfolder && <small>{subfolder}</small>}
       </span>
       <span role="gridcell" className="size">
         {info && formatBytes(info.size)}

@@ -11,7 +11,7 @@ import { useSession } from "../session/session.js";
 import { hrefOf, navigate } from "../shell/route.js";
 import { Button } from "../ui/controls.js";
 import { isDenied, messageOf } from "../ui/errors.js";
-import { Empty, Failure, Loading } from "../ui/states.js";
+import { Empty, Failure, Loading, Notice } from "../ui/states.js";
 import { Interrupted } from "../uploads/interrupted.js";
 import { UploadButtons } from "../uploads/upload-buttons.js";
 import { Breadcrumbs } from "./breadcrumbs.js";
@@ -56,7 +56,7 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
   const onRename = (entry?: Entry) => entry && setDialog(<RenameDialog {...modal} entry={entry} onDone={onDone} />);
   const onSelectAll = (isOn: boolean) => onSelection(new Set(isOn ? entries.map(keyOf) : []));
   const onArchive = () => setDialog(<ArchiveDialog {...modal} folder={folder} entries={selected} />);
-  const onShare = (info: ObjectInfo) => setDialog(<ShareDialog {...modal} info={info} />);
+  const onShare = (entry: Entry) => setDialog(<ShareDialog {...modal} entry={entry} />);
   const onEdit = (info: ObjectInfo) => setDialog(<MetadataDialog {...modal} info={info} />);
   const onOpen = (entry: Entry) =>
     typeof entry === "string" ? navigate("files", bucket, entry) : setOpenKey(entry.key);
@@ -74,14 +74,14 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
       <div className="folder-header row wrap">
         <Breadcrumbs bucket={bucket} prefix={prefix} />
         <div className="toolbar row wrap">
-          <a className="button" href={hrefOf("trash", bucket, prefix)}>
+          <a className="button" title="Trash" href={hrefOf("trash", bucket, prefix)}>
             <Trash2 />
             Trash
           </a>
-          <Button icon={History} onClick={() => setDialog(<RewindDialog {...undoableModal} />)}>
+          <Button icon={History} title="Restore to a time" onClick={() => setDialog(<RewindDialog {...undoableModal} />)}>
             Restore to a time
           </Button>
-          <Button icon={FolderPlus} onClick={() => setDialog(<NewFolderDialog {...modal} folder={folder} />)}>
+          <Button icon={FolderPlus} title="New folder" onClick={() => setDialog(<NewFolderDialog {...modal} folder={folder} />)}>
             New folder
           </Button>
           <UploadButtons store={store} folder={folder} />
@@ -92,15 +92,16 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
       {last.undoable && <UndoBar key={last.serial} {...last.undoable} onClose={() => onUndoable()} />}
       <div className="browser">
         <div className="card listing">
+          {listing.note && <Notice tone="neutral">{listing.note}</Notice>}
           {entries.length === 0 || listing.status === "error" ? (
             <Placeholder listing={listing} prefix={prefix} />
           ) : view.layout === "list" ? (
-            <FileList key={arrangement} {...gridProps} order={view.order} onOrder={view.onOrder} />
+            <FileList key={arrangement} {...gridProps} folder={folder} order={view.order} onOrder={view.onOrder} />
           ) : (
             <FileTiles key={arrangement} {...gridProps} store={store} prefix={prefix} />
           )}
           <ListingFooter
-            {...{ store, listing, selected, onRename, onDelete, onArchive }}
+            {...{ store, listing, selected, onShare, onRename, onDelete, onArchive }}
             onSelectAll={view.layout === "tiles" ? onSelectAll : undefined}
           />
         </div>
@@ -125,10 +126,11 @@ function Placeholder({ listing, prefix }: { listing: Listing; prefix: string }) 
       <Failure title={isDenied(error) ? "Access denied" : "Could not list this folder"} error={error} onRetry={retry} />
     );
   if (status === "loading") return <Loading label={error ? `${messageOf(error)}. Retrying…` : "Loading…"} />;
+  if (status === "found") return <Empty icon={SearchX} title="No matches" />;
   if (listed !== prefix || filter !== "")
     return (
       <Empty icon={SearchX} title="No matches">
-        {filter === "" ? "“Starts with” is case-sensitive." : "The search does not look inside subfolders."}
+        {filter === "" ? "“Starts with” is case-sensitive." : "Choose “In subfolders” to search those too."}
       </Empty>
     );
   return (

@@ -2,9 +2,9 @@
 
 import { useMutation } from "@tanstack/react-query";
 import type { Store } from "holdfast";
-import { Download, Pencil, Trash2 } from "lucide-react";
+import { Download, Link, Pencil, RefreshCw, Trash2 } from "lucide-react";
 import { saveObject } from "../download/save.js";
-import { Button } from "../ui/controls.js";
+import { Button, IconButton } from "../ui/controls.js";
 import { formatNumber, plural } from "../ui/format.js";
 import { Badge, ErrorNotice } from "../ui/states.js";
 import type { Entry } from "./entry.js";
@@ -13,6 +13,7 @@ import type { Listing } from "./use-listing.js";
 const STATUS = {
   loading: <Badge>Loading</Badge>,
   live: <Badge tone="good">Live</Badge>,
+  found: <Badge>Not live</Badge>,
   reconnecting: <Badge tone="warn">Reconnecting</Badge>,
   error: <Badge tone="bad">Disconnected</Badge>,
 };
@@ -23,12 +24,13 @@ interface Props {
   selected: Entry[];
   /** For a layout without a heading, which otherwise has this checkbox. */
   onSelectAll: ((isOn: boolean) => void) | undefined;
+  onShare(entry: Entry): void;
   onRename(entry: Entry): void;
   onDelete(entries: Entry[]): void;
   onArchive(): void;
 }
 
-export function ListingFooter({ store, listing, selected, onSelectAll, onRename, onDelete, onArchive }: Props) {
+export function ListingFooter({ store, listing, selected, onSelectAll, onShare, onRename, onDelete, onArchive }: Props) {
   const { entries, prefixes, objects, status } = listing;
   const only = selected.length === 1 ? selected[0] : undefined;
   const file = typeof only === "object" ? only : undefined;
@@ -52,7 +54,7 @@ export function ListingFooter({ store, listing, selected, onSelectAll, onRename,
             : entries.length > 0 && `${plural(prefixes.length, "folder")}, ${plural(objects.length, "file")}`}
         </span>
         {selected.length > 0 && (
-          <span className="row">
+          <span className="row selection-actions">
             <Button
               icon={Download}
               aria-label="Download selection"
@@ -61,6 +63,11 @@ export function ListingFooter({ store, listing, selected, onSelectAll, onRename,
             >
               Download
             </Button>
+            {only !== undefined && (
+              <Button icon={Link} aria-label="Share selection" onClick={() => onShare(only)}>
+                Share
+              </Button>
+            )}
             {only !== undefined && (
               <Button icon={Pencil} onClick={() => onRename(only)}>
                 Rename
@@ -71,6 +78,7 @@ export function ListingFooter({ store, listing, selected, onSelectAll, onRename,
             </Button>
           </span>
         )}
+        {status === "found" && <IconButton icon={RefreshCw} label="Search again" onClick={listing.retry} />}
         <span role="status">{STATUS[status]}</span>
       </footer>
     </>

@@ -1,7 +1,9 @@
 /** Renaming, and naming a new folder. */
 
 import type { Store } from "holdfast";
+import { renamePrefix } from "holdfast/folders";
 import { useState } from "react";
+import { useSession } from "../session/session.js";
 import { navigate } from "../shell/route.js";
 import { Field } from "../ui/controls.js";
 import { ActionDialog } from "../ui/dialog.js";
@@ -15,22 +17,19 @@ interface Props {
 }
 
 export function RenameDialog({ store, entry, onDone, onClose }: Props & { entry: Entry; onDone(): void }) {
+  const { hasToken } = useSession();
   const from = keyOf(entry);
   const isFolder = typeof entry === "string";
   const [path, setPath] = useState(from);
   const [moved, setMoved] = useState(0);
   const to = isFolder ? withSlash(path) : path;
   const rename = async (signal: AbortSignal) => {
-    // Otherwise the listing could meet files that were already moved.
-    if (isFolder && (to.startsWith(from) || from.startsWith(to)))
-      throw new Error("The new folder cannot contain the old one or be inside it.");
-    if (!isFolder && to.endsWith("/")) throw new Error("The path must end with a file name.");
-    for await (const { key } of isFolder ? store.list(from, { signal }) : [entry]) {
-      const target = to + key.slice(from.length);
-      await store
-        .rename(key, target, { signal, ifNoneMatch: "*" })
-        .catch(onConflict(`"${target}" already exists, or the source has changed.`));
-      setMoved((count) => count + 1);
+    if (isFolder) {
+      const { remaining } = await renamePrefix(store, from, to, { signal, onProgress: (now) => setMoved(moved + now.moved) });
+      if (remaining > 0) throw new Error(`${plural(remaining, "file")} arrived meanwhile. Rename again to move the rest.`);
+    } else {
+      if (to.endsWith("/")) throw new Error("The path must end with a file name.");
+      await store.rename(from, to, { signal, ifNoneMatch: "*" }).catch(onConflict(`"${to}" already exists, or the source has changed.`));
     }
     onDone();
   };
@@ -50,6 +49,7 @@ export function RenameDialog({ store, entry, onDone, onClose }: Props & { entry:
         onValue={setPath}
         hint="Change the folders in the path to move it. Existing files are not overwritten."
       />
+      {isFolder && hasToken && <small>Grants that you made move with the folder. Other grants, open invitations and links end.</small>}
     </ActionDialog>
   );
 }

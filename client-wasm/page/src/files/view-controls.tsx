@@ -60,6 +60,7 @@ export function ViewControls({ search, layout, order, onSearch, onLayout, onOrde
         >
           <option value="contains">Contains</option>
           <option value="prefix">Starts with</option>
+          <option value="subfolders">In subfolders</option>
         </select>
       </div>
       <select aria-label="Sort" value={order} onChange={(event) => onOrder(event.target.value as Order)}>

@@ -17,7 +17,7 @@ import { RevokeDialog } from "./revoke-dialog.js";
 import { reachOf, useLinks } from "./use-links.js";
 
 const ROWS_MAX = 200;
-const SUBTITLE = "A share link opens one file until it expires or is revoked.";
+const SUBTITLE = "A share link opens one file or folder until it expires or is revoked.";
 
 export function LinksView() {
   const { role, hasToken } = useSession();
@@ -71,7 +71,7 @@ function BucketLinks({ bucket }: { bucket: string }) {
             )}
             {links.length === 0 ? (
               <Empty icon={Link} title="No share links">
-                To create one, open a file and choose Share.
+                To create one, select a file or folder and choose Share.
               </Empty>
             ) : (
               <LinkTable links={links.slice(0, ROWS_MAX)} onRevoke={setRevoking} />
@@ -91,7 +91,7 @@ function LinkTable({ links, onRevoke }: { links: ShareLink[]; onRevoke(link: Sha
       rows={links}
       keyOf={({ id }) => id}
       columns={{
-        file: (link) => (
+        path: (link) => (
           <>
             <strong>{link.key}</strong>
             <small>{reachOf(link)}</small>

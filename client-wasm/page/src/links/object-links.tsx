@@ -1,38 +1,44 @@
-/** Creates and lists the share links of one file. */
+/** Creates and lists the share links of one file or folder. */
 
 import { useMutation } from "@tanstack/react-query";
-import type { ObjectInfo, ShareLink, Store } from "holdfast";
+import type { ShareLink, Store } from "holdfast";
 import { Plus } from "lucide-react";
 import { useState } from "react";
-import { Button, Checkbox, CopyField, Form, Select } from "../ui/controls.js";
+import { type Entry, keyOf } from "../files/entry.js";
+import { Button, Checkbox, CopyField, Form } from "../ui/controls.js";
 import { codeOf } from "../ui/errors.js";
 import { formatDate, formatNumber } from "../ui/format.js";
 import { ErrorNotice, Loaded } from "../ui/states.js";
+import { LifetimeSelect } from "./lifetime.js";
 import { RevokeDialog } from "./revoke-dialog.js";
 import { reachOf, useLinks } from "./use-links.js";
 
-const LIFETIMES = { Never: "", "In 1 hour": "1h", "In 1 day": "1d", "In 7 days": "7d", "In 30 days": "30d", "In 1 year": "365d" };
-type Lifetime = keyof typeof LIFETIMES;
 const LINKS_MAX = 50;
 
-export function ObjectLinks({ store, info }: { store: Store; info: ObjectInfo }) {
-  const [lifetime, setLifetime] = useState<Lifetime>("Never");
+export function ObjectLinks({ store, entry }: { store: Store; entry: Entry }) {
+  const [lifetime, setLifetime] = useState("");
+  const [list, setList] = useState(true);
   const [follows, setFollows] = useState(false);
   const [revoking, setRevoking] = useState<ShareLink>();
-  const query = useLinks(store, info.key);
+  const query = useLinks(store, keyOf(entry));
   const create = useMutation({
     mutationFn: async () => {
-      const expiresIn = LIFETIMES[lifetime];
-      await store.shares.create(follows ? info.key : info, { ...(expiresIn && { expiresIn }) });
+      const expiresIn = lifetime || undefined;
+      if (typeof entry === "string") await store.shares.createFolder(entry, { list, expiresIn });
+      else await store.shares.create(follows ? entry.key : entry, { expiresIn });
       await query.refetch();
     },
   });
   return (
     <>
       <Form onSubmit={() => create.mutate()}>
-        <Select label="Expires" value={lifetime} options={Object.keys(LIFETIMES) as Lifetime[]} onValue={setLifetime} />
+        <LifetimeSelect value={lifetime} onValue={setLifetime} />
         <div className="row wrap spread">
-          <Checkbox label="Also later files of this name" checked={follows} onValue={setFollows} />
+          {typeof entry === "string" ? (
+            <Checkbox label="Show a list of its files" checked={list} onValue={setList} />
+          ) : (
+            <Checkbox label="Also later files of this name" checked={follows} onValue={setFollows} />
+          )}
           <Button type="submit" tone="primary" icon={Plus} busy={create.isPending}>
             Create link
           </Button>
@@ -41,19 +47,19 @@ export function ObjectLinks({ store, info }: { store: Store; info: ObjectInfo })
       <ErrorNotice error={create.error} />
       {codeOf(create.error) === "forbidden" && (
         <small>
-          Share links need the permissions <code>read</code> and <code>share</code>. A signed link needs only{" "}
-          <code>read</code>.
+          Share links need the permissions <code>read</code> and <code>share</code>.{" "}
+          {typeof entry === "string" ? <>A list also needs <code>list</code>.</> : <>A signed link needs only <code>read</code>.</>}
         </small>
       )}
       <Loaded query={query}>
-        {(links) => <LinkList links={links.filter(({ key }) => key === info.key)} info={info} onRevoke={setRevoking} />}
+        {(links) => <LinkList links={links.filter(({ key }) => key === keyOf(entry))} entry={entry} onRevoke={setRevoking} />}
       </Loaded>
       {revoking && <RevokeDialog store={store} link={revoking} onClose={() => setRevoking(undefined)} />}
     </>
   );
 }
 
-function LinkList({ links, info, onRevoke }: { links: ShareLink[]; info: ObjectInfo; onRevoke(link: ShareLink): void }) {
+function LinkList({ links, entry, onRevoke }: { links: ShareLink[]; entry: Entry; onRevoke(link: ShareLink): void }) {
   if (links.length === 0) return <small>No share links yet.</small>;
   return (
     <>
@@ -64,7 +70,7 @@ function LinkList({ links, info, onRevoke }: { links: ShareLink[]; info: ObjectI
             <div className="row">
               <small className="grow">
                 {link.expires ? `Expires ${formatDate(link.expires)}` : "Never expires"}
-                {`, ${link.version && link.version !== info.version ? "for a replaced version" : reachOf(link).toLowerCase()}`}
+                {`, ${link.version && typeof entry !== "string" && link.version !== entry.version ? "for a replaced version" : reachOf(link).toLowerCase()}`}
                 <br />
                 By {link.creator}, {formatDate(link.created)}
               </small>

@@ -12,8 +12,8 @@ export function RevokeDialog({ store, link, onClose }: { store: Store; link: Sha
   };
   return (
     <ActionDialog title="Revoke this link?" confirm="Revoke link" tone="danger" action={revoke} onClose={onClose}>
-      <Facts facts={{ File: link.key, Creator: link.creator, Created: formatDate(link.created) }} />
-      <p>The link stops working at once. Other links to the file are not affected. This cannot be undone.</p>
+      <Facts facts={{ [link.folder ? "Folder" : "File"]: link.key, Creator: link.creator, Created: formatDate(link.created) }} />
+      <p>The link stops working at once. Other links are not affected. This cannot be undone.</p>
     </ActionDialog>
   );
 }

@@ -1,10 +1,11 @@
-/** The links to one file: its permanent address if it is public, share links, and signed links. */
+/** The links to one folder, or to one file: its permanent address if it is public, share links, and signed links. */
 
 import { useQuery } from "@tanstack/react-query";
 import type { ObjectInfo, Store } from "holdfast";
 import { useState } from "react";
-import { nameOf } from "../files/entry.js";
+import { type Entry, keyOf, nameOf } from "../files/entry.js";
 import { useSession } from "../session/session.js";
+import { hrefOf } from "../shell/route.js";
 import { Button, CopyField, Select } from "../ui/controls.js";
 import { Dialog } from "../ui/dialog.js";
 import { Loaded, Notice } from "../ui/states.js";
@@ -20,19 +21,17 @@ interface Props {
   info: ObjectInfo;
 }
 
-export function ShareDialog({ onClose, ...file }: Props & { onClose(): void }) {
+export function ShareDialog({ store, entry, onClose }: { store: Store; entry: Entry; onClose(): void }) {
   const { hasToken } = useSession();
   const [kind, setKind] = useState<keyof typeof KINDS>("share");
+  const file = typeof entry === "string" ? undefined : { store, info: entry };
   return (
-    <Dialog title={`Share ${nameOf(file.info)}`} onClose={onClose}>
-      <PermanentLink {...file} />
-      {hasToken && (
-        <>
-          <Select label="Kind of link" value={kind} options={["share", "signed"]} labels={KINDS} onValue={setKind} />
-          {kind === "share" ? <ObjectLinks {...file} /> : <SignedLink {...file} />}
-        </>
-      )}
-      <div className="row end">
+    <Dialog title={`Share ${nameOf(entry)}`} onClose={onClose}>
+      {file ? <PermanentLink {...file} /> : <p>{hasToken ? "Anyone with a link can read the whole folder, including later uploads." : OPEN_CLUSTER}</p>}
+      {hasToken && file && <Select label="Kind of link" value={kind} options={["share", "signed"]} labels={KINDS} onValue={setKind} />}
+      {hasToken && (file && kind === "signed" ? <SignedLink {...file} /> : <ObjectLinks store={store} entry={entry} />)}
+      <div className="row">
+        <span className="grow">{hasToken && <a href={hrefOf("grants", store.bucket, keyOf(entry))}>Share with people</a>}</span>
         <Button onClick={onClose}>Done</Button>
       </div>
     </Dialog>

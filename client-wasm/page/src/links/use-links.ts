@@ -14,6 +14,7 @@ function newestFirst(a: ShareLink, b: ShareLink): number {
   return b.created.getTime() - a.created.getTime();
 }
 
-export function reachOf({ pinned, version }: ShareLink): string {
+export function reachOf({ pinned, version, folder, lists }: ShareLink): string {
+  if (folder) return lists ? "Whole folder, with a list" : "Whole folder, without a list";
   return pinned ? "Shared content only" : version ? "One version only" : "Any file of this name";
 }

@@ -8,13 +8,15 @@ import {
   Link,
   LogIn,
   LogOut,
+  Menu,
   Server,
   ShieldCheck,
   SunMoon,
+  UserCheck,
   Users,
   Webhook,
 } from "lucide-react";
-import { useEffect, useRef } from "react";
+import { useEffect, useRef, useState } from "react";
 import { KeysView } from "../access/keys-view.js";
 import { QuotasView } from "../access/quotas-view.js";
 import { RulesView } from "../access/rules-view.js";
@@ -22,11 +24,12 @@ import { BucketsView } from "../buckets/buckets-view.js";
 import { OpenLocation } from "../buckets/open-location.js";
 import { ClusterView } from "../cluster/cluster-view.js";
 import { FolderView } from "../files/folder-view.js";
+import { GrantsView } from "../grants/grants-view.js";
 import { TrashView } from "../history/trash-view.js";
 import { IssuersView } from "../issuers/issuers-view.js";
 import { LinksView } from "../links/links-view.js";
 import { useSession } from "../session/session.js";
-import { IconButton } from "../ui/controls.js";
+import { Button, IconButton } from "../ui/controls.js";
 import { sentence } from "../ui/format.js";
 import { Notice } from "../ui/states.js";
 import { UnfinishedView } from "../uploads/unfinished-view.js";
@@ -38,6 +41,7 @@ import { toggleTheme } from "./theme.js";
 const ICONS = {
   files: Folder,
   links: Link,
+  grants: UserCheck,
   keys: KeyRound,
   issuers: Users,
   rules: ShieldCheck,
@@ -47,9 +51,9 @@ const ICONS = {
   cluster: Server,
 };
 const VIEWS = {
-  admin: ["files", "links", "keys", "issuers", "rules", "quotas", "uploads", "webhooks", "cluster"],
+  admin: ["files", "links", "grants", "keys", "issuers", "rules", "quotas", "uploads", "webhooks", "cluster"],
   monitor: ["cluster"],
-  data: ["files", "links"],
+  data: ["files", "links", "grants"],
 } as const;
 const ROLES = { admin: "Administrator", monitor: "Monitor", data: "Data access" };
 
@@ -59,6 +63,7 @@ export function Shell() {
   const view = VIEWS[role].find((each) => each === wanted) ?? VIEWS[role][0];
   // The trash belongs to Files, and has no entry in the navigation.
   const shown = wanted === "trash" && view === "files" && bucket !== "" ? "trash" : view;
+  const [isMenuOpen, setMenuOpen] = useState(false);
   const main = useRef<HTMLElement>(null);
   useEffect(() => {
     document.title = [hook, prefix, bucket, sentence(shown), "Holdfast"].filter(Boolean).join(" · ");
@@ -73,9 +78,12 @@ export function Shell() {
           <img src="_console/icon.svg" alt="" width={26} height={26} />
           Holdfast
         </a>
+        <Button className="button menu" icon={Menu} aria-expanded={isMenuOpen} onClick={() => setMenuOpen(!isMenuOpen)}>
+          Menu
+        </Button>
         <nav aria-label="Main">
           {VIEWS[role].map((each) => (
-            <NavLink key={each} view={each} bucket={bucket} isCurrent={each === view} />
+            <NavLink key={each} view={each} isCurrent={each === view} onClick={() => setMenuOpen(false)} />
           ))}
         </nav>
         <div className="account row">
@@ -98,6 +106,7 @@ export function Shell() {
         {view === "files" && bucket === "" && (role === "admin" ? <BucketsView /> : <OpenLocation view="files" />)}
         {shown === "trash" && <TrashView key={`${bucket}/${prefix}`} bucket={bucket} prefix={prefix} />}
         {view === "links" && <LinksView />}
+        {view === "grants" && <GrantsView />}
         {view === "keys" && <KeysView />}
         {view === "issuers" && <IssuersView />}
         {view === "rules" && <RulesView />}
@@ -111,11 +120,12 @@ export function Shell() {
   );
 }
 
-function NavLink({ view, bucket, isCurrent }: { view: keyof typeof ICONS; bucket: string; isCurrent: boolean }) {
+function NavLink({ view, isCurrent, onClick }: { view: keyof typeof ICONS; isCurrent: boolean; onClick(): void }) {
+  const { bucket, prefix } = useRoute();
   const Icon = ICONS[view];
-  const href = hrefOf(view, ["links", "rules", "quotas", "uploads"].includes(view) ? bucket : "");
+  const href = hrefOf(view, ["links", "grants", "rules", "quotas", "uploads"].includes(view) ? bucket : "", view === "grants" ? prefix : "");
   return (
-    <a href={href} aria-current={isCurrent ? "page" : undefined}>
+    <a href={href} aria-current={isCurrent ? "page" : undefined} onClick={onClick}>
       <Icon />
       {sentence(view)}
     </a>

@@ -49,7 +49,7 @@ export function UploadButtons({ store, folder }: { store: Store; folder: string 
         onChange={onPick}
         {...{ webkitdirectory: "" }}
       />
-      <Button icon={FolderUp} onClick={() => directory.current?.click()}>
+      <Button icon={FolderUp} title="Upload folder" onClick={() => directory.current?.click()}>
         Upload folder
       </Button>
       <Button icon={Upload} tone="primary" onClick={() => files.current?.click()}>
