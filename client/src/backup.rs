@@ -3,12 +3,16 @@
 
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_proto::v1;
 use holdfast_proto::v1::access_client::AccessClient;
+use holdfast_proto::v1::grants_client::GrantsClient;
 
 use crate::access::{CHANGE_WORK_MS, changed};
 use crate::client::Client;
 use crate::error::Error;
+use crate::grants::{GRANT_WORK_MS, Grant};
 use crate::keyless::call;
 
 /// What [`Client::import_settings`] takes of a backup's settings.
@@ -58,6 +62,45 @@ impl Client {
     pub async fn export_settings(&self, bucket: &str) -> Result<String, Error> {
         let request = v1::ExportSettingsRequest { bucket: bucket.to_owned() };
         Ok(call!(self, AccessClient, export_settings, request, CHANGE_WORK_MS)?.json)
+    }
+
+    /// One page of the grants under `prefix`, as opaque records, and the next page's token, which is empty at the end.
+    pub async fn export_grants(
+        &self,
+        bucket: &str,
+        prefix: &str,
+        page_token: String,
+    ) -> Result<(Vec<Bytes>, String), Error> {
+        if self.state().router.feature_level() < Some(FeatureLevel::PINS)
+            && self.learn_topology(self.timeout_or(None)).await? < FeatureLevel::PINS
+        {
+            return Ok(Default::default());
+        }
+        let request =
+            v1::ListGrantsRequest { bucket: bucket.to_owned(), prefix: prefix.to_owned(), page_token };
+        let page = call!(self, GrantsClient, export, request, GRANT_WORK_MS)?;
+        Ok((page.records, page.next_page_token))
+    }
+
+    /// Adds those of up to 100 exported grants that are under `prefix` and that the bucket lacks, even if they were revoked.
+    pub async fn import_grants(
+        &self,
+        bucket: &str,
+        prefix: &str,
+        records: Vec<Bytes>,
+        dry_run: bool,
+    ) -> Result<Vec<Grant>, Error> {
+        let request = v1::ImportGrantsRequest {
+            bucket: bucket.to_owned(),
+            prefix: prefix.to_owned(),
+            records,
+            dry_run,
+        };
+        changed(call!(self, GrantsClient, import, request, CHANGE_WORK_MS))?
+            .restored
+            .into_iter()
+            .map(Grant::from_wire)
+            .collect()
     }
 
     /// Tells the cluster, for its metrics, that a backup of `bucket` has succeeded; if that is empty, of everything.

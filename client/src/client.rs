@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use holdfast_core::client::{OpClock, Policy, Router, Slot, Ticket, Topology, check_url};
 use holdfast_core::headers::WITH_ATTRIBUTES_HEADER;
-use holdfast_core::ids::OpId;
+use holdfast_core::ids::{BucketName, OpId};
 use holdfast_proto::v1;
 use holdfast_proto::v1::chunks_client::ChunksClient;
 use holdfast_proto::v1::cluster_client::ClusterClient;
@@ -85,11 +85,15 @@ pub struct Client {
     public_url: Option<Arc<str>>,
     /// The version that its gets read. Only set within [`Self::get_version`] and [`Self::read_version`].
     pub(crate) version_id: Option<Arc<str>>,
+    /// Replaces `Bearer ` in its requests. See [`Self::through`].
+    through: Option<Arc<str>>,
+    /// A batch has one token, so a view through a grant has its own.
+    backlogs: Arc<(Backlog<PutItem>, Backlog<GetItem>)>,
 }
 
 struct Shared {
     state: Mutex<State>,
-    backlogs: (Backlog<PutItem>, Backlog<GetItem>),
+
     connect: Arc<dyn Connect>,
     ambient: Arc<dyn Ambient>,
     timeout: Duration,
@@ -160,7 +164,7 @@ impl Client {
                 trust: Trust::system(),
                 nodes: Vec::new(),
             }),
-            backlogs: Default::default(),
+
             authorization: Arc::default(),
             with_attributes: Arc::default(),
             home: check_url(&options.endpoints[0])?,
@@ -174,7 +178,14 @@ impl Client {
             refresh_timeout_ms,
             start: Instant::now(),
         };
-        Ok(Self { shared: Arc::new(shared), object_headers: None, public_url: None, version_id: None })
+        Ok(Self {
+            shared: Arc::new(shared),
+            object_headers: None,
+            public_url: None,
+            version_id: None,
+            through: None,
+            backlogs: Arc::default(),
+        })
     }
 
     /// From now on this client and its clones send this access key, JWT or signed URL's token. Call it again before a
@@ -194,6 +205,15 @@ impl Client {
         let mut state = self.state();
         state.trust = trust;
         state.nodes.clear();
+    }
+
+    /// A clone that has the rights of a [grant](Self::received_grants) besides the user's own.
+    pub fn through(&self, bucket: &str, grant_id: &str) -> Result<Self, Error> {
+        if grant_id.is_empty() || !grant_id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Err(Error::invalid(format!("{grant_id:?} is not the id of a grant")));
+        }
+        let through = Some(format!("Bearer hfa_{}_{grant_id}_", BucketName::new(bucket)?).into());
+        Ok(Self { through, backlogs: Arc::default(), ..self.clone() })
     }
 
     pub(crate) fn with_attributes(&self) -> &AtomicBool {
@@ -240,7 +260,7 @@ impl Client {
     }
 
     pub(crate) fn backlogs(&self) -> &(Backlog<PutItem>, Backlog<GetItem>) {
-        &self.shared.backlogs
+        &self.backlogs
     }
 
     /// A fresh op id, for a caller that wants to note it before it mutates.
@@ -300,6 +320,25 @@ impl Client {
 
     /// The services of a slot's node, at its address of now.
     pub(crate) fn node(&self, slot: Slot) -> Result<NodeClients, Error> {
+        let node = self.shared_node(slot)?;
+        let Some((through, own)) = self
+            .through
+            .as_ref()
+            .and_then(|through| Some((through, self.shared.authorization.lock().clone()?)))
+        else {
+            return Ok(node);
+        };
+        let value = [through.as_bytes(), &own.as_bytes()["Bearer ".len()..]].concat();
+        let mut value = HeaderValue::try_from(value).expect("both parts were checked");
+        value.set_sensitive(true);
+        let channel = node.channel.map_request(move |mut request: http::Request<_>| {
+            request.headers_mut().insert(AUTHORIZATION, value.clone());
+            request
+        });
+        Ok(NodeClients::new(node.url, NodeChannel::new(channel)))
+    }
+
+    fn shared_node(&self, slot: Slot) -> Result<NodeClients, Error> {
         let mut state = self.state();
         let State { router, nodes, trust, .. } = &mut *state;
         let url = router.url(slot);
@@ -317,9 +356,9 @@ impl Client {
             (self.shared.authorization.clone(), self.shared.with_attributes.clone());
         let channel = connect::open(url, &self.shared.connect, trust, line.clone())?.map_request(
             move |mut request: http::Request<_>| {
-                request
-                    .headers_mut()
-                    .extend(authorization.lock().clone().map(|value| (AUTHORIZATION, value)));
+                if let Some(value) = authorization.lock().clone() {
+                    request.headers_mut().entry(AUTHORIZATION).or_insert(value);
+                }
                 if with_attributes.load(Ordering::Relaxed) {
                     request.headers_mut().insert(WITH_ATTRIBUTES_HEADER, HeaderValue::from_static("1"));
                 }
@@ -327,13 +366,8 @@ impl Client {
             },
         );
         let channel = watched(NodeChannel::new(channel), line, base.into());
-        let node = NodeClients {
-            url: url.into(),
-            objects: ObjectsClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),
-            chunks: ChunksClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),
-            cluster: ClusterClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),
-            channel,
-        };
+        let node = NodeClients::new(url.into(), channel);
+
         if nodes.len() <= slot.index() {
             nodes.resize(slot.index() + 1, None);
         }
@@ -343,6 +377,16 @@ impl Client {
 }
 
 impl NodeClients {
+    fn new(url: Arc<str>, channel: NodeChannel) -> Self {
+        Self {
+            url,
+            objects: ObjectsClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),
+            chunks: ChunksClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),
+            cluster: ClusterClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX),
+            channel,
+        }
+    }
+
     /// `None`: it did not answer, or nothing that can be used.
     pub(crate) async fn topology(&self, timeout: Duration) -> Option<Arc<Topology>> {
         let mut request = tonic::Request::new(v1::TopologyRequest {});

@@ -62,7 +62,9 @@ mod drive;
 mod error;
 #[cfg(feature = "etcd")]
 mod etcd;
+mod find;
 mod get;
+mod grants;
 mod hooks;
 mod keyless;
 mod large;
@@ -100,13 +102,17 @@ pub use delete::{DeleteOptions, Deleted};
 pub use error::Error;
 #[cfg(feature = "etcd")]
 pub use etcd::{EtcdOptions, endpoints_from_etcd};
+pub use find::{FindOptions, Found};
 pub use get::{GetOptions, Head, Object};
+pub use grants::{Grant, GrantOptions, WhoAmI};
+pub use holdfast_core::access::{Recipient, Role};
 pub use holdfast_core::byte_range::ByteRange as Range;
 pub use holdfast_core::client::Policy;
 pub use holdfast_core::condition::Condition;
 pub use holdfast_core::error::{Code, QuotaUse};
 pub use holdfast_core::ids::{NodeId, OpId, UploadId};
 pub use holdfast_core::image::{Fit, ImageFormat, ImageOptions};
+pub use holdfast_core::listing::Sort;
 pub use holdfast_core::term::Version;
 pub use holdfast_core::versions::{Retention, RetentionMode};
 #[cfg(feature = "tcp")]
@@ -121,7 +127,7 @@ pub use object::{Details, ObjectInfo};
 pub use outcome::Outcome;
 pub use put::PutOptions;
 pub use scrub::{NodeScrub, Scrub, ScrubStage, ScrubStatus};
-pub use shares::{ShareLink, ShareOptions};
+pub use shares::{FolderOptions, ShareLink, ShareOptions};
 pub use status::{ClusterStatus, EtcdMember, Health, NodeReport, NodeStatus, PartitionCounts, WorkerStatus};
 pub use trust::Trust;
 pub use update::MetadataChange;

@@ -1,4 +1,4 @@
-//! Share links: URLs that read one object until they are revoked.
+//! Share links: URLs that read one object or folder until they are revoked.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::access::changed;
 use crate::client::Client;
 use crate::error::Error;
 use crate::keyless::call;
-use crate::urls::{object_url, whole_seconds};
+use crate::urls::{folder_url, object_url, whole_seconds};
 
 /// A node lists the caller's links before it answers.
 const LIST_WORK_MS: u64 = 2_000;
@@ -31,6 +31,16 @@ pub struct ShareOptions {
     pin: bool,
 }
 
+/// The default link reads the files whose names its holder knows, until it is revoked.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct FolderOptions {
+    /// It also lists the folder.
+    pub list: bool,
+    /// At most ten years.
+    pub expires_in: Option<Duration>,
+}
+
 /// One link.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -43,6 +53,10 @@ pub struct ShareLink {
     pub version: Option<Version>,
     /// It reads only the bytes that its key had when it was made.
     pub pinned: bool,
+    /// `key` is a prefix, and a file's path can be appended to `url`.
+    pub folder: bool,
+    /// It lists its folder.
+    pub lists: bool,
     /// Empty: it reads the original.
     pub image: ImageOptions,
     /// Anybody who has it can read the object.
@@ -97,13 +111,43 @@ impl Client {
         Ok(self.link_of(bucket, changed(call!(self, SharesClient, create, request, LIST_WORK_MS))?))
     }
 
+    /// Makes a link to all present and later objects under a prefix that ends with `/`.
+    pub async fn share_folder(
+        &self,
+        bucket: &str,
+        prefix: &str,
+        options: FolderOptions,
+    ) -> Result<ShareLink, Error> {
+        let request = v1::CreateFolderShareRequest {
+            request_id: self.request_id(),
+            bucket: bucket.to_owned(),
+            prefix: prefix.to_owned(),
+            list: options.list,
+            expires_in_s: whole_seconds(options.expires_in)?,
+        };
+        Ok(self.link_of(bucket, changed(call!(self, SharesClient, create_folder, request, LIST_WORK_MS))?))
+    }
+
     /// This client's links to keys under `prefix`, or everybody's with an admin key. The oldest first.
     pub async fn shares(&self, bucket: &str, prefix: &str) -> Result<Vec<ShareLink>, Error> {
+        self.links(bucket, prefix, false).await
+    }
+
+    /// Everybody's links, for a holder of the verb `grant`. The URLs of others' links have no token.
+    pub async fn all_shares(&self, bucket: &str, prefix: &str) -> Result<Vec<ShareLink>, Error> {
+        self.links(bucket, prefix, true).await
+    }
+
+    async fn links(&self, bucket: &str, prefix: &str, of_all: bool) -> Result<Vec<ShareLink>, Error> {
         let (mut links, mut page_token) = (Vec::new(), String::new());
         loop {
             let request =
                 v1::ListSharesRequest { bucket: bucket.to_owned(), prefix: prefix.to_owned(), page_token };
-            let page = call!(self, SharesClient, list, request, LIST_WORK_MS)?;
+            let page = if of_all {
+                call!(self, SharesClient, list_all, request, LIST_WORK_MS)?
+            } else {
+                call!(self, SharesClient, list, request, LIST_WORK_MS)?
+            };
             links.extend(page.shares.into_iter().map(|share| self.link_of(bucket, share)));
             page_token = page.next_page_token;
             if page_token.is_empty() {
@@ -120,12 +164,29 @@ impl Client {
     }
 
     fn link_of(&self, bucket: &str, share: v1::Share) -> ShareLink {
-        let v1::Share { id, key, version, token, creator, created_unix_ms, expires_unix_ms, image, pinned } =
-            share;
+        let v1::Share {
+            id,
+            key,
+            version,
+            token,
+            creator,
+            created_unix_ms,
+            expires_unix_ms,
+            image,
+            pinned,
+            folder,
+            lists,
+        } = share;
         let view = View { version: version.parse().ok(), image: image.parse().unwrap_or_default() };
         ShareLink {
             id,
-            url: object_url(self.public_url(), bucket, &key) + &view.query_with(&token),
+            url: if folder {
+                folder_url(self.public_url(), bucket, &key, &token)
+            } else {
+                object_url(self.public_url(), bucket, &key) + &view.query_with(&token)
+            },
+            folder,
+            lists,
             key,
             version: view.version,
             image: view.image,

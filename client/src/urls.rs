@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::access::View;
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
+use holdfast_core::access::{View, folder_mac};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::image::ImageOptions;
 use holdfast_core::term::Version;
@@ -47,6 +48,7 @@ pub struct Signer {
     grant: Option<(String, [u8; 32])>,
     expires_unix_ms: u64,
     renews_at: Instant,
+    has_folders: bool,
 }
 
 impl UrlOptions {
@@ -108,7 +110,7 @@ impl Client {
             expires_in_s: whole_seconds(options.expires_in)?,
             window_s: whole_seconds(options.window)?,
         };
-        let v1::CreateSignerResponse { grant, secret, expires_unix_ms, renew_in_ms } =
+        let v1::CreateSignerResponse { grant, secret, expires_unix_ms, renew_in_ms, has_folders } =
             call!(self, AccessClient, create_signer, request, 0)?;
         Ok(Signer {
             base: self.public_url().to_owned(),
@@ -116,6 +118,7 @@ impl Client {
             prefix: prefix.to_owned(),
             grant: secret[..].try_into().ok().map(|secret| (grant, secret)),
             expires_unix_ms,
+            has_folders,
             renews_at: Instant::now() + Duration::from_millis(renew_in_ms.min(u32::MAX.into())),
         })
     }
@@ -130,6 +133,29 @@ impl Signer {
         }
         let token = self.grant.as_ref().map(|(grant, secret)| format!("{grant}.{}", view.mac(secret, key)));
         Ok(object_url(&self.base, &self.bucket, key) + &view.query_with(&token.unwrap_or_default()))
+    }
+
+    /// A URL to which the path of any object below `folder` can be appended, as an HLS player does.
+    pub fn folder_url(&self, folder: &str) -> Result<String, Error> {
+        ObjectName::new(&self.bucket, folder)?;
+        if !folder.starts_with(&self.prefix) || !folder.ends_with('/') {
+            return Err(Error::invalid(format!(
+                "{folder:?} must begin with {:?} and end with /",
+                self.prefix
+            )));
+        }
+        let token = match &self.grant {
+            Some(_) if !self.has_folders => {
+                return Err(Error::invalid(
+                    "folder links need cluster feature level 4: upgrade every node".to_owned(),
+                ));
+            }
+            Some((grant, secret)) => {
+                format!("{grant}.{}.{}", folder_mac(secret, folder), BASE64_URL_SAFE_NO_PAD.encode(folder))
+            }
+            None => String::new(),
+        };
+        Ok(folder_url(&self.base, &self.bucket, folder, &token))
     }
 
     /// The value of an `<img>`'s `srcset`, with a URL for each width. If `options` has a width and a height, each keeps
@@ -158,6 +184,10 @@ impl Signer {
 
 pub(crate) fn object_url(base: &str, bucket: &str, key: &str) -> String {
     format!("{base}/o/{bucket}/{}", utf8_percent_encode(key, ENCODED_IN_PATH))
+}
+
+pub(crate) fn folder_url(base: &str, bucket: &str, folder: &str, token: &str) -> String {
+    if token.is_empty() { object_url(base, bucket, folder) } else { format!("{base}/_s/{bucket}/{token}/") }
 }
 
 /// On the wire 0 is the default, which is longer than what was asked for.

@@ -19,7 +19,7 @@ impl FeatureLevel {
     /// Replicas keep [usage counters](crate::usage), objects have an owner and [versions](crate::versions), writes have
     /// [events](crate::events), and the settings may have fields that level 2 lacks.
     pub const USAGE: Self = Self(3);
-    /// Share links may be pinned and have keyed ids, and a key's versions record gaps and shared bodies.
+    /// There are grants, links may be pinned or for folders and have keyed ids, and a key's versions record gaps and shared bodies.
     pub const PINS: Self = Self(4);
     /// The highest that this version supports.
     pub const SUPPORTED: Self = Self::PINS;

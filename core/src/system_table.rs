@@ -36,11 +36,23 @@ impl SystemTable {
     pub const PARTS: Self = Self { prefix: "parts/", reserve: Reserve::Nothing };
     /// Share links.
     pub const SHARES: Self = Self { prefix: "shares/", reserve: Reserve::Nothing };
+    /// Grants. A revocation is a put, and must work on a full disk. A new grant's pointers come first, and are refused there.
+    pub const GRANTS: Self = Self { prefix: "grants/", reserve: Reserve::All };
+    /// Pointers to grants, by recipient and by path.
+    pub const GRANT_POINTERS: Self = Self { prefix: "grant-pointers/", reserve: Reserve::Nothing };
     /// The leases of renames.
     pub const RENAMES: Self = Self { prefix: "renames/", reserve: Reserve::Nothing };
 
-    const ALL: [Self; 6] =
-        [Self::SETTINGS, Self::EVENTS, Self::UPLOADS, Self::PARTS, Self::SHARES, Self::RENAMES];
+    const ALL: [Self; 8] = [
+        Self::SETTINGS,
+        Self::EVENTS,
+        Self::UPLOADS,
+        Self::PARTS,
+        Self::SHARES,
+        Self::RENAMES,
+        Self::GRANTS,
+        Self::GRANT_POINTERS,
+    ];
 
     /// The reserved bucket.
     pub fn bucket() -> BucketName {

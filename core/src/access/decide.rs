@@ -1,6 +1,6 @@
 //! The access decision.
 
-use crate::access::{Action, BucketPolicy, Caller, Claims, Limits, Rule, Verb};
+use crate::access::{Action, BucketPolicy, Caller, Claims, Grant, Limits, Rule, Verb};
 use crate::condition::Condition;
 use crate::image::ImageOptions;
 use crate::term::{Ballot, Version};
@@ -14,6 +14,8 @@ pub struct Permit {
     pub quota: Option<(u64, usize)>,
     /// Only if the caller owns the object. See [`pin`].
     pub is_own_only: bool,
+    /// Only through the caller's [`Grant`].
+    pub is_lent: bool,
 }
 
 /// Why an action is denied. Later variants came closer to being allowed.
@@ -63,8 +65,12 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
     }
     let is_in_scope = match caller {
         Caller::Link(link) => {
-            let is_its_object = link.bucket == action.bucket && link.key == action.key;
-            if !is_its_object || action.verb == Verb::List || !link.verbs.contains(&action.verb) {
+            let is_within = if link.is_folder {
+                action.key.starts_with(&link.key)
+            } else {
+                action.key == link.key && action.verb != Verb::List
+            };
+            if link.bucket != action.bucket || !is_within || !link.verbs.contains(&action.verb) {
                 return Err(Denial::NoGrant);
             }
             Limits { max_size: link.max_size, ..Limits::default() }.check(action)?;
@@ -79,7 +85,7 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
     let is_public =
         policy.public_read && action.verb == Verb::Read || policy.acl.verbs().contains(&action.verb);
     let permit = if is_in_scope || is_public { Permit::default() } else { by_rules(policy, caller, action)? };
-    if matches!(caller, Caller::Link(link) if action.verb == Verb::Read && link.verbs.contains(&Verb::Share))
+    if matches!(caller, Caller::Link(link) if action.verb != Verb::Share && link.verbs.contains(&Verb::Share))
     {
         let share = decide(policy, caller, &Action { verb: Verb::Share, ..*action })?;
         return Ok(Permit { is_own_only: permit.is_own_only || share.is_own_only, ..permit });
@@ -101,20 +107,45 @@ pub fn decide_image(policy: &BucketPolicy, caller: &Caller, image: &ImageOptions
 }
 
 fn by_rules(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {
+    let own = best_rule(policy, action, |rule| rule.covers(caller, action.key).ok());
+    let is_needed = !own.is_ok_and(|permit| !permit.is_own_only);
+    let lent = match caller.grant().filter(|grant| is_needed && grant.spans(action) && grant.stands(policy)) {
+        None => return own,
+        Some(_) if takes_over(policy, caller, action) => return own,
+        Some(Grant { rules: None, .. }) => Ok(Permit::default()),
+        Some(grant) => best_rule(policy, action, |rule| grant.lends(rule)),
+    };
+    lent.map(|permit| Permit { is_lent: true, ..permit }).or_else(|denial| own.map_err(|own| own.max(denial)))
+}
+
+/// Whether the action would make the caller an object's owner, with rights that outlast its grant.
+pub fn takes_over(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> bool {
+    action.verb == Verb::Replace
+        && policy.rules.iter().any(|rule| rule.owner && rule.covers(caller, action.key).is_ok())
+}
+
+/// `covers` is as [`Rule::covers`].
+fn best_rule(
+    policy: &BucketPolicy,
+    action: &Action<'_>,
+    covers: impl Fn(&Rule) -> Option<usize>,
+) -> Result<Permit, Denial> {
     let mut denial = Denial::NoGrant;
-    let permits =
-        policy.rules.iter().enumerate().rev().filter_map(|(at, rule)| match rule.judge(caller, action) {
+    let permits = policy.rules.iter().enumerate().rev().filter_map(|(at, rule)| {
+        match rule.allows(covers(rule)?, action) {
             Ok(prefix) => Some(Permit {
                 rule: Some(at),
                 quota: rule.limits.quota.map(|bytes| (bytes, prefix)),
                 is_own_only: rule.owner && action.verb != Verb::Create,
+                is_lent: false,
             }),
             Err(Miss::Limit(limit)) => {
                 denial = denial.max(limit);
                 None
             }
             Err(_) => None,
-        });
+        }
+    });
     permits
         .max_by_key(|permit| (!permit.is_own_only, permit.quota.map_or(u64::MAX, |(bytes, _)| bytes)))
         .ok_or(denial)
@@ -160,6 +191,15 @@ pub fn pin(condition: Condition, own: Option<Version>) -> Condition {
 }
 
 impl Caller {
+    /// The grant that it uses.
+    pub fn grant(&self) -> Option<&Grant> {
+        match self {
+            Self::User { grant, .. } => grant.as_deref(),
+            Self::Link(link) => link.grant.as_deref(),
+            _ => None,
+        }
+    }
+
     /// Whether it is an access key that needs no rule for this.
     pub fn has_in_scope(&self, bucket: &str, key: &str, verb: Verb) -> bool {
         match self {
@@ -178,7 +218,10 @@ impl Caller {
 impl Rule {
     /// If it allows the action: the length of its expanded prefix.
     pub fn judge(&self, caller: &Caller, action: &Action<'_>) -> Result<usize, Miss<'_>> {
-        let prefix = self.covers(caller, action.key)?;
+        self.allows(self.covers(caller, action.key)?, action)
+    }
+
+    fn allows(&self, prefix: usize, action: &Action<'_>) -> Result<usize, Miss<'_>> {
         if !self.verbs.contains(&action.verb) || self.owner && action.verb == Verb::List {
             return Err(Miss::Verb);
         }
@@ -193,7 +236,7 @@ impl Rule {
                 return signed.map(|(_, prefix)| *prefix).ok_or(Miss::Prefix);
             }
             (_, None) => &Claims::new(),
-            (Caller::User { issuer, claims }, Some(wanted)) if issuer == wanted => claims,
+            (Caller::User { issuer, claims, .. }, Some(wanted)) if issuer == wanted => claims,
             (_, Some(wanted)) => return Err(Miss::Issuer(wanted)),
         };
         for (name, wanted) in &self.claims {

@@ -3,6 +3,7 @@
 
 mod allowance;
 mod decide;
+mod grant;
 mod pattern;
 mod public;
 mod rate;
@@ -10,17 +11,21 @@ mod review;
 mod signer;
 mod verb;
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 pub use allowance::{Allowance, allowance};
-pub use decide::{Denial, ImageDenial, Miss, Permit, decide, decide_image, pin, restrict, restricting_limit};
+pub use decide::{
+    Denial, ImageDenial, Miss, Permit, decide, decide_image, pin, restrict, restricting_limit, takes_over,
+};
+pub use grant::{Grant, GrantClaims, Recipient, Role};
 pub use pattern::Pattern;
 pub use public::{Acl, PublicGrants, depends_on_acl};
 pub use rate::TokenBucket;
 pub use review::{Review, age_text, loosens, review};
-pub use signer::{SignerTerm, View};
+pub use signer::{SignerTerm, View, folder_mac};
 pub use verb::Verb;
 
 use crate::image::ImageSizes;
@@ -49,6 +54,8 @@ pub struct BucketPolicy {
     pub limits: Limits,
     /// Its versions, locks and expiry.
     pub undo: UndoPolicy,
+    /// Whom grants can name, besides a user.
+    pub grants: GrantClaims,
     /// A request is allowed if any one of them allows it.
     pub rules: Vec<Rule>,
 }
@@ -94,6 +101,8 @@ pub enum Caller {
         issuer: String,
         /// Its claims.
         claims: Claims,
+        /// The grant that its request names. The node has checked that it is live, and for this user.
+        grant: Option<Box<Grant>>,
     },
     /// An access key with a scope.
     Key {
@@ -119,8 +128,12 @@ pub enum Caller {
 pub struct Link {
     /// Its object's bucket.
     pub bucket: String,
-    /// Its object's key.
+    /// Its object's key, or its folder's prefix.
     pub key: String,
+    /// It covers every key that begins with `key`.
+    pub is_folder: bool,
+    /// The grant through which it was signed.
+    pub grant: Option<Box<Grant>>,
     /// What it allows. Only a share link has [`Verb::Share`], and reads only while its rules have that too.
     pub verbs: Vec<Verb>,
     /// It reads only this version, if there is one, and only this variant, if it is not the original.

@@ -34,6 +34,12 @@ pub fn review(old: &BucketPolicy, new: &BucketPolicy, issuers: &[&str]) -> Revie
     if new.rules.is_empty() && !old.rules.is_empty() {
         warnings.push("all rules were removed: users have lost their access to this bucket".to_string());
     }
+    // Supabase's and Auth0's, and Clerk's.
+    for name in
+        new.grants.names().filter(|name| name.contains("user_metadata") || name.contains("unsafe_metadata"))
+    {
+        warnings.push(format!("grants: users can edit the claim {name:?}, and so take the grants of others"));
+    }
     if new.acl != old.acl && new.acl.verbs().contains(&Verb::List) && !new.public_read {
         warnings.push(
             "acl lets anybody list the keys, but not read the objects: public_read does that".to_string(),
@@ -62,6 +68,8 @@ pub fn loosens(old: &BucketPolicy, new: &BucketPolicy) -> bool {
         || new.object_acls && !old.object_acls
         || adds(old.acl.verbs(), new.acl.verbs())
         || adds(&old.rules, &new.rules)
+        || adds(old.grants.email.as_slice(), new.grants.email.as_slice())
+        || adds(&old.grants.groups, &new.grants.groups)
         || !old.cors_origins.is_empty()
             && (new.cors_origins.is_empty() || adds(&old.cors_origins, &new.cors_origins))
         || adds(&old.undo.expiry, &new.undo.expiry)
@@ -136,6 +144,11 @@ fn settings(policy: &BucketPolicy) -> Vec<(&'static str, String)> {
         ("versioning", policy.undo.keep.versioning.name().to_string()),
         ("trash", trash_ms(&policy.undo).map_or("none".to_string(), age_text)),
         ("lock", lock(&policy.undo)),
+        (
+            "grants.email",
+            policy.grants.email.as_ref().map_or("none".to_string(), |claims| claims.join(", verified by ")),
+        ),
+        ("grants.groups", format!("{:?}", policy.grants.groups)),
     ];
     own.into_iter().chain(limits(&policy.limits)).collect()
 }

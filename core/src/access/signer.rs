@@ -57,6 +57,11 @@ impl View {
     }
 }
 
+/// The MAC of a folder's URL, under a signer's secret. No key is empty, so it is never that of a [`View`].
+pub fn folder_mac(secret: &[u8; 32], folder: &str) -> blake3::Hash {
+    blake3::Hasher::new_keyed(secret).update(b"\0folder\0").update(folder.as_bytes()).finalize()
+}
+
 impl SignerTerm {
     /// The same for all calls within one window. `phase` shifts the windows, so that not all users' URLs change at once.
     /// A lifetime or window of 0 is the default.

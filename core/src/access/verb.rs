@@ -24,11 +24,13 @@ pub enum Verb {
     History,
     /// Remove versions for good.
     Purge,
+    /// Share files and folders with other users, and revoke anybody's grants and links there.
+    Grant,
 }
 
 impl Verb {
     /// All of them.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Read,
         Self::List,
         Self::Create,
@@ -37,6 +39,7 @@ impl Verb {
         Self::Share,
         Self::History,
         Self::Purge,
+        Self::Grant,
     ];
 
     /// Its name in rules.
@@ -50,6 +53,7 @@ impl Verb {
             Self::Share => "share",
             Self::History => "history",
             Self::Purge => "purge",
+            Self::Grant => "grant",
         }
     }
 }
@@ -60,7 +64,7 @@ impl FromStr for Verb {
     fn from_str(text: &str) -> Result<Self, Invalid> {
         Self::ALL.into_iter().find(|verb| verb.name() == text).ok_or_else(|| {
             Invalid::owned(format!(
-                "unknown verb {text:?}: use read, list, create, replace, delete, share, history or purge"
+                "unknown verb {text:?}: use read, list, create, replace, delete, share, history, purge or grant"
             ))
         })
     }

@@ -15,8 +15,10 @@ mod query;
 mod quorum_map;
 mod sources;
 mod tombstones;
+mod top;
 
 pub use merge::{Effect, Entry, ListMerge, Listing};
 pub use query::{Keys, LIST_LIMIT_MAX, Query};
 pub use quorum_map::QuorumMap;
 pub use tombstones::Tombstones;
+pub use top::{Sort, Top};

@@ -30,6 +30,7 @@ fn policy(rules: Vec<Rule>) -> BucketPolicy {
 
 fn user(issuer: &str, sub: &str) -> Caller {
     Caller::User {
+        grant: None,
         issuer: issuer.into(),
         claims: [("sub".into(), vec![sub.into()]), ("groups".into(), vec!["a".into(), "b/".into()])].into(),
     }
@@ -89,9 +90,9 @@ proptest! {
         let (signer, policy) = (user("default", &sub), policy(rules));
         let covered = policy.rules.iter().filter_map(|rule| Some((rule.id, rule.covers(&signer, &key).ok()?)));
         let (verbs, rules) = (Verb::ALL[..5].into(), Some(covered.collect()));
-        let link = Caller::Link(Link { bucket: "b".into(), key: key.clone(), verbs, view: View::default(), max_size: None, rules });
+        let link = Caller::Link(Link { bucket: "b".into(), key: key.clone(), verbs, view: View::default(), max_size: None, rules, is_folder: false, grant: None });
         let may = |caller, key| decide(&policy, caller, &action(verb, key)).is_ok();
-        prop_assert_eq!(may(&link, &key), !matches!(verb, Verb::List | Verb::Share | Verb::History | Verb::Purge) && may(&signer, &key));
+        prop_assert_eq!(may(&link, &key), !matches!(verb, Verb::List | Verb::Share | Verb::History | Verb::Purge | Verb::Grant) && may(&signer, &key));
         prop_assert!(other == key || !may(&link, &other));
         let Caller::Link(link) = link.clone() else { unreachable!() };
         let share = Caller::Link(Link { verbs: vec![Verb::Read, Verb::Share], ..link });
@@ -132,7 +133,17 @@ fn an_owner_rule_narrows_only_what_no_other_rule_allows() {
     };
     assert_eq!(
         Verb::ALL.map(|verb| own_only(verb, "k")),
-        [Ok(true), Err(Denial::NoGrant), Ok(false), Ok(true), Ok(true), Ok(true), Ok(true), Ok(true)]
+        [
+            Ok(true),
+            Err(Denial::NoGrant),
+            Ok(false),
+            Ok(true),
+            Ok(true),
+            Ok(true),
+            Ok(true),
+            Ok(true),
+            Ok(true)
+        ]
     );
     assert_eq!(own_only(Verb::Delete, "open/k"), Ok(false));
 }

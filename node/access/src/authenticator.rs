@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use holdfast_core::access::{Caller, View};
+use holdfast_core::access::Caller;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::ids::ObjectName;
 use holdfast_core::term::Version;
 use jsonwebtoken::dangerous::insecure_decode;
 use node_backend::cache::weighed_cache;
@@ -22,7 +21,7 @@ use quick_cache::sync::Cache;
 
 use crate::AccessOptions;
 use crate::admission::limiter::Admission;
-use crate::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken};
+use crate::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken, UrlRead};
 use crate::principal::Identity;
 use crate::share_store::{SHARE_PREFIX, ShareStore, verified_id};
 
@@ -130,11 +129,11 @@ impl Authenticator {
 
     /// Errors with `Unauthenticated` and the cause, or with `Unavailable` if the settings or the issuer are.
     /// `admit` is asked before a JWT is verified, which costs CPU and may wait for the issuer, and before a share link is
-    /// looked up. It is told the user's id if the token was valid before. `read`: what a GET or HEAD of `/o/` names.
+    /// looked up. It is told the user's id if the token was valid before.
     pub(crate) async fn identify<A: Future<Output = Result<Admission, Error>>>(
         &self,
         token: &str,
-        read: Option<&(ObjectName, View)>,
+        read: Option<&UrlRead>,
         admit: impl FnOnce(Option<u128>) -> A,
     ) -> Result<Arc<Identity>, Error> {
         if token.len() > TOKEN_BYTES_MAX {
@@ -158,23 +157,25 @@ impl Authenticator {
         let now = self.ambient.unix_ms();
         // Neither is cached: one holds only for its URL, and the other until it is revoked.
         if token.starts_with(GRANT_PREFIX) || token.starts_with(SHARE_PREFIX) {
-            let (name, view) =
+            let read =
                 read.ok_or_else(|| unauthenticated("this token only reads the URL that it came with"))?;
-            let identity = match verified_id(&self.data_key, &name.bucket, token) {
+            let identity = match verified_id(&self.data_key, read.bucket(), token) {
                 Some(id) => {
                     let _admission = admit(None).await?;
-                    let (rights, found) = Box::pin(self.shares.find(&name.bucket, id)).await?;
+                    let (rights, found) = Box::pin(self.shares.find(read.bucket(), id)).await?;
                     Identity {
-                        share: Some(Box::new(found)),
+                        share: Some(Arc::new(found)),
                         ..unexpired(rights, &self.data_key, "share link", now)?
                     }
                 }
                 None => {
-                    let rights = LinkToken::verify_granted(token, &self.data_key, name, view);
+                    let rights = LinkToken::verify_granted(token, &self.data_key, read);
                     unexpired(rights.ok_or(ALTERED)?, &self.data_key, SIGNED_URL, now)?
                 }
             };
-            return self.check_authority(&identity, &settings.document).map(|()| Arc::new(identity));
+            return self
+                .check_authority(&identity.authority, &settings.document)
+                .map(|()| Arc::new(identity));
         }
         let known =
             match self.verified.get(hash.as_bytes()).filter(|(.., version)| *version == settings.version) {
@@ -198,7 +199,7 @@ impl Authenticator {
             let _admission = admit(known).await?;
             timed(Stage::Auth, "issuer keys", Box::pin(self.user(token, &settings, now))).await?
         };
-        self.check_authority(&identity, &settings.document)?;
+        self.check_authority(&identity.authority, &settings.document)?;
         let identity = Arc::new(Identity { expires_unix_ms: expires, ..identity });
         self.verified
             .insert(hash.into(), (identity.clone(), expires.min(now + VERIFIED_FOR_MS), settings.version));
@@ -234,17 +235,16 @@ impl Authenticator {
         Ok(credentials.check_strength(self.is_exposed)?)
     }
 
-    /// Errors if the key or issuer that vouches for `identity` is gone.
-    pub(crate) fn check_authority(&self, identity: &Identity, document: &Document) -> Result<(), Error> {
-        let stands = match identity.authority.split_once(':') {
+    /// Errors if the key or issuer that vouches for a token or grant is gone.
+    pub(crate) fn check_authority(&self, authority: &str, document: &Document) -> Result<(), Error> {
+        let stands = match authority.split_once(':') {
             Some(("key", id)) => document.keys.get(id).map(|key| self.expiry_of(key)).transpose()?.is_some(),
-            Some(("issuer", _)) => document
-                .issuers
-                .iter()
-                .any(|(name, issuer)| self.issuer_authority(name, issuer) == identity.authority),
+            Some(("issuer", _)) => {
+                document.issuers.iter().any(|(name, issuer)| self.issuer_authority(name, issuer) == authority)
+            }
             Some(("issuer-name", name)) => document.issuers.contains_key(name),
-            None => identity.authority == "root",
-            _ => self.roots.iter().any(|(_, root)| root.authority == identity.authority),
+            None => authority == "root",
+            _ => self.roots.iter().any(|(_, root)| root.authority == authority),
         };
         if stands { Ok(()) } else { Err(unauthenticated("the key or issuer behind this token was revoked")) }
     }
@@ -300,7 +300,7 @@ impl Authenticator {
                 if claims_bytes(&claims) > CLAIMS_BYTES_MAX {
                     claims.retain(|name, _| settings.uses_claim(name));
                 }
-                let user = Caller::User { issuer: name.clone(), claims };
+                let user = Caller::User { issuer: name.clone(), claims, grant: None };
                 return Ok((
                     Identity::new(
                         user,

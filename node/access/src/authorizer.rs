@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_core::access::{
-    Action, Caller, Denial, ImageDenial, Permit, TokenBucket, Verb, View, decide, decide_image,
-    depends_on_acl, restrict, restricting_limit,
+    Action, Caller, Denial, ImageDenial, Permit, TokenBucket, Verb, decide, decide_image, depends_on_acl,
+    restrict, restricting_limit,
 };
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
@@ -24,6 +24,8 @@ use tokio::time::Instant;
 use crate::admission::limiter::{Admission, Limiter};
 use crate::authenticator::Authenticator;
 use crate::context::RequestContext;
+use crate::grants::{FoundGrant, split_token};
+use crate::link::UrlRead;
 use crate::pages::{AdminOrigins, FOREIGN_PAGE, foreign_page};
 use crate::principal::Principal;
 use crate::reach::Reach;
@@ -100,10 +102,11 @@ impl Authorizer {
         limiter: &Limiter,
         principal: &mut Principal,
         token: Option<&str>,
-        read: Option<&(ObjectName, View)>,
+        read: Option<&UrlRead>,
         slots: u32,
     ) -> Result<Admission, Error> {
         let mut refused = None;
+        let (named, token) = token.map(split_token).unzip();
         if let Some((authenticator, token)) = self.authenticator.as_ref().zip(token) {
             // Until its signature is verified a JWT has no user, so the work is charged to a second account of the address.
             let sender = &*principal;
@@ -133,7 +136,15 @@ impl Authorizer {
                 account.map_or(Ok(()), |account| limiter.charge(principal, account, 1)).and(Err(error))
             }
         };
-        admission.map_err(|error| self.logged(principal, error))
+        let admission = admission.map_err(|error| self.logged(principal, error))?;
+        // After the admission, so that the caller's limits bound these reads.
+        if let Some(identity) = principal.identity().filter(|_| self.is_enforced)
+            && let Some(named) = named.flatten().or(identity.signed_through())
+        {
+            let lent = Box::pin(FoundGrant::lend(self, identity, named)).await;
+            principal.identity = Some(Arc::new(lent.map_err(|error| self.logged(principal, error))?));
+        }
+        Ok(admission)
     }
 
     /// See `ObjectApi::allow_attributes`.
@@ -191,13 +202,14 @@ impl Authorizer {
         verb: Verb,
     ) -> Result<Reach, Error> {
         let permit = self.permit(context, &name.bucket, name.key.as_str(), &[verb]).await?;
-        let share = context.principal.identity.as_ref().and_then(|identity| identity.share.as_ref());
+        let hash = context.principal.identity().and_then(|identity| {
+            if permit.is_lent { identity.grant.as_ref()?.hash() } else { identity.share.as_ref()?.hash }
+        });
         let version = match self.caller(context) {
             Caller::Link(link) if verb == Verb::Read => link.view.version,
             _ => None,
         };
-        Ok(Reach::new(permit.is_own_only, self, &context.principal, verb)
-            .only(version, share.and_then(|share| share.hash)))
+        Ok(Reach::new(permit.is_own_only, self, &context.principal, verb).only(version, hash))
     }
 
     /// Whether the caller has `verb` on the key or prefix, whoever owns it. A denial is not logged.
@@ -392,9 +404,14 @@ impl Authorizer {
         !self.is_enforced && self.admin_origins.is_foreign(principal, &*self.backend)
     }
 
+    /// Whether the log has room for one more line that anybody can cause.
+    pub(crate) fn may_log(&self) -> bool {
+        self.log_rate.lock().take(1, LOGGED_PER_S, self.started.elapsed().as_micros() as u64)
+    }
+
     /// Logs a refusal.
     pub fn logged(&self, principal: &Principal, error: Error) -> Error {
-        if self.log_rate.lock().take(1, LOGGED_PER_S, self.started.elapsed().as_micros() as u64) {
+        if self.may_log() {
             let (caller, address) = (principal.label(), principal.address.map(tracing::field::display));
             tracing::info!(target: AUDIT, caller, address, code = error.code.name(), reason = &*trail::without_credentials(&error.message), "denied");
         }
@@ -421,9 +438,12 @@ impl Authorizer {
             if self.follows_settings { self.settings.current().await? } else { self.settings.last_known() };
         // A revocation also ends a transfer that is under way.
         if let (Some(authenticator), Some(identity)) = (&self.authenticator, &principal.identity) {
-            authenticator.check_authority(identity, &settings.document)?;
+            authenticator.check_authority(&identity.authority, &settings.document)?;
             if let Some(share) = &identity.share {
                 Box::pin(authenticator.shares.confirm(share)).await?;
+            }
+            if let Some(grant) = &identity.grant {
+                Box::pin(grant.confirm(self, &identity.caller, &settings)).await?;
             }
         }
         Ok(settings)
@@ -471,6 +491,17 @@ pub fn refusal(caller: &Caller, action: &Action<'_>, denial: Denial) -> Error {
             Code::Forbidden,
             format!("the type {:?} is not allowed for {name}", action.content_type.unwrap_or_default()),
         ),
+        (Denial::NoGrant, Caller::User { grant: Some(grant), .. }) => (
+            Code::Forbidden,
+            format!(
+                "neither a rule nor the grant as {} of {} allows this user to {verb} {name}",
+                grant.role.name(),
+                grant.path
+            ),
+        ),
+        (Denial::NoGrant, Caller::Link(link)) if link.is_folder && !link.verbs.contains(&action.verb) => {
+            (Code::Forbidden, format!("this link may not {verb} its folder: add a file's name to it"))
+        }
         (Denial::NoGrant, Caller::Anonymous) => {
             (Code::Unauthenticated, format!("a token is needed to {verb} {name}"))
         }

@@ -112,8 +112,8 @@ impl<'a> SettingsEditor<'a> {
             .change("delete bucket", &name, &request_id, &|document| {
                 removed(document.buckets.remove(&name), "bucket")
             })
-            .await?;
-        ShareStore(self.backend.clone()).remove_all(&BucketName::new(&name)?).await.map(|()| changed)
+            .await;
+        ShareStore(self.backend.clone()).remove_all(&BucketName::new(&name)?, changed).await
     }
 
     /// Creates an access key.
@@ -265,7 +265,15 @@ impl<'a> SettingsEditor<'a> {
 
     /// Why a request would be allowed or denied.
     pub async fn explain(&self, request: v1::ExplainRequest) -> Result<v1::ExplainResponse, Error> {
-        explain(self.authorizer, request, self.context.deadline).await
+        explain(self.authorizer, request, None, self.context.deadline).await
+    }
+
+    /// The same for a request that names a grant.
+    pub async fn explain_grant(
+        &self,
+        v1::ExplainGrantRequest { request, id }: v1::ExplainGrantRequest,
+    ) -> Result<v1::ExplainResponse, Error> {
+        explain(self.authorizer, request.unwrap_or_default(), Some(&id), self.context.deadline).await
     }
 
     /// The settings for a backup.
@@ -380,7 +388,7 @@ impl<'a> SettingsEditor<'a> {
             if let (Some(authenticator), Some(identity)) =
                 (&self.authorizer.authenticator, &self.context.principal.identity)
             {
-                authenticator.check_authority(identity, document)?;
+                authenticator.check_authority(&identity.authority, document)?;
             }
             change(document)
         };

@@ -1,9 +1,10 @@
 //! Says why a request would be allowed or denied.
 
 use std::future::ready;
+use std::sync::Arc;
 
 use holdfast_core::access::{
-    Action, Caller, Claims, DEFAULT_ISSUER, Miss, Permit, Rule, Verb, decide, depends_on_acl,
+    Action, Caller, Claims, DEFAULT_ISSUER, Miss, Permit, Rule, Verb, decide, depends_on_acl, takes_over,
 };
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
@@ -15,10 +16,13 @@ use tokio::time::Instant;
 
 use crate::authenticator::TOKEN_BYTES_MAX;
 use crate::authorizer::{Authorizer, refusal};
+use crate::grants::{FoundGrant, split_token};
+use crate::principal::Identity;
 
 pub(crate) async fn explain(
     authorizer: &Authorizer,
     request: v1::ExplainRequest,
+    grant: Option<&str>,
     deadline: Instant,
 ) -> Result<v1::ExplainResponse, Error> {
     let (bucket, verb) = (BucketName::new(&request.bucket)?, request.verb.parse()?);
@@ -26,8 +30,8 @@ pub(crate) async fn explain(
         Some(config) => parse_bucket_config(config)?,
         None => authorizer.settings.read(deadline).await?.policy(bucket.as_str()).clone(),
     };
-    let caller = match caller_of(authorizer, &request).await {
-        Err(error) if error.code == Code::Unauthenticated => {
+    let caller = match caller_of(authorizer, &request, grant).await {
+        Err(error) if matches!(error.code, Code::Unauthenticated | Code::Forbidden) => {
             return Ok(v1::ExplainResponse {
                 allowed: false,
                 lines: vec![format!("denied: {}", error.message)],
@@ -53,6 +57,10 @@ pub(crate) async fn explain(
     };
     let mut lines = vec![match decision {
         _ if has_acl == Some(true) => "allowed by the object's ACL public-read".to_owned(),
+        Ok(Permit { rule: Some(at), is_lent: true, .. }) => {
+            format!("allowed by the grant, which lends its creator's rule {}", at + 1)
+        }
+        Ok(Permit { is_lent: true, .. }) => "allowed by the grant, which an access key made".to_owned(),
         Ok(Permit { rule: Some(at), is_own_only: true, .. }) => {
             format!("allowed by rule {}, if the caller owns the object", at + 1)
         }
@@ -71,6 +79,17 @@ pub(crate) async fn explain(
             .zip(1..)
             .map(|(rule, number)| format!("rule {number}: {}", verdict(rule, &caller, &action))),
     );
+    lines.extend(caller.grant().map(|grant| {
+        let verdict = match (grant.stands(&policy), grant.spans(&action)) {
+            (false, _) => "none of its creator's rules has the verb grant",
+            (_, false) => "the request is outside that",
+            _ if takes_over(&policy, &caller, &action) => {
+                "it replaces nothing where a rule with owner = true covers its user"
+            }
+            _ => "the request is within that",
+        };
+        format!("grant: {} of {:?}; {verdict}", grant.role.name(), grant.path)
+    }));
     lines.extend(policy.rules.is_empty().then(|| format!("bucket {bucket} has no rules")));
     lines.extend(
         (has_acl == Some(false)).then(|| "object_acls: this key has no object with a public ACL".to_owned()),
@@ -86,16 +105,34 @@ async fn is_public(authorizer: &Authorizer, name: ObjectName, deadline: Instant)
     }
 }
 
-async fn caller_of(authorizer: &Authorizer, request: &v1::ExplainRequest) -> Result<Caller, Error> {
-    if !request.token.is_empty() {
+async fn caller_of(
+    authorizer: &Authorizer,
+    request: &v1::ExplainRequest,
+    grant: Option<&str>,
+) -> Result<Caller, Error> {
+    let (named, token) = split_token(&request.token);
+    let identity = identity_of(authorizer, request, token).await?;
+    match grant.map(|id| (&*request.bucket, id)).or(named).or(identity.signed_through()) {
+        Some(named) => Ok(FoundGrant::lend(authorizer, &identity, named).await?.caller),
+        None => Ok(identity.caller.clone()),
+    }
+}
+
+async fn identity_of(
+    authorizer: &Authorizer,
+    request: &v1::ExplainRequest,
+    token: &str,
+) -> Result<Arc<Identity>, Error> {
+    let assumed = |caller| Ok(Arc::new(Identity::new(caller, String::new(), String::new(), None)));
+    if !token.is_empty() {
         let authenticator = authorizer
             .authenticator
             .as_ref()
             .ok_or_else(|| invalid("an open cluster verifies no tokens: give claims"))?;
-        return Ok(authenticator.identify(&request.token, None, |_| ready(Ok(None))).await?.caller.clone());
+        return authenticator.identify(token, None, |_| ready(Ok(None))).await;
     }
     if request.claims.is_empty() {
-        return Ok(Caller::Anonymous);
+        return assumed(Caller::Anonymous);
     }
     let claims = Some(&request.claims)
         .filter(|claims| claims.len() <= TOKEN_BYTES_MAX)
@@ -103,7 +140,7 @@ async fn caller_of(authorizer: &Authorizer, request: &v1::ExplainRequest) -> Res
     let claims = claims
         .ok_or_else(|| invalid(format!("claims must be a JSON object of at most {TOKEN_BYTES_MAX} bytes")))?;
     let issuer = if request.issuer.is_empty() { DEFAULT_ISSUER } else { &request.issuer };
-    Ok(Caller::User { issuer: issuer.to_owned(), claims: user_claims(claims) })
+    assumed(Caller::User { grant: None, issuer: issuer.to_owned(), claims: user_claims(claims) })
 }
 
 fn verdict(rule: &Rule, caller: &Caller, action: &Action<'_>) -> String {

@@ -11,6 +11,7 @@ pub mod editor;
 mod explain;
 #[cfg(fuzzing)]
 pub mod fuzz;
+pub mod grants;
 pub mod info;
 pub mod link;
 pub mod pages;

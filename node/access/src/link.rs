@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use holdfast_core::access::{Caller, Link, View};
+use holdfast_core::access::{Caller, Link, View, folder_mac};
 use holdfast_core::error::Error;
-use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use node_settings::data_key::DataKey;
 use node_settings::document::parse_verbs;
 use prost::Message as _;
@@ -23,7 +23,7 @@ const OWNER_PURPOSE: &str = "holdfast URL owner";
 const SECRET_PURPOSE: &str = "holdfast signer secret";
 
 /// See [`Link`] and [`Identity`] for the fields.
-#[derive(prost::Message)]
+#[derive(Clone, prost::Message)]
 pub struct LinkToken {
     #[prost(string, tag = "1")]
     pub bucket: String,
@@ -59,6 +59,31 @@ pub struct LinkToken {
     /// In place of `owner`, from feature level 4.
     #[prost(bytes = "vec", optional, tag = "14")]
     pub sealed_owner: Option<Vec<u8>>,
+    /// The id of the grant through which it was signed.
+    #[prost(string, optional, tag = "15")]
+    pub through: Option<String>,
+    #[prost(bool, tag = "16")]
+    pub is_folder: bool,
+}
+
+/// What a GET or HEAD names.
+pub enum UrlRead {
+    /// Under `/o/`.
+    Object(ObjectName, View),
+    /// Under `/_s/`, where only the token tells the folder.
+    Folder(BucketName, View),
+}
+
+impl UrlRead {
+    pub(crate) fn bucket(&self) -> &BucketName {
+        let (Self::Object(ObjectName { bucket, .. }, _) | Self::Folder(bucket, _)) = self;
+        bucket
+    }
+
+    pub fn is_resized(&self) -> bool {
+        let (Self::Object(_, view) | Self::Folder(_, view)) = self;
+        !view.image.is_empty()
+    }
 }
 
 impl LinkToken {
@@ -83,16 +108,29 @@ impl LinkToken {
     }
 
     /// The rights of one URL of a signer. `None`: no holder of the grant's secret made this URL, or it is outside the prefix.
-    pub(crate) fn verify_granted(token: &str, key: &DataKey, name: &ObjectName, view: &View) -> Option<Self> {
+    pub(crate) fn verify_granted(token: &str, key: &DataKey, read: &UrlRead) -> Option<Self> {
         let (content, mac) = token.strip_prefix(GRANT_PREFIX)?.split_once('.')?;
         let content = BASE64_URL_SAFE_NO_PAD.decode(content).ok()?;
         let secret = key.mac(SECRET_PURPOSE, &content);
-        if view.mac(secret.as_bytes(), name.key.as_str()) != blake3::Hash::from_hex(mac).ok()? {
+        let (mac, expected, key, view) = match read {
+            UrlRead::Object(name, view) => {
+                (mac, view.mac(secret.as_bytes(), name.key.as_str()), name.key.to_string(), *view)
+            }
+            UrlRead::Folder(..) => {
+                let (mac, folder) = mac.split_once('.')?;
+                let folder = String::from_utf8(BASE64_URL_SAFE_NO_PAD.decode(folder).ok()?)
+                    .ok()
+                    .filter(|folder| folder.ends_with('/'))?;
+                (mac, folder_mac(secret.as_bytes(), &folder), folder, View::default())
+            }
+        };
+        if expected != blake3::Hash::from_hex(mac).ok()? {
             return None;
         }
         let grant = Self::decode(&*content).ok()?;
-        let is_within = grant.bucket == name.bucket.as_str() && name.key.as_str().starts_with(&grant.key);
-        is_within.then(|| Self { key: name.key.as_str().to_owned(), ..grant }.viewing(view))
+        let is_within = grant.bucket == read.bucket().as_str() && key.starts_with(&grant.key);
+        is_within
+            .then(|| Self { key, is_folder: matches!(read, UrlRead::Folder(..)), ..grant }.viewing(&view))
     }
 
     /// The same, for only this version and variant.
@@ -107,14 +145,19 @@ impl LinkToken {
             self.owner.take().map(|owner| key.derived(OWNER_PURPOSE).seal_repeatably(owner.into_bytes()));
     }
 
+    /// See [`Link::rules`].
+    pub(crate) fn rules(&self) -> Option<Vec<(u64, usize)>> {
+        self.rests_on_rules.then(|| self.rules.iter().map(|(id, prefix)| (*id, *prefix as usize)).collect())
+    }
+
     /// `kind` names it in the log.
     pub(crate) fn into_identity(self, key: &DataKey, kind: &str) -> Result<Identity, Error> {
-        let rules = self
-            .rests_on_rules
-            .then(|| self.rules.into_iter().map(|(id, prefix)| (id, prefix as usize)).collect());
+        let rules = self.rules();
         let link = Link {
             bucket: self.bucket,
             key: self.key,
+            is_folder: self.is_folder,
+            grant: None,
             verbs: parse_verbs(&self.verbs)?,
             view: parse_view(&self.version, &self.image)?,
             max_size: self.max_size,
@@ -125,7 +168,7 @@ impl LinkToken {
             .owner
             .or_else(|| String::from_utf8(key.derived(OWNER_PURPOSE).unseal(&self.sealed_owner?)?).ok());
         let identity = Identity::new(Caller::Link(link), label, self.authority, owner);
-        Ok(Identity { expires_unix_ms: self.expires_unix_ms, ..identity })
+        Ok(Identity { expires_unix_ms: self.expires_unix_ms, through: self.through, ..identity })
     }
 }
 
@@ -149,8 +192,11 @@ mod tests {
         let view = View { version: None, image: ImageOptions::default().width(9) };
         let opens = |grant: &str, bucket, object| {
             let token = format!("{grant}.{}", view.mac(&secret, object));
-            let link =
-                LinkToken::verify_granted(&token, &key, &ObjectName::new(bucket, object).unwrap(), &view);
+            let link = LinkToken::verify_granted(
+                &token,
+                &key,
+                &UrlRead::Object(ObjectName::new(bucket, object).unwrap(), view),
+            );
             link.map(|link| (link.key, link.image))
         };
         assert_eq!(opens(&grant, "b", "ann/cat"), Some(("ann/cat".into(), "width=9".into())));
@@ -158,5 +204,16 @@ mod tests {
         assert_eq!(opens(&grant, "c", "ann/cat"), None);
         let (wider, _) = LinkToken { bucket: "b".into(), ..Default::default() }.grant(&key);
         assert_eq!(opens(&wider, "b", "bob/cat"), None);
+        let opens_folder = |folder: &str, mac| {
+            let token = format!("{grant}.{mac}.{}", BASE64_URL_SAFE_NO_PAD.encode(folder));
+            LinkToken::verify_granted(&token, &key, &UrlRead::Folder(BucketName::new("b").unwrap(), view))
+                .is_some()
+        };
+        assert_eq!(
+            ["ann/film/", "ann/film", "bob/"].map(|folder| opens_folder(folder, folder_mac(&secret, folder))),
+            [true, false, false]
+        );
+        assert!(!opens_folder("ann/film/", View::default().mac(&secret, "ann/film/")));
+        assert!(!opens_folder("ann/", folder_mac(&secret, "ann/film/")));
     }
 }

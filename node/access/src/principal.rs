@@ -15,6 +15,7 @@ use node_settings::jwt::claims_bytes;
 
 use crate::AUDIT;
 use crate::admission::Transit;
+use crate::grants::FoundGrant;
 use crate::share_store::FoundShare;
 
 /// Who makes a request, and from where. Only `ObjectApi::admit` makes one that is not anonymous.
@@ -45,7 +46,7 @@ enum Standing {
 }
 
 /// What a verified token stands for.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Identity {
     pub(crate) caller: Caller,
     /// Names it in the log. The same for all tokens of one user.
@@ -59,7 +60,10 @@ pub struct Identity {
     /// When its token expires.
     pub expires_unix_ms: u64,
     /// If it is a share link.
-    pub(crate) share: Option<Box<FoundShare>>,
+    pub(crate) share: Option<Arc<FoundShare>>,
+    /// The id of the grant that its token names. That gives it nothing until `grant` is set.
+    pub(crate) through: Option<String>,
+    pub(crate) grant: Option<Arc<FoundGrant>>,
 }
 
 impl Identity {
@@ -72,6 +76,8 @@ impl Identity {
             owner,
             expires_unix_ms: u64::MAX,
             share: None,
+            through: None,
+            grant: None,
         }
     }
 
@@ -174,6 +180,14 @@ impl Principal {
 
     pub fn caller(&self) -> &Caller {
         self.identity.as_ref().map_or(&Caller::Anonymous, |identity| &identity.caller)
+    }
+
+    /// The prefix of its folder link.
+    pub fn folder(&self) -> Option<&str> {
+        match self.caller() {
+            Caller::Link(link) if link.is_folder => Some(&link.key),
+            _ => None,
+        }
     }
 
     pub fn owner(&self) -> Option<&str> {

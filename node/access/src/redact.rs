@@ -22,12 +22,14 @@ pub fn redact<'a>(
     }
     let (settings, bucket, caller) = (authorizer.settings.last_known(), bucket.as_str(), principal.caller());
     let policy = settings.policy(bucket);
+    let pin = principal.identity().and_then(|identity| identity.grant.as_ref()?.hash());
     for (key, object) in objects {
         let read =
             Action { bucket, key: key.as_str(), verb: Verb::Read, size: 0, content_type: None, origin: None };
-        let may_read = decide(policy, caller, &read)
-            .is_ok_and(|permit| !permit.is_own_only || principal.owns(object))
-            || object.is_public() && depends_on_acl(policy, caller, &read);
+        let may_read = decide(policy, caller, &read).is_ok_and(|permit| {
+            (!permit.is_own_only || principal.owns(object))
+                && (!permit.is_lent || pin.is_none_or(|hash| hash == object.hash))
+        }) || object.is_public() && depends_on_acl(policy, caller, &read);
         if !may_read {
             "application/octet-stream".clone_into(&mut object.content_type);
             object.metadata.clear();

@@ -28,6 +28,7 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
+use crate::grants;
 use crate::link::LinkToken;
 
 pub(crate) const SHARE_PREFIX: &str = "hfl_";
@@ -113,6 +114,8 @@ impl ShareStore {
             ("version", &share.version),
             ("image", &share.image),
             ("pinned", &share.pinned.to_string()),
+            ("folder", &share.folder.to_string()),
+            ("lists", &share.lists.to_string()),
             ("expires", &share.expires_unix_ms.to_string()),
         ];
         let metadata = BTreeMap::from(fields.map(|(name, value)| (name.to_owned(), value.clone())));
@@ -131,21 +134,29 @@ impl ShareStore {
         self.0.delete_row(name_of(key)?, Condition::Always, deadline).await
     }
 
-    /// Revokes the links of a deleted bucket, which would otherwise open the files of the next one with its name.
-    pub async fn remove_all(self, bucket: &BucketName) -> Result<(), Error> {
-        let (prefix, mut next) = (key_of(bucket, ""), Some(String::new()));
+    /// Revokes the links and grants of a deleted bucket, which would otherwise open the files of the next one with its name. Also if
+    /// `deleted` found none: an earlier attempt may have stopped here.
+    pub async fn remove_all<T>(self, bucket: &BucketName, deleted: Result<T, Error>) -> Result<T, Error> {
+        if deleted.as_ref().is_err_and(|error| error.code != Code::NotFound) {
+            return deleted;
+        }
+        let prefixes =
+            [SystemTable::GRANTS, SystemTable::SHARES].map(|table| table.key(&format!("{bucket}:")));
         // It goes on if its caller hangs up.
         let removed = tasks::spawn(async move {
-            while let Some(after) = next {
-                let page = self.page(&prefix, &after, soon()).await?;
-                for some in page.shares.chunks(REMOVED_AT_ONCE) {
-                    try_join_all(some.iter().map(|(key, _)| self.remove(key, soon()))).await?;
+            for prefix in prefixes {
+                let mut next = Some(String::new());
+                while let Some(after) = next {
+                    let page = self.page(&prefix, &after, soon()).await?;
+                    for some in page.shares.chunks(REMOVED_AT_ONCE) {
+                        try_join_all(some.iter().map(|(key, _)| self.remove(key, soon()))).await?;
+                    }
+                    next = page.next_after;
                 }
-                next = page.next_after;
             }
             Ok(())
         });
-        removed.await.unwrap_or(Err(Error::new(Code::OutcomeUnknown, "the node is stopping")))
+        removed.await.unwrap_or(Err(Error::new(Code::OutcomeUnknown, "the node is stopping"))).and(deleted)
     }
 
     pub async fn page(&self, prefix: &str, after: &str, deadline: Instant) -> Result<Page, Error> {
@@ -160,11 +171,11 @@ impl ShareStore {
         Ok(self.0.clock(&SystemTable::SHARES.name("")?).past_unix_ms)
     }
 
-    /// Deletes expired links, and the leases of renames that crashed. Every node does, since the deletes need no agreement.
+    /// Deletes expired links and grants, and the leases of renames that crashed. Every node does, since the deletes need no agreement.
     pub async fn sweep(self) {
         loop {
             sleep(SWEEP_EVERY).await;
-            if let Err(error) = self.sweep_once().await {
+            if let Err(error) = self.sweep_once().await.and(grants::sweep(&self.0).await) {
                 tracing::debug!(%error, "the sweep of expired share links failed; the next one repeats it");
             }
             Workers::did("looked for expired links");
@@ -212,6 +223,8 @@ fn shown(register: &str, mut head: Object) -> v1::Share {
         version: field("version"),
         image: field("image"),
         pinned: field("pinned") == "true",
+        folder: field("folder") == "true",
+        lists: field("lists") == "true",
         expires_unix_ms: field("expires").parse().unwrap_or(0),
         token: String::new(),
         creator: Attribute::OWNER.of(&head.headers).unwrap_or_default().to_owned(),
@@ -219,6 +232,6 @@ fn shown(register: &str, mut head: Object) -> v1::Share {
     }
 }
 
-fn name_of(key: &str) -> Result<ObjectName, Error> {
+pub(crate) fn name_of(key: &str) -> Result<ObjectName, Error> {
     Ok(ObjectName::new(SYSTEM_BUCKET, key)?)
 }

@@ -1,6 +1,6 @@
 //! Signs URLs and makes signers, within the rights of their caller.
 
-use holdfast_core::access::{Action, BucketPolicy, Caller, SignerTerm, Verb, decide};
+use holdfast_core::access::{Caller, SignerTerm, Verb};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, KEY_BYTES_MAX, ObjectName};
@@ -65,6 +65,7 @@ pub async fn create_signer(
     let mut response = v1::CreateSignerResponse {
         expires_unix_ms,
         renew_in_ms: renews_unix_ms - now_unix_ms,
+        has_folders: authorizer.backend.feature_level() >= FeatureLevel::PINS,
         ..Default::default()
     };
     let delegated = delegate(authorizer, context, &BucketName::new(&bucket)?, &prefix, &[Verb::Read]).await?;
@@ -87,6 +88,15 @@ pub fn check_level(authorizer: &Authorizer) -> Result<(), Error> {
     ))
 }
 
+/// Errors unless every node knows grants and folder links.
+pub fn check_level_4(authorizer: &Authorizer) -> Result<(), Error> {
+    authorizer.backend.ready()?;
+    if authorizer.backend.feature_level() >= FeatureLevel::PINS {
+        return Ok(());
+    }
+    Err(invalid("grants and folder links need cluster feature level 4: upgrade every node"))
+}
+
 /// The caller's right to `verbs` on a key or prefix, for a URL to carry. Errors unless it has them all. `None`: the caller has
 /// no token, so the URL needs none.
 pub async fn delegate<'a>(
@@ -99,8 +109,17 @@ pub async fn delegate<'a>(
     // Its holder can read it, so a link names its signer only where it must.
     let mut needs_owner =
         verbs.iter().any(|verb| matches!(verb, Verb::Create | Verb::Replace | Verb::Delete));
+    let mut is_lent = false;
     for verb in verbs {
-        needs_owner |= authorizer.permit(context, bucket, key, &[*verb]).await?.is_own_only;
+        let permit = authorizer.permit(context, bucket, key, &[*verb]).await?;
+        needs_owner |= permit.is_own_only;
+        is_lent |= permit.is_lent;
+    }
+    if is_lent && verbs.iter().any(|verb| matches!(verb, Verb::Share | Verb::Grant)) {
+        return Err(authorizer.logged(
+            &context.principal,
+            Error::new(Code::Forbidden, "a grant's rights cannot be shared further"),
+        ));
     }
     let Some((authenticator, signer)) =
         authorizer.authenticator.as_ref().zip(context.principal.identity.as_ref())
@@ -111,10 +130,7 @@ pub async fn delegate<'a>(
         return Err(authorizer
             .logged(&context.principal, Error::new(Code::Forbidden, "a signed URL cannot sign another")));
     }
-    let action =
-        |&verb| Action { bucket: bucket.as_str(), key, verb, size: 0, content_type: None, origin: None };
-    let rests_on_rules =
-        verbs.iter().any(|verb| decide(&BucketPolicy::default(), &signer.caller, &action(verb)).is_err());
+    let rests_on_rules = !verbs.iter().all(|verb| signer.caller.has_in_scope(bucket.as_str(), key, *verb));
     let settings = authorizer.settings_for(&context.principal, bucket).await?;
     let rules = settings
         .policy(bucket.as_str())
@@ -131,6 +147,7 @@ pub async fn delegate<'a>(
         rests_on_rules,
         rules,
         owner: signer.owner.clone().filter(|_| needs_owner),
+        through: signer.through.clone().filter(|_| is_lent),
         ..LinkToken::default()
     };
     if authorizer.backend.feature_level() >= FeatureLevel::PINS {

@@ -77,6 +77,7 @@ pub async fn backup(
             }
             meter.on_object();
         }
+        draft.summary.grants += crate::grants::save(client, bucket, prefix, &draft.grants_path()).await?;
     }
     if draft.summary.objects == 0 {
         observer.on_warning("the generation holds no objects");

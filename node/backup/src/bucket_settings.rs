@@ -50,6 +50,23 @@ pub(crate) async fn reused(
     Ok(reused)
 }
 
+/// The buckets that have only their name in common with the backup's.
+pub(crate) async fn recreated(
+    client: &Client,
+    json: &str,
+    items: &[holdfast::ImportedSetting],
+) -> Result<Vec<String>, Error> {
+    let (saved, mut buckets) =
+        (serde_json::from_str::<Value>(json).expect("it was JSON"), client.buckets().await?);
+    buckets.retain(|bucket| {
+        saved["buckets"][&bucket.name]["created_unix_ms"] != bucket.created_unix_ms
+            && items
+                .iter()
+                .any(|item| item.skipped.is_some() && item.name.strip_prefix("bucket ") == Some(&bucket.name))
+    });
+    Ok(buckets.into_iter().map(|bucket| bucket.name).collect())
+}
+
 /// Imports a generation's settings. Unless it `may_loosen`, a bucket keeps those that are stricter than the backup's.
 pub(crate) async fn import(
     client: &Client,

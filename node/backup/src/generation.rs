@@ -1,4 +1,4 @@
-//! One generation: a folder with a summary, a manifest, the settings, and the checksums of these three. It is written
+//! One generation: a folder with a summary, a manifest, the settings, any grants, and their checksums. It is written
 //! elsewhere and renamed into place, after everything that it references is durable.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +19,7 @@ use crate::scope::Scope;
 const SUMMARY: &str = "generation.json";
 const OBJECTS: &str = "objects.jsonl";
 const SETTINGS: &str = "settings.json";
+const GRANTS: &str = "grants.txt";
 /// As `b3sum` writes them.
 const SUMS: &str = "B3SUMS";
 /// Several times the largest settings.
@@ -40,6 +41,9 @@ pub struct Summary {
     pub bytes: u64,
     /// Objects that are left out because the cluster could not read them.
     pub failed: u64,
+    /// The grants in its scope.
+    #[serde(default)]
+    pub grants: u64,
 }
 
 /// A finished generation, whose summary is intact.
@@ -106,6 +110,14 @@ impl Generation {
     /// See [`Self::check_manifest`].
     pub(crate) fn entries(&self) -> Result<Entries, Error> {
         Entries::open(&self.path.join(OBJECTS))
+    }
+
+    /// The file of its grants, if it has any. Errors unless that has its checksum.
+    pub(crate) fn grants(&self) -> Result<Option<PathBuf>, Error> {
+        let path = self.path.join(GRANTS);
+        let checked =
+            || check_sum(&self.path, GRANTS, hash_of(&path, |_| {}).required(&path)?).map(|()| path);
+        (self.summary.grants > 0).then(checked).transpose()
     }
 
     pub(crate) fn settings(&self) -> Result<String, Error> {
@@ -232,6 +244,10 @@ impl<'a> Draft<'a> {
         written.and_then(|()| self.objects.write_all(b"\n")).at(&self.path)
     }
 
+    pub(crate) fn grants_path(&self) -> PathBuf {
+        self.path.join(GRANTS)
+    }
+
     pub(crate) fn commit(mut self, settings: &str) -> Result<Generation, Error> {
         self.summary.finished_unix_ms = unix_ms(SystemTime::now());
         let summary = serde_json::to_string_pretty(&self.summary).expect("it is text and numbers") + "\n";
@@ -240,6 +256,9 @@ impl<'a> Draft<'a> {
         for (file, text) in [(SETTINGS, settings), (SUMMARY, &summary)] {
             fs::write(self.path.join(file), text).at(&self.path)?;
             sums += &format!("{}  {file}\n", blake3::hash(text.as_bytes()));
+        }
+        if self.summary.grants > 0 {
+            sums += &format!("{}  {GRANTS}\n", hash_of(&self.grants_path(), |_| {}).at(&self.path)?);
         }
         let generations = self.folder.generations_path();
         fs::write(self.path.join(SUMS), sums)

@@ -11,6 +11,7 @@ mod error;
 mod fetcher;
 mod folder;
 mod generation;
+mod grants;
 mod listing;
 mod manifest;
 mod progress;

@@ -34,6 +34,8 @@ pub struct RestoreOptions {
     pub overwrite: bool,
     /// Also with settings that widen access or delete sooner.
     pub loosen_settings: bool,
+    /// Also its grants, including those that were revoked since.
+    pub grants: bool,
     /// Change nothing.
     pub dry_run: bool,
 }
@@ -58,6 +60,8 @@ pub struct Restored {
     pub changes: BTreeMap<String, Vec<String>>,
     /// Restored objects that an expiry rule deletes at once.
     pub expiring: u64,
+    /// The grants that it has added, with their buckets.
+    pub grants: Vec<(String, holdfast::Grant)>,
 }
 
 enum Outcome {
@@ -78,6 +82,7 @@ pub async fn restore(
 ) -> Result<Restored, Error> {
     let (summary, settings) = (&generation.summary, generation.settings_to_restore(folder, observer)?);
     generation.check_manifest()?;
+    let grants = if options.grants { generation.grants()? } else { None };
     let scope = if options.scope.covers(&summary.scope) { &summary.scope } else { &options.scope };
     client.use_attributes();
     let mut import = ImportOptions::default();
@@ -122,6 +127,19 @@ pub async fn restore(
         imported =
             bucket_settings::import(client, &settings, &import, options.loosen_settings, &reused, parse)
                 .await?;
+    }
+    if let Some(path) = grants {
+        let foreign = bucket_settings::recreated(client, &settings, &imported.settings.items).await?;
+        for bucket in &foreign {
+            observer.on_warning(&format!(
+                "bucket {bucket} was created anew with other settings, so it gets no grants"
+            ));
+        }
+        done.grants =
+            crate::grants::restore(client, &path, scope, &[reused, foreign].concat(), options.dry_run)
+                .await?;
+    } else if summary.grants > 0 {
+        observer.on_warning("the generation's grants are left out: --grants restores them, including any that were revoked since");
     }
     if done.expiring > 0 {
         observer.on_warning(&format!("{} of these objects are past an expiry rule, which deletes them at once: change the rule with `holdfast bucket set`, then restore them", done.expiring));

@@ -74,6 +74,7 @@ impl Verifier<'_> {
     /// Whether its bodies are intact. Errors if its own files are not.
     fn check(&mut self, generation: Generation) -> Result<bool, Error> {
         generation.settings()?;
+        generation.grants()?;
         generation.check_manifest()?;
         let observer = self.meter.observer;
         if let failed @ 1.. = generation.summary.failed {

@@ -14,7 +14,7 @@ use crate::target::Scope;
 /// `holdfast explain`.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Explain {
-    /// read, list, create, replace, delete, share, history or purge
+    /// read, list, create, replace, delete, share, history, purge or grant
     verb: Verb,
     /// The object, or the prefix of a listing
     #[arg(value_name = "BUCKET/KEY")]
@@ -31,6 +31,9 @@ pub struct Explain {
     /// The issuer of --user or --claims
     #[arg(long, default_value = DEFAULT_ISSUER)]
     issuer: String,
+    /// Through the grant with this id
+    #[arg(long, value_name = "ID", requires = "caller")]
+    grant: Option<String>,
     /// The size of the new object
     #[arg(long, value_name = "BYTES", default_value = "0")]
     size: ByteCount,
@@ -64,7 +67,11 @@ impl Explain {
                 .unwrap_or_else(|| holdfast_core::record::CONTENT_TYPE_DEFAULT.to_owned()),
             config: self.rules.as_deref().map(read_config).transpose()?,
         };
-        let explanation = self.connection.client()?.explain(request).await?;
+        let client = self.connection.client()?;
+        let explanation = match &self.grant {
+            Some(id) => client.explain_grant(request, id).await?,
+            None => client.explain(request).await?,
+        };
         if self.json {
             print_json(&serde_json::json!({ "allowed": explanation.allowed, "lines": explanation.lines }))?;
         } else {

@@ -24,7 +24,9 @@ mod each_key;
 mod expire;
 mod explain;
 mod failure;
+mod find;
 mod get;
+mod grant;
 mod hook;
 mod hook_deliveries;
 mod issuer;
@@ -92,6 +94,9 @@ pub enum ClientCommand {
     /// Prints each object's size, time and key. Keys are grouped at slashes, like folders.
     #[command(after_help = EXIT_CODES)]
     Ls(ls::Ls),
+    /// Find objects by name, or the newest ones
+    #[command(after_help = EXIT_CODES)]
+    Find(find::Find),
     /// Show how much a bucket or prefix holds, and rank its folders
     ///
     /// Also prints the quotas that apply to your writes there.
@@ -180,6 +185,11 @@ pub enum ClientCommand {
     /// Create, list and revoke links that last until they are revoked
     #[command(subcommand)]
     Share(share::ShareCommand),
+    /// Share files and folders with users, e-mail addresses and groups
+    #[command(subcommand)]
+    Grant(grant::GrantCommand),
+    /// Show who your token stands for in a bucket
+    Whoami(grant::Whoami),
     /// Send a signed request to your app whenever an object changes
     #[command(subcommand)]
     Hook(hook::HookCommand),
@@ -343,6 +353,9 @@ async fn dispatch(command: ClientCommand) -> ExitCode {
         ClientCommand::Expire(expire) => expire.run().await,
         ClientCommand::Put(put) => put.run().await,
         ClientCommand::Get(get) => get.run().await,
+        ClientCommand::Find(find) => find.run().await,
+        ClientCommand::Grant(grant) => grant.run().await,
+        ClientCommand::Whoami(whoami) => whoami.run().await,
         ClientCommand::Ls(ls) => ls.run().await,
         ClientCommand::Du(du) => du.run().await,
         ClientCommand::Upload(upload) => upload.run().await,

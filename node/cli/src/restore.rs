@@ -29,11 +29,14 @@ pub struct Restore {
     /// With --overwrite, also restore bucket settings that widen access or delete sooner
     #[arg(long, requires = "overwrite")]
     loosen_settings: bool,
+    /// Also restore grants, including any that were revoked since the backup
+    #[arg(long)]
+    grants: bool,
     /// Only print what would be restored
     #[arg(long)]
     dry_run: bool,
     /// Only check the generation's files against their BLAKE3. Needs no cluster
-    #[arg(long, conflicts_with_all = ["overwrite", "dry_run"])]
+    #[arg(long, conflicts_with_all = ["overwrite", "dry_run", "grants"])]
     verify: bool,
     /// Print JSON
     #[arg(long)]
@@ -59,6 +62,7 @@ impl Restore {
             scope,
             overwrite: self.overwrite,
             loosen_settings: self.loosen_settings,
+            grants: self.grants,
             dry_run: self.dry_run,
         };
         let client = self.connection.client()?;
@@ -93,6 +97,9 @@ impl Restore {
                 done.changes.get(&setting.name).into_iter().flatten().map(|change| format!("  {change}\n")),
             );
         }
+        for (bucket, grant) in &done.grants {
+            text += &format!("{verb} grant {}: {}\n", grant.id, super::grant::sentence(bucket, grant));
+        }
         text += &format!(
             "generation {generation}: {verb} {restored} objects, {}; {unchanged} unchanged",
             HumanBytes(done.restored_bytes)
@@ -117,6 +124,7 @@ impl Restore {
             "newer": done.newer,
             "expiring": done.expiring,
             "failed": done.failed,
+            "grants": Vec::from_iter(done.grants.iter().map(|(bucket, grant)| super::grant::row(bucket, grant))),
             "settings": settings.collect::<Vec<_>>(),
         });
         format!("{json}\n")

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use holdfast::{Code, ShareLink, ShareOptions};
+use holdfast::{Code, FolderOptions, ShareLink, ShareOptions};
 use holdfast_core::ids::BucketName;
 use serde_json::{Value, json};
 
@@ -20,6 +20,8 @@ const COLUMNS: [&str; 6] = ["id", "key", "creator", "created", "expires", "pinne
 pub enum ShareCommand {
     /// Print a new link that reads one object until it is revoked
     Create(Create),
+    /// Print a new link that reads all present and later files in a folder
+    Folder(Folder),
     /// List your links, or with an admin key everybody's
     #[command(alias = "ls")]
     List(List),
@@ -48,12 +50,34 @@ pub struct Create {
     addressed: Addressed,
 }
 
+/// `holdfast share folder`.
+#[derive(Args, Clone, Debug)]
+pub struct Folder {
+    /// The folder
+    #[arg(value_name = "BUCKET/PREFIX/")]
+    scope: Scope,
+    /// How long the link is valid, such as 30d, or a date [default: until it is revoked]
+    #[arg(long, value_name = "TIME", value_parser = super::moment::parse_lifetime)]
+    expires_in: Option<Duration>,
+    /// Also show the names of its files
+    #[arg(long)]
+    list: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    addressed: Addressed,
+}
+
 /// `holdfast share list`.
 #[derive(Args, Clone, Debug)]
 pub struct List {
     /// The bucket and an optional key prefix
     #[arg(value_name = "BUCKET[/PREFIX]")]
     scope: Scope,
+    /// Everybody's links, if you have the verb grant there
+    #[arg(long)]
+    all: bool,
     /// Print a JSON array, with each link's URL
     #[arg(long)]
     json: bool,
@@ -90,24 +114,37 @@ impl ShareCommand {
                 }
                 let link = client.share(target.bucket(), target.key(), options).await;
                 let link = link.map_err(Failure::of_settings)?;
-                if let Some(unix_ms) = link.expires_unix_ms.filter(|_| !json) {
-                    eprintln!("expires {}", time_text(unix_ms));
-                }
+
                 if *pin && !link.pinned {
                     eprintln!(
                         "warning: pins need a secured cluster at feature level 4, so this link also ends when the metadata changes"
                     );
                 }
-                if link.creator.is_none() {
-                    eprintln!(
-                        "warning: this cluster is open, so the URL will still work after it is revoked"
-                    );
-                }
-                report(&format!("{}\n", if *json { row(&link).to_string() } else { link.url }));
+                print_link(link, *json);
+
                 Ok(())
             }
-            Self::List(List { scope: Scope { bucket, prefix }, json, addressed }) => {
-                let links = addressed.client()?.shares(bucket.as_str(), prefix).await?;
+            Self::Folder(Folder { scope: Scope { bucket, prefix }, expires_in, list, json, addressed }) => {
+                let mut options = FolderOptions::default();
+                (options.list, options.expires_in) = (*list, *expires_in);
+                let link = addressed
+                    .client()?
+                    .share_folder(bucket.as_str(), prefix, options)
+                    .await
+                    .map_err(Failure::of_settings)?;
+                eprintln!(
+                    "anybody with this link reads every present and later file under {bucket}/{prefix}"
+                );
+                print_link(link, *json);
+                Ok(())
+            }
+            Self::List(List { scope: Scope { bucket, prefix }, all, json, addressed }) => {
+                let (client, bucket) = (addressed.client()?, bucket.as_str());
+                let links = if *all {
+                    client.all_shares(bucket, prefix).await?
+                } else {
+                    client.shares(bucket, prefix).await?
+                };
                 print_rows(links.iter().map(row).collect(), &COLUMNS, *json)
             }
             Self::Revoke(Revoke { bucket, link, connection }) => {
@@ -121,6 +158,16 @@ impl ShareCommand {
     }
 }
 
+fn print_link(link: ShareLink, json: bool) {
+    if let Some(unix_ms) = link.expires_unix_ms.filter(|_| !json) {
+        eprintln!("expires {}", time_text(unix_ms));
+    }
+    if link.creator.is_none() {
+        eprintln!("warning: this cluster is open, so the URL will still work after it is revoked");
+    }
+    report(&format!("{}\n", if json { row(&link).to_string() } else { link.url }));
+}
+
 /// A token is `hfl_ID_MAC`.
 fn id_in(link: &str) -> &str {
     link.rsplit_once("hfl_").and_then(|(_, token)| token.split('_').next()).unwrap_or(link.trim())
@@ -132,6 +179,8 @@ fn row(link: &ShareLink) -> Value {
         "key": link.key,
         "version": link.version.map(|version| version.to_text()),
         "pinned": link.pinned,
+        "folder": link.folder,
+        "lists": link.lists,
         "image": link.image.to_query(),
         "url": link.url,
         "creator": link.creator,

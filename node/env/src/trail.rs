@@ -157,7 +157,7 @@ pub fn note_failure(status: u16, describe: impl FnOnce() -> (Cow<'static, str>, 
 pub fn without_credentials(text: &str) -> Cow<'_, str> {
     /// Shorter than any token or signature.
     const CREDENTIAL_BYTES_MIN: usize = 20;
-    let starts = ["hfs_", "hfg_", "hfl_", "hfk_", "token=", "Signature=", "Signature%"]
+    let starts = ["hfs_", "hfg_", "hfl_", "hfk_", "hfa_", "hfi_", "token=", "Signature=", "Signature%"]
         .into_iter()
         .flat_map(|mark| text.match_indices(mark));
     let word = |at: usize| at..text[at..].find(' ').map_or(text.len(), |bytes| at + bytes);

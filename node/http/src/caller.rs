@@ -9,6 +9,7 @@ use node_env::Listener;
 use node_objects::{Principal, RequestContext, is_url_token};
 
 use super::connection_limit::{Limited, Seats};
+use super::object_path::folder_parts;
 use super::transit::transit_of;
 
 /// The other end of a request's connection, among its extensions.
@@ -71,6 +72,9 @@ impl TrustedProxies {
 
 /// The bearer token, or that of a signed URL or share link. Other tokens do not belong in URLs, which end up in logs and histories.
 pub fn token_of<B>(request: &Request<B>) -> Option<&str> {
+    if let Some([_, token, _]) = folder_parts(request.uri().path()) {
+        return is_url_token(token).then_some(token);
+    }
     let mut parameters = request.uri().query().unwrap_or_default().split('&');
     let signed =
         parameters.find_map(|parameter| parameter.strip_prefix("token=").filter(|token| is_url_token(token)));

@@ -11,11 +11,18 @@ pub enum Target {
     Bucket(BucketName),
     /// `/o/{bucket}/{key…}`.
     Object(ObjectName),
+    /// `/_s/{bucket}/{token}/{path…}`, with the path below the folder.
+    InFolder(BucketName, String),
 }
 
 impl Target {
-    /// From a raw path that starts with `/o`.
+    /// From a raw path that starts with `/o` or `/_s/`.
     pub fn parse(path: &str) -> Result<Self, Error> {
+        if path.starts_with("/_s/") {
+            let [bucket, _, below] =
+                folder_parts(path).ok_or(Invalid::new("a folder link needs a / after its token"))?;
+            return Ok(Self::InFolder(BucketName::new(bucket)?, decode(below)?));
+        }
         let rest = path.strip_prefix("/o").unwrap_or_default().strip_prefix('/').unwrap_or_default();
         let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
         let bucket = decode(bucket)?;
@@ -24,6 +31,12 @@ impl Target {
         }
         Ok(Self::Object(ObjectName::new(&bucket, &decode(key)?)?))
     }
+}
+
+/// The bucket, the token and the rest of a folder link's path.
+pub(crate) fn folder_parts(path: &str) -> Option<[&str; 3]> {
+    let mut parts = path.strip_prefix("/_s/")?.splitn(3, '/');
+    Some([parts.next()?, parts.next()?, parts.next()?])
 }
 
 /// Percent-decodes. Errors where a `%` is not followed by two hex digits, or where the bytes are not UTF-8.

@@ -7,7 +7,7 @@ pub enum Route {
     Objects(Rpc),
     /// Another gRPC service: `Cluster`, health, reflection, or an unknown one.
     OtherGrpc,
-    /// `/o/…`.
+    /// `/o/…`, and the `/_s/…` of folder links.
     Plain,
     /// `/healthz`.
     Health,
@@ -101,7 +101,7 @@ pub fn route(path: &str) -> Route {
         }
         "/metrics" => Route::Metrics,
         "/o" => Route::Plain,
-        _ if path.starts_with("/o/") => Route::Plain,
+        _ if path.starts_with("/o/") || path.starts_with("/_s/") => Route::Plain,
         _ if path.starts_with("/holdfast.v1.") || path.starts_with("/grpc.") => Route::OtherGrpc,
         _ => Route::Page,
     }

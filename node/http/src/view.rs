@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use holdfast_core::access::View;
 use holdfast_core::error::Error;
-use holdfast_core::ids::ObjectName;
 use http::{Method, Request};
+use node_objects::UrlRead;
 
 use super::object_path::Target;
 
@@ -22,18 +22,21 @@ pub fn view_of(query: Option<&str>) -> Result<View, Error> {
     Ok(view)
 }
 
-/// What a request to `/o/` reads. `None`: it has no query, or is no read of an object.
-pub fn read_of<B>(request: &Request<B>) -> Result<Option<(ObjectName, View)>, Error> {
+/// What a request to `/o/` or `/_s/` reads. `None`: its URL cannot have a token, or is no read of an object.
+pub fn read_of<B>(request: &Request<B>) -> Result<Option<UrlRead>, Error> {
     let uri = request.uri();
-    if uri.query().is_none() || !matches!(*request.method(), Method::GET | Method::HEAD) {
+    if uri.query().is_none() && !uri.path().starts_with("/_s/")
+        || !matches!(*request.method(), Method::GET | Method::HEAD)
+    {
         return Ok(None);
     }
     match Target::parse(uri.path())? {
-        Target::Object(name) => Ok(Some((name, view_of(uri.query())?))),
+        Target::Object(name) => Ok(Some(UrlRead::Object(name, view_of(uri.query())?))),
+        Target::InFolder(bucket, _) => Ok(Some(UrlRead::Folder(bucket, view_of(uri.query())?))),
         Target::Bucket(_) => Ok(None),
     }
 }
 
-pub(crate) fn parameter<'a>(query: Option<&'a str>, wanted: &str) -> Option<Cow<'a, str>> {
+pub fn parameter<'a>(query: Option<&'a str>, wanted: &str) -> Option<Cow<'a, str>> {
     Some(form_urlencoded::parse(query?.as_bytes()).find(|(name, _)| name == wanted)?.1)
 }

@@ -143,8 +143,8 @@ impl<'a> Buckets<'a> {
             Some(stored) if stored.config.is_empty() && stored.attributes.is_empty() => Ok(()),
             Some(_) => self.authorizer.check_editor(self.context),
         };
-        self.editor.change("delete bucket", bucket.as_str(), &self.request_id(), &remove).await?;
-        ShareStore(self.backend.clone()).remove_all(bucket).await
+        let deleted = self.editor.change("delete bucket", bucket.as_str(), &self.request_id(), &remove).await;
+        ShareStore(self.backend.clone()).remove_all(bucket, deleted.map(drop)).await
     }
 
     /// A document on the bucket, from the cached settings. It is not authorized: CORS preflights have no caller.

@@ -33,7 +33,9 @@ pub use node_access::context::RequestContext;
 pub use node_access::editor::SettingsEditor;
 #[cfg(fuzzing)]
 pub use node_access::fuzz;
+pub use node_access::grants::Grants;
 pub use node_access::info::{info_for, infos_for, object_info, object_infos, s3_etag};
+pub use node_access::link::UrlRead;
 pub use node_access::pages::AdminOrigins;
 pub use node_access::principal::{Principal, network_of};
 pub use node_access::receivers::{HookHosts, Post, Posted};

@@ -1,6 +1,7 @@
 //! Every call that a front end can make on objects. Each is authorized here, before the backend sees it.
 
 mod chunks;
+mod find;
 mod hooks;
 mod reads;
 
@@ -9,7 +10,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
-use holdfast_core::access::{Verb, View};
+use holdfast_core::access::Verb;
+use holdfast_core::access::View;
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
@@ -24,6 +26,8 @@ use node_access::admission::Budgets;
 use node_access::admission::limiter::{Admission, Limiter};
 use node_access::authorizer::{Authorizer, Intent};
 use node_access::context::RequestContext;
+use node_access::grants::Grants;
+use node_access::link::UrlRead;
 use node_access::principal::Principal;
 use node_access::reach::Reach;
 use node_access::redact::redact;
@@ -148,7 +152,7 @@ impl ObjectApi {
         token: Option<&str>,
         slots: u32,
     ) -> Result<Admission, Error> {
-        self.admit_read(principal, token, None, slots).await
+        self.admit_url(principal, token, None, slots).await
     }
 
     /// As [`Self::admit`]. The token of a signer or of a share link holds only with the `read` that its URL names.
@@ -157,6 +161,23 @@ impl ObjectApi {
         principal: &mut Principal,
         token: Option<&str>,
         read: Option<&(ObjectName, View)>,
+        slots: u32,
+    ) -> Result<Admission, Error> {
+        self.admit_url(
+            principal,
+            token,
+            read.map(|(name, view)| UrlRead::Object(name.clone(), *view)).as_ref(),
+            slots,
+        )
+        .await
+    }
+
+    /// The same, for folder links too.
+    pub async fn admit_url(
+        &self,
+        principal: &mut Principal,
+        token: Option<&str>,
+        read: Option<&UrlRead>,
         slots: u32,
     ) -> Result<Admission, Error> {
         self.authorizer.admit(&self.limiter, principal, token, read, slots).await
@@ -226,6 +247,15 @@ impl ObjectApi {
     /// The calls on share links.
     pub fn shares(&self) -> &Shares {
         &self.shares
+    }
+
+    /// The calls on a bucket's grants.
+    pub async fn grants<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        bucket: &str,
+    ) -> Result<Grants<'a>, Error> {
+        Grants::for_call(&self.authorizer, &self.limiter, context, bucket).await
     }
 
     /// The calls on old versions, the trash and locks.

@@ -1,12 +1,13 @@
-//! Share links: URLs that read one object until they are revoked. Each use looks its link up, so a revocation needs no wait.
+//! Share links: URLs that read one object or folder until they are revoked. Each use looks its link up, so a revocation needs no wait.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use holdfast_core::access::{Action, Caller, Denial, Verb, decide};
+use holdfast_core::access::{Action, Caller, Denial, Verb, View, decide};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName, OpId};
+use holdfast_core::record::Record;
 use holdfast_proto::v1;
 use node_access::admission::limiter::Limiter;
 use node_access::authenticator::lasting_authority;
@@ -15,7 +16,7 @@ use node_access::context::RequestContext;
 use node_access::link::{LinkToken, parse_view};
 use node_access::principal::Principal;
 use node_access::share_store::{Page, ShareStore, has_expired, key_of, token_of};
-use node_access::signer::{check_level, delegate};
+use node_access::signer::{check_level, check_level_4, delegate};
 use node_backend::page_token::{decode_page_token, encode_page_token};
 use node_backend::request::{VERSION_GONE, invalid};
 
@@ -46,18 +47,57 @@ impl Shares {
         self.store.clone().sweep()
     }
 
+    /// Its step for grants, which the simulator takes without waiting an hour. Answers how many of their registers remain.
+    pub async fn sweep_grants(&self) -> Result<usize, Error> {
+        node_access::grants::sweep(&self.store.0).await
+    }
+
     /// Makes a link to an existing object.
     pub async fn create(
         &self,
         context: &RequestContext,
         request: v1::CreateShareRequest,
     ) -> Result<v1::Share, Error> {
+        self.make(context, request, None).await
+    }
+
+    /// Makes a link to all present and later objects under a prefix.
+    pub async fn create_folder(
+        &self,
+        context: &RequestContext,
+        request: v1::CreateFolderShareRequest,
+    ) -> Result<v1::Share, Error> {
+        let v1::CreateFolderShareRequest { request_id, bucket, prefix: key, expires_in_s, list } = request;
+        check_level_4(&self.authorizer)?;
+        if !key.ends_with('/') {
+            return Err(invalid("a folder's prefix ends with /"));
+        }
+        if list && !self.authorizer.is_enforced {
+            return Err(invalid("a folder link with a listing needs a cluster that enforces access"));
+        }
+        self.make(
+            context,
+            v1::CreateShareRequest { request_id, bucket, key, expires_in_s, ..Default::default() },
+            Some(list),
+        )
+        .await
+    }
+
+    /// `folder`: if the key is a prefix, whether the link lists it.
+    async fn make(
+        &self,
+        context: &RequestContext,
+        request: v1::CreateShareRequest,
+        folder: Option<bool>,
+    ) -> Result<v1::Share, Error> {
         let v1::CreateShareRequest { request_id, bucket, key, version, expires_in_s, image, pin } = request;
         let (name, mut view) = (ObjectName::new(&bucket, &key)?, parse_view(&version, &image)?);
         let (authorizer, principal, backend) = (&self.authorizer, &context.principal, &self.store.0);
         // First, because no rule can have the verb before that.
         check_level(authorizer)?;
-        let delegated = delegate(authorizer, context, &name.bucket, &key, &[Verb::Share, Verb::Read]).await?;
+        let (folder, lists) = (folder.is_some(), folder == Some(true));
+        let verbs = Vec::from_iter([Verb::Share, Verb::Read].into_iter().chain(lists.then_some(Verb::List)));
+        let delegated = delegate(authorizer, context, &name.bucket, &key, &verbs).await?;
         let request_id =
             OpId::from_slice(&request_id).map_err(|_| invalid("request_id must have 16 bytes"))?;
         if expires_in_s > LIFETIME_S_MAX {
@@ -71,20 +111,19 @@ impl Shares {
         if let Some(share) = self.store.made_before(&key_of(&name.bucket, &start), context.deadline).await? {
             return Ok(self.with_token(&name.bucket, share));
         }
-        let record = backend.head(name.clone(), context.deadline).await?;
-        for verb in [Verb::Share, Verb::Read] {
-            authorizer.reach(context, &name, verb).await?.check(&name, &record)?;
-        }
-        if view.version.is_some_and(|version| version != record.version) {
-            return Err(VERSION_GONE);
-        }
-        if !view.image.is_empty() {
-            check_resizable(&**backend, &name, context.deadline).await?;
-        }
+
         let pinned = pin && has_pins && delegated.is_some() && authorizer.is_enforced;
-        let hash = record.object().filter(|_| pinned).map(|object| object.hash.to_vec()).unwrap_or_default();
-        if pin {
-            view.version = (!pinned).then_some(record.version);
+        let mut hash = Vec::new();
+        if folder {
+            for verb in verbs {
+                authorizer.check(context, &name.bucket, &key, &[verb]).await?;
+            }
+        } else {
+            let record = self.shared_object(context, &name, &view).await?;
+            hash.extend(record.object().filter(|_| pinned).into_iter().flat_map(|object| object.hash));
+            if pin {
+                view.version = (!pinned).then_some(record.version);
+            }
         }
         self.make_space(context, &name.bucket).await?;
         let expires = (expires_in_s > 0).then(|| self.store.0.ambient().unix_ms() + 1000 * expires_in_s);
@@ -93,13 +132,21 @@ impl Shares {
         // Without an authority, a link that was made while access was open opens nothing later.
         let rights = delegated.map(|(rights, _)| rights).unwrap_or_default();
         let authority = principal.identity().map(lasting_authority).unwrap_or_default();
-        let rights = LinkToken { authority, hash, expires_unix_ms: expires.unwrap_or(u64::MAX), ..rights }
-            .viewing(&view);
+        let rights = LinkToken {
+            authority,
+            hash,
+            is_folder: folder,
+            expires_unix_ms: expires.unwrap_or(u64::MAX),
+            ..rights
+        }
+        .viewing(&view);
         let share = v1::Share {
             id: start + &blake3::hash(&self.store.0.fresh_upload_id().to_bytes()).to_hex()[..ID_DIGITS[2]],
             key,
             version: rights.version.clone(),
             pinned,
+            folder,
+            lists,
             image: view.image.to_query(),
             creator: principal.owner().unwrap_or_default().to_owned(),
             expires_unix_ms: expires.unwrap_or(0),
@@ -109,14 +156,61 @@ impl Shares {
         Ok(self.with_token(&name.bucket, share))
     }
 
+    /// Errors unless the caller may share the object in this view.
+    async fn shared_object(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        view: &View,
+    ) -> Result<Record, Error> {
+        let (authorizer, backend) = (&self.authorizer, &self.store.0);
+        let record = backend.head(name.clone(), context.deadline).await?;
+        for verb in [Verb::Share, Verb::Read] {
+            authorizer.reach(context, name, verb).await?.check(name, &record)?;
+        }
+        if view.version.is_some_and(|version| version != record.version) {
+            return Err(VERSION_GONE);
+        }
+        if !view.image.is_empty() {
+            check_resizable(&**backend, name, context.deadline).await?;
+        }
+        Ok(record)
+    }
+
+    /// One page of everybody's links, for a holder of `grant`, who may lack the right to read them.
+    pub async fn list_all(
+        &self,
+        context: &RequestContext,
+        request: v1::ListSharesRequest,
+    ) -> Result<v1::ListSharesResponse, Error> {
+        self.authorizer
+            .check(context, &BucketName::new(&request.bucket)?, &request.prefix, &[Verb::Grant])
+            .await?;
+        let mut page = self.list_among(context, request, Default::default()).await?;
+        for share in page.shares.iter_mut().filter(|share| Some(&*share.creator) != context.principal.owner())
+        {
+            share.token.clear();
+        }
+        Ok(page)
+    }
+
     /// One page of the caller's links, or of everybody's for an administrator.
     pub async fn list(
         &self,
         context: &RequestContext,
         request: v1::ListSharesRequest,
     ) -> Result<v1::ListSharesResponse, Error> {
+        let starts = self.visible_to(context, &BucketName::new(&request.bucket)?).await?;
+        self.list_among(context, request, starts).await
+    }
+
+    async fn list_among(
+        &self,
+        context: &RequestContext,
+        request: v1::ListSharesRequest,
+        starts: [String; 2],
+    ) -> Result<v1::ListSharesResponse, Error> {
         let bucket = BucketName::new(&request.bucket)?;
-        let starts = self.visible_to(context, &bucket).await?;
         let scope = key_of(&bucket, &starts[1]);
         let after = match &*request.page_token {
             "" => String::new(),
@@ -145,9 +239,17 @@ impl Shares {
             return Err(invalid("not the id of a share link: pass one exactly as it was returned"));
         }
         if !visible.iter().any(|start| id.starts_with(start)) {
-            let refusal =
-                Error::new(Code::Forbidden, "only its creator or an admin key may revoke a share link");
-            return Err(self.authorizer.logged(principal, refusal));
+            let found = self.store.page(&key_of(&bucket, &id), "", context.deadline).await?.shares;
+            let Some((_, share)) = found.first() else {
+                return Ok(v1::RevokeShareResponse { revoked: false });
+            };
+            if !self.authorizer.has(context, &bucket, &share.key, Verb::Grant).await? {
+                let refusal = Error::new(
+                    Code::Forbidden,
+                    "only its creator, an admin key or a holder of the verb grant may revoke a share link",
+                );
+                return Err(self.authorizer.logged(principal, refusal));
+            }
         }
         let revoked = self.store.remove(&key_of(&bucket, &id), context.deadline).await?;
         if revoked && visible[0].is_empty() {

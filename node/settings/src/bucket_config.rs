@@ -2,11 +2,14 @@
 //!
 //! Every check runs inside deserialization, so that the parser's error names the line.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::str::FromStr;
 
-use holdfast_core::access::{Acl, BucketPolicy, Claims, DEFAULT_ISSUER, Limits, Pattern, Rule, Verb};
+use holdfast_core::access::{
+    Acl, BucketPolicy, Claims, DEFAULT_ISSUER, GrantClaims, Limits, Pattern, Rule, Verb,
+};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::image::{ImageSize, ImageSizes};
 use node_backend::request::invalid;
@@ -51,6 +54,7 @@ pub fn parse_bucket_config(text: &str) -> Result<BucketPolicy, Error> {
         cors_origins,
         image_sizes: config.image_sizes,
         limits: limits(config.max_size, config.types, config.quota),
+        grants: config.grants.map(|grants| grants.0).unwrap_or_default(),
         undo: undo_policy(config.versioning, config.trash, config.lock, config.expire)?,
         rules: config.allow.into_iter().map(|rule| rule.0).collect(),
     })
@@ -95,7 +99,22 @@ struct Config {
     trash: Option<Age>,
     lock: Option<Checked<LockConfig>>,
     expire: Vec<Checked<ExpiryConfig>>,
+    grants: Option<Checked<GrantsConfig>>,
     allow: Vec<Checked<RuleConfig>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct GrantsConfig {
+    email: Option<EmailConfig>,
+    groups: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = r#"{ claim = "email", verified = "email_verified" }"#)]
+struct EmailConfig {
+    claim: String,
+    verified: String,
 }
 
 #[derive(Deserialize)]
@@ -148,6 +167,21 @@ impl<'de, T: Check + Deserialize<'de>> serde::de::Visitor<'de> for TableVisitor<
     }
 }
 
+impl Check for GrantsConfig {
+    type Value = GrantClaims;
+
+    fn checked(self) -> Result<GrantClaims, &'static str> {
+        let claims =
+            GrantClaims { email: self.email.map(|email| [email.claim, email.verified]), groups: self.groups };
+        let names =
+            BTreeSet::from_iter(claims.names().filter(|name| !name.is_empty() && name.trim() == *name));
+        if names.len() < claims.names().count() {
+            return Err("[grants] names each claim once, without spaces around it");
+        }
+        Ok(claims)
+    }
+}
+
 impl Check for RuleConfig {
     type Value = Rule;
 
@@ -167,6 +201,9 @@ impl Check for RuleConfig {
             return Err(
                 "a rule with owner = true cannot list, since a listing shows every key under its prefix: allow list in another rule, or give each user a prefix",
             );
+        }
+        if (anonymous || owner) && self.verbs.iter().any(|verb| verb.0 == Verb::Grant) {
+            return Err("a rule with anonymous = true or owner = true cannot grant: give each user a prefix");
         }
         if self.verbs.is_empty() {
             return Err("a rule needs at least one verb");
@@ -276,6 +313,9 @@ mod tests {
             ("prefix = ''\nverbs = ['read']\nowner = 'ann'", 7, "boolean"),
             ("prefix = ''\nverbs = ['share']\nanonymous = true", 4, "cannot share"),
             ("verbs = ['read']", 4, "prefix"),
+            ("prefix = ''\nverbs = ['grant']\nowner = true", 4, "cannot grant"),
+            ("prefix = ''\nverbs = ['grant']\n[grants]\nemail = { claim = 'email' }", 8, "verified"),
+            ("prefix = ''\nverbs = ['grant']\n[grants]\ngroups = ['teams ']", 7, "spaces"),
         ] {
             let message = parse_bucket_config(&format!("{RULE}[[allow]]\n{mistake}")).unwrap_err().message;
             assert!(message.contains(&format!("line {line}:")) && message.contains(says), "{message}");

@@ -151,8 +151,12 @@ impl Snapshot {
             .map(|(name, bucket)| Ok((name.clone(), policy(name, bucket)?)))
             .collect::<Result<_, Error>>()?;
         let rules = policies.values().flat_map(|policy| &policy.rules);
-        let used_claims =
-            rules.flat_map(|rule| rule.claims.keys().chain(rule.prefix.claims())).cloned().collect();
+        let used_claims = rules
+            .flat_map(|rule| rule.claims.keys().chain(rule.prefix.claims()))
+            .chain(policies.values().flat_map(|policy| policy.grants.names()))
+            .cloned()
+            .chain(["sub".to_owned()])
+            .collect();
         Ok(Self { used_claims, version, bytes: 0, document, policies, unconfigured: BucketPolicy::default() })
     }
 
@@ -160,7 +164,7 @@ impl Snapshot {
         Self { bytes, ..self }
     }
 
-    /// Whether any rule of any bucket looks at this claim.
+    /// Whether any rule or grant of any bucket looks at this claim.
     pub fn uses_claim(&self, name: &str) -> bool {
         self.used_claims.contains(name)
     }

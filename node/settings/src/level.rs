@@ -49,10 +49,24 @@ pub(crate) fn check_level(document: &Value, level: FeatureLevel) -> Result<(), E
 
 fn field_of_level_4(document: &Value) -> Option<&'static str> {
     let mut keys = document["keys"].as_object().into_iter().flat_map(|keys| keys.values());
-    let of_key = |key: &Value| {
-        key.get("expires_unix_ms").map(|_| "expires").or((key["role"] == "backup").then_some("backup"))
+    let of_verbs = |table: &Value| table["verbs"].as_array()?.contains(&"grant".into()).then_some("grant");
+    let mut configs =
+        document["buckets"].as_object().into_iter().flat_map(|buckets| buckets.values()).map(config_of);
+    let of_config = |config: Value| {
+        config
+            .get("grants")
+            .map(|_| "grants")
+            .or_else(|| config["allow"].as_array()?.iter().find_map(of_verbs))
     };
-    keys.find_map(of_key).or(document.get("backups").map(|_| "backups"))
+    let of_key = |key: &Value| {
+        key.get("expires_unix_ms")
+            .map(|_| "expires")
+            .or((key["role"] == "backup").then_some("backup"))
+            .or(of_verbs(key))
+    };
+    keys.find_map(of_key)
+        .or_else(|| configs.find_map(of_config))
+        .or(document.get("backups").map(|_| "backups"))
 }
 
 /// Errors with the first duration or date whose spelling 0.2.0 refuses.
@@ -132,11 +146,14 @@ mod tests {
         "[[allow]]\nprefix = 'a/'\nverbs = ['read']\nmax-size = 1\nclaims = { any.name = 1 }\n";
 
     #[test]
-    fn backups_and_expiring_keys_wait_for_level_4() {
+    fn backups_grants_and_expiring_keys_wait_for_level_4() {
         for document in [
             json!({ "keys": { "k": { "role": "backup" } } }),
             json!({ "keys": { "k": { "expires_unix_ms": 1 } } }),
             json!({ "backups": { "": 1 } }),
+            json!({ "keys": { "k": { "verbs": ["grant"] } } }),
+            with_config("[grants]"),
+            with_config("[[allow]]\nverbs = ['grant']"),
         ] {
             let levels = [FeatureLevel::HEADERS, FeatureLevel::USAGE, FeatureLevel::PINS];
             assert_eq!(levels.map(|level| check_level(&document, level).is_ok()), [false, false, true]);

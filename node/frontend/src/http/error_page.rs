@@ -10,7 +10,7 @@ use tonic::body::Body;
 
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; sandbox";
 const STYLE: &str = ":root{color-scheme:light dark}body{font:1.1rem/1.5 system-ui,sans-serif;max-width:34rem;margin:20vh auto;\
-    padding:0 1.5rem}h1{font-size:1.5rem}small{opacity:.75;overflow-wrap:anywhere}";
+    padding:0 1.5rem;overflow-wrap:anywhere}li{margin:.5rem 0}h1{font-size:1.5rem}small{opacity:.75}";
 
 /// Whether a browser will show the response. `Accept` alone does not tell: Java's HTTP client lists HTML too.
 pub(super) fn is_navigation<B>(request: &Request<B>) -> bool {
@@ -23,10 +23,17 @@ pub(super) fn is_navigation<B>(request: &Request<B>) -> bool {
 
 /// The usual JSON, or for a navigation a page with the same status and headers.
 pub(super) fn reply(error: &Error, is_navigation: bool) -> Response<Body> {
-    let mut response = node_http::reply::error(error);
-    if !is_navigation {
-        return response;
+    let response = node_http::reply::error(error);
+    if is_navigation {
+        let (title, content) = page(error);
+        as_page(response, title, &content)
+    } else {
+        response
     }
+}
+
+/// Makes a page without scripts the response's body. `content` is HTML.
+pub(super) fn as_page(mut response: Response<Body>, title: &str, content: &str) -> Response<Body> {
     for (name, value) in [
         (CONTENT_TYPE, "text/html; charset=utf-8"),
         (CONTENT_SECURITY_POLICY, POLICY),
@@ -35,14 +42,28 @@ pub(super) fn reply(error: &Error, is_navigation: bool) -> Response<Body> {
     ] {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
-    response.map(|_| Body::new(Full::from(page(error))))
+    let title = escaped(title);
+    let page = format!(
+        "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
+         <title>{title}</title><style>{STYLE}</style><h1>{title}</h1>{content}</html>\n"
+    );
+    response.map(|_| Body::new(Full::from(page)))
 }
 
-fn page(error: &Error) -> String {
+/// For an element's content.
+pub(super) fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+}
+
+fn page(error: &Error) -> (&'static str, String) {
     const ASK: &str = "Ask the person who sent it for a new one.";
     let (title, advice) = match error.code {
-        Code::Unauthenticated if error.message.ends_with("has expired") => ("This link has expired", ASK),
-        Code::Unauthenticated if error.message.ends_with("was revoked") => ("This link was withdrawn", ASK),
+        Code::Unauthenticated | Code::Forbidden if error.message.ends_with("has expired") => {
+            ("This link has expired", ASK)
+        }
+        Code::Unauthenticated | Code::Forbidden if error.message.ends_with("was revoked") => {
+            ("This link was withdrawn", ASK)
+        }
         Code::Forbidden if error.message.contains("image_sizes") => {
             ("This picture size is not available", "Open the link as you received it.")
         }
@@ -54,11 +75,6 @@ fn page(error: &Error) -> String {
         _ => ("This file cannot be shown", "The reason is below."),
     };
     // The message can contain a key, which the link's author chose.
-    let cause =
-        without_credentials(&error.message).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    format!(
-        "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
-         <title>{title}</title><style>{STYLE}</style><h1>{title}</h1><p>{advice}</p><p><small>{}: {cause}</small></p></html>\n",
-        error.code.name()
-    )
+    let cause = escaped(&without_credentials(&error.message));
+    (title, format!("<p>{advice}</p><p><small>{}: {cause}</small></p>", error.code.name()))
 }

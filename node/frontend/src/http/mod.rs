@@ -5,9 +5,11 @@
 
 mod content_md5;
 mod error_page;
+mod folder;
 #[cfg(fuzzing)]
 pub mod fuzz;
 mod listing;
+mod needs;
 mod port;
 mod probes;
 mod request_log;

@@ -16,9 +16,11 @@ use holdfast_core::headers::WITH_ATTRIBUTES_HEADER;
 use holdfast_proto::v1::access_server::AccessServer;
 use holdfast_proto::v1::chunks_server::ChunksServer;
 use holdfast_proto::v1::cluster_server::ClusterServer;
+use holdfast_proto::v1::grants_server::GrantsServer;
 use holdfast_proto::v1::hooks_server::HooksServer;
 use holdfast_proto::v1::metadata_server::MetadataServer;
 use holdfast_proto::v1::objects_server::ObjectsServer;
+use holdfast_proto::v1::search_server::SearchServer;
 use holdfast_proto::v1::shares_server::SharesServer;
 use holdfast_proto::v1::streams_server::StreamsServer;
 use holdfast_proto::v1::usage_server::UsageServer;
@@ -38,11 +40,10 @@ use node_http::connection_limit::{ConnectionLimit, Limited, Seats};
 use node_http::framing::{discard, has_unknown_coding};
 use node_http::metrics::{MethodMetrics, Metrics};
 use node_http::object_path::Target;
-use node_http::read::{LISTING_BYTES, OBJECT_BYTES};
 use node_http::route::{Route, Rpc, route};
 use node_http::view::read_of;
 use node_http::{caching, grpc, page, read, reply};
-use node_objects::{AdminApi, Admission, Budget, Budgets, Charge, ObjectApi, Operations, Principal};
+use node_objects::{AdminApi, Admission, Charge, ObjectApi, Operations, Principal};
 use node_s3::{S3Options, S3Port};
 use tokio::time::Instant;
 use tonic::Status;
@@ -51,14 +52,15 @@ use tonic::service::Routes;
 use tower::{Layer as _, Service, ServiceExt};
 use tower_http::cors::{AllowHeaders, AllowMethods, Any, Cors, CorsLayer, ExposeHeaders};
 
+use super::needs::needs;
 use super::request_log::{REQUEST_ID, RequestLog, RequestLogOptions};
 use super::streams::{STREAM_MESSAGE_BYTES_MAX, StreamsService};
-use super::{error_page, listing, probes, write};
+use super::{error_page, folder, listing, probes, write};
 use crate::hook_metrics::HookCollector;
 use crate::image_metrics::ImageCollector;
 use crate::service::{
-    AccessService, ClusterService, HooksService, ObjectsService, SharesService, UsageService,
-    VersionsService, WatchService, with_chunk_body,
+    AccessService, ClusterService, GrantsService, HooksService, ObjectsService, SearchService, SharesService,
+    UsageService, VersionsService, WatchService, with_chunk_body,
 };
 
 /// Browsers ask again after this time whether they may call (Chromium's own bound).
@@ -146,6 +148,8 @@ impl ClientPort {
                 )
                 .add_service(UsageServer::new(UsageService { api: api.clone(), admin: admin.clone() }))
                 .add_service(HooksServer::new(HooksService(api.clone())))
+                .add_service(GrantsServer::new(GrantsService { api: api.clone(), admin: admin.clone() }))
+                .add_service(SearchServer::new(SearchService(api.clone())))
                 .add_service(SharesServer::new(SharesService(api.clone())))
                 .add_service(
                     VersionsServer::new(VersionsService { objects: objects.clone(), admin: admin.clone() })
@@ -392,7 +396,7 @@ impl Parts {
                 (grpc::call(self.others.clone(), request, MESSAGE_BYTES_MAX, &charge).await, method)
             }
             Route::Plain => {
-                let response = self.plain(request, &charge).await;
+                let response = self.plain(request, &charge, is_navigation).await;
                 (response.unwrap_or_else(|error| error_page::reply(&error, is_navigation)), &self.http)
             }
             probe_or_page => (Box::pin(self.fixed(probe_or_page, request, &charge)).await, &self.other_http),
@@ -434,7 +438,7 @@ impl Parts {
             }
             Route::Objects(rpc) if rpc.is_many() => BATCH_SLOTS,
             // A resize may wait long for its turn, and the account's other requests must not wait behind it.
-            _ if matches!(&read, Ok(Some((_, view))) if !view.image.is_empty()) => 0,
+            _ if matches!(&read, Ok(Some(read)) if read.is_resized()) => 0,
             _ => 1,
         };
         // A client with an expired token still needs the topology.
@@ -442,7 +446,7 @@ impl Parts {
         // A malformed URL is refused later with its cause, which a MAC that does not match would hide.
         let token = token_of(request).filter(|_| !is_public && read.is_ok());
         let read = read.ok().flatten();
-        let admission = match self.api.admit_read(&mut principal, token, read.as_ref(), slots).await {
+        let admission = match self.api.admit_url(&mut principal, token, read.as_ref(), slots).await {
             Ok(admission) => admission,
             Err(refusal) => return (budgets.requests.charge(&principal), Err(refusal)),
         };
@@ -461,7 +465,12 @@ impl Parts {
     }
 
     /// `/o/…`. Each method is boxed, or every request would allocate and copy the state of the largest.
-    async fn plain(&self, request: Request<Body>, charge: &Arc<Charge>) -> Result<Response<Body>, Error> {
+    async fn plain(
+        &self,
+        request: Request<Body>,
+        charge: &Arc<Charge>,
+        is_navigation: bool,
+    ) -> Result<Response<Body>, Error> {
         let (parts, body) = request.into_parts();
         let target = match Target::parse(parts.uri.path()) {
             Ok(target) => target,
@@ -471,6 +480,23 @@ impl Parts {
             }
         };
         let context = &context_of(&parts.extensions);
+        let target = match target {
+            Target::InFolder(bucket, below) if matches!(parts.method, Method::GET | Method::HEAD) => {
+                let name = folder::resolve(context, &bucket, &below, parts.uri.query())?;
+                if parts.uri.path().ends_with('/') {
+                    return Box::pin(folder::index(
+                        &self.api,
+                        context,
+                        name,
+                        parts.uri.query(),
+                        is_navigation,
+                    ))
+                    .await;
+                }
+                Target::Object(name)
+            }
+            target => target,
+        };
         match (&parts.method, target) {
             (&Method::GET, Target::Object(name)) => {
                 let read = Box::pin(read::read(&self.api, context, name, &parts, false, charge)).await;
@@ -528,38 +554,6 @@ impl Parts {
             }
             _ => page::answer(request.uri().path(), request.headers()),
         }
-    }
-}
-
-/// The budget that a request is charged to, and what it sets aside there before it reads anything.
-fn needs<'a>(budgets: &'a Budgets, route: Route, request: &Request<Body>) -> (&'a Budget, usize) {
-    match route {
-        Route::Objects(Rpc::Get) => (&budgets.reads, OBJECT_BYTES),
-        Route::Objects(Rpc::List | Rpc::GetMany) => (&budgets.reads, LISTING_BYTES),
-        Route::Objects(Rpc::ReadChunk) => (&budgets.large_reads, OBJECT_BYTES),
-        // A chunk is read while another one leaves.
-        Route::Objects(Rpc::GetStream) => (&budgets.large_reads, 2 * OBJECT_BYTES),
-        Route::Objects(Rpc::Watch) => (&budgets.watches, 0),
-        Route::OtherGrpc if request.uri().path().starts_with("/holdfast.v1.Shares/") => {
-            (&budgets.reads, LISTING_BYTES)
-        }
-        Route::OtherGrpc
-            if let Some(method) = request.uri().path().strip_prefix("/holdfast.v1.Versions/") =>
-        {
-            (
-                &budgets.reads,
-                if matches!(method, "List" | "ListTrash" | "Rewind" | "Expire") {
-                    LISTING_BYTES
-                } else {
-                    OBJECT_BYTES
-                },
-            )
-        }
-        Route::Plain if request.method() == Method::GET => {
-            let has_key = request.uri().path().splitn(4, '/').nth(3).is_some_and(|key| !key.is_empty());
-            (&budgets.reads, if has_key { OBJECT_BYTES } else { LISTING_BYTES })
-        }
-        _ => (&budgets.requests, 0),
     }
 }
 

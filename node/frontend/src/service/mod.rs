@@ -8,10 +8,12 @@ mod chunk_body;
 mod chunks;
 mod cluster;
 mod deadline;
+mod grants;
 mod hooks;
 mod many;
 mod metadata;
 mod objects;
+mod search;
 mod shares;
 mod usage;
 mod versions;
@@ -31,7 +33,9 @@ pub use objects::ObjectsService;
 pub(crate) use access::AccessService;
 
 pub(crate) use chunk_body::with_chunk_body;
+pub(crate) use grants::GrantsService;
 pub(crate) use hooks::HooksService;
+pub(crate) use search::SearchService;
 
 pub(crate) use shares::SharesService;
 

@@ -26,6 +26,22 @@ impl v1::shares_server::Shares for SharesService {
         answer(self.0.shares().list(&context, request).await)
     }
 
+    async fn create_folder(
+        &self,
+        request: Request<v1::CreateFolderShareRequest>,
+    ) -> Result<Response<v1::Share>, Status> {
+        let (request, context) = open(request)?;
+        answer(self.0.shares().create_folder(&context, request).await)
+    }
+
+    async fn list_all(
+        &self,
+        request: Request<v1::ListSharesRequest>,
+    ) -> Result<Response<v1::ListSharesResponse>, Status> {
+        let (request, context) = open(request)?;
+        answer(self.0.shares().list_all(&context, request).await)
+    }
+
     async fn revoke(
         &self,
         request: Request<v1::RevokeShareRequest>,

@@ -1,0 +1,182 @@
+//! A grant lends a part of its creator's rules to other users: on one file or folder, and within a role.
+
+use alloc::borrow::ToOwned as _;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::str::FromStr;
+
+use super::{Action, BucketPolicy, Claims, Rule, Verb};
+use crate::error::Invalid;
+
+/// Twice the longest e-mail address, and twice the longest `sub` of OpenID Connect.
+const RECIPIENT_BYTES_MAX: usize = 512;
+
+/// The rights that a grant gives.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Grant {
+    /// Its bucket.
+    pub bucket: String,
+    /// A folder if it ends with `/`, otherwise a file.
+    pub path: String,
+    /// The most that it allows.
+    pub role: Role,
+    /// Its creator's, as in [`super::Link::rules`].
+    pub rules: Option<Vec<(u64, usize)>>,
+}
+
+/// What a grant's recipient may do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Role {
+    /// Reads and lists.
+    Viewer,
+    /// Also creates, replaces and deletes.
+    Editor,
+}
+
+/// Whom a grant is for, among the users of one issuer.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Recipient {
+    /// The user with this `sub`.
+    User(String),
+    /// The user with this verified address.
+    Email(String),
+    /// All users with a value in one of their claims.
+    Group {
+        /// The claim's name.
+        claim: String,
+        /// The value.
+        value: String,
+    },
+}
+
+/// The claims that a bucket trusts to name recipients.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct GrantClaims {
+    /// The claim with the address, and the one that is `true` if that is verified.
+    pub email: Option<[String; 2]>,
+    /// Claims that list groups.
+    pub groups: Vec<String>,
+}
+
+impl Grant {
+    /// Whether the action is within its path and role.
+    pub fn spans(&self, action: &Action<'_>) -> bool {
+        let is_within = if self.path.ends_with('/') {
+            action.key.starts_with(&self.path)
+        } else {
+            action.key == self.path
+        };
+        is_within
+            && self.bucket == action.bucket
+            && self.role.verbs(&self.path).any(|verb| verb == action.verb)
+    }
+
+    /// Whether its creator could still make it, as far as the rules tell.
+    pub fn stands(&self, policy: &BucketPolicy) -> bool {
+        self.rules.is_none()
+            || policy.rules.iter().any(|rule| rule.verbs.contains(&Verb::Grant) && self.lends(rule).is_some())
+    }
+
+    /// If it lends the rule: the length of that rule's expanded prefix. A right to one's own objects cannot be lent. Nor can one that
+    /// depends on a claim, such as a paid plan, unless its own rule says so: the grant would outlast the claim.
+    pub(super) fn lends(&self, rule: &Rule) -> Option<usize> {
+        let is_lent = !rule.owner && (rule.claims.is_empty() || rule.verbs.contains(&Verb::Grant));
+        self.rules.iter().flatten().find(|(id, _)| *id == rule.id && is_lent).map(|(_, prefix)| *prefix)
+    }
+}
+
+impl Role {
+    /// `viewer` or `editor`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Viewer => "viewer",
+            Self::Editor => "editor",
+        }
+    }
+
+    /// Its verbs on a path. A listing of the file `cat.jpg` would show `cat.jpg.bak`.
+    pub fn verbs(self, path: &str) -> impl Iterator<Item = Verb> {
+        let writes =
+            [Verb::Create, Verb::Replace, Verb::Delete].into_iter().filter(move |_| self == Self::Editor);
+        [Verb::Read].into_iter().chain(path.ends_with('/').then_some(Verb::List)).chain(writes)
+    }
+}
+
+impl FromStr for Role {
+    type Err = Invalid;
+
+    fn from_str(text: &str) -> Result<Self, Invalid> {
+        let known = [Self::Viewer, Self::Editor].into_iter().find(|role| role.name() == text);
+        known.ok_or(Invalid::new("a grant's role is viewer or editor"))
+    }
+}
+
+impl core::fmt::Display for Recipient {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        match self {
+            Self::User(user) => write!(f, "user {user}"),
+            Self::Email(address) => write!(f, "email {address}"),
+            Self::Group { claim, value } => write!(f, "group {claim}={value}"),
+        }
+    }
+}
+
+impl GrantClaims {
+    /// The names of all its claims.
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.email.iter().flatten().chain(&self.groups)
+    }
+
+    /// A user's verified address. Only ASCII case is folded: in Unicode the Kelvin sign would become a `k`.
+    pub fn email_of(&self, claims: &Claims) -> Option<String> {
+        match self.email.as_ref()?.each_ref().map(|name| claims.get(name).map(Vec::as_slice)) {
+            [Some([address]), Some([verified])] if verified == "true" => Some(address.to_ascii_lowercase()),
+            _ => None,
+        }
+    }
+
+    /// Every recipient that a user is.
+    pub fn recipients(&self, claims: &Claims) -> impl Iterator<Item = Recipient> {
+        let values = |name: &str| claims.get(name).into_iter().flatten().cloned();
+        let groups = self.groups.iter().flat_map(move |claim| {
+            values(claim).map(|value| Recipient::Group { claim: claim.clone(), value })
+        });
+        values("sub")
+            .take(1)
+            .map(Recipient::User)
+            .chain(self.email_of(claims).map(Recipient::Email))
+            .chain(groups)
+    }
+
+    /// The recipient as [`Self::recipients`] spells it. Errors if no user could be it.
+    pub fn checked(&self, to: Recipient) -> Result<Recipient, Invalid> {
+        let (Recipient::User(text) | Recipient::Email(text) | Recipient::Group { value: text, .. }) = &to;
+        if text.trim().is_empty() || text.len() > RECIPIENT_BYTES_MAX || text.contains(char::is_control) {
+            return Err(Invalid::new("a recipient has 1 to 512 bytes, and no control characters"));
+        }
+        let is_part = |part: &str| {
+            !part.is_empty() && !part.contains(|c: char| c.is_whitespace() || "@<>,;".contains(c))
+        };
+        Err(Invalid::owned(match &to {
+            Recipient::Email(_) if self.email.is_none() => {
+                "grants to an e-mail address need `email` under [grants] in the bucket's settings".to_owned()
+            }
+            Recipient::Email(address) => match address.trim().split_once('@') {
+                Some((name, host)) if is_part(name) && is_part(host) => {
+                    return Ok(Recipient::Email(address.trim().to_ascii_lowercase()));
+                }
+                _ => format!("{address:?} is not one e-mail address, such as bob@example.com"),
+            },
+            Recipient::Group { claim, .. } if !self.groups.contains(claim) => {
+                format!(
+                    "a group's claim must be among `groups` under [grants] in the bucket's settings, which are {:?}",
+                    self.groups
+                )
+            }
+            _ => return Ok(to),
+        }))
+    }
+}
