@@ -90,7 +90,12 @@ impl Links {
         if user == session.user && state == State::Live {
             self.0.lock()[at].state = State::Revoking;
         }
-        if session.client.revoke_share(session.bucket, &link.id).await.inspect_err(super::check_error).is_ok()
+        if session
+            .client
+            .revoke_share(session.bucket, &link.id)
+            .await
+            .inspect_err(super::check_error)
+            .is_ok_and(|found| found || user == session.user)
         {
             if user != session.user {
                 return Err(format!("user {} revoked {link:?} of user {user}", session.user));

@@ -4,6 +4,7 @@
 //! They stay out of the history's keys, and each workload has its own oracle.
 
 mod cold;
+mod grants;
 mod links;
 mod multipart;
 mod owners;

@@ -220,6 +220,15 @@ impl Users {
         let (key, began) = (format!("{folder}{}", random.index(KEYS)), client.moment());
         let hangs_up_after = if random.one_in(6) { random.log_ms(1, 50) } else { Duration::from_secs(8) };
         // A stream of its own, so that the kept plans draw as before.
+        let mut of_grants = random.fork("grants");
+        if let (Caller::User { secret, .. }, true) = (caller, of_grants.one_in(12)) {
+            return timeout(
+                hangs_up_after,
+                super::grants::invite(client, &user, BUCKET, &issuer(secret), &mut of_grants),
+            )
+            .await
+            .unwrap_or(Ok(()));
+        }
         let mut of_links = random.fork("links");
         if let (Caller::User { user: number, .. }, true) = (caller, of_links.one_in(4)) {
             let session = Session { web: client, client: &user, bucket: BUCKET, user: number };
@@ -425,7 +434,8 @@ fn rules(index: usize, allowed: [bool; 2]) -> String {
             "[[allow]]\nprefix = 'users/{{sub}}/'\nclaims = {{ sub = '{user}' }}\nverbs = {VERBS:?}\nquota = {quota}\n"
         )
     };
-    format!("#{index}#\n{}{}", owners::RULES, links::RULES) + &users.map(rule).collect::<String>()
+    format!("#{index}#\n{}{}{}", owners::RULES, links::RULES, super::grants::RULES)
+        + &users.map(rule).collect::<String>()
 }
 
 fn issuer(index: usize) -> Issuer {
@@ -442,8 +452,10 @@ fn token(user: usize, secret: usize) -> String {
 }
 
 pub(crate) fn jwt(Issuer { url, audience, secret, .. }: &Issuer, subject: &str, role: &str) -> String {
-    let claims =
-        serde_json::json!({ "iss": url, "aud": audience, "sub": subject, "role": role, "exp": u32::MAX });
+    let claims = serde_json::json!({
+        "iss": url, "aud": audience, "sub": subject, "role": role, "exp": u32::MAX,
+        "email": format!("{subject}@App.test"), "verified": role == "editor",
+    });
     let signed = [r#"{"alg":"HS256"}"#.to_owned(), claims.to_string()]
         .map(|part| BASE64_URL_SAFE_NO_PAD.encode(part))
         .join(".");

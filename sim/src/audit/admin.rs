@@ -140,7 +140,11 @@ pub(super) async fn next_hour(turn: &mut Turn<'_>) -> Checked {
     turn.audit.model.hour += 1;
     turn.audit.doors.iter().for_each(|door| door.jump(HOUR_MS));
     sleep(CLOCKS_KNOWN_WITHIN).await;
-    turn.expect(turn.audit.model.hour, Ok(()), Ok(()))
+    if turn.audit.model.loans.is_empty() {
+        turn.expect(turn.audit.model.hour, Ok(()), Ok(()))
+    } else {
+        super::grants::sweep(turn).await
+    }
 }
 
 /// Has the nodes expire all that is due, which their workers may have begun. Now and then also when nothing is.

@@ -13,12 +13,19 @@ use super::turn::Turn;
 use super::{Checked, PREFIXES, reads, writes};
 
 /// The caller's right to `verbs` on a key or prefix, as a link to the turn's key.
-fn delegate(turn: &Turn<'_>, scope: Name, verbs: &[&'static str], lasts: Hours) -> Result<Link, Refusal> {
+pub(super) fn delegate(
+    turn: &Turn<'_>,
+    scope: Name,
+    verbs: &[&'static str],
+    lasts: Hours,
+) -> Result<Link, Refusal> {
     let (model, maker) = (&turn.audit.model, turn.who.role);
     let (rights, mut has_owner) = (model.rights(turn.who, scope), false);
     for verb in verbs {
-        has_owner |= rights.to(verb)?.only.is_some() || !["read", "share"].contains(verb);
+        has_owner |= rights.to(verb)?.only.is_some() || ["create", "replace", "delete"].contains(verb);
     }
+    let through = verbs.iter().find_map(|verb| rights.to(verb).ok()?.through);
+    Refusal::Denied.unless(through.is_none() || !["share", "grant"].contains(&verbs[0]))?;
     let rules = model
         .settings(scope.0)
         .allow
@@ -36,6 +43,7 @@ fn delegate(turn: &Turn<'_>, scope: Name, verbs: &[&'static str], lasts: Hours) 
         version: None,
         hash: None,
         share_id: None,
+        through,
     })
 }
 
@@ -125,26 +133,53 @@ pub(super) async fn share(turn: &mut Turn<'_>) -> Checked {
     keep(turn, link.map(|link| Link { share_id, ..link }), real.map(|share| share.token))
 }
 
+pub(super) async fn share_folder(turn: &mut Turn<'_>) -> Checked {
+    let (name, lasts, list) = (turn.name.parent(), Hours::draw(&mut turn.random), turn.random.one_in(2));
+    let verbs = &["share", "read", "list"][..2 + usize::from(list)];
+    let link = verbs
+        .iter()
+        .try_for_each(|verb| turn.audit.model.rights(turn.who, name).to_all(verb))
+        .and(delegate(turn, name, verbs, lasts));
+    let real = ask!(turn, Write, [], |s| {
+        let request = v1::CreateFolderShareRequest {
+            request_id: s.request_id(),
+            bucket: name.0.into(),
+            prefix: name.1.into(),
+            expires_in_s: lasts.seconds(),
+            list,
+        };
+        s.api.shares().create_folder(&s.context, request).await
+    });
+    let share_id = real.as_ref().ok().map(|share| share.id.clone());
+    keep(turn, link.map(|link| Link { name, share_id, ..link }), real.map(|share| share.token))
+}
+
 pub(super) async fn list_shares(turn: &mut Turn<'_>) -> Checked {
     let (who, bucket, prefix, model) =
         (turn.who, turn.name.0, turn.random.pick(&PREFIXES), &turn.audit.model);
     let live = model.links.iter().filter(|link| {
         link.name.0 == bucket && link.name.1.starts_with(prefix) && link.end_hour > model.hour
     });
+    let of_all = turn.random.fork("all").one_in(3);
     let own = live
-        .filter(|link| [Role::Admin, link.maker].contains(&who.role))
+        .filter(|link| of_all || [Role::Admin, link.maker].contains(&who.role))
         .filter_map(|link| link.share_id.clone());
     let allowed = Refusal::Denied.unless(
         who.role != Role::Anonymous
             && !model.rights(who, turn.name).is_backup()
             && model.rights(who, turn.name).admitted().is_ok(),
     );
+    let allowed = if of_all { model.rights(who, Name(bucket, prefix)).to_all("grant") } else { allowed };
     let expected = allowed.map(|()| BTreeSet::from_iter(own));
     let real = ask!(turn, Read, [], |s| {
         let (mut ids, mut next) = (BTreeSet::new(), Some(String::new()));
         while let Some(page_token) = next {
             let request = v1::ListSharesRequest { bucket: bucket.into(), prefix: prefix.into(), page_token };
-            let page = s.api.shares().list(&s.context, request).await?;
+            let page = if of_all {
+                s.api.shares().list_all(&s.context, request).await?
+            } else {
+                s.api.shares().list(&s.context, request).await?
+            };
             ids.extend(page.shares.into_iter().map(|share| share.id));
             next = Some(page.next_page_token).filter(|token| !token.is_empty());
         }
@@ -159,11 +194,12 @@ pub(super) async fn revoke_share(turn: &mut Turn<'_>) -> Checked {
     else {
         return Ok(());
     };
-    let (is_admitted, link) =
-        (model.rights(who, model.links[at].name).admitted().is_ok(), &mut model.links[at]);
+    let (rights, link) = (model.rights(who, model.links[at].name), &model.links[at]);
+    let may = link.maker == who.role || link.end_hour == 0 || rights.to_all("grant").is_ok();
     let expected = Refusal::Denied
-        .unless(is_admitted && [Role::Admin, link.maker].contains(&who.role))
-        .map(|()| link.end_hour = 0);
+        .unless(may && rights.admitted().is_ok() && who.role != Role::Anonymous && !rights.is_backup());
+    let link = &mut model.links[at];
+    let expected = expected.map(|()| link.end_hour = 0);
     let request =
         v1::RevokeShareRequest { bucket: link.name.0.into(), id: link.share_id.clone().unwrap_or_default() };
     let real = ask!(turn, Read, [request], |s| s.api.shares().revoke(&s.context, request).await);
@@ -177,9 +213,13 @@ pub(super) async fn follow(turn: &mut Turn<'_>) -> Checked {
         return Ok(());
     };
     (turn.who.role, turn.name) = (Role::Link(at), if random.one_in(8) { turn.name } else { link.name });
+    if link.name.1.ends_with('/') {
+        turn.name = link.name.some_key(random);
+    }
     match if random.one_in(6) { random.pick(&["read", "create", "delete"]) } else { random.pick(&link.verbs) }
     {
         "read" | "share" => reads::get(turn).await,
+        "list" => super::listings::list(turn).await,
         "delete" => writes::delete(turn).await,
         _ => writes::put(turn).await,
     }

@@ -1,5 +1,9 @@
 //! Generators of the listings of objects, versions and the trash, in pages of a few entries.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use holdfast_core::listing::{Sort, Top};
 use holdfast_proto::v1;
 use node::objects::{infos_for, list_query};
 
@@ -97,6 +101,53 @@ pub(super) async fn list(turn: &mut Turn<'_>) -> Checked {
         Ok(listed)
     });
     turn.expect(scope, expected, real)
+}
+
+/// The model has only hours, so the exact times come from the heads.
+pub(super) async fn find(turn: &mut Turn<'_>) -> Checked {
+    let (Name(bucket, prefix), who, model) = (Scope::draw(turn).prefix, turn.who, &turn.audit.model);
+    let (sort, limit, part) = (
+        turn.random.pick(&[Sort::Key, Sort::Newest]),
+        1 + turn.random.index(3),
+        turn.random.pick(&["", "", "A", "/D", "u"]),
+    );
+    let matches =
+        model.under(bucket, prefix).filter(|(name, _)| name.1[prefix.len()..].contains(&part.to_lowercase()));
+    let mut lines = Vec::from_iter(
+        matches.filter_map(|(name, stack)| Some((name, line(model, who, name, stack.object()?)))),
+    );
+    let allowed = model.rights(who, Name(bucket, prefix)).to_all("list");
+    let mut times = BTreeMap::new();
+    turn.who = Who::ADMIN;
+    for &(name, _) in lines.iter().filter(|_| sort == Sort::Newest) {
+        let head = ask!(turn, Read, [], |s| s.api.head(&s.context, name.real()).await)
+            .map_err(|error| error.to_string())?;
+        times.insert(name, head.object().map(|object| Reverse(object.modified_unix_ms)));
+    }
+    turn.who = who;
+    lines.sort_by_key(|(name, _)| (times.get(name), *name));
+    let real = ask!(turn, Read, [], |s| {
+        let (mut top, mut next) = (Top::new(sort, Some(limit))?, Some(String::new()));
+        while let Some(cursor) = next {
+            let request = v1::FindRequest {
+                bucket: bucket.into(),
+                prefix: prefix.into(),
+                sort: sort.name().into(),
+                limit: limit as u32,
+                name: part.into(),
+                cursor,
+            };
+            let found = s.api.find(&s.context, request).await?;
+            top.extend(found.objects, |info| info.modified_unix_ms);
+            next = Some(found.cursor).filter(|cursor| !cursor.is_empty());
+        }
+        Ok(Vec::from_iter(top.into_best().iter().map(real_line)))
+    });
+    turn.expect(
+        (prefix, sort, limit, part),
+        allowed.map(|()| lines.into_iter().take(limit).map(|(_, line)| line).collect()),
+        real,
+    )
 }
 
 pub(super) async fn list_versions(turn: &mut Turn<'_>) -> Checked {

@@ -7,13 +7,15 @@ use holdfast_core::error::Code;
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::versions::VersionId;
 
-use super::BUCKETS;
+use super::grants::Loan;
 use super::rights::{Denial, Grant, Key, Link, Rights, Role, USERS, Who};
 use super::settings::{Settings, Versioning};
 use super::stack::{CHARGED_MIN, Item, Shown, Stack};
+use super::{BUCKETS, KEYS};
 use crate::actors::{issuer_named, jwt};
 use crate::cluster_node::ADMIN_KEY;
 use crate::hooks::EPOCH_UNIX_S;
+use crate::random::Random;
 
 pub(super) const HOUR_MS: u64 = 3_600_000;
 
@@ -53,6 +55,7 @@ pub(super) struct Model {
     pub(super) stacks: BTreeMap<Name, Stack>,
     pub(super) keys: Vec<Key>,
     pub(super) links: Vec<Link>,
+    pub(super) loans: Vec<Loan>,
     /// The keys that the step may have changed.
     pub(super) touched: BTreeSet<Name>,
     /// The usage of each bucket and prefix that the step's verdict rests on.
@@ -70,6 +73,24 @@ pub(super) fn hour_of(time_unix_ms: u64) -> u64 {
 impl Name {
     pub(super) fn real(self) -> ObjectName {
         ObjectName::new(self.0, self.1).expect("the names are plain")
+    }
+
+    /// Whether `other` is this file, or in this folder.
+    pub(super) fn spans(self, other: Self) -> bool {
+        self == other || self.0 == other.0 && self.1.ends_with('/') && other.1.starts_with(self.1)
+    }
+
+    /// Its folder.
+    pub(super) fn parent(self) -> Self {
+        Self(self.0, &self.1[..=self.1.rfind('/').expect("every key has one")])
+    }
+
+    /// Mostly a key that it spans.
+    pub(super) fn some_key(self, random: &mut Random) -> Self {
+        let is_any = random.one_in(6);
+        random.pick(&Vec::from_iter(
+            KEYS.map(|key| Self(self.0, key)).into_iter().filter(|key| is_any || self.spans(*key)),
+        ))
     }
 
     pub(super) fn bucket(self) -> BucketName {

@@ -83,7 +83,10 @@ pub(super) async fn get_version(turn: &mut Turn<'_>) -> Checked {
     let model = &turn.audit.model;
     let (stack, current) = (model.stack(name).clone(), read(model, who, name, None));
     let marker = stack.items.last().filter(|last| last.shown.is_marker()).and_then(|last| last.id);
-    let marker = model.rights(who, name).to("read").map(|grant| marker.filter(|_| grant.only.is_none()));
+    let marker = model
+        .rights(who, name)
+        .to("read")
+        .map(|grant| marker.filter(|_| grant.only.is_none() && grant.hash.is_none()));
     let found = model.find(who, name, Some(id)).map(|at| &stack.items[at]);
     let expected = found.and_then(|item| {
         Refusal::Invalid.unless(!item.shown.is_marker()).map(|()| (item.shown.clone(), hash_of(&item.body)))

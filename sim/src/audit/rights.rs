@@ -3,7 +3,7 @@
 use holdfast_core::term::Version;
 
 use super::model::{Model, Name, Refusal};
-use super::settings::{Audience, Limits};
+use super::settings::{Audience, Limits, Rule};
 use super::stack::Shown;
 use crate::random::Random;
 
@@ -16,6 +16,8 @@ pub(super) const ACCESS_KEYS: usize = 2;
 pub(super) struct Who {
     pub(super) role: Role,
     pub(super) origin: Option<&'static str>,
+    /// The place of the grant that it names.
+    pub(super) through: Option<usize>,
 }
 
 /// With its place among the users, keys or links.
@@ -55,6 +57,7 @@ pub(super) struct Link {
     pub(super) version: Option<Version>,
     pub(super) hash: Option<String>,
     pub(super) share_id: Option<String>,
+    pub(super) through: Option<usize>,
 }
 
 #[derive(Clone, Default)]
@@ -62,6 +65,9 @@ pub(super) struct Grant {
     /// Only the objects of this owner. `Some(None)`: nobody's.
     pub(super) only: Option<Option<String>>,
     pub(super) quota: Option<(u64, String)>,
+    /// The place of the grant that lends it, and the only body that this reads.
+    pub(super) through: Option<usize>,
+    pub(super) hash: Option<String>,
 }
 
 /// Of several, the last is reported.
@@ -83,7 +89,7 @@ pub(super) struct Rights<'a> {
 }
 
 impl Who {
-    pub(super) const ADMIN: Self = Self { role: Role::Admin, origin: None };
+    pub(super) const ADMIN: Self = Self { role: Role::Admin, origin: None, through: None };
 
     pub(super) fn draw(random: &mut Random, origins: &[&'static str]) -> Self {
         let role = match random.below(20) {
@@ -92,7 +98,7 @@ impl Who {
             15..19 => Role::Key(random.index(ACCESS_KEYS)),
             _ => Role::Anonymous,
         };
-        Self { role, origin: random.one_in(5).then(|| random.pick(origins)) }
+        Self { role, through: None, origin: random.one_in(5).then(|| random.pick(origins)) }
     }
 }
 
@@ -104,6 +110,7 @@ impl From<Denial> for Refusal {
 
 impl Grant {
     pub(super) fn covers(&self, shown: &Shown) -> Result<(), Refusal> {
+        Refusal::NotFound.unless(self.hash.as_ref().is_none_or(|only| *only == shown.hash))?;
         Refusal::Denied
             .unless(self.only.as_ref().is_none_or(|owner| owner.is_some() && *owner == shown.owner))
     }
@@ -127,7 +134,7 @@ impl<'a> Rights<'a> {
     pub(super) fn to_write(self, verb: &str, new: &Shown) -> Result<Grant, Denial> {
         let (settings, link) = (self.model.settings(self.name.0), self.link());
         self.admitted()?;
-        if link.is_some_and(|link| link.name != self.name || !link.verbs.contains(&verb)) {
+        if link.is_some_and(|link| !link.name.spans(self.name) || !link.verbs.contains(&verb)) {
             return Err(Denial::NoGrant);
         }
         within(&Limits { max_size: link.and_then(|link| link.max_size), ..Limits::default() }, new)?;
@@ -142,8 +149,8 @@ impl<'a> Rights<'a> {
         if self.is_backup() && !self.is_in_scope(verb) {
             return Err(Denial::NoGrant);
         }
-        let mut grant = if needs_no_rule { Grant::default() } else { self.by_rules(verb, new)? };
-        if verb == "read" && link.is_some_and(|link| link.share_id.is_some()) {
+        let mut grant = if needs_no_rule { Grant::default() } else { self.own_or_lent(verb, new)? };
+        if verb != "share" && link.is_some_and(|link| link.share_id.is_some()) {
             grant.only = self.to("share")?.only.or(grant.only);
         }
         within(&settings.limits, new).map(|()| grant)
@@ -156,7 +163,8 @@ impl<'a> Rights<'a> {
         let is_refused = who.role != Role::Admin
             && who.origin.is_some_and(|origin| !origins.is_empty() && !origins.contains(&origin))
             || matches!(link.map_or(who.role, |link| link.maker), Role::Key(at) if model.keys[at].is_revoked || model.keys[at].end_hour.is_some_and(|end| end <= model.hour))
-            || link.is_some_and(|link| link.end_hour <= model.hour);
+            || link.is_some_and(|link| link.end_hour <= model.hour)
+            || self.through().is_some_and(|at| !model.loans[at].admits(model, who.role));
         if is_refused { Err(Denial::Caller) } else { Ok(()) }
     }
 
@@ -198,20 +206,58 @@ impl<'a> Rights<'a> {
     /// Whether a listing shows the object's metadata.
     pub(super) fn may_see(self, shown: &Shown) -> bool {
         self.to("read").is_ok_and(|grant| grant.covers(shown).is_ok())
-            || shown.is_public && self.model.settings(self.name.0).object_acls
+            || shown.is_public && self.link().is_none() && self.model.settings(self.name.0).object_acls
     }
 
     pub(super) fn link(self) -> Option<&'a Link> {
         if let Role::Link(at) = self.who.role { Some(&self.model.links[at]) } else { None }
     }
 
-    fn by_rules(self, verb: &str, new: &Shown) -> Result<Grant, Denial> {
+    fn through(self) -> Option<usize> {
+        self.link().map_or(self.who.through, |link| link.through)
+    }
+
+    fn own_or_lent(self, verb: &str, new: &Shown) -> Result<Grant, Denial> {
+        let (own, through) =
+            (self.by_rules(verb, new, |rule| self.covered_by(&rule.audience)), self.through());
+        let loan = through
+            .map(|at| &self.model.loans[at])
+            .filter(|loan| loan.path.spans(self.name) && loan.link.verbs[1..].contains(&verb));
+        let mut rules = self.model.settings(self.name.0).allow.iter();
+        let takes_over =
+            verb == "replace" && rules.any(|rule| rule.owner && self.covered_by(&rule.audience).is_some());
+        let Some(loan) = loan.filter(|_| !takes_over && !own.as_ref().is_ok_and(|own| own.only.is_none()))
+        else {
+            return own;
+        };
+        let lent = if loan.link.rules.is_none() {
+            Ok(Grant::default())
+        } else {
+            self.by_rules(verb, new, |rule| loan.lends(rule))
+        };
+        match (lent, own) {
+            (Ok(lent), _) => Ok(Grant { through, hash: loan.link.hash.clone(), ..lent }),
+            (Err(lent), Err(own)) => Err(lent.max(own)),
+            (_, own) => own,
+        }
+    }
+
+    fn by_rules(
+        self,
+        verb: &str,
+        new: &Shown,
+        covers: impl Fn(&Rule) -> Option<String>,
+    ) -> Result<Grant, Denial> {
         let (mut grants, mut denial) = (Vec::new(), Denial::NoGrant);
         for rule in self.model.settings(self.name.0).allow.iter().filter(|rule| rule.verbs.contains(&verb)) {
-            let Some(prefix) = self.covered_by(&rule.audience) else { continue };
+            let Some(prefix) = covers(rule) else { continue };
             let only = (rule.owner && verb != "create").then(|| self.model.owner(self.who.role));
             match within(&rule.limits, new) {
-                Ok(()) => grants.push(Grant { only, quota: rule.limits.quota.map(|limit| (limit, prefix)) }),
+                Ok(()) => grants.push(Grant {
+                    only,
+                    quota: rule.limits.quota.map(|limit| (limit, prefix)),
+                    ..Grant::default()
+                }),
                 Err(limit) => denial = denial.max(limit),
             }
         }

@@ -6,8 +6,8 @@ use serde::{Serialize, Serializer};
 
 use crate::random::Random;
 
-pub(super) const VERBS: [&str; 8] =
-    ["read", "list", "create", "replace", "delete", "share", "history", "purge"];
+pub(super) const VERBS: [&str; 9] =
+    ["read", "list", "create", "replace", "delete", "share", "history", "purge", "grant"];
 pub(super) const ORIGINS: [&str; 2] = ["https://app.test", "https://app.test.example"];
 pub(super) const TYPES: [&str; 3] = ["image/png", "image/jpeg", "text/plain"];
 /// The values of the only tag.
@@ -30,7 +30,14 @@ pub(super) struct Settings {
     pub(super) lock: Option<Lock>,
     /// At most one, with one action: the result of several would depend on their order.
     pub(super) expire: Vec<Expiry>,
+    pub(super) grants: Trusted,
     pub(super) allow: Vec<Rule>,
+}
+
+#[derive(Clone, Default, Serialize)]
+pub(super) struct Trusted {
+    pub(super) email: Option<BTreeMap<&'static str, &'static str>>,
+    pub(super) groups: Vec<&'static str>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -109,6 +116,11 @@ impl Settings {
         };
         let mode = random.pick(&[None, None, Some("governance"), Some("compliance")]);
         Self {
+            grants: Trusted {
+                email: (!random.fork("email").one_in(5))
+                    .then(|| [("claim", "email"), ("verified", "verified")].into()),
+                groups: Vec::from_iter((!random.fork("groups").one_in(5)).then_some("role")),
+            },
             public_read: random.one_in(8),
             acl: random.one_in(6).then(|| random.pick(&["private", "public-read", "public-read-write"])),
             object_acls: random.one_in(2),
@@ -163,7 +175,11 @@ impl Rule {
         let (owner, issuer, claims) =
             (of_users(3), of_users(8).then_some("other"), of_users(5).then_some(("role", "editor")));
         let mut verbs = some_verbs(random);
-        verbs.retain(|verb| !(owner && *verb == "list" || anonymous && *verb == "share"));
+        verbs.retain(|verb| {
+            !(owner && *verb == "list"
+                || anonymous && *verb == "share"
+                || (owner || anonymous) && *verb == "grant")
+        });
         let audience = Audience { prefix, anonymous, issuer, claims: claims.into_iter().collect() };
         Self { audience, verbs, owner, limits: Limits::draw(is_calm, 5, random) }
     }
@@ -195,9 +211,11 @@ impl Expiry {
     }
 }
 
-/// All but up to four.
+/// All but up to five.
 pub(super) fn some_verbs(random: &mut Random) -> Vec<&'static str> {
-    let lacking = Vec::from_iter((0..random.below(5)).map(|_| random.pick(&VERBS)));
+    let mut lacking = Vec::from_iter((0..random.below(5)).map(|_| random.pick(&VERBS[..8])));
+    // A stream of its own, so that the kept plans draw as before.
+    lacking.extend(random.fork("grant").one_in(5).then_some("grant"));
     VERBS.into_iter().filter(|verb| !lacking.contains(verb)).collect()
 }
 

@@ -11,7 +11,8 @@ use super::settings::{Settings, VERBS};
 use crate::random::Random;
 
 /// Each type with verbs, and how a generator comes to it.
-const APIS: [(&str, &[&str]); 5] = [
+const APIS: [(&str, &[&str]); 6] = [
+    ("Grants", &["grants"]),
     ("ObjectApi", &["api"]),
     ("VersionApi", &["versions", "versions(&s.context)", "versions(&s.context.renewed())"]),
     ("Multipart", &["multipart()", "uploads"]),
@@ -19,7 +20,7 @@ const APIS: [(&str, &[&str]); 5] = [
     ("Watches", &["watches()"]),
 ];
 /// Steps of other verbs, which front ends also take by themselves.
-const NO_VERBS: [&str; 3] = ["may", "policy", "before_refusal"];
+const NO_VERBS: [&str; 5] = ["may", "policy", "before_refusal", "admit_url", "for_call"];
 
 #[test]
 fn every_verb_has_a_generator() {
@@ -29,7 +30,9 @@ fn every_verb_has_a_generator() {
         .map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
     let generators = String::from_iter(generators).replace(char::is_whitespace, "");
     let mut sources = crate::reach::product_sources(root).unwrap();
-    sources.retain(|path| path.starts_with(root.join("node/objects")));
+    sources.retain(|path| {
+        path.starts_with(root.join("node/objects")) || path.starts_with(root.join("node/access/src/grants"))
+    });
     let sources = String::from_iter(sources.iter().map(|path| fs::read_to_string(path).unwrap()));
     for (api, receivers) in APIS {
         let blocks = sources
@@ -55,9 +58,13 @@ fn every_bucket_setting_is_drawn() {
         (0..500).map(|seed| Settings::default().next(true, &mut Random::new(seed, "settings")).text()),
     );
     drawn.iter().for_each(|text| drop(parse_bucket_config(text).expect(text)));
-    for (table, pointer) in
-        [("", ""), ("[lock]", "/lock"), ("[[expire]]", "/expire/0"), ("[[allow]]", "/allow/0")]
-    {
+    for (table, pointer) in [
+        ("", ""),
+        ("[lock]", "/lock"),
+        ("[grants]", "/grants"),
+        ("[[expire]]", "/expire/0"),
+        ("[[allow]]", "/allow/0"),
+    ] {
         // The parser names all that it knows.
         let error = parse_bucket_config(&format!("{table}\nunknown = 1")).unwrap_err().message;
         let names = Vec::from_iter(

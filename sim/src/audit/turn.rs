@@ -170,9 +170,15 @@ impl<'a> Turn<'a> {
     }
 
     async fn session(&self, kind: Kind, retry: bool) -> Result<Session, Error> {
-        let (door, model, Who { role, origin }, op) =
+        let (door, model, Who { role, origin, through }, op) =
             (&self.audit.doors[self.node], &self.audit.model, self.who, self.op);
         let ((api, admin), token, name) = (door.apis()?, model.token(role), self.name.real());
+        let token = token.map(|token| {
+            through
+                .map(|at| format!("hfa_{}_{}_", model.loans[at].path.0, model.loans[at].id))
+                .unwrap_or_default()
+                + &token
+        });
         let link = if let Role::Link(at) = role { Some(&model.links[at]) } else { None };
         let read = link.map(|link| (link.name.real(), View { version: link.version, ..View::default() }));
         // In an outage a node may read by old settings. After the check of a write it has the newest.
