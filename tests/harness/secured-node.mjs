@@ -26,7 +26,7 @@ const RULES = `max_size = ${OBJECT_BYTES_MAX}
 
 [[allow]]
 prefix = "users/{sub}/"
-verbs = ["read", "list", "create", "replace", "delete", "share", "history", "purge"]
+verbs = ["read", "list", "create", "replace", "delete", "share", "history", "purge", "grant"]
 
 [[allow]]
 prefix = "${PUBLIC_FOLDER}"

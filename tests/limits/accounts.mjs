@@ -9,14 +9,17 @@ import { decode } from "./protobuf.mjs";
 import { encodeRequest } from "./schema.mjs";
 
 export const MIB = 1 << 20;
-export const ACCOUNTS = ["user", "anonymous"];
+export const ACCOUNTS = ["user", "anonymous", "grantee"];
 
 /** More than the kernel buffers for a connection, so that an unread response stays with the node. */
 const LARGE_BYTES = 16 * MIB;
 
 /** Stores `inline`, the largest object that fits one message, `large` and `picture`. `chunks` is what Chunks/Read needs of `large`. */
 export async function prepareAccount(node, name) {
-  const [token, folder] = name === "user" ? [node.issuer.token("mallory"), "users/mallory/"] : [undefined, PUBLIC_FOLDER];
+  const folder = name === "anonymous" ? PUBLIC_FOLDER : "users/mallory/";
+  const grant = (await node.cli.run("grant", "create", `${BUCKET}/${folder}`, "--user=trudy", "--role=editor")).trim();
+  const token = { user: node.issuer.token("mallory"), grantee: `hfa_${BUCKET}_${grant}_${node.issuer.token("trudy")}` }[name];
+  const link = new URL(await node.cli.run("share", "folder", `${BUCKET}/${folder}`, "--list")).pathname;
   const [inline, large, picture, scratch] = ["inline", "large", "picture", "scratch"].map((key) => folder + key);
   await node.put(inline, randomBytes(MIB));
   await node.put(large, randomBytes(LARGE_BYTES));
@@ -27,5 +30,5 @@ export async function prepareAccount(node, name) {
   session.destroy();
   const fields = decode(response);
   const chunks = { upload: fields.get(4), size: LARGE_BYTES, hash: decode(fields.get(1)).get(6) };
-  return { name, token, folder, inline, large, picture, scratch, chunks };
+  return { name, token, folder, link, inline, large, picture, scratch, chunks };
 }

@@ -66,12 +66,14 @@ function ownRpc({ name, request, response, streamsRequests }, account) {
 }
 
 /** Reads name the stored objects. Every other RPC gets a key that it may overwrite or delete. */
-function subjectOf(rpc, { inline, large, scratch, chunks }) {
+function subjectOf(rpc, { folder, inline, large, scratch, chunks }) {
   if (rpc === "Chunks/Read") return { key: large, ...chunks };
   if (rpc === "Streams/Get") return { key: large };
   if (rpc.startsWith("Versions/")) return versionSubjectOf(rpc, inline, scratch);
   if (/\/(Get|Head)/.test(rpc)) return { key: inline };
   if (rpc.startsWith("Shares/")) return { key: inline, request_id: randomBytes(16), id: "0".repeat(44) };
+  if (rpc.startsWith("Grants/")) return { path: folder, role: "editor", request_id: randomBytes(16), id: "0".repeat(32) };
+  if (rpc === "Search/Find") return { sort: "newest", limit: 1000 };
   if (rpc.startsWith("Hooks/")) return { name: "absent", request_id: randomBytes(16) };
   const write = { key: scratch, upload: randomBytes(16) };
   if (rpc === "Objects/Copy") return { ...write, from_key: inline };
@@ -103,7 +105,7 @@ function dialects(name, path, bodies) {
   ];
 }
 
-function plainRoutes({ folder, inline, large, picture, scratch }, files) {
+function plainRoutes({ folder, link, inline, large, picture, scratch }, files) {
   const route = (name, method, path, more) => ({ name, method, path, ...more });
   const object = (key) => `/o/${BUCKET}/${key}`;
   const preflight = { origin: "https://app.test", "access-control-request-method": "PUT" };
@@ -117,6 +119,9 @@ function plainRoutes({ folder, inline, large, picture, scratch }, files) {
     route("GET /o/ no picture", "GET", `${object(large)}?width=64`),
     route("GET /o/ forged signer", "GET", `${object(picture)}?width=64&token=hfg_AAAA.${"0".repeat(64)}`),
     route("GET /o/ forged share", "GET", `${object(picture)}?token=hfl_${"0".repeat(44)}_${"0".repeat(32)}`),
+    route("GET /_s/ large", "GET", `${link}large`, { buffers: "response" }),
+    route("GET /_s/ listing", "GET", link),
+    route("PUT /_s/", "PUT", `${link}scratch`),
     route("HEAD /o/", "HEAD", object(large)),
     ...["DELETE", "POST", "PATCH"].map((method) => route(`${method} /o/`, method, object(scratch))),
     route("OPTIONS /o/", "OPTIONS", object(scratch), { headers: preflight }),

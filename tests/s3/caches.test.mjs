@@ -133,11 +133,12 @@ async function ofRpcs(t, cluster, url) {
     await t.test(name, async () => {
       const isRead = /\/(Get|Head|List(?!Deliveries)|Status|Export|Watch)/.test(name);
       const values = validFields(name, "private", isRead || name === "Shares/Create" ? "fresh" : "scratch");
+      const isForUsers = /Grants\/(Accept|Received)/.test(name);
       // A change of something absent may fail, but not as forbidden, unimplemented or unauthenticated.
-      const headers = await uncached(rpc(url, name, values, signed), isRead ? OK : "grpc [0359]");
+      const headers = await uncached(rpc(url, name, values, signed), isRead ? OK : isForUsers ? "grpc 7" : "grpc [0359]");
       assert.match(headers["cache-control"], /no-store/);
       // Batches and watches refuse each item, and the topology is public.
-      const isOpen = /Many|Watch/.test(name) || name === "Cluster/Topology";
+      const isOpen = /Many|Watch|WhoAmI/.test(name) || name === "Cluster/Topology";
       await uncached(rpc(url, name, values), isOpen ? "grpc [07]" : UNAUTHENTICATED);
     });
   }

@@ -60,6 +60,18 @@ const CLIENTS: &[[&str; 4]] = &[
     ["Shares/Create", "create", "share", "share create"],
     ["Shares/List", "list", "shares", "share list"],
     ["Shares/Revoke", "revoke", "revoke_share", "share revoke"],
+    ["Shares/CreateFolder", "createFolder", "share_folder", "share folder"],
+    ["Shares/ListAll", "listAll", "all_shares", "share list"],
+    ["Grants/Create", "invite", "grant", "grant create"],
+    ["Grants/Accept", "accept", "accept_grant", "grant accept"],
+    ["Grants/List", "list", "grants", "grant list"],
+    ["Grants/Received", "received", "received_grants", "grant list"],
+    ["Grants/Revoke", "revoke", "revoke_grant", "grant revoke"],
+    ["Grants/WhoAmI", "whoami", "whoami", "whoami"],
+    ["Grants/Explain", "explain", "explain_grant", "explain"],
+    ["Grants/Export", FOR_BACKUPS, "export_grants", "backup"],
+    ["Grants/Import", FOR_BACKUPS, "import_grants", "restore"],
+    ["Search/Find", "find", "find", "find"],
     ["Versions/List", "listAll", "versions_under", "versions list"],
     ["Versions/ListTrash", "list", "trash", "trash list"],
     ["Versions/Get", "get", "get_version", "get"],
@@ -86,8 +98,15 @@ fn sources(paths: impl IntoIterator<Item = std::path::PathBuf>) -> String {
 #[test]
 fn every_rpc_is_in_every_client() {
     let npm = sources(
-        ["store.ts", "access-types.ts", "url-types.ts", "version-types.ts", "admin/admin.ts"]
-            .map(|file| repository().join("client-wasm/js/src").join(file)),
+        [
+            "store.ts",
+            "access-types.ts",
+            "grant-types.ts",
+            "url-types.ts",
+            "version-types.ts",
+            "admin/admin.ts",
+        ]
+        .map(|file| repository().join("client-wasm/js/src").join(file)),
     );
     let files = ["client/src", "client/src/versions"]
         .into_iter()

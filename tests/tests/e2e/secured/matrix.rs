@@ -1,6 +1,6 @@
 //! Every RPC and route, by every kind of caller. An RPC without an entry fails the test.
 
-use holdfast::PutOptions;
+use holdfast::{GrantOptions, PutOptions, Recipient, Role};
 use holdfast_proto::v1;
 use holdfast_proto::v1::put_stream_request::Part;
 use prost::Message;
@@ -8,6 +8,7 @@ use prost::Message;
 use super::*;
 use crate::scene::play;
 
+const FOLDER: &str = "users/alice/";
 const KEY: &str = "users/alice/file";
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -16,6 +17,12 @@ enum Who {
     Expired,
     Revoked,
     Other,
+    /// Through a grant on alice's folder.
+    Viewer,
+    Editor,
+    /// Through a revoked grant, and through that of another user.
+    Former,
+    Stranger,
     Owner,
     Monitor,
     Backup,
@@ -27,15 +34,32 @@ const EVERYBODY: &[Who] = &[
     Who::Expired,
     Who::Revoked,
     Who::Other,
+    Who::Viewer,
+    Who::Editor,
+    Who::Former,
+    Who::Stranger,
     Who::Owner,
     Who::Monitor,
     Who::Backup,
     Who::Admin,
 ];
 const OWNERS: &[Who] = &[Who::Owner, Who::Admin];
-const READERS: &[Who] = &[Who::Owner, Who::Backup, Who::Admin];
+const WRITERS: &[Who] = &[Who::Editor, Who::Owner, Who::Admin];
+const USERS: &[Who] = &[Who::Other, Who::Viewer, Who::Editor, Who::Owner];
+const VALID: &[Who] = &[
+    Who::Anonymous,
+    Who::Other,
+    Who::Viewer,
+    Who::Editor,
+    Who::Owner,
+    Who::Monitor,
+    Who::Backup,
+    Who::Admin,
+];
+const HISTORIANS: &[Who] = &[Who::Owner, Who::Backup, Who::Admin];
+const READERS: &[Who] = &[Who::Viewer, Who::Editor, Who::Owner, Who::Backup, Who::Admin];
 const BACKUPS: &[Who] = &[Who::Backup, Who::Admin];
-const SIGNED_IN: &[Who] = &[Who::Other, Who::Owner, Who::Admin];
+const SIGNED_IN: &[Who] = &[Who::Other, Who::Viewer, Who::Editor, Who::Owner, Who::Admin];
 const OPERATORS: &[Who] = &[Who::Monitor, Who::Admin];
 const ADMINS: &[Who] = &[Who::Admin];
 
@@ -49,9 +73,32 @@ macro_rules! about {
 }
 
 /// Who may call an RPC, and a valid request. The requests of administrators may be empty, since nobody else's is read.
-fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec<u8>>) {
+fn entry(rpc: &str, op: holdfast::OpId, share: &str, grant: &str) -> (&'static [Who], Vec<Vec<u8>>) {
     let (id, hash) = (op.to_bytes().to_vec(), blake3::hash(b"x").as_bytes().to_vec());
+    // Many messages begin with a bucket, and a prefix or an id.
+    let naming = |text: &str| v1::UsageRequest { bucket: "b".into(), prefix: text.into() }.encode_to_vec();
     let message = match rpc {
+        "Grants/WhoAmI" => return (VALID, vec![naming("")]),
+        "Grants/Accept" | "Grants/Received" => return (USERS, vec![naming("")]),
+        "Grants/Export" => return (BACKUPS, vec![naming("")]),
+        "Grants/Import" => return (ADMINS, vec![naming("")]),
+        "Grants/List" | "Shares/ListAll" | "Search/Find" => naming(FOLDER),
+        "Grants/Revoke" => naming(grant),
+        "Grants/Create" => v1::CreateGrantRequest {
+            request_id: id.into(),
+            bucket: "b".into(),
+            path: FOLDER.into(),
+            role: "viewer".into(),
+            ..Default::default()
+        }
+        .encode_to_vec(),
+        "Shares/CreateFolder" => v1::CreateFolderShareRequest {
+            request_id: id.into(),
+            bucket: "b".into(),
+            prefix: FOLDER.into(),
+            ..Default::default()
+        }
+        .encode_to_vec(),
         "Cluster/Topology" => return (EVERYBODY, vec![Vec::new()]),
         "Cluster/Status" => return (OPERATORS, vec![Vec::new()]),
         "Access/ListBuckets" | "Access/ExportSettings" | "Access/RecordBackup" => {
@@ -80,11 +127,12 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
         | "Hooks/ListDeliveries"
         | "Hooks/Replay"
         | "Hooks/Discard"
+        | "Grants/Explain"
         | "Access/Explain" => return (ADMINS, vec![Vec::new()]),
         "Streams/Put" => {
             let parts = [Part::Begin(about!(PutRequest)), Part::End(Default::default())];
             return (
-                OWNERS,
+                WRITERS,
                 parts.map(|part| v1::PutStreamRequest { part: Some(part) }.encode_to_vec()).into(),
             );
         }
@@ -158,21 +206,15 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str) -> (&'static [Who], Vec<Vec
         "Chunks/Read" => about!(ReadChunkRequest, upload: id, size: 1_u64, hash: hash).encode_to_vec(),
         _ => panic!("{rpc} has no entry in the authorization matrix"),
     };
-    // A rewind lists first, and is then refused key by key.
-    let reads = [
-        "/Rewind",
-        "/Get",
-        "/Head",
-        "/GetMany",
-        "/Read",
-        "Objects/List",
-        "Versions/List",
-        "/ListTrash",
-        "/Watch",
-        "/Sign",
-        "/CreateSigner",
-    ];
-    (if reads.iter().any(|end| rpc.ends_with(end)) { READERS } else { OWNERS }, vec![message])
+    let allowed = match rpc.split_once('/').unwrap() {
+        // A rewind lists first, and is then refused key by key.
+        ("Versions", "List" | "ListTrash" | "Rewind") => HISTORIANS,
+        (_, "Get" | "Head" | "GetMany" | "Read" | "Watch" | "Sign" | "CreateSigner" | "Find")
+        | ("Objects", "List") => READERS,
+        ("Versions" | "Shares" | "Grants", _) => OWNERS,
+        _ => WRITERS,
+    };
+    (allowed, vec![message])
 }
 
 /// The HTTP status that `who` must be refused with.
@@ -188,17 +230,30 @@ fn refusal(allowed: &[Who], who: Who) -> Option<u16> {
 fn every_rpc_and_route_admits_only_its_callers() {
     play(async {
         let bed =
-            Bed::start(1, &OWN_FOLDER.replace("'read'", "'read', 'share', 'history', 'purge'"), &[]).await;
+            Bed::start(1, &OWN_FOLDER.replace("'read'", "'read', 'share', 'history', 'purge', 'grant'"), &[])
+                .await;
         let (revoked, monitor, backup, admin) =
             tokio::join!(bed.key("admin"), bed.key("monitor"), bed.key("backup"), bed.key("admin"));
         assert_eq!(bed.ask(&revoked.token, "GET", "/metrics", &[], b"").status, 200);
         bed.admin.revoke_key(&revoked.id).await.unwrap();
         let expired = signed("HS256", APP_SECRET, &json!({ "exp": now_s() - 1 }));
+        let alice = bed.user("alice");
+        let grant = async |to: &str, role| {
+            alice.grant("b", FOLDER, GrantOptions::to(Recipient::User(to.into()), role)).await.unwrap().id
+        };
+        let (viewer, editor, former) =
+            tokio::join!(grant("bob", Role::Viewer), grant("bob", Role::Editor), grant("bob", Role::Editor));
+        assert!(alice.revoke_grant("b", &former).await.unwrap());
+        let through = |id: &str, user| format!("hfa_b_{id}_{}", jwt(user));
         let tokens = [
             String::new(),
             expired,
             revoked.token,
             jwt("bob"),
+            through(&viewer, "bob"),
+            through(&editor, "bob"),
+            through(&former, "bob"),
+            through(&editor, "carol"),
             jwt("alice"),
             monitor.token,
             backup.token,
@@ -218,8 +273,9 @@ fn every_rpc_and_route_admits_only_its_callers() {
             let before = bed.admin.put("b", KEY, "private", PutOptions::default()).await.unwrap().version;
             bed.admin.put("b", "users/alice/picture", links::PICTURE, PutOptions::default()).await.unwrap();
             let share = bed.user("alice").share("b", KEY, Default::default()).await.unwrap();
+            let of_carol = grant("carol", Role::Viewer).await;
             for rpc in &rpcs {
-                let (allowed, request) = entry(rpc, bed.admin.fresh_op_id(), &share.id);
+                let (allowed, request) = entry(rpc, bed.admin.fresh_op_id(), &share.id, &of_carol);
                 if rpc == "Watch/Watch" {
                     // Its response has no end, and refuses scope by scope.
                     let options =
@@ -251,10 +307,10 @@ fn every_rpc_and_route_admits_only_its_callers() {
             }
             let object = format!("/o/b/{KEY}");
             let routes = [
-                ("PUT", &*object, OWNERS),
+                ("PUT", &*object, WRITERS),
                 ("GET", &object, READERS),
                 ("HEAD", &object, READERS),
-                ("DELETE", &object, OWNERS),
+                ("DELETE", &object, WRITERS),
                 ("GET", "/o/b/users/alice/picture?width=64", READERS),
                 ("HEAD", "/o/b/users/alice/picture?width=65&format=webp", READERS),
                 ("GET", "/o/b?prefix=users/alice/", READERS),
@@ -278,7 +334,7 @@ fn every_rpc_and_route_admits_only_its_callers() {
             }
             let after =
                 bed.admin.get("b", KEY, Default::default()).await.ok().map(|object| object.info.version);
-            assert_eq!(after == Some(before), !OWNERS.contains(&who), "whether {who:?} has changed nothing");
+            assert_eq!(after == Some(before), !WRITERS.contains(&who), "whether {who:?} has changed nothing");
         }
         let log = std::fs::read_to_string(&bed.cluster.nodes[0].options().log).unwrap();
         assert!(log.contains("revoke key") && log.contains("user default:bob"), "{log}");
