@@ -132,6 +132,11 @@ describe("gallery with local rules", { timeout: 240_000 }, () => {
     await screenshot(page, "empty");
   });
 
+  test("a HEIC photo gets a thumbnail", async () => {
+    await page.setInputFiles("#pick", join(ROOT, "../../tests/images/heic/phone.heic"));
+    await loaded(card(page, "phone.heic").locator("img"));
+  });
+
   test("renaming a folder to a name that exists asks before it merges", async () => {
     const save = async (action: string, name: string): Promise<void> => {
       await button(page, action).click();
