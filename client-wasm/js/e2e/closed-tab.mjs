@@ -56,6 +56,9 @@ async function putHalf({ endpoints, key }) {
   if ((await store.unfinished()).some((one) => one.key === key)) throw new Error("a put under way is told as unfinished");
   // A chunk that came after it was discarded would begin it anew.
   for (const request of requests) await request;
+  // Progress is noted once a second. This timer follows the note's, and the read follows its write.
+  await new Promise((resolve) => setTimeout(resolve, 1_000));
+  await store.unfinished();
 }
 
 async function discard({ endpoints, key }) {
