@@ -444,13 +444,6 @@ impl Core {
         json.map_err(thrown)
     }
 
-    /// The MAC of a signer's URL: the keyed BLAKE3 of `message` under the 32 bytes of `secret`.
-    #[wasm_bindgen(js_name = urlMac)]
-    pub fn url_mac(&self, secret: &[u8], message: &[u8]) -> Result<Vec<u8>, String> {
-        let secret = secret.try_into().map_err(|_| thrown(malformed()))?;
-        Ok(blake3::keyed_hash(secret, message).as_bytes().to_vec())
-    }
-
     /// The JSON text of the error in a status's details; empty when they hold none of Holdfast's.
     #[wasm_bindgen(js_name = statusError)]
     pub fn status_error(&self, details: &[u8]) -> String {
