@@ -19,6 +19,8 @@ pub(crate) const END_TO_END: &str = "holdfast-tests";
 /// The end-to-end tests of code that has few of its own: the start of a path, and parts of test names. The first row counts.
 const SUITES: &[(&str, &[&str])] = &[
     ("client-wasm/gallery/", &["client-wasm/gallery/test/"]),
+    ("client-wasm/js/src/folders", &["tests/browser/folders/"]),
+    ("client-wasm/js/src/preview", &["tests/browser/react/"]),
     ("client-wasm/js/src/next", &["tests/browser/react/"]),
     ("client-wasm/js/src/react", &["tests/browser/react/"]),
     ("client-wasm/js/src/uppy", &["tests/browser/react/"]),
