@@ -19,6 +19,7 @@ use crate::verb::Verb;
 
 pub use holdfast_proto::v1::{
     AccessKey, Bucket, CreateKeyResponse as NewKey, ExplainRequest, ExplainResponse as Explanation, Issuer,
+    KeyDetails, KeyScope,
 };
 
 /// A node waits for the other nodes' caches to expire, and perhaps for an issuer.
@@ -56,6 +57,18 @@ pub struct BucketChange {
     pub warnings: Vec<String>,
 }
 
+/// What [`AccessKey`] has no fields for.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct KeyOptions<'a> {
+    /// The id and secret of [`Client::import_key`].
+    pub imported: Option<(&'a str, &'a str)>,
+    /// When it stops working.
+    pub expires_unix_ms: Option<u64>,
+    /// Up to 99, besides its own bucket, prefix and verbs.
+    pub more_scopes: Vec<KeyScope>,
+}
+
 impl Client {
     /// The buckets that were created or hold an object, by name.
     pub async fn buckets(&self) -> Result<Vec<Bucket>, Error> {
@@ -80,7 +93,7 @@ impl Client {
 
     /// Creates an access key. Its token is not shown again.
     pub async fn create_key(&self, key: AccessKey) -> Result<NewKey, Error> {
-        self.add_key(key, None, 0).await
+        self.create_key_with(key, KeyOptions::default()).await
     }
 
     /// Creates an access key with S3 credentials that an app already has. Importing the same key again changes nothing.
@@ -90,7 +103,11 @@ impl Client {
         access_key_id: &str,
         secret_access_key: &str,
     ) -> Result<NewKey, Error> {
-        self.add_key(key, Some((access_key_id, secret_access_key)), 0).await
+        self.create_key_with(
+            key,
+            KeyOptions { imported: Some((access_key_id, secret_access_key)), ..KeyOptions::default() },
+        )
+        .await
     }
 
     /// Creates a key that stops working at this time, with its signed URLs and share links. `imported`: the id and secret of
@@ -101,24 +118,29 @@ impl Client {
         imported: Option<(&str, &str)>,
         expires_unix_ms: u64,
     ) -> Result<NewKey, Error> {
-        // An older node would create a key that never expires.
-        if self.cluster_status().await?.feature_level < FeatureLevel::PINS.number() {
-            return Err(
-                Invalid::new("a key that expires needs feature level 4: upgrade every node first").into()
-            );
-        }
-        self.add_key(key, imported, expires_unix_ms.max(1)).await
+        self.create_key_with(
+            key,
+            KeyOptions { imported, expires_unix_ms: Some(expires_unix_ms), ..KeyOptions::default() },
+        )
+        .await
     }
 
-    async fn add_key(
-        &self,
-        key: AccessKey,
-        imported: Option<(&str, &str)>,
-        expires_unix_ms: u64,
-    ) -> Result<NewKey, Error> {
+    /// Creates a key with all options.
+    pub async fn create_key_with(&self, key: AccessKey, options: KeyOptions<'_>) -> Result<NewKey, Error> {
+        let KeyOptions { imported, expires_unix_ms, more_scopes } = options;
+        // An older node would ignore both.
+        if (expires_unix_ms.is_some() || !more_scopes.is_empty())
+            && self.cluster_status().await?.feature_level < FeatureLevel::PINS.number()
+        {
+            return Err(Invalid::new(
+                "a key that expires or has several scopes needs feature level 4: upgrade every node first",
+            )
+            .into());
+        }
+        let expires_unix_ms = expires_unix_ms.map_or(0, |at| at.max(1));
         let (request_id, key) = (self.request_id(), Some(key));
         let Some((id, secret)) = imported else {
-            let request = v1::CreateKeyRequest { request_id, key, expires_unix_ms };
+            let request = v1::CreateKeyRequest { request_id, key, expires_unix_ms, more_scopes };
             return changed(call!(self, AccessClient, create_key, request, CHANGE_WORK_MS));
         };
         let request = v1::ImportKeyRequest {
@@ -127,8 +149,14 @@ impl Client {
             access_key_id: id.to_owned(),
             secret_access_key: secret.to_owned(),
             expires_unix_ms,
+            more_scopes,
         };
         changed(call!(self, AccessClient, import_key, request, CHANGE_WORK_MS))
+    }
+
+    /// The further scopes and the policies of the keys, by their ids.
+    pub async fn key_details(&self) -> Result<BTreeMap<String, KeyDetails>, Error> {
+        Ok(call!(self, AccessClient, list_keys, v1::ListKeysRequest {}, 0)?.details)
     }
 
     /// When the keys that expire do so, in Unix milliseconds, by their ids.

@@ -91,7 +91,8 @@ mod watch;
 mod wire;
 
 pub use access::{
-    AccessKey, Bucket, BucketChange, ExplainRequest, Explanation, Issuer, NewKey, SignOptions, SignedUrl,
+    AccessKey, Bucket, BucketChange, ExplainRequest, Explanation, Issuer, KeyDetails, KeyOptions, KeyScope,
+    NewKey, SignOptions, SignedUrl,
 };
 pub use ambient::{Ambient, SystemAmbient};
 pub use backup::{ImportOptions, ImportedSetting, ImportedSettings};

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::cli::ClientCommand;
-use crate::config::{Settings, SettingsInput};
+use crate::config::{ConfigError, MinioServer, Settings, SettingsInput};
 use crate::invite::Invite;
 use crate::launch::run_node;
 
@@ -27,6 +27,8 @@ enum Command {
     Init(crate::init::Init),
     /// Run a node. Without options, it is a single-node store on this machine
     Serve(Box<SettingsInput>),
+    /// Run a node with MinIO's command line and MINIO_* variables
+    Server(MinioServer),
     /// Add and remove the disks of a running process on this machine
     #[command(subcommand)]
     Disk(node_machine::DiskCommand),
@@ -41,8 +43,10 @@ enum Command {
 
 /// Runs the program with the arguments of this process.
 pub fn main(name: &'static str) -> ExitCode {
-    let mut command = command(node_cli::PROGRAM_NAME.get_or_init(|| name));
-    let matches = command.get_matches_mut();
+    let command = command(node_cli::PROGRAM_NAME.get_or_init(|| name));
+    // MinIO's image takes its program's name as a first argument too.
+    let arguments = std::env::args_os().enumerate().filter(|(at, text)| *at != 1 || text != "minio");
+    let matches = command.get_matches_from(arguments.map(|(_, text)| text));
     if let Some(invite) = matches.subcommand_matches("cluster").and_then(|it| it.subcommand_matches("invite"))
     {
         return exit(Invite::from_arg_matches(invite).unwrap_or_else(|error| error.exit()).run());
@@ -62,8 +66,9 @@ pub fn main(name: &'static str) -> ExitCode {
                 (input.data_dir, input.data_dirs) = (None, Some(folders.cloned().collect()));
             }
 
-            serve(*input)
+            serve(|| Settings::resolve(*input))
         }
+        Command::Server(minio) => serve(|| minio.resolve()),
         Command::Client(command) => speak(*command),
     }
 }
@@ -78,9 +83,9 @@ fn command(name: &'static str) -> clap::Command {
         })
 }
 
-fn serve(input: SettingsInput) -> ExitCode {
+fn serve(resolve: impl FnOnce() -> Result<Settings, ConfigError>) -> ExitCode {
     node_env::real::create_private_files();
-    let settings = match Settings::resolve(input) {
+    let settings = match resolve() {
         Ok(settings) => settings,
         Err(error) => {
             eprintln!("error: {error}");

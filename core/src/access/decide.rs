@@ -1,6 +1,6 @@
 //! The access decision.
 
-use crate::access::{Action, BucketPolicy, Caller, Claims, Grant, Limits, Rule, Verb};
+use crate::access::{Action, BucketPolicy, Caller, Claims, Grant, Limits, On, Rule, Verb};
 use crate::condition::Condition;
 use crate::image::ImageOptions;
 use crate::term::{Ballot, Version};
@@ -78,6 +78,12 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
         }
         // Not even what anybody may: its writes could carry owners and locks, as those of a restore do.
         Caller::Backup if !caller.has_in_scope(action.bucket, action.key, action.verb) => {
+            return Err(Denial::NoGrant);
+        }
+        // As on MinIO, public access adds nothing to a policy.
+        Caller::Key(rights)
+            if !rights.policies.is_empty() && !rights.has(action.bucket, action.key, action.verb) =>
+        {
             return Err(Denial::NoGrant);
         }
         _ => caller.has_in_scope(action.bucket, action.key, action.verb),
@@ -191,6 +197,19 @@ pub fn pin(condition: Condition, own: Option<Version>) -> Condition {
 }
 
 impl Caller {
+    /// Whether it is a user for whom the bucket has a rule.
+    pub fn has_rule_in(&self, policy: &BucketPolicy) -> bool {
+        matches!(self, Self::User { .. })
+            && policy.rules.iter().any(|rule| {
+                rule.issuer.is_some() && matches!(rule.covers(self, ""), Ok(_) | Err(Miss::Prefix))
+            })
+    }
+
+    /// False if it has an IAM policy that allows none of the actions.
+    pub fn is_within_policies(&self, actions: &[&str], bucket: &str, on: On<&str>) -> bool {
+        !matches!(self, Self::Key(rights) if !rights.allows(actions, bucket, on))
+    }
+
     /// The grant that it uses.
     pub fn grant(&self) -> Option<&Grant> {
         match self {
@@ -205,11 +224,7 @@ impl Caller {
         match self {
             Self::Admin => true,
             Self::Backup => matches!(verb, Verb::Read | Verb::List | Verb::History),
-            Self::Key { bucket: own, prefix, verbs } => {
-                own.as_ref().is_none_or(|own| own == bucket)
-                    && key.starts_with(prefix)
-                    && verbs.contains(&verb)
-            }
+            Self::Key(rights) => rights.has(bucket, key, verb),
             Self::Anonymous | Self::User { .. } | Self::Link(_) | Self::Monitor => false,
         }
     }

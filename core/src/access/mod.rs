@@ -4,6 +4,7 @@
 mod allowance;
 mod decide;
 mod grant;
+mod key;
 mod pattern;
 mod public;
 mod rate;
@@ -21,6 +22,7 @@ pub use decide::{
     Denial, ImageDenial, Miss, Permit, decide, decide_image, pin, restrict, restricting_limit, takes_over,
 };
 pub use grant::{Grant, GrantClaims, Recipient, Role};
+pub use key::{Glob, KeyRights, On, Scope, Statement};
 pub use pattern::Pattern;
 pub use public::{Acl, PublicGrants, depends_on_acl};
 pub use rate::TokenBucket;
@@ -104,15 +106,8 @@ pub enum Caller {
         /// The grant that its request names. The node has checked that it is live, and for this user.
         grant: Option<Box<Grant>>,
     },
-    /// An access key with a scope.
-    Key {
-        /// `None`: all buckets.
-        bucket: Option<String>,
-        /// The keys that it covers.
-        prefix: String,
-        /// What it may do.
-        verbs: Vec<Verb>,
-    },
+    /// An access key for objects.
+    Key(KeyRights),
     /// Holds a signed URL.
     Link(Link),
     /// May see status and metrics.

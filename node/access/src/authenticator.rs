@@ -12,9 +12,10 @@ use node_env::Ambient;
 use node_env::trail::{Stage, timed};
 use node_settings::credentials::{Credentials, S3Key};
 use node_settings::data_key::DataKey;
-use node_settings::document::{Document, Snapshot, StoredKey};
+use node_settings::document::{Document, Snapshot};
 use node_settings::issuer::{KeyCache, StoredIssuer};
 use node_settings::jwt::{Verified, claims_bytes, verify_jwt};
+use node_settings::key::StoredKey;
 use node_settings::store::SettingsStore;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
@@ -22,7 +23,8 @@ use quick_cache::sync::Cache;
 use crate::AccessOptions;
 use crate::admission::limiter::Admission;
 use crate::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken, UrlRead};
-use crate::principal::Identity;
+use crate::principal::{Identity, Principal};
+use crate::session::{SESSION_PREFIX, Session};
 use crate::share_store::{SHARE_PREFIX, ShareStore, verified_id};
 
 /// The longest token. Entra ID's largest, with 200 groups, has about 15 kB.
@@ -30,6 +32,8 @@ pub const TOKEN_BYTES_MAX: usize = 24 << 10;
 /// Of claims that take more memory, only those are kept that a rule uses. Nested names multiply a token's bytes.
 const CLAIMS_BYTES_MAX: usize = 16 << 10;
 const KEY_PREFIX: &str = "hfk_";
+pub(crate) const WEAK: &str = "a weak password or secret works only from loopback and private addresses: choose one of 16 random characters";
+pub(crate) const NO_TOKEN: &str = "the token is not a signed JWT, an access key or a signed URL's token";
 const SIGNED_URL: &str = "signed URL";
 const ALTERED: Error =
     Error::new(Code::Unauthenticated, "the signed URL was altered, or is not from this cluster");
@@ -82,8 +86,11 @@ pub struct Authenticator {
     /// By their tokens' hashes.
     roots: Vec<(blake3::Hash, Arc<Identity>)>,
     verified: Cache<[u8; 32], Known, ByBytes>,
-    root: Option<Credentials>,
+    pub(crate) root: Option<Credentials>,
     is_exposed: bool,
+    allows_weak_secrets: bool,
+    /// The root password works only from private addresses.
+    has_weak_root: bool,
 }
 
 impl Authenticator {
@@ -124,6 +131,11 @@ impl Authenticator {
             verified: weighed_cache(VERIFIED_TOKENS, VERIFIED_BYTES_MAX, ByBytes),
             root: options.root.clone(),
             is_exposed: options.is_exposed,
+            allows_weak_secrets: options.allows_weak_secrets,
+            has_weak_root: options
+                .root
+                .as_ref()
+                .is_some_and(|root| root.check_strength(options.allows_weak_secrets).is_err()),
         })
     }
 
@@ -186,6 +198,11 @@ impl Authenticator {
             let key = self.access_key(token, &settings)?;
             let expires = key.expires_unix_ms;
             (key, expires)
+        } else if token.starts_with(SESSION_PREFIX) {
+            let identity =
+                Session::of_bearer(token, &self.data_key, now)?.identity(self, &settings.document)?;
+            let expires = identity.expires_unix_ms;
+            (identity, expires)
         } else if token.starts_with(LINK_PREFIX) {
             let identity = unexpired(
                 LinkToken::verify(token, &self.data_key).ok_or(ALTERED)?,
@@ -207,8 +224,11 @@ impl Authenticator {
     }
 
     /// `None`: there is no access key with this id.
-    pub async fn s3_key(&self, id: &str) -> Result<Option<S3Key>, Error> {
+    pub async fn s3_key(&self, id: &str, sender: &Principal) -> Result<Option<S3Key>, Error> {
         if let Some(Credentials { secret, .. }) = self.root.as_ref().filter(|root| root.id == id) {
+            if self.barred_password(sender).is_some() {
+                return Err(unauthenticated(WEAK));
+            }
             return Ok(Some(S3Key { secret: secret.clone(), token: secret.clone() }));
         }
         let settings = self.settings.current().await?;
@@ -216,11 +236,37 @@ impl Authenticator {
             return self.settings.check_knows_all().map(|()| None);
         };
         // It may have been imported while the node was on loopback.
-        if let Some(Err(weak)) = imported.map(|imported| imported.check_strength(self.is_exposed)) {
-            return Err(unauthenticated(weak.to_string()));
+        let is_exposed = if self.allows_weak_secrets { !sender.is_near() } else { self.is_exposed };
+        if let Some(Err(weak)) = imported.map(|imported| imported.check_strength(is_exposed)) {
+            return Err(unauthenticated(if self.allows_weak_secrets {
+                WEAK.to_owned()
+            } else {
+                weak.to_string()
+            }));
         }
         let token = key_token(&self.data_key, own_id);
         Ok(Some(S3Key { secret: imported.map_or(&token, |imported| &imported.secret).clone(), token }))
+    }
+
+    /// The root password, if it is too weak for this sender.
+    pub(crate) fn barred_password(&self, sender: &Principal) -> Option<&str> {
+        self.root.as_ref().filter(|_| self.has_weak_root && !sender.is_near()).map(|root| &*root.secret)
+    }
+
+    /// The root key or access key that is this authority.
+    pub(crate) fn key_of(&self, authority: &str, document: &Document) -> Result<Identity, Error> {
+        if let Some((_, root)) = self.roots.iter().find(|(_, root)| root.authority == authority) {
+            return Ok(Identity::clone(root));
+        }
+        let id = authority.strip_prefix("key:").unwrap_or_default();
+        let key = document.keys.get(id).ok_or_else(|| unauthenticated("the access key was revoked"))?;
+        let identity = Identity::new(
+            document.caller_of(key)?,
+            format!("key {id}"),
+            authority.to_owned(),
+            Some(authority.to_owned()),
+        );
+        Ok(Identity { expires_unix_ms: self.expiry_of(key, document)?, ..identity })
     }
 
     /// Errors if this node would not accept them for an access key.
@@ -232,13 +278,15 @@ impl Authenticator {
         {
             return Err(invalid("an access key cannot have the root user's name or password"));
         }
-        Ok(credentials.check_strength(self.is_exposed)?)
+        Ok(credentials.check_strength(self.is_exposed && !self.allows_weak_secrets)?)
     }
 
     /// Errors if the key or issuer that vouches for a token or grant is gone.
     pub(crate) fn check_authority(&self, authority: &str, document: &Document) -> Result<(), Error> {
         let stands = match authority.split_once(':') {
-            Some(("key", id)) => document.keys.get(id).map(|key| self.expiry_of(key)).transpose()?.is_some(),
+            Some(("key", id)) => {
+                document.keys.get(id).map(|key| self.expiry_of(key, document)).transpose()?.is_some()
+            }
             Some(("issuer", _)) => {
                 document.issuers.iter().any(|(name, issuer)| self.issuer_authority(name, issuer) == authority)
             }
@@ -261,26 +309,26 @@ impl Authenticator {
         if blake3::hash(key_token(&self.data_key, id).as_bytes()) != blake3::hash(token.as_bytes()) {
             return Err(unauthenticated("the access key does not belong to this cluster"));
         }
-        let key =
-            settings.document.keys.get(id).ok_or_else(|| unauthenticated("the access key was revoked"))?;
-        let identity =
-            Identity::new(key.caller()?, format!("key {id}"), format!("key:{id}"), Some(format!("key:{id}")));
-        Ok(Identity { expires_unix_ms: self.expiry_of(key)?, ..identity })
+        self.key_of(&format!("key:{id}"), &settings.document)
     }
 
-    /// Errors if it has passed.
-    fn expiry_of(&self, key: &StoredKey) -> Result<u64, Error> {
+    /// Errors if it has passed, or the key is disabled. Both hold of its parent too.
+    fn expiry_of(&self, key: &StoredKey, document: &Document) -> Result<u64, Error> {
+        let of_parent =
+            document.parent_of(key)?.map_or(Ok(u64::MAX), |parent| self.expiry_of(parent, document))?;
         match key.expires_unix_ms {
+            _ if key.iam.as_ref().is_some_and(|iam| iam.disabled) => {
+                Err(unauthenticated("the access key is disabled"))
+            }
             Some(at) if at <= self.ambient.unix_ms() => Err(unauthenticated("the access key has expired")),
-            at => Ok(at.unwrap_or(u64::MAX)),
+            at => Ok(at.unwrap_or(u64::MAX).min(of_parent)),
         }
     }
 
     async fn user(&self, token: &str, settings: &Snapshot, now: u64) -> Result<(Identity, u64), Error> {
         // Only to choose the issuer and the key.
-        let unverified = insecure_decode::<serde_json::Value>(token).map_err(|_| {
-            unauthenticated("the token is not a signed JWT, an access key or a signed URL's token")
-        })?;
+        let unverified =
+            insecure_decode::<serde_json::Value>(token).map_err(|_| unauthenticated(NO_TOKEN))?;
         let issuer =
             settings.document.issuers.iter().find(|(_, issuer)| unverified.claims["iss"] == issuer.url);
         let (name, issuer) = issuer.ok_or_else(|| {
@@ -294,20 +342,14 @@ impl Authenticator {
         }
         let keys = self.issuer_keys.keys(issuer, kid.as_ref()).await?;
         for key in keys.iter().filter(|key| key.has_id(kid.as_ref()) && key.allows(algorithm)) {
-            if let Some(Verified { subject, mut claims, expires_unix_ms }) =
+            if let Some(Verified { mut claims, expires_unix_ms }) =
                 verify_jwt(token, algorithm, &key.key, issuer, now)?
             {
                 if claims_bytes(&claims) > CLAIMS_BYTES_MAX {
                     claims.retain(|name, _| settings.uses_claim(name));
                 }
-                let user = Caller::User { issuer: name.clone(), claims, grant: None };
                 return Ok((
-                    Identity::new(
-                        user,
-                        format!("user {name}:{subject}"),
-                        self.issuer_authority(name, issuer),
-                        Some(format!("user:{name}:{subject}")),
-                    ),
+                    Identity::of_user(name.clone(), claims, self.issuer_authority(name, issuer)),
                     expires_unix_ms,
                 ));
             }

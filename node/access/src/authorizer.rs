@@ -14,7 +14,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::image::ImageOptions;
 use node_backend::backend::Backend;
-use node_backend::request::check_not_reserved;
+use node_backend::request::{check_not_reserved, unauthenticated};
 use node_env::trail;
 use node_settings::document::Snapshot;
 use node_settings::store::SettingsStore;
@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::admission::limiter::{Admission, Limiter};
-use crate::authenticator::Authenticator;
+use crate::authenticator::{Authenticator, NO_TOKEN, WEAK};
 use crate::context::RequestContext;
 use crate::grants::{FoundGrant, split_token};
 use crate::link::UrlRead;
@@ -114,6 +114,14 @@ impl Authorizer {
                 let Some(address) = self.account(sender) else { return Ok(None) };
                 limiter.admit(sender, !user.unwrap_or(address), 1).await
             };
+            // The answer must not tell whether a guess was right.
+            let barred = authenticator.barred_password(sender);
+            let token =
+                if barred.is_some_and(|it| blake3::hash(it.as_bytes()) == blake3::hash(token.as_bytes())) {
+                    ""
+                } else {
+                    token
+                };
             match authenticator.identify(token, read, admit).await {
                 Ok(identity) => {
                     let left_ms = identity.expires_unix_ms.saturating_sub(self.backend.ambient().unix_ms());
@@ -125,6 +133,11 @@ impl Authorizer {
                     if let Err(stale) = self.settings.check_knows_all() =>
                 {
                     refused = Some(stale);
+                }
+                Err(Error { code: Code::Unauthenticated, message, .. })
+                    if barred.is_some() && message == NO_TOKEN =>
+                {
+                    refused = self.is_enforced.then(|| unauthenticated(format!("{NO_TOKEN}, and {WEAK}")));
                 }
                 Err(error) => refused = Some(error).filter(|_| self.is_enforced),
             }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use holdfast_core::access::{DEFAULT_ISSUER, Review, review};
+use holdfast_core::access::{Caller, DEFAULT_ISSUER, Review, review};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, KEY_BYTES_MAX, SYSTEM_BUCKET};
@@ -15,8 +15,9 @@ use node_settings::backup::{Export, Target, remember_removal};
 use node_settings::bucket_config::parse_bucket_config;
 use node_settings::credentials::Credentials;
 use node_settings::data_key::DataKey;
-use node_settings::document::{Document, StoredBucket, StoredKey};
+use node_settings::document::{Document, StoredBucket};
 use node_settings::issuer::{Fetch, StoredIssuer};
+use node_settings::key::{StoredKey, StoredScope};
 use node_settings::store::FRESH_FOR;
 use node_settings::undo_config::YEAR_MS;
 use node_settings::undo_config::dated_rules;
@@ -29,7 +30,7 @@ use crate::context::RequestContext;
 use crate::explain::explain;
 use crate::share_store::ShareStore;
 
-const KEY_NAME_BYTES_MAX: usize = 128;
+pub(crate) const KEY_NAME_BYTES_MAX: usize = 128;
 /// Buckets that are checked for an object at a time.
 const PROBES: usize = 16;
 /// Buckets whose last backup is remembered. Each is a time series.
@@ -123,14 +124,24 @@ impl<'a> SettingsEditor<'a> {
 
     /// The same, with given S3 credentials. Importing the same key again changes nothing.
     pub async fn import_key(&self, request: v1::ImportKeyRequest) -> Result<v1::CreateKeyResponse, Error> {
-        let v1::ImportKeyRequest { request_id, key, access_key_id, secret_access_key, expires_unix_ms } =
-            request;
+        let v1::ImportKeyRequest {
+            request_id,
+            key,
+            access_key_id,
+            secret_access_key,
+            expires_unix_ms,
+            more_scopes,
+        } = request;
         if self.backend.feature_level() < FeatureLevel::USAGE {
             return Err(invalid("importing a key needs feature level 3: upgrade every node first"));
         }
         let credentials = Credentials::new(&access_key_id, &secret_access_key)?;
         self.authorizer.authenticator.iter().try_for_each(|it| it.check_import(&credentials))?;
-        self.add_key(v1::CreateKeyRequest { request_id, key, expires_unix_ms }, Some(credentials)).await
+        self.add_key(
+            v1::CreateKeyRequest { request_id, key, expires_unix_ms, more_scopes },
+            Some(credentials),
+        )
+        .await
     }
 
     async fn add_key(
@@ -156,6 +167,12 @@ impl<'a> SettingsEditor<'a> {
             prefix,
             verbs,
             expires_unix_ms: Some(request.expires_unix_ms).filter(|at| *at > 0),
+            iam: None,
+            more_scopes: request
+                .more_scopes
+                .into_iter()
+                .map(|v1::KeyScope { bucket, prefix, verbs }| StoredScope { bucket, prefix, verbs })
+                .collect(),
             s3,
             created_unix_ms: self.backend.ambient().unix_ms(),
         };
@@ -189,25 +206,30 @@ impl<'a> SettingsEditor<'a> {
 
     /// The access keys, without their tokens.
     pub async fn list_keys(&self) -> Result<v1::ListKeysResponse, Error> {
-        let stored = self.document().await?.keys;
+        let document = self.document().await?;
+        let stored = &document.keys;
+        let details = stored.iter().map(|(id, key)| (id.clone(), key.details())).collect();
         let imported_ids =
             stored.iter().filter_map(|(id, key)| Some((id.clone(), key.s3.as_ref()?.id.clone()))).collect();
         let expires_unix_ms =
             stored.iter().filter_map(|(id, key)| Some((id.clone(), key.expires_unix_ms?))).collect();
-        let keys = stored.into_iter().map(|(id, key)| {
-            let StoredKey { name, role, bucket, prefix, verbs, created_unix_ms, .. } = key;
+        let keys = stored.iter().map(|(id, key)| {
+            let (id, StoredKey { name, role, bucket, prefix, verbs, created_unix_ms, .. }) =
+                (id.clone(), key.clone());
+            let role = if document.caller_of(key) == Ok(Caller::Admin) { "admin".to_owned() } else { role };
             v1::AccessKey { id, name, role, bucket, prefix, verbs, created_unix_ms }
         });
-        Ok(v1::ListKeysResponse { keys: keys.collect(), imported_ids, expires_unix_ms })
+        Ok(v1::ListKeysResponse { keys: keys.collect(), imported_ids, expires_unix_ms, details })
     }
 
-    /// Revokes an access key.
+    /// Revokes an access key and its service accounts.
     pub async fn revoke_key(
         &self,
         v1::DeleteByName { request_id, name }: v1::DeleteByName,
     ) -> Result<v1::Changed, Error> {
         self.change("revoke key", &name, &request_id, &|document| {
             self.remember_removal(document, format!("key {name}"));
+            document.keys.retain(|_, key| key.parent() != Some(&name));
             removed(document.keys.remove(&name), "key id")
         })
         .await
@@ -352,7 +374,7 @@ impl<'a> SettingsEditor<'a> {
     }
 
     /// Below feature level 3 there are no backups, and no older node may meet the field.
-    fn remember_removal(&self, document: &mut Document, name: String) {
+    pub(crate) fn remember_removal(&self, document: &mut Document, name: String) {
         if self.backend.feature_level() >= FeatureLevel::USAGE {
             remember_removal(document, name, self.backend.ambient().unix_ms());
         }

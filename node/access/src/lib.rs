@@ -12,6 +12,7 @@ mod explain;
 #[cfg(fuzzing)]
 pub mod fuzz;
 pub mod grants;
+pub mod iam;
 pub mod info;
 pub mod link;
 pub mod pages;
@@ -19,6 +20,7 @@ pub mod principal;
 pub mod reach;
 pub mod receivers;
 pub mod redact;
+pub mod session;
 pub mod share_store;
 pub mod signer;
 
@@ -41,6 +43,8 @@ pub struct AccessOptions {
     pub root: Option<Credentials>,
     /// Whether clients can reach the node beyond loopback.
     pub is_exposed: bool,
+    /// Whether a weak secret works there too, for callers at private addresses.
+    pub allows_weak_secrets: bool,
     /// Whether objects and the cluster's state are protected. The settings are whenever there is a data key.
     pub is_enforced: bool,
     /// Applied while access is enforced.
@@ -53,6 +57,8 @@ pub struct AccessOptions {
     pub post: Post,
     /// Where those may be.
     pub hook_hosts: HookHosts,
+    /// Receivers that `mc event add` can name.
+    pub hook_targets: receivers::HookTargets,
     /// The pages that may administer the cluster while that needs no key.
     pub admin_origins: pages::AdminOrigins,
 }

@@ -1,6 +1,6 @@
 //! Which web pages may administer a cluster that asks for no key. Any site that its operator visits can call it.
 
-use holdfast_core::access::{Caller, Verb};
+use holdfast_core::access::{Caller, KeyRights};
 use holdfast_core::error::{Code, Error};
 use node_backend::backend::Backend;
 use node_settings::bucket_config::Origin;
@@ -37,5 +37,5 @@ impl AdminOrigins {
 
 /// The rights of a foreign page where access is open: every object, within `cors_origins`.
 pub(crate) fn foreign_page() -> Caller {
-    Caller::Key { bucket: None, prefix: String::new(), verbs: Verb::ALL.into() }
+    Caller::Key(KeyRights::all())
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::access::Caller;
+use holdfast_core::access::{Caller, Claims};
 use holdfast_core::admission::Account;
 use holdfast_core::attribute::{Attribute, take_attributes};
 use holdfast_core::ids::UploadId;
@@ -26,6 +26,8 @@ pub struct Principal {
     pub(crate) origin: Option<Arc<str>>,
     /// The browser says that the page is of the origin that it calls.
     pub(crate) is_same_origin: bool,
+    /// A proxy says that it has forwarded the request from a public address.
+    is_forwarded_from_afar: bool,
     pub(crate) transit: Transit,
     /// See `ObjectApi::allow_attributes`.
     pub(crate) has_attributes: bool,
@@ -59,6 +61,8 @@ pub struct Identity {
     pub(crate) owner: Option<String>,
     /// When its token expires.
     pub expires_unix_ms: u64,
+    /// It has temporary credentials.
+    pub is_session: bool,
     /// If it is a share link.
     pub(crate) share: Option<Arc<FoundShare>>,
     /// The id of the grant that its token names. That gives it nothing until `grant` is set.
@@ -75,10 +79,21 @@ impl Identity {
             authority,
             owner,
             expires_unix_ms: u64::MAX,
+            is_session: false,
             share: None,
             through: None,
             grant: None,
         }
+    }
+
+    pub(crate) fn of_user(issuer: String, claims: Claims, authority: String) -> Self {
+        let name = format!("{issuer}:{}", claims["sub"][0]);
+        Self::new(
+            Caller::User { issuer, claims, grant: None },
+            format!("user {name}"),
+            authority,
+            Some(format!("user:{name}")),
+        )
     }
 
     /// About the memory that it takes.
@@ -86,7 +101,7 @@ impl Identity {
         let rights = match &self.caller {
             Caller::User { claims, .. } => claims_bytes(claims),
             Caller::Link(link) => link.key.len() + 16 * link.rules.as_ref().map_or(0, Vec::len),
-            Caller::Key { prefix, .. } => prefix.len(),
+            Caller::Key(rights) => rights.bytes(),
             Caller::Anonymous | Caller::Monitor | Caller::Backup | Caller::Admin => 0,
         };
         size_of::<Self>() + 256 + 2 * self.label.len() + rights
@@ -102,6 +117,16 @@ impl Principal {
     /// The same, for a request that has `Sec-Fetch-Site: same-origin` or not.
     pub fn same_origin(self, is_same_origin: bool) -> Self {
         Self { is_same_origin, ..self }
+    }
+
+    /// The same, for a request that proxies say came through these addresses. That can only take rights away, so any is believed.
+    pub fn forwarded(self, mut hops: impl Iterator<Item = Option<IpAddr>>) -> Self {
+        Self { is_forwarded_from_afar: !hops.all(|hop| hop.is_some_and(is_private)), ..self }
+    }
+
+    /// Whether it calls from loopback or a private network.
+    pub(crate) fn is_near(&self) -> bool {
+        self.address.is_some_and(is_private) && !self.is_forwarded_from_afar
     }
 
     /// The same, for a request that may wait for its shares.
@@ -212,6 +237,7 @@ impl Principal {
     /// and the holder's address: an office does not share one account, and no holder uses up the signer's.
     pub fn account(&self) -> Option<u128> {
         match self.caller() {
+            Caller::User { .. } if self.standing == Standing::Presigned => Some(self.at_address()),
             Caller::User { .. } => self.identity.as_ref().map(|identity| identity.id),
             Caller::Anonymous | Caller::Link(_) => Some(self.at_address()),
             Caller::Key { .. } | Caller::Monitor | Caller::Backup | Caller::Admin => None,
@@ -223,7 +249,7 @@ impl Principal {
         match (self.standing, self.account()) {
             _ if !is_enforced => Account::Trusted(self.address.map_or(0, network_of)),
             (Standing::Presigned, _) => Account::Limited(self.at_address()),
-            (Standing::Plain, Some(account)) => Account::Limited(account),
+            (_, Some(account)) => Account::Limited(account),
             _ => Account::Trusted(self.identity.as_ref().map_or(0, |identity| identity.id)),
         }
     }
@@ -250,6 +276,19 @@ pub fn network_of(address: IpAddr) -> u128 {
     match address.to_canonical() {
         IpAddr::V4(address) => address.to_bits().into(),
         IpAddr::V6(address) => address.to_bits() >> 64 << 64,
+    }
+}
+
+/// With 100.64.0.0/10, which Kubernetes and VPNs use.
+fn is_private(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(it) => {
+            it.is_loopback()
+                || it.is_private()
+                || it.is_link_local()
+                || matches!(it.octets(), [100, 64..128, ..])
+        }
+        IpAddr::V6(it) => it.is_loopback() || it.is_unique_local() || it.is_unicast_link_local(),
     }
 }
 

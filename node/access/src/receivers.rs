@@ -1,5 +1,6 @@
 //! The hosts that a node sends webhooks to. Anybody can set a hook on an open cluster, so the list is a local setting.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +21,18 @@ pub struct Posted {
     pub text: String,
     /// What its `Retry-After` asks for.
     pub retry_after: Duration,
+}
+
+/// By their names, from `MINIO_NOTIFY_WEBHOOK_*`.
+pub type HookTargets = BTreeMap<String, HookTarget>;
+
+/// One receiver.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HookTarget {
+    /// Its URL.
+    pub url: String,
+    /// The `Authorization` header of its requests.
+    pub authorization: Option<http::HeaderValue>,
 }
 
 /// The setting `hook-hosts`.

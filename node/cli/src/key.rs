@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use holdfast::AccessKey;
+use holdfast::{AccessKey, KeyDetails, KeyOptions, KeyScope};
 use holdfast_core::access::Verb;
 use holdfast_core::ids::BucketName;
 use serde_json::json;
@@ -31,9 +31,12 @@ pub enum KeyCommand {
         /// The only key prefix of a data key
         #[arg(long)]
         prefix: Option<String>,
-        /// What a data key may do: read, list, create, replace, delete, share, history, purge [default: the first five]
+        /// What a data key may do: read, list, create, replace, delete, share, history, purge, grant [default: the first five]
         #[arg(long, value_delimiter = ',')]
         verbs: Vec<Verb>,
+        /// In place of those three, and up to 100 times, such as read,list:photos/public/ or uploads
+        #[arg(long, value_name = "[VERBS:]BUCKET[/PREFIX]", value_parser = parse_scope, conflicts_with_all = ["bucket", "prefix", "verbs"])]
+        scope: Vec<KeyScope>,
         /// When the key, its signed URLs and its links stop working: 90d, or a time such as 2030-01-31T12:00Z [default: never]
         #[arg(long, value_name = "TIME", value_parser = parse_end)]
         expires: Option<u64>,
@@ -63,6 +66,7 @@ impl KeyCommand {
                 bucket,
                 prefix,
                 verbs,
+                scope,
                 expires,
                 access_key_id,
                 secret_file,
@@ -72,22 +76,27 @@ impl KeyCommand {
                     true => holdfast::Verb::ALL.map(|verb| verb.name().to_owned()).into(),
                     false => verbs.iter().map(|verb| verb.name().to_owned()).collect(),
                 };
+                let (bucket, prefix) = (
+                    bucket.as_ref().map(ToString::to_string).unwrap_or_default(),
+                    prefix.clone().unwrap_or_default(),
+                );
+                let KeyScope { bucket, prefix, verbs } =
+                    scope.first().cloned().unwrap_or(KeyScope { bucket, prefix, verbs });
                 let key = AccessKey {
                     name: name.clone(),
                     role: role.clone(),
-                    bucket: bucket.as_ref().map(ToString::to_string).unwrap_or_default(),
-                    prefix: prefix.clone().unwrap_or_default(),
+                    bucket,
+                    prefix,
                     verbs,
                     ..AccessKey::default()
                 };
                 let (client, secret) =
                     (connection.client()?, secret_file.as_deref().map(read_text).transpose()?);
-                let created = match (access_key_id.as_deref().zip(secret.as_deref().map(str::trim)), expires)
-                {
-                    (imported, Some(at)) => client.create_expiring_key(key, imported, *at).await?,
-                    (Some((id, secret)), None) => client.import_key(key, id, secret).await?,
-                    (None, None) => client.create_key(key).await?,
-                };
+                let mut options = KeyOptions::default();
+                options.imported = access_key_id.as_deref().zip(secret.as_deref().map(str::trim));
+                (options.expires_unix_ms, options.more_scopes) =
+                    (*expires, scope.iter().skip(1).cloned().collect());
+                let created = client.create_key_with(key, options).await?;
                 if *json {
                     return print_json(&json!({ "id": created.id, "token": created.token }));
                 }
@@ -103,8 +112,17 @@ impl KeyCommand {
             Self::List(Listed { json, connection }) => {
                 let client = connection.client()?;
                 let (keys, expiries) = (client.keys_with_s3_ids().await?, client.key_expiries().await?);
+                let mut details = client.key_details().await?;
                 print_rows(
-                    keys.iter().map(|key| row(key, expiries.get(&key.0.id).copied())).collect(),
+                    keys.iter()
+                        .map(|key| {
+                            row(
+                                key,
+                                expiries.get(&key.0.id).copied(),
+                                details.remove(&key.0.id).unwrap_or_default(),
+                            )
+                        })
+                        .collect(),
                     &[
                         "id",
                         "name",
@@ -115,6 +133,7 @@ impl KeyCommand {
                         "created",
                         "access_key_id",
                         "expires",
+                        "more",
                     ],
                     *json,
                 )
@@ -126,6 +145,31 @@ impl KeyCommand {
             }
         }
     }
+}
+
+/// `*` is every bucket.
+fn parse_scope(text: &str) -> Result<KeyScope, String> {
+    let (start, prefix) = text.split_once('/').unwrap_or((text, ""));
+    let (verbs, bucket) = start.split_once(':').unwrap_or(("read,list,create,replace,delete", start));
+    let is_verbs = |text: &str| text.split(',').all(|verb| verb.trim().parse::<Verb>().is_ok());
+    if !is_verbs(verbs)
+        || prefix.ends_with('*')
+        || prefix.rsplit_once(':').is_some_and(|(_, end)| is_verbs(end))
+    {
+        return Err(
+            "write any verbs first, and a prefix without *, as in read,list:photos/public/".to_owned()
+        );
+    }
+    let bucket = if bucket == "*" {
+        String::new()
+    } else {
+        BucketName::new(bucket).map_err(|why| why.to_string())?.to_string()
+    };
+    Ok(KeyScope {
+        bucket,
+        prefix: prefix.to_owned(),
+        verbs: verbs.split(',').map(|verb| verb.trim().to_owned()).collect(),
+    })
 }
 
 /// Names need not be unique, as during a rotation.
@@ -146,7 +190,30 @@ fn id_of<'a>(name_or_id: &'a str, keys: &'a [(AccessKey, String)]) -> Result<&'a
     }
 }
 
-fn row((key, s3_id): &(AccessKey, String), expires_unix_ms: Option<u64>) -> serde_json::Value {
+fn row(
+    (key, s3_id): &(AccessKey, String),
+    expires_unix_ms: Option<u64>,
+    details: KeyDetails,
+) -> serde_json::Value {
+    let KeyDetails { more_scopes, policies, parent, disabled } = details;
+    let scopes = more_scopes.iter().map(|it| {
+        format!(
+            "{}:{}/{}",
+            it.verbs.join(","),
+            if it.bucket.is_empty() { "*" } else { &it.bucket },
+            it.prefix
+        )
+    });
+    let mut more = Vec::from_iter(scopes.chain(policies.iter().map(|name| format!("policy {name}"))));
+    more.extend(
+        (!parent.is_empty())
+            .then(|| format!("service account of {parent}"))
+            .into_iter()
+            .chain(disabled.then(|| "disabled".to_owned())),
+    );
+    let more_scopes = Vec::from_iter(
+        more_scopes.iter().map(|it| json!({ "bucket": it.bucket, "prefix": it.prefix, "verbs": it.verbs })),
+    );
     json!({
         "id": key.id,
         "access_key_id": s3_id,
@@ -155,6 +222,9 @@ fn row((key, s3_id): &(AccessKey, String), expires_unix_ms: Option<u64>) -> serd
         "bucket": key.bucket,
         "prefix": key.prefix,
         "verbs": key.verbs,
+        "more_scopes": more_scopes,
+        "policies": policies,
+        "more": more.join("; "),
         "created": time_text(key.created_unix_ms),
         "expires": expires_unix_ms.map(time_text),
     })

@@ -157,9 +157,10 @@ pub fn note_failure(status: u16, describe: impl FnOnce() -> (Cow<'static, str>, 
 pub fn without_credentials(text: &str) -> Cow<'_, str> {
     /// Shorter than any token or signature.
     const CREDENTIAL_BYTES_MIN: usize = 20;
-    let starts = ["hfs_", "hfg_", "hfl_", "hfk_", "hfa_", "hfi_", "token=", "Signature=", "Signature%"]
-        .into_iter()
-        .flat_map(|mark| text.match_indices(mark));
+    let starts =
+        ["hfs_", "hfg_", "hfl_", "hfk_", "hfa_", "hfi_", "hft_", "token=", "Signature=", "Signature%"]
+            .into_iter()
+            .flat_map(|mark| text.match_indices(mark));
     let word = |at: usize| at..text[at..].find(' ').map_or(text.len(), |bytes| at + bytes);
     let words =
         starts.map(|(at, mark)| word(at + mark.len())).filter(|word| word.len() >= CREDENTIAL_BYTES_MIN);

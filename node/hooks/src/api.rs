@@ -11,6 +11,7 @@ use holdfast_proto::v1;
 use node_access::authorizer::Authorizer;
 use node_access::context::RequestContext;
 use node_access::editor::SettingsEditor;
+use node_access::receivers::HookTarget;
 use node_backend::request::invalid;
 use node_settings::backup::remember_removal;
 use node_settings::hook::{HOOKS_MAX, StoredHook, no_such_hook};
@@ -53,8 +54,10 @@ impl<'a> HookApi<'a> {
         }
         self.editor
             .change("set hook", name, &request.request_id, &|document| {
-                let StoredHook { id, seeds, .. } = document.hooks.get(name).unwrap_or(&hook).clone();
-                document.hooks.insert(name.clone(), StoredHook { id, seeds, ..hook.clone() });
+                let StoredHook { id, seeds, target, url, .. } =
+                    document.hooks.get(name).unwrap_or(&hook).clone();
+                let target = target.filter(|_| url == hook.url);
+                document.hooks.insert(name.clone(), StoredHook { id, seeds, target, ..hook.clone() });
                 document.removed.remove(&format!("hook {name}"));
                 if document.hooks.len() > HOOKS_MAX {
                     return Err(invalid(format!("a cluster has at most {HOOKS_MAX} hooks")));
@@ -154,7 +157,12 @@ impl<'a> HookApi<'a> {
         self.for_each("discard deliveries", request, discard).await
     }
 
-    /// Enables these hooks of a bucket with these filters, and disables its others.
+    /// Whether this node has a webhook target of this name.
+    pub fn has_target(&self, name: &str) -> bool {
+        self.hooks.sender.targets.contains_key(name)
+    }
+
+    /// Enables the bucket's hooks with these [destinations](StoredHook::destination) and filters, and disables its others.
     pub async fn set_filters(
         &self,
         bucket: &BucketName,
@@ -163,21 +171,56 @@ impl<'a> HookApi<'a> {
         let is_its = |hook: &StoredHook| hook.bucket == bucket.as_str();
         self.editor
             .change("configure notifications", bucket.as_str(), &self.random().to_be_bytes(), &|document| {
-                if let Some(name) = filters.keys().find(|name| !document.hooks.get(*name).is_some_and(is_its))
-                {
-                    return Err(invalid(format!(
-                        "bucket {bucket} has no hook {name:?}: create it with `holdfast hook set`"
-                    )));
+                for wanted in filters.keys() {
+                    if !document
+                        .hooks
+                        .iter()
+                        .any(|(name, hook)| is_its(hook) && hook.destination(name) == *wanted)
+                    {
+                        let (name, hook) = self.for_target(bucket, wanted)?;
+                        if document.hooks.insert(name, hook).is_some() || document.hooks.len() > HOOKS_MAX {
+                            return Err(invalid(format!(
+                                "a cluster has at most {HOOKS_MAX} hooks, each with its own name"
+                            )));
+                        }
+                    }
                 }
                 for (name, hook) in document.hooks.iter_mut().filter(|(_, hook)| is_its(hook)) {
-                    hook.disabled = !filters.contains_key(name);
-                    hook.filters = filters.get(name).unwrap_or(&hook.filters).clone();
+                    let given = filters.get(&hook.destination(name));
+                    hook.disabled = given.is_none();
+                    hook.filters = given.unwrap_or(&hook.filters).clone();
                     hook.check(name)?;
                 }
                 Ok(())
             })
             .await
             .map(drop)
+    }
+
+    /// A new hook for the target with this ARN, and its name.
+    fn for_target(&self, bucket: &BucketName, arn: &str) -> Result<(String, StoredHook), Error> {
+        let Some((target, HookTarget { url, .. })) =
+            arn.split(':').nth(4).and_then(|name| self.hooks.sender.targets.get_key_value(name))
+        else {
+            return Err(invalid(format!(
+                "bucket {bucket} has no hook {arn:?}: create it with `holdfast hook set`, or set MINIO_NOTIFY_WEBHOOK_* for `holdfast server`"
+            )));
+        };
+        let name = format!(
+            "{target:.20}.{:.32}.{}",
+            bucket.as_str(),
+            &blake3::hash(format!("{arn}{bucket}").as_bytes()).to_hex()[..8]
+        );
+        let hook = v1::Hook {
+            name: name.clone(),
+            bucket: bucket.to_string(),
+            url: url.clone(),
+            format: "s3".to_owned(),
+            ..Default::default()
+        };
+        let hook = StoredHook::new(hook, HookId(self.random() as u64), self.new_seed())?;
+        self.hooks.sender.allowed_uri(&hook).map_err(invalid)?;
+        Ok((name, StoredHook { target: Some(target.clone()), ..hook }))
     }
 
     async fn page(

@@ -107,6 +107,17 @@ fn s3(hook: &str, name: &ObjectName, event: &Event) -> Value {
     })
 }
 
+/// Spells an S3 event as MinIO does.
+pub(crate) fn as_minio(mut body: Value) -> Value {
+    let name = body["EventName"].clone();
+    if let Some(record) = body.pointer_mut("/Records/0") {
+        (record["eventName"], record["eventSource"]) = (name, "minio:s3".into());
+        let key = &mut record["s3"]["object"]["key"];
+        *key = key.as_str().map(|key| key.replace('/', "%2F")).into();
+    }
+    body
+}
+
 fn time_text(unix_ms: u64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(unix_ms.min(OpId::UNIX_MS_MAX)))
         .to_string()

@@ -12,6 +12,7 @@ use holdfast_proto::v1;
 use http::header::CONTENT_TYPE;
 use http::{Request, Uri};
 use node_access::AccessOptions;
+use node_access::receivers::HookTargets;
 use node_access::receivers::{HookHosts, Post, Posted};
 use node_env::Ambient;
 use node_settings::data_key::DataKey;
@@ -29,6 +30,7 @@ const OVERLAP_MS: u64 = 86_400_000;
 pub(crate) struct Sender {
     post: Post,
     hosts: HookHosts,
+    pub(crate) targets: HookTargets,
     is_enforced: bool,
     data_key: DataKey,
     ambient: Arc<dyn Ambient>,
@@ -41,6 +43,7 @@ impl Sender {
         Self {
             post: access.post.clone(),
             hosts: access.hook_hosts.clone(),
+            targets: access.hook_targets.clone(),
             is_enforced: access.is_enforced,
             // An open cluster has none, and its secrets rest on their seeds alone.
             data_key: access.data_key.clone().unwrap_or(DataKey::new([0; 32])),
@@ -72,8 +75,7 @@ impl Sender {
         body: &Value,
     ) -> (v1::HookAnswer, Duration) {
         let began = Instant::now();
-        let posted =
-            timeout(TIMEOUT, async { (self.post)(self.request(hook, id, body.to_string())?).await }).await;
+        let posted = timeout(TIMEOUT, async { (self.post)(self.request_for(hook, id, body)?).await }).await;
         let posted =
             posted.unwrap_or_else(|_| Err(format!("timeout: no response within {} s", TIMEOUT.as_secs())));
         let Posted { status, text, retry_after } =
@@ -93,6 +95,22 @@ impl Sender {
 
     pub(crate) fn attempts(&self, hook: HookId) -> [u64; 2] {
         self.attempts.lock().get(&hook).copied().unwrap_or_default()
+    }
+
+    fn request_for(&self, hook: &StoredHook, id: EventId, body: &Value) -> Result<Request<Bytes>, String> {
+        let Some(name) = &hook.target else { return self.request(hook, id, body.to_string()) };
+        let target = self.targets.get(name).ok_or_else(|| {
+            format!("this node has no webhook target {name:?}: set its MINIO_NOTIFY_WEBHOOK_* variables")
+        })?;
+        let mut request = self.request(
+            &StoredHook { url: target.url.clone(), ..hook.clone() },
+            id,
+            crate::payload::as_minio(body.clone()).to_string(),
+        )?;
+        request
+            .headers_mut()
+            .extend(target.authorization.clone().map(|value| (http::header::AUTHORIZATION, value)));
+        Ok(request)
     }
 
     fn request(&self, hook: &StoredHook, id: EventId, body: String) -> Result<Request<Bytes>, String> {

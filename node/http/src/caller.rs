@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use http::Request;
 use http::header::{AUTHORIZATION, ORIGIN};
+use http::{HeaderMap, Request};
 use ipnet::IpNet;
 use node_env::Listener;
 use node_objects::{Principal, RequestContext, is_url_token};
@@ -59,6 +59,7 @@ impl TrustedProxies {
             request.headers().get(ORIGIN).map(|origin| origin.to_str().unwrap_or("null")),
         )
         .same_origin(request.headers().get("sec-fetch-site").is_some_and(|site| site == "same-origin"))
+        .forwarded(claimed_hops(request.headers()))
         .in_transit(transit_of(request))
     }
 
@@ -68,6 +69,19 @@ impl TrustedProxies {
             |address| tracing::debug!(%address, "connection refused: the address is at its connection limit");
         Box::new(Limited { listener, addresses: Seats::new(max), proxies: self.clone(), on_refused })
     }
+}
+
+/// Every address that any proxy reports.
+fn claimed_hops(headers: &HeaderMap) -> impl Iterator<Item = Option<IpAddr>> {
+    let lines = headers
+        .iter()
+        .filter(|(name, _)| matches!(name.as_str(), "x-forwarded-for" | "x-real-ip" | "forwarded"));
+    let items = lines.flat_map(|(_, line)| line.to_str().unwrap_or_default().split([',', ';']));
+    let hops = items.filter_map(|item| {
+        item.split_once('=')
+            .map_or(Some(item), |(name, hop)| name.trim().eq_ignore_ascii_case("for").then_some(hop))
+    });
+    hops.map(|hop| Remote::parse(hop.trim().trim_matches('"')).0)
 }
 
 /// The bearer token, or that of a signed URL or share link. Other tokens do not belong in URLs, which end up in logs and histories.

@@ -15,7 +15,7 @@ pub enum Route {
     Ready,
     /// `/metrics`.
     Metrics,
-    /// MinIO's admin API, which is refused in its own format.
+    /// MinIO's admin API, which the S3 front end serves.
     MinioAdmin,
     /// Anything else: the page.
     Page,

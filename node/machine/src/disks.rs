@@ -13,7 +13,6 @@ use node_server::config::{ClientTls, RegistrySettings, Settings};
 use node_server::host::Host;
 use node_server::store::IDENTITY_FILE;
 use node_tls::{Acme, Outbound};
-use tokio::net::TcpListener;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -46,7 +45,7 @@ struct Seen {
 impl<'a> Disks<'a> {
     /// `None` without `data-dirs`.
     pub(crate) async fn check(settings: &'a Settings) -> Result<Option<Self>, String> {
-        let (folders, address) = (&settings.machine.disks, &settings.client_listen);
+        let folders = &settings.machine.disks;
         let Some(state_dir) = settings.machine.state_dir.as_deref().filter(|_| !folders.is_empty()) else {
             return Ok(None);
         };
@@ -87,15 +86,10 @@ impl<'a> Disks<'a> {
             it.device.map_or(Ok(()), |device| claim_device(&mut devices, settings, folder, device))?;
             to_mark.extend((!it.is_marked).then_some(&**folder));
         }
-        let unbound = |error| {
-            format!("cannot listen on {address}: {error}. Choose another address with --client-listen")
-        };
-        let port = TcpListener::bind(address).await.and_then(TcpListener::into_std).map_err(unbound)?;
-        let shared =
-            Settings { client_listen: port.local_addr().map_err(unbound)?.to_string(), ..settings.clone() };
+        let (port, shared) = bind(settings).await?;
         let nodes =
             (0..).zip(folders).map(|(at, folder)| of_disk(&shared, at, folder)).collect::<Result<_, _>>()?;
-        Ok(Some(Self { state_dir, nodes, port: Arc::new(SharedPort(port)), to_mark }))
+        Ok(Some(Self { state_dir, nodes, port, to_mark }))
     }
 
     /// Until `stop`, or until no disk is left.
@@ -132,6 +126,16 @@ impl<'a> Disks<'a> {
         self.port.close();
         outcome
     }
+}
+
+/// The client port on all its addresses, and the settings that listen on it.
+pub(crate) async fn bind(settings: &Settings) -> Result<(Arc<SharedPort>, Settings), String> {
+    let bound =
+        SharedPort::bind([&settings.client_listen].into_iter().chain(&settings.machine.console_listen)).await;
+    let flag =
+        if settings.security.s3.is_minio { "--address or --console-address" } else { "--client-listen" };
+    let (port, client_listen) = bound.map_err(|why| format!("{why}. Choose another address with {flag}"))?;
+    Ok((Arc::new(port), Settings { client_listen, ..settings.clone() }))
 }
 
 fn look(folder: &Path) -> Seen {

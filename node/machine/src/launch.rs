@@ -46,6 +46,10 @@ async fn run(settings: &Settings) -> Result<(), String> {
     let nodes = async {
         match disks {
             Some(disks) => disks.run(host.clone(), stop).await,
+            None if settings.security.s3.is_minio => {
+                let (port, settings) = crate::disks::bind(settings).await?;
+                node::run(&settings, host.clone(), port, stop).await
+            }
             None => node::run(settings, host.clone(), Arc::new(real::RealNet), stop).await,
         }
     };

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_core::access::{Acl, Action, BucketPolicy, Caller, Verb, decide};
+use holdfast_core::access::{Acl, Action, BucketPolicy, Caller, On, Verb, decide};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::events::Filter;
 use holdfast_core::ids::{BucketName, ObjectName};
@@ -19,7 +19,7 @@ use node_backend::backend::Backend;
 use node_backend::request::{check_not_reserved, invalid};
 use node_settings::bucket_config::parse_bucket_config;
 use node_settings::document::{Document, StoredBucket};
-use node_settings::public_config::PublicEdit;
+use node_settings::public_config::{PublicEdit, with_quota};
 use node_settings::store::{FRESH_FOR, SettingsStore};
 use node_settings::undo_config::UndoEdit;
 
@@ -33,7 +33,7 @@ const ATTRIBUTE_BYTES_MAX: usize = 32 << 10;
 pub struct Buckets<'a> {
     context: &'a RequestContext,
     authorizer: &'a Authorizer,
-    settings: &'a SettingsStore,
+    settings: &'a Arc<SettingsStore>,
     backend: &'a Arc<dyn Backend>,
     editor: SettingsEditor<'a>,
 }
@@ -63,31 +63,63 @@ impl<'a> Buckets<'a> {
         }
     }
 
-    /// The buckets in the scope of the caller's key.
+    /// The buckets that the caller's key reaches, or that have a rule for the user.
     pub async fn list(&self) -> Result<Vec<v1::Bucket>, Error> {
-        let scope = match self.authorizer.caller(self.context) {
-            Caller::Admin | Caller::Backup => &None,
-            Caller::Key { bucket, .. } => bucket,
-            _ => {
-                return Err(self.authorizer.logged(
-                    &self.context.principal,
-                    Error::new(Code::Forbidden, "listing buckets needs a data or admin key"),
-                ));
-            }
+        let caller = self.authorizer.caller(self.context);
+        let refusal = || {
+            self.authorizer.logged(
+                &self.context.principal,
+                Error::new(
+                    Code::Forbidden,
+                    "listing buckets needs a data or admin key, or the action s3:ListAllMyBuckets",
+                ),
+            )
         };
-        let buckets = self.editor.list_buckets().await?.buckets.into_iter();
-        let visible = buckets.filter(|bucket| scope.as_ref().is_none_or(|scope| *scope == bucket.name));
-        Ok(visible.map(|bucket| v1::Bucket { config: String::new(), ..bucket }).collect())
+        let mut buckets = match caller {
+            Caller::Admin | Caller::Backup | Caller::Key(_) => self.editor.list_buckets().await?.buckets,
+            Caller::User { .. } => {
+                let settings = self.settings.current().await?;
+                let own = settings
+                    .document
+                    .buckets
+                    .iter()
+                    .filter(|(name, _)| caller.has_rule_in(settings.policy(name)));
+                own.map(|(name, it)| v1::Bucket {
+                    name: name.clone(),
+                    config: String::new(),
+                    created_unix_ms: it.created_unix_ms,
+                })
+                .collect()
+            }
+            _ => return Err(refusal()),
+        };
+        if let Caller::Key(rights) = caller {
+            let lists_all = rights.allows(&["ListAllMyBuckets"], "", On::Bucket);
+            let is_shown = |name: &str| {
+                rights.allows(&["ListBucket"], name, On::Listing(""))
+                    || rights.allows(&["GetBucketLocation"], name, On::Bucket)
+            };
+            buckets.retain(|bucket| {
+                rights.reaches(&bucket.name, &Verb::ALL) && (lists_all || is_shown(&bucket.name))
+            });
+            if buckets.is_empty() && !lists_all {
+                return Err(refusal());
+            }
+        }
+        Ok(buckets.into_iter().map(|bucket| v1::Bucket { config: String::new(), ..bucket }).collect())
     }
 
-    /// Errors unless the caller has some right to the bucket, within the prefix of its key.
+    /// Errors unless the caller has some right to the bucket.
     pub async fn check_visible(&self, bucket: &BucketName) -> Result<(), Error> {
-        self.authorizer.check(self.context, bucket, self.own_prefix(), &Verb::ALL).await
+        self.check_somewhere(bucket, &Verb::ALL).await
     }
 
     /// Whether the caller's key has one of `verbs` without a public rule: on `key`, or else anywhere in the bucket.
     pub fn is_in_scope(&self, bucket: &BucketName, key: Option<&str>, verbs: &[Verb]) -> bool {
-        self.authorizer.is_in_scope(self.context, bucket, key.unwrap_or(self.own_prefix()), verbs)
+        match (key, self.authorizer.caller(self.context)) {
+            (None, Caller::Key(rights)) => rights.reaches(bucket.as_str(), verbs),
+            _ => self.authorizer.is_in_scope(self.context, bucket, key.unwrap_or_default(), verbs),
+        }
     }
 
     /// Whether the bucket exists. Tell only a caller who has passed another check on it.
@@ -102,7 +134,7 @@ impl<'a> Buckets<'a> {
         key: &str,
         verbs: &[Verb],
     ) -> Result<bool, Error> {
-        self.authorizer.check(self.context, bucket, key, verbs).await?;
+        self.authorizer.permit(self.context, bucket, key, verbs).await?;
         if self.has_record(bucket).await? {
             return Ok(true);
         }
@@ -116,7 +148,11 @@ impl<'a> Buckets<'a> {
     /// Creates a bucket unless it exists. A caller who may create objects in it may do so, as with a native put.
     pub async fn create(&self, bucket: &BucketName, region: &str) -> Result<(), Error> {
         self.authorizer.check_page(&self.context.principal)?;
-        self.authorizer.check(self.context, bucket, self.own_prefix(), &[Verb::Create]).await?;
+        self.check_somewhere(bucket, &[Verb::Create]).await?;
+        // Only a bucket that exists has rules, and users must not keep the settings busy.
+        if matches!(self.authorizer.caller(self.context), Caller::User { .. }) {
+            return Ok(());
+        }
         self.add_record(bucket, region, "").await
     }
 
@@ -178,20 +214,23 @@ impl<'a> Buckets<'a> {
         self.editor.change("configure bucket", bucket.as_str(), &self.request_id(), &set).await.map(drop)
     }
 
-    /// The filters of a bucket's enabled hooks, by their names. Each has at least one.
+    /// The filters of a bucket's enabled hooks, by their destinations. Each has at least one.
     pub async fn hook_filters(&self, bucket: &BucketName) -> Result<BTreeMap<String, Vec<Filter>>, Error> {
         let hooks = self.editor.document().await?.hooks.into_iter();
         let enabled = hooks.filter(|(_, hook)| hook.bucket == bucket.as_str() && !hook.disabled);
         Ok(enabled
             .map(|(name, hook)| {
-                (name, if hook.filters.is_empty() { vec![Filter::default()] } else { hook.filters })
+                (
+                    hook.destination(&name),
+                    if hook.filters.is_empty() { vec![Filter::default()] } else { hook.filters },
+                )
             })
             .collect())
     }
 
     /// Its settings, linearizable. They are for keys only: a policy names prefixes that may be hard to guess.
     pub async fn settings(&self, bucket: &BucketName) -> Result<BucketPolicy, Error> {
-        let is_its_key = matches!(self.authorizer.caller(self.context), Caller::Key { bucket: own, .. } if own.as_ref().is_none_or(|own| own == bucket.as_str()));
+        let is_its_key = matches!(self.authorizer.caller(self.context), Caller::Key(rights) if rights.reaches(bucket.as_str(), &Verb::ALL));
         if self.authorizer.is_enforced && !is_its_key {
             self.authorizer.check_role(self.context, &Caller::Admin)?;
         }
@@ -240,6 +279,11 @@ impl<'a> Buckets<'a> {
         source: Option<(&str, Option<&str>)>,
     ) -> Result<(), Error> {
         self.edit(bucket, &|config| edit.applied_to(config), source).await
+    }
+
+    /// The same for its quota.
+    pub async fn edit_quota(&self, bucket: &BucketName, bytes: Option<u64>) -> Result<(), Error> {
+        self.edit(bucket, &|config| with_quota(config, bytes), None).await
     }
 
     async fn edit(
@@ -316,11 +360,18 @@ impl<'a> Buckets<'a> {
         }
     }
 
-    fn own_prefix(&self) -> &str {
-        match self.context.principal.caller() {
-            Caller::Key { prefix, .. } => prefix,
-            _ => "",
+    /// Errors unless the caller has one of `verbs` somewhere in the bucket, or is a user with a rule there.
+    async fn check_somewhere(&self, bucket: &BucketName, verbs: &[Verb]) -> Result<(), Error> {
+        let (principal, caller) = (&self.context.principal, self.authorizer.caller(self.context));
+        let settings = self.authorizer.settings_for(principal, bucket).await?;
+        let policy = settings.policy(bucket.as_str());
+        let is_its_page = principal.origin().is_none_or(|origin| {
+            policy.cors_origins.is_empty() || policy.cors_origins.iter().any(|own| own == origin)
+        });
+        if is_its_page && (self.is_in_scope(bucket, None, verbs) || caller.has_rule_in(policy)) {
+            return Ok(());
         }
+        self.authorizer.check(self.context, bucket, "", verbs).await
     }
 
     fn request_id(&self) -> [u8; 16] {

@@ -43,6 +43,23 @@ impl FromStr for InitialBucket {
     }
 }
 
+impl InitialBucket {
+    /// With MinIO's `upload` and `public` too.
+    pub fn of_minio(text: &str) -> Result<Self, Error> {
+        let (name, config) = match text.split_once(':') {
+            Some((name, "upload")) => {
+                (name, "[[allow]]\nprefix = ''\nanonymous = true\nverbs = ['create', 'replace', 'delete']\n")
+            }
+            Some((name, "public")) => (
+                name,
+                "public_read = true\n\n[[allow]]\nprefix = ''\nanonymous = true\nverbs = ['list', 'create', 'replace', 'delete']\n",
+            ),
+            _ => return text.parse(),
+        };
+        Ok(Self { config, ..name.parse()? })
+    }
+}
+
 /// Creates those that do not exist, as soon as the cluster serves. Nothing that an administrator has set is undone.
 pub(crate) async fn create(
     buckets: &[InitialBucket],
@@ -72,7 +89,7 @@ async fn attempt(
             || is_public && has_objects(backend, &it.name, deadline()).await?;
         if !exists {
             missing.push(it);
-        } else if is_public && !known.policy(name).public_read {
+        } else if it.config.starts_with("public_read") && !known.policy(name).public_read {
             tracing::warn!(bucket = %it.name, "the bucket exists, so :download is ignored: set public_read in its settings");
         }
     }

@@ -1,6 +1,7 @@
 //! Every call that a front end can make on objects. Each is authorized here, before the backend sees it.
 
 mod chunks;
+mod credentials;
 mod find;
 mod hooks;
 mod reads;
@@ -10,8 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
-use holdfast_core::access::Verb;
-use holdfast_core::access::View;
+use holdfast_core::access::{Verb, View};
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
@@ -38,7 +38,6 @@ use node_backend::request::Put;
 use node_env::{Ambient, Blocking, trail};
 use node_hooks::Hooks;
 use node_replication::{Deleted, OutcomeAnswer};
-use node_settings::credentials::S3Key;
 use node_settings::store::SettingsStore;
 
 use crate::buckets::Buckets;
@@ -114,7 +113,12 @@ impl ObjectApi {
 
         Self {
             copier: Copier::new(backend.clone(), permits.clone(), open_uploads.clone()),
-            multipart: Multipart::new(backend.clone(), permits.clone(), streams.clone()),
+            multipart: Multipart::new(
+                backend.clone(),
+                permits.clone(),
+                streams.clone(),
+                open_uploads.clone(),
+            ),
             streams,
             images,
             blocking,
@@ -206,22 +210,6 @@ impl ObjectApi {
         request: v1::UsageRequest,
     ) -> Result<v1::UsageResponse, Error> {
         crate::usage::usage(&self.permits, context, request).await
-    }
-
-    /// The key with this S3 access key id. Where access is not enforced, any other id is its own secret.
-    pub async fn s3_key(&self, id: &str) -> Result<Option<S3Key>, Error> {
-        let key = match &self.authorizer.authenticator {
-            Some(authenticator) => authenticator.s3_key(id).await?,
-            None => None,
-        };
-        Ok(key.or_else(|| {
-            (!self.authorizer.is_enforced).then(|| S3Key { secret: id.to_owned(), token: id.to_owned() })
-        }))
-    }
-
-    /// The secret of [`Self::s3_key`].
-    pub async fn secret_of(&self, id: &str) -> Result<Option<String>, Error> {
-        Ok(self.s3_key(id).await?.map(|key| key.secret))
     }
 
     /// Whether every member declares an encrypted volume.

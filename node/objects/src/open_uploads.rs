@@ -11,14 +11,16 @@ use node_backend::backend::Backend;
 use quick_cache::sync::Cache;
 use tokio::time::Instant;
 
+use crate::multipart::UnfinishedUploads;
+
 /// An upload that was idle for this long gives way to its owner's new one.
 const ABANDONED_AFTER: Duration = Duration::from_secs(600);
 /// An upload without chunks may be about to get its first.
 const STARTING_FOR: Duration = Duration::from_secs(2);
 const ACCOUNTS_MAX: usize = 10_000;
 
-/// With the object and the time of the latest chunk.
-type OfAccount = BTreeMap<UploadId, (ObjectName, Instant)>;
+/// With the object, the time of the latest chunk or part, and whether it has parts.
+type OfAccount = BTreeMap<UploadId, (ObjectName, Instant, bool)>;
 
 /// The unfinished uploads of all users of one node.
 pub(crate) struct OpenUploads {
@@ -40,11 +42,42 @@ impl OpenUploads {
         upload: UploadId,
         deadline: Instant,
     ) -> Result<(), Error> {
+        self.on_use(account, name, (upload, false), deadline).await
+    }
+
+    /// The same for a multipart upload.
+    pub(crate) async fn on_part(
+        &self,
+        account: u128,
+        name: &ObjectName,
+        upload: UploadId,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        self.on_use(account, name, (upload, true), deadline).await
+    }
+
+    async fn on_use(
+        &self,
+        account: u128,
+        name: &ObjectName,
+        (upload, has_parts): (UploadId, bool),
+        deadline: Instant,
+    ) -> Result<(), Error> {
         let open = self.by_account.get_or_insert_with(&account, || Ok::<_, Error>(Arc::default()))?;
         let mut open = open.lock().await;
         if !open.contains_key(&upload) && open.len() >= self.max {
-            let checks = open.iter().map(async |(id, (name, used))| {
-                self.has_ended(name, *id, used.elapsed(), deadline).await.then_some(*id)
+            let checks = open.iter().map(async |(id, (name, used, has_parts))| {
+                let idle = used.elapsed();
+                let has_ended = match has_parts {
+                    true => {
+                        idle >= STARTING_FOR
+                            && UnfinishedUploads::new(self.backend.clone())
+                                .has_ended(name, *id, (idle >= ABANDONED_AFTER).then_some(ABANDONED_AFTER))
+                                .await
+                    }
+                    false => self.has_ended(name, *id, idle, deadline).await,
+                };
+                has_ended.then_some(*id)
             });
             for id in join_all(checks).await.into_iter().flatten() {
                 open.remove(&id);
@@ -56,7 +89,7 @@ impl OpenUploads {
                 ));
             }
         }
-        open.insert(upload, (name.clone(), Instant::now()));
+        open.insert(upload, (name.clone(), Instant::now(), has_parts));
         Ok(())
     }
 

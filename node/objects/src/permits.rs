@@ -39,7 +39,14 @@ impl Permits {
             self.authorizer.check_write(context, intent).await?;
         let written = settings.write_policy(intent.name, Some(context.principal.actor()));
 
-        let mut permit = WritePermit { condition, reach, limit, policy: written, reservations: Vec::new() };
+        let mut permit = WritePermit {
+            condition,
+            reach,
+            limit,
+            policy: written,
+            quota_prefix: 0,
+            reservations: Vec::new(),
+        };
         let Some(growth) = growth else { return Ok(permit) };
         let growth =
             Growth { reach: Some(&permit.reach), versioning: permit.policy.keep.versioning, ..growth };
@@ -47,6 +54,7 @@ impl Permits {
         let mut quotas: Vec<_> = quotas.into_iter().flatten().collect();
         quotas.sort_unstable_by_key(|(limit, prefix)| (Reverse(*prefix), *limit));
         quotas.dedup_by_key(|(_, prefix)| *prefix);
+        permit.quota_prefix = quotas.first().map_or(0, |(_, prefix)| *prefix);
         for (limit, prefix) in quotas {
             let quota = (intent.name.key.as_str().get(..prefix).unwrap_or_default(), limit);
             let admitted = self.quotas.admit(quota, Intent { condition, ..intent }, growth, context.deadline);
@@ -84,6 +92,8 @@ pub(crate) struct WritePermit {
     /// The refusal by a size or type limit that `condition` enforces.
     pub(crate) limit: Option<Box<Error>>,
     pub(crate) policy: WritePolicy,
+    /// The length of the longest prefix that has a quota, once that was asked.
+    pub(crate) quota_prefix: usize,
     reservations: Vec<Reservation>,
 }
 
@@ -91,7 +101,14 @@ impl WritePermit {
     /// For a write to the reserved bucket, on behalf of a call that was checked.
     pub(crate) fn internal() -> Self {
         let (reach, policy) = (Reach::default(), WritePolicy::default());
-        Self { condition: Condition::Always, reach, limit: None, policy, reservations: Vec::new() }
+        Self {
+            condition: Condition::Always,
+            reach,
+            limit: None,
+            policy,
+            quota_prefix: 0,
+            reservations: Vec::new(),
+        }
     }
 
     pub(crate) fn has_quota(&self) -> bool {

@@ -24,6 +24,12 @@ pub(crate) async fn get_bucket_acl(call: &Call, input: GetBucketAclInput) -> S3R
 
 pub(crate) async fn put_bucket_acl(call: &Call, input: PutBucketAclInput) -> S3Result<PutBucketAclOutput> {
     let (bucket, acl) = (call.bucket(&input.bucket).await?, asked(call, input.access_control_policy)?);
+    if call.backend.options.is_minio && acl != Acl::Private {
+        return Err(s3_error!(
+            NotImplemented,
+            "as on MinIO, only a policy makes a bucket public: use `mc anonymous set`"
+        ));
+    }
     call.buckets()
         .edit_public(&bucket, &PublicEdit::Acl(acl), None)
         .await
@@ -93,12 +99,15 @@ pub(crate) fn unsupported() -> S3Error {
     )
 }
 
-/// Errors if the object would not be as public as asked. `WRITE` means nothing on an object.
+/// Errors if the object would not be as public as asked, unless the node acts as MinIO. `WRITE` means nothing on an object.
 async fn is_stored(call: &Call, name: &ObjectName, acl: Acl) -> S3Result<bool> {
     if acl == Acl::Private {
         return Ok(false);
     }
     let exposure = call.buckets().exposure(name).await.or_s3()?;
+    if !exposure.has_acls && call.backend.options.is_minio {
+        return Ok(false);
+    }
     if !exposure.has_acls && !exposure.is_public {
         let remedy = "make it public with a policy, or set object_acls = true in the bucket's settings";
         return Err(s3_error!(
@@ -107,7 +116,9 @@ async fn is_stored(call: &Call, name: &ObjectName, acl: Acl) -> S3Result<bool> {
         ));
     }
     // A rule for an anonymous inbox must not let anybody publish files.
-    if !(call.is_signed && call.has_key_for(name, &[Verb::Create, Verb::Replace]))
+    if !(call.is_signed
+        && call.has_key_for(name, &[Verb::Create, Verb::Replace])
+        && call.may("PutObjectAcl", &name.bucket, name.key.as_str()))
         && exposure.of_bucket != Acl::PublicReadWrite
     {
         return exposure.is_public.then_some(false).ok_or_else(|| {

@@ -1,6 +1,7 @@
 //! Which requests on the client port are for S3, and which bucket they name.
 
 use holdfast_core::ids::BucketName;
+use http::Method;
 use http::{HeaderMap, Request, Uri, request};
 use node_http::page;
 use node_http::route::{Route, route};
@@ -19,6 +20,13 @@ pub(crate) struct Addressing {
     domains: Vec<String>,
 }
 
+/// Shares S3's port and signatures.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Service {
+    Sts,
+    Admin,
+}
+
 impl Addressing {
     pub(crate) fn new(domains: &[String]) -> Self {
         let mut domains = domains.to_vec();
@@ -35,8 +43,8 @@ impl Addressing {
         {
             return false;
         }
-        if route == Route::MinioAdmin && self.bucket_in(host_of(uri, headers)).is_none() {
-            return false;
+        if self.service_of(request.method(), uri, headers).is_some() {
+            return true;
         }
         if is_signed(uri, headers)
             || !self.domains.is_empty() && self.bucket_in(host_of(uri, headers)).is_some()
@@ -46,6 +54,22 @@ impl Addressing {
         route == Route::Page
             && (is_form(request.method(), headers)
                 || !page::has(uri.path()) && self.bucket(uri, headers).is_some())
+    }
+
+    /// The service that a request is for, unless that is S3 itself.
+    pub(crate) fn service_of(&self, method: &Method, uri: &Uri, headers: &HeaderMap) -> Option<Service> {
+        let has_action =
+            || uri.query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("Action=")));
+        let has_fields = || {
+            text(headers, "content-type")
+                .is_some_and(|value| value.starts_with("application/x-www-form-urlencoded"))
+        };
+        let service = match uri.path() {
+            "/" if has_action() || method == Method::POST && has_fields() => Service::Sts,
+            path if path.starts_with("/minio/") && route(path) == Route::MinioAdmin => Service::Admin,
+            _ => return None,
+        };
+        self.bucket_in(host_of(uri, headers)).is_none().then_some(service)
     }
 
     pub(crate) fn bucket_of(&self, parts: &request::Parts) -> Option<BucketName> {

@@ -55,7 +55,7 @@ pub(crate) async fn create_bucket(call: &Call, input: CreateBucketInput) -> S3Re
         ));
     }
     let bucket = BucketName::new(&input.bucket).or_s3()?;
-    let acl = super::acl::canned(call)?.unwrap_or_default();
+    let acl = super::acl::canned(call)?.filter(|_| !call.backend.options.is_minio).unwrap_or_default();
     let created = match (input.object_lock_enabled_for_bucket == Some(true), acl) {
         (false, Acl::Private) => call.buckets().create(&bucket, region).await,
         (has_lock, acl) => call.buckets().create_with(&bucket, region, has_lock, acl).await,
@@ -101,7 +101,10 @@ pub(crate) async fn delete_bucket(call: &Call, input: DeleteBucketInput) -> S3Re
 
 pub(crate) async fn head_bucket(call: &Call, input: HeadBucketInput) -> S3Result<HeadBucketOutput> {
     let region = call.buckets().region(&call.bucket(&input.bucket).await?).await.or_s3()?;
-    Ok(HeadBucketOutput { bucket_region: region.or_else(|| Some(REGION.to_owned())), ..Default::default() })
+    Ok(HeadBucketOutput {
+        bucket_region: region.or(call.backend.options.region.clone()).or_else(|| Some(REGION.to_owned())),
+        ..Default::default()
+    })
 }
 
 pub(crate) async fn get_bucket_location(
@@ -109,7 +112,9 @@ pub(crate) async fn get_bucket_location(
     input: GetBucketLocationInput,
 ) -> S3Result<GetBucketLocationOutput> {
     let region = call.buckets().region(&call.bucket(&input.bucket).await?).await.or_s3()?;
-    Ok(GetBucketLocationOutput { location_constraint: region.map(Into::into) })
+    Ok(GetBucketLocationOutput {
+        location_constraint: region.or(call.backend.options.region.clone()).map(Into::into),
+    })
 }
 
 /// A bucket's settings, for a caller with some right to it.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_core::access::Verb;
+use holdfast_core::access::{On, Verb};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::record::Object;
@@ -19,8 +19,8 @@ use super::gate::Passed;
 use super::intake::Intake;
 use super::normalize::Aside;
 use super::{
-    absent, acl, buckets, complete, copy, cors, delete, encryption, get, lifecycle, list, list_versions,
-    lock, multipart, notification, policy, put, tags, version,
+    S3Options, absent, acl, buckets, complete, copy, cors, delete, encryption, get, lifecycle, list,
+    list_versions, lock, multipart, notification, policy, put, tags, version,
 };
 
 /// What the handlers use of the client port.
@@ -28,7 +28,7 @@ use super::{
 pub(crate) struct Backend {
     pub(crate) api: Arc<ObjectApi>,
     pub(crate) metrics: Metrics,
-    pub(crate) is_https: bool,
+    pub(crate) options: Arc<S3Options>,
 }
 
 /// One request, without its parsed input.
@@ -186,6 +186,11 @@ impl Call {
     /// Whether the caller's key has one of `verbs` on the object. Public rules give no right to tags, ACLs and locks.
     pub(crate) fn has_key_for(&self, name: &ObjectName, verbs: &[Verb]) -> bool {
         self.buckets().is_in_scope(&name.bucket, Some(name.key.as_str()), verbs)
+    }
+
+    /// False if the caller's IAM policies lack this action on the object.
+    pub(crate) fn may(&self, action: &str, bucket: &BucketName, key: &str) -> bool {
+        self.context.principal.caller().is_within_policies(&[action], bucket.as_str(), On::Object(key))
     }
 
     /// Errors unless it [has](Self::has_key_for).

@@ -152,7 +152,7 @@ fn output(call: &Call, input: Input, attributes: &Attributes) -> Output {
     let checksum = checksum(attributes);
 
     let output = Output {
-        location: Some(super::absolute_url(call.backend.is_https, &call.headers, call.uri.path())),
+        location: Some(super::absolute_url(call.backend.options.is_https, &call.headers, call.uri.path())),
         bucket: Some(input.bucket),
         key: Some(input.key),
         e_tag: attributes.get(ETAG).cloned().map(ETag::Strong),

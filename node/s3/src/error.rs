@@ -6,6 +6,8 @@ use http::header::CONTENT_TYPE;
 use node_env::trail;
 use s3s::{HttpResponse, S3Error, S3ErrorCode, S3Result, s3_error};
 
+use super::addressing::Service;
+
 /// Converts the error of a result.
 pub(crate) trait OrS3<T>: Sized {
     /// With `absent` as the meaning of "not found".
@@ -48,6 +50,30 @@ pub(crate) fn convert(error: Error, absent: S3ErrorCode) -> S3Error {
     let mut converted = S3Error::with_message(code, error.message);
     status.into_iter().for_each(|status| converted.set_status_code(status));
     converted
+}
+
+/// As [`finish`], in the format of the request's service.
+pub(crate) fn refuse(error: S3Error, service: Option<Service>, request_id: &str) -> (HttpResponse, String) {
+    let message = error.message().unwrap_or_default().to_owned();
+    let (mut response, code) = finish(Err(error), None, request_id);
+    *response.body_mut() = match service {
+        None => return (response, code),
+        Some(Service::Sts) => super::sts::error(&code, &message, request_id).into(),
+        Some(Service::Admin) => {
+            response.headers_mut().insert(CONTENT_TYPE, http::HeaderValue::from_static("application/json"));
+            serde_json::json!({ "Code": code, "Message": message, "RequestId": request_id })
+                .to_string()
+                .into()
+        }
+    };
+    (response, code)
+}
+
+/// With a code that s3s does not know.
+pub(crate) fn custom(status: StatusCode, code: &'static str, message: impl Into<String>) -> S3Error {
+    let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), message.into());
+    error.set_status_code(status);
+    error
 }
 
 /// The final response, and its error code if it has one. `cause` is the body's failure, which s3s would hide.

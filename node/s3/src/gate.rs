@@ -6,7 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, HOST};
 use http::{Method, Request, request};
-use node_objects::{ObjectApi, Principal};
+use node_http::connection_limit::ConnectionLimit;
+use node_http::reply::ascii;
+use node_objects::{Admission, Charge, ObjectApi, Principal};
+use ring::digest::{SHA256, digest};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::{HttpRequest, S3Result, s3_error};
 
@@ -17,38 +20,54 @@ use super::form::Form;
 use super::intake::{Decoder, Incoming, Intake};
 use super::normalize::{self, Aside};
 use super::parameters::Parameters;
-use super::signature::{Signed, Verifier};
-use super::{is_form, text, unsupported};
+use super::signature::{Signed, Verifier, is_signed};
+use super::{actions, is_form, slots, text, unsupported};
+
+/// Twice the longest JWT or policy.
+const WHOLE_BYTES_MAX: usize = 64 << 10;
 
 /// For one request.
 pub(crate) struct Gate<'a> {
     pub(crate) verifier: Verifier<'a>,
     pub(crate) addressing: &'a Addressing,
     pub(crate) intake: &'a Intake,
+    pub(crate) connections: Option<&'a ConnectionLimit>,
+    /// Held until the response has left.
+    pub(crate) admission: &'a mut Admission,
 }
 
 /// What the handlers learn of a request that has passed.
 #[derive(Clone, Default)]
 pub(crate) struct Passed {
     pub(crate) is_signed: bool,
+    /// The bearer token of its key.
+    pub(crate) token: Option<String>,
     /// Its signature is in an `Authorization` header.
     pub(crate) has_authorization: bool,
     pub(crate) is_form: bool,
     pub(crate) aside: Aside,
 }
 
+/// A request with its body.
+pub(crate) struct Whole {
+    pub(crate) parts: request::Parts,
+    pub(crate) parameters: Parameters,
+    pub(crate) body: Vec<u8>,
+    pub(crate) principal: Principal,
+    /// That it was signed with.
+    pub(crate) secret: Option<String>,
+    _charge: Arc<Charge>,
+}
+
 impl Gate<'_> {
     /// The request for s3s, to which it is anonymous, and the form that it stands for.
     pub(crate) async fn pass(
-        &self,
+        &mut self,
         mut parts: request::Parts,
         mut body: Incoming,
         mut principal: Principal,
     ) -> S3Result<(HttpRequest, Option<Form>)> {
-        if let Some(host) = parts.uri.authority().and_then(|host| host.as_str().parse().ok()) {
-            parts.headers.entry(HOST).or_insert(host);
-        }
-        unsupported::check_transport(&parts.headers)?;
+        prepare(&mut parts)?;
         let (mut parameters, mut form) = (Parameters::of(&parts.uri)?, None);
         let mut signed = self.verify(&mut parts, &parameters).await?;
         if is_form(&parts.method, &parts.headers) {
@@ -72,9 +91,8 @@ impl Gate<'_> {
             );
         }
         let (api, has_authorization) = (self.verifier.api, parts.headers.contains_key(AUTHORIZATION));
-        if let Some(Signed { token, lifetime, .. }) = &signed {
-            principal = principal.signed(!has_authorization).expiring_in(lifetime.unwrap_or(Duration::MAX));
-            api.admit(&mut principal, Some(token), 0).await.or_s3()?;
+        if let Some(signed) = &signed {
+            principal = self.admit(&parts, principal, signed).await?;
             body.charge = api.budgets().s3.charge(&principal);
         }
         let body = match parts.method == Method::POST && parameters.get("uploadId").is_some() {
@@ -84,6 +102,7 @@ impl Gate<'_> {
         let aside = normalize::request(&mut parts, parameters)?;
         parts.extensions.insert(Passed {
             is_signed: signed.is_some(),
+            token: signed.map(|signed| signed.key.token),
             has_authorization,
             is_form: form.is_some(),
             aside,
@@ -91,6 +110,64 @@ impl Gate<'_> {
         parts.extensions.insert(principal);
         parts.extensions.insert(self.intake.clone());
         Ok((Request::from_parts(parts, body), form))
+    }
+
+    /// For STS and the admin API. Their bodies are small, and always covered by the signature.
+    pub(crate) async fn pass_whole(
+        &mut self,
+        mut parts: request::Parts,
+        mut incoming: Incoming,
+        mut principal: Principal,
+    ) -> S3Result<Whole> {
+        prepare(&mut parts)?;
+        let (parameters, mut body) = (Parameters::of(&parts.uri)?, Vec::new());
+        if is_signed(&parts.uri, &parts.headers)
+            && !parts.headers.get(AUTHORIZATION).is_some_and(|it| it.as_bytes().starts_with(b"AWS4-"))
+        {
+            return Err(s3_error!(
+                AccessDenied,
+                "this call takes only a Version 4 signature in its Authorization header"
+            ));
+        }
+        while let Some(data) = incoming.next().await? {
+            incoming.hold(data.len())?;
+            body.extend_from_slice(&data);
+            if body.len() > WHOLE_BYTES_MAX {
+                return Err(s3_error!(MaxMessageLengthExceeded, "this call's body has at most 64 KiB"));
+            }
+        }
+        parts.headers.insert("x-amz-content-sha256", ascii(hex::encode(digest(&SHA256, &body))));
+        let signed = self.verify(&mut parts, &parameters).await?;
+        if let Some(signed) = &signed {
+            principal = self.admit(&parts, principal, signed).await?;
+        }
+        Ok(Whole {
+            parts,
+            parameters,
+            body,
+            principal,
+            secret: signed.map(|signed| signed.key.secret),
+            _charge: incoming.charge.clone(),
+        })
+    }
+
+    /// The user of a session has a user's limits.
+    async fn admit(
+        &mut self,
+        parts: &request::Parts,
+        sender: Principal,
+        signed: &Signed,
+    ) -> S3Result<Principal> {
+        let mut principal = sender
+            .signed(!parts.headers.contains_key(AUTHORIZATION))
+            .expiring_in(signed.lifetime.unwrap_or(Duration::MAX));
+        if let admission @ Some(_) =
+            self.verifier.api.admit(&mut principal, Some(&signed.key.token), slots(parts)).await.or_s3()?
+        {
+            *self.admission = admission;
+            self.connections.map_or(Ok(()), |limit| limit.admit(&parts.extensions, &principal)).or_s3()?;
+        }
+        Ok(principal)
     }
 
     async fn verify(&self, parts: &mut request::Parts, parameters: &Parameters) -> S3Result<Option<Signed>> {
@@ -115,6 +192,13 @@ impl Gate<'_> {
     }
 }
 
+fn prepare(parts: &mut request::Parts) -> S3Result {
+    if let Some(host) = parts.uri.authority().and_then(|host| host.as_str().parse().ok()) {
+        parts.headers.entry(HOST).or_insert(host);
+    }
+    unsupported::check_transport(&parts.headers)
+}
+
 /// Runs once s3s knows the call, before it reads the body.
 pub(crate) struct Routed(pub(crate) Arc<ObjectApi>);
 
@@ -123,17 +207,27 @@ impl S3Access for Routed {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result {
         let intake = Intake::of(request.extensions_mut());
         let is_form = request.extensions_mut().get::<Passed>().is_some_and(|passed| passed.is_form);
+        let extensions = std::mem::take(request.extensions_mut());
         let (operation, headers) = (request.s3_op().name(), request.headers());
         node_env::trail::note(|notes| {
             notes.operation = if is_form { "PostObject" } else { operation }.to_owned();
         });
         unsupported::check(&self.0, operation, request.uri(), headers)?;
+        let (principal, passed) =
+            extensions.get::<Principal>().zip(extensions.get::<Passed>()).expect("the gate has added both");
+        let target =
+            (request.s3_path().get_bucket_name().unwrap_or_default(), request.s3_path().get_object_key());
+        actions::check(principal.caller(), operation, target, &passed.aside.parameters, headers)
+            .inspect_err(|error| {
+                self.0.log_refusal(principal, error.message().unwrap_or_default().to_owned());
+            })?;
         if !matches!(
             operation,
             "PutObject" | "UploadPart" | "CompleteMultipartUpload" | "GetObject" | "HeadObject"
         ) {
             intake.expect_document(Digests::of_headers(headers)?);
         }
+        *request.extensions_mut() = extensions;
         Ok(())
     }
 }

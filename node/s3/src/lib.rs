@@ -3,6 +3,7 @@
 
 mod absent;
 mod acl;
+mod actions;
 mod addressing;
 mod attributes;
 mod buckets;
@@ -26,6 +27,7 @@ mod list;
 mod list_metadata;
 mod list_versions;
 mod lock;
+mod minio;
 mod multipart;
 mod normalize;
 mod notification;
@@ -35,12 +37,15 @@ mod policy;
 mod put;
 mod signature;
 mod skipped_xml;
+mod sts;
 mod tags;
 mod unsupported;
 mod version;
 
+use std::ops::ControlFlow::{Break, Continue};
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -52,13 +57,13 @@ use node_http::connection_limit::ConnectionLimit;
 use node_http::metrics::{MethodMetrics, Metrics};
 use node_http::read::sandbox;
 use node_http::reply::ascii;
-use node_objects::{Admission, ObjectApi, Principal, RequestContext};
+use node_objects::{AdminApi, Admission, ObjectApi, Principal, RequestContext};
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{HttpResponse, S3Result, s3_error};
 use tonic::body::Body;
 
-use addressing::Addressing;
+use addressing::{Addressing, Service};
 use calls::Backend;
 use error::OrS3 as _;
 use form::Form;
@@ -82,6 +87,10 @@ pub struct S3Options {
     pub refuses_presigned_v2: bool,
     /// Whether the client port has TLS, for the URLs in responses.
     pub is_https: bool,
+    /// Of the buckets that were created without one.
+    pub region: Option<String>,
+    /// A public ACL is accepted and has no effect, unless the bucket has `object_acls`.
+    pub is_minio: bool,
 }
 
 /// The S3 side of the client port.
@@ -92,7 +101,7 @@ pub struct S3Port {
     method: MethodMetrics,
     service: S3Service,
     signing_keys: SigningKeys,
-    options: S3Options,
+    admin: minio::Admin,
     connections: Arc<OnceLock<Arc<ConnectionLimit>>>,
 }
 
@@ -100,13 +109,14 @@ impl S3Port {
     /// `connections` is set once the port listens.
     pub fn new(
         api: Arc<ObjectApi>,
+        admin: Arc<AdminApi>,
         ambient: Arc<dyn Ambient>,
         metrics: Metrics,
         connections: Arc<OnceLock<Arc<ConnectionLimit>>>,
         options: &S3Options,
     ) -> Self {
         let addressing = Addressing::new(&options.domains);
-        let backend = Backend { api, metrics, is_https: options.is_https };
+        let backend = Backend { api, metrics, options: Arc::new(options.clone()) };
         let (mut config, mut builder) = (S3Config::default(), S3ServiceBuilder::new(backend.clone()));
         config.xml_max_body_size = DOCUMENT_BYTES_MAX;
         builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
@@ -116,13 +126,14 @@ impl S3Port {
         builder.set_auth(s3s::auth::SimpleAuth::new());
         builder.set_access(Routed(backend.api.clone()));
         Self {
+            admin: minio::Admin::new(backend.api.clone(), admin, ambient.clone()),
             method: backend.metrics.method("s3"),
             backend,
             addressing,
             ambient,
             service: builder.build(),
             signing_keys: SigningKeys::default(),
-            options: options.clone(),
+
             connections,
         }
     }
@@ -143,34 +154,61 @@ impl S3Port {
         let body = Guarded::uncounted(body, &of_refusal);
         let (intake, body) = Intake::new(&parts.headers, body, budgets.s3.charge(&sender));
         let (mut admission, mut cors) = (None, HeaderMap::new());
+        let service = self.addressing.service_of(&parts.method, &parts.uri, &parts.headers);
         let guarded = async {
             let (parts, body) = (parts, body);
             admission = self.admit(&parts, &sender).await?;
             let context = RequestContext::new(sender.clone());
             cors = cors::headers(&self.backend, &context, self.addressing.bucket_of(&parts), &parts).await?;
             if parts.method == Method::OPTIONS {
-                return Ok(None);
+                return Ok(Break(HttpResponse::default()));
             }
             let verifier = Verifier {
                 api: &self.backend.api,
-                options: &self.options,
+                options: &self.backend.options,
+                sender: &sender,
+                session_token: None,
+                service: if service == Some(Service::Sts) { "sts" } else { "s3" },
                 signing_keys: &self.signing_keys,
                 now_unix_s: self.ambient.unix_ms() / 1000,
             };
-            Gate { verifier, addressing: &self.addressing, intake: &intake }
-                .pass(parts, body, sender.clone())
+            let connections = self.connections.get().map(Arc::as_ref);
+            let mut gate = Gate {
+                verifier,
+                addressing: &self.addressing,
+                intake: &intake,
+                connections,
+                admission: &mut admission,
+            };
+            if let Some(service) = service {
+                let whole = Box::pin(gate.pass_whole(parts, body, sender.clone())).await?;
+                return match service {
+                    Service::Sts => Box::pin(sts::answer(&self.backend.api, whole, &id)).await.map(Break),
+                    Service::Admin => Box::pin(self.admin.answer(whole)).await.map(Break),
+                };
+            }
+            let (request, form) = gate.pass(parts, body, sender.clone()).await?;
+            if minio::is_listen(&request) {
+                return Box::pin(minio::listen(
+                    &self.backend.api,
+                    &self.ambient,
+                    &self.addressing,
+                    request.into_parts().0,
+                ))
                 .await
-                .map(Some)
+                .map(Break);
+            }
+            Ok(Continue((request, form)))
         };
         let response = match guarded.await {
-            Ok(None) => HttpResponse::default(),
-            Ok(Some((request, form))) => {
+            Ok(Break(response)) => response,
+            Ok(Continue((request, form))) => {
                 let is_read = request.method().is_safe();
                 let call = self.call(request, form, intake.clone(), id.clone());
                 if is_read { call.await } else { keep_alive::respond(call, || intake.is_slow()).await }
             }
             Err(refusal) => {
-                let (response, code) = error::finish(Err(refusal), None, &id);
+                let (response, code) = error::refuse(refusal, service, &id);
                 if signature::REFUSALS.contains(&&*code) {
                     self.backend.api.log_refusal(&sender, format!("S3: {code}"));
                 }
@@ -223,12 +261,21 @@ impl S3Port {
         if parts.method != Method::OPTIONS && is_signed(&parts.uri, &parts.headers) {
             return Ok(None);
         }
-        let is_buffered = parts.method == Method::POST && !is_form(&parts.method, &parts.headers)
-            || parts.method == Method::PUT && parts.uri.query().is_some();
-        let slots = if is_buffered { BUFFERED_SLOTS } else { 1 };
+
         self.connections.get().map_or(Ok(()), |limit| limit.admit(&parts.extensions, sender)).or_s3()?;
-        self.backend.api.admit(&mut sender.clone(), None, slots).await.or_s3()
+        self.backend.api.admit(&mut sender.clone(), None, slots(parts)).await.or_s3()
     }
+}
+
+/// How many requests in flight it counts as. A part is streamed.
+fn slots(parts: &request::Parts) -> u32 {
+    let is_buffered = parts.method == Method::POST && !is_form(&parts.method, &parts.headers)
+        || parts.method == Method::PUT
+            && parts.uri.query().is_some_and(|query| {
+                form_urlencoded::parse(query.as_bytes())
+                    .any(|(name, _)| is_subresource(&name) && name != "uploadId" && name != "partNumber")
+            });
+    if is_buffered { BUFFERED_SLOTS } else { 1 }
 }
 
 fn is_form(method: &Method, headers: &HeaderMap) -> bool {
@@ -236,6 +283,23 @@ fn is_form(method: &Method, headers: &HeaderMap) -> bool {
         && headers.get_all(CONTENT_TYPE).iter().any(|value| {
             value.as_bytes().trim_ascii().to_ascii_lowercase().starts_with(b"multipart/form-data")
         })
+}
+
+fn response(content_type: &'static str, body: impl Into<s3s::Body>) -> HttpResponse {
+    let mut response = HttpResponse::new(body.into());
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+/// RFC 3339.
+fn time_text(unix_ms: u64) -> String {
+    let time = UNIX_EPOCH + Duration::from_millis(unix_ms.min(node_http::caching::YEAR_9999_UNIX_MS));
+    if unix_ms.is_multiple_of(1000) {
+        humantime::format_rfc3339_seconds(time)
+    } else {
+        humantime::format_rfc3339_millis(time)
+    }
+    .to_string()
 }
 
 /// As the client has addressed this node.

@@ -33,7 +33,9 @@ pub(crate) fn of(
         write!(xml, "<{name}>{}</{name}>", escaped(&value)).ok();
     }
     xml += "</UserMetadata>";
-    if call.buckets().is_in_scope(bucket, Some(key.as_str()), &[Verb::Read]) {
+    if call.buckets().is_in_scope(bucket, Some(key.as_str()), &[Verb::Read])
+        && call.may("GetObjectTagging", bucket, key.as_str())
+    {
         let tags = tags::of_object(object).into_iter().filter_map(|tag| tag.key.zip(tag.value));
         let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(tags).finish();
         xml.extend((!query.is_empty()).then(|| format!("<UserTags>{}</UserTags>", escaped(&query))));
@@ -59,6 +61,6 @@ fn element_name(name: &str) -> Option<String> {
     Some("X-Amz-Meta-".to_owned() + &words.collect::<String>())
 }
 
-fn escaped(text: &str) -> String {
+pub(crate) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace(char::is_control, " ")
 }

@@ -60,11 +60,15 @@ pub(crate) async fn put_bucket_notification_configuration(
         queues.chain(topics).chain(functions.map(|it| (it.lambda_function_arn, it.id, it.events, it.filter))),
     );
     let (old, mut new) = (call.buckets().hook_filters(&bucket).await.or_s3()?, BTreeMap::<_, Vec<_>>::new());
-    for (arn, id, events, rules) in all {
-        let (name, filter) = (
-            hook_in(&arn)?,
-            Filter { id: id.unwrap_or_default(), kinds: kinds_of(&events)?, ..keys_of(rules)? },
-        );
+    for (arn, id, mut events, rules) in all {
+        let mut name = hook_in(&arn)?.to_owned();
+        if arn.starts_with("arn:minio:") && (hooks.has_target(&name) || old.contains_key(&arn)) {
+            name = format!("arn:minio:sqs::{name}:webhook");
+            // `mc event add` asks for reads unless it is told otherwise. The stored configuration shows that they are left out.
+            events.retain(|event| event.as_ref() != "s3:ObjectAccessed:*");
+        }
+        let (name, filter) =
+            (&name, Filter { id: id.unwrap_or_default(), kinds: kinds_of(&events)?, ..keys_of(rules)? });
         // S3 cannot tell `created` from `replaced`, and a client that adds a configuration sends the others back.
         let same =
             old.get(name).into_iter().flatten().find(|known| shown(name, known) == shown(name, &filter));
@@ -92,7 +96,11 @@ fn shown(hook: &str, filter: &Filter) -> QueueConfiguration {
             key: Some(S3KeyFilter { filter_rules: Some(rules) }),
         }),
         id: Some(filter.id.clone()).filter(|id| !id.is_empty()),
-        queue_arn: format!("arn:holdfast:sqs::{hook}:webhook"),
+        queue_arn: if hook.starts_with("arn:") {
+            hook.to_owned()
+        } else {
+            format!("arn:holdfast:sqs::{hook}:webhook")
+        },
     }
 }
 

@@ -10,7 +10,7 @@ pub(crate) const IN_PATH: &AsciiSet = &IN_QUERY.remove(b'/');
 /// Far more than a request has use for, and far fewer than a header map holds.
 const PARAMETERS_MAX: usize = 200;
 
-/// Sorted by name, each name once.
+/// Sorted by name, each name but `events` once.
 #[derive(Clone, Default)]
 pub(crate) struct Parameters(Vec<(String, String)>);
 
@@ -19,7 +19,9 @@ impl Parameters {
         let pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
         let mut pairs = Vec::from_iter(pairs.into_owned().take(PARAMETERS_MAX + 1));
         pairs.sort_unstable();
-        if pairs.len() > PARAMETERS_MAX || !pairs.is_sorted_by(|one, next| one.0 < next.0) {
+        if pairs.len() > PARAMETERS_MAX
+            || !pairs.is_sorted_by(|one, next| one.0 < next.0 || one.0 == "events")
+        {
             return Err(s3_error!(
                 InvalidArgument,
                 "a URL has at most {PARAMETERS_MAX} parameters, each once"

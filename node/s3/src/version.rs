@@ -153,7 +153,11 @@ impl Call {
         if let count @ 1.. = super::tags::of_object(object).len() {
             self.response_headers.insert("x-amz-tagging-count", count.into());
         }
-        if self.is_signed {
+        if self.is_signed
+            && ["GetObjectRetention", "GetObjectLegalHold"]
+                .iter()
+                .all(|action| self.may(action, &name.bucket, name.key.as_str()))
+        {
             lock::describe(&mut self.response_headers, object);
         }
     }

@@ -57,6 +57,8 @@ impl Secured {
             admin_keys: secrets.map(|secrets| secrets.admin_keys()).unwrap_or_default(),
             root: security.root.clone(),
             is_exposed: security.is_exposed,
+            allows_weak_secrets: security.allows_weak_secrets,
+            hook_targets: security.hook_targets.clone(),
             is_enforced: security.is_enforced,
             limits: security.limits,
             warning: access_warning(settings),

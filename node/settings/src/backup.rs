@@ -15,9 +15,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::bucket_config::parse_bucket_config;
 use crate::data_key::DataKey;
-use crate::document::{Document, StoredBucket, StoredKey};
+use crate::document::{Document, StoredBucket};
 use crate::hook::{HOOKS_MAX, StoredHook};
+use crate::iam_policy::IamPolicy;
 use crate::issuer::StoredIssuer;
+use crate::key::StoredKey;
 
 /// About 45 kB of the settings' 1 MiB.
 const REMOVED_MAX: usize = 1000;
@@ -37,6 +39,8 @@ pub struct Export {
     removed: BTreeMap<String, u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     hooks: BTreeMap<String, StoredHook>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    policies: BTreeMap<String, String>,
 }
 
 /// The cluster that settings are restored into, and how.
@@ -66,7 +70,8 @@ impl Export {
             document.hooks.retain(|_, hook| hook.bucket == bucket);
             document = Document { buckets: document.buckets, hooks: document.hooks, ..Document::default() };
         }
-        let Document { buckets, mut keys, mut issuers, removed, hooks, requests: _, backups: _ } = document;
+        let Document { buckets, mut keys, mut issuers, removed, policies, hooks, requests: _, backups: _ } =
+            document;
         let imported = keys.values_mut().filter_map(|key| Some(&mut key.s3.as_mut()?.secret));
         for secret in issuers
             .values_mut()
@@ -84,6 +89,7 @@ impl Export {
             issuers,
             removed,
             hooks,
+            policies,
         }
     }
 
@@ -97,6 +103,7 @@ impl Export {
             parse_bucket_config(&bucket.config)?;
         }
         export.keys.values().try_for_each(|key| key.caller().map(drop))?;
+        export.policies.values().try_for_each(|text| IamPolicy::parse(text).map(drop))?;
         export.issuers.values().try_for_each(StoredIssuer::check)?;
         export.hooks.iter().try_for_each(|(name, hook)| hook.check(name))?;
         Ok(export)
@@ -126,7 +133,12 @@ impl Export {
         for (name, issuer) in self.issuers.iter().filter(|_| is_whole) {
             report(format!("issuer {name}"), self.import_issuer(document, name, issuer, target.data_key));
         }
-        for (id, key) in self.keys.iter().filter(|_| is_whole) {
+        for (name, text) in self.policies.iter().filter(|_| is_whole) {
+            report(format!("policy {name}"), self.import_policy(document, name, text));
+        }
+        let mut keys = Vec::from_iter(self.keys.iter().filter(|_| is_whole));
+        keys.sort_by_key(|(_, key)| key.parent().is_some());
+        for (id, key) in keys {
             report(
                 format!("access key {id} ({})", key.name),
                 self.import_key(document, id, key, target.data_key),
@@ -177,6 +189,19 @@ impl Export {
         Ok(document.hooks.insert(name.to_owned(), hook).is_none())
     }
 
+    fn import_policy(&self, document: &mut Document, name: &str, text: &str) -> Outcome {
+        match document.policy(name) {
+            Some(known) if known == text => Ok(false),
+            // A user may have a built-in policy of this name.
+            Some(_) if document.policies.contains_key(name) || document.users_of(name).next().is_some() => {
+                Err("the cluster's policy of this name differs, and stays")
+            }
+            _ => self
+                .check_not_removed(document, &format!("policy {name}"))
+                .map(|()| document.policies.insert(name.to_owned(), text.to_owned()).is_none()),
+        }
+    }
+
     fn import_key(
         &self,
         document: &mut Document,
@@ -192,6 +217,15 @@ impl Export {
             return Ok(false);
         }
         self.check_not_removed(document, &format!("key {id}"))?;
+        document.parent_of(&key).map_err(|_| "its user is not restored")?;
+        if key
+            .iam
+            .iter()
+            .flat_map(|iam| &iam.policies)
+            .any(|name| document.policies.get(name) != self.policies.get(name))
+        {
+            return Err("one of its policies differs in the cluster");
+        }
         if let Some(s3) = &mut key.s3 {
             if document.key_named(&s3.id).is_some() {
                 return Err("another key of the cluster has its access key id");

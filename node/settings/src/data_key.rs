@@ -23,7 +23,7 @@ impl DataKey {
     }
 
     /// The nonce, then the ciphertext with its tag.
-    pub(crate) fn seal(&self, text: Vec<u8>, ambient: &dyn Ambient) -> Vec<u8> {
+    pub fn seal(&self, text: Vec<u8>, ambient: &dyn Ambient) -> Vec<u8> {
         let mut nonce = [0; NONCE_LEN];
         ambient.random(&mut nonce);
         self.seal_with(nonce, text)

@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use holdfast_core::access::{BucketPolicy, Caller, Verb};
+use holdfast_core::access::{BucketPolicy, Verb};
 use holdfast_core::error::{Error, Invalid};
-use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::ids::ObjectName;
 use holdfast_core::term::Version;
-use node_backend::request::invalid;
 use node_backend::writer::WritePolicy;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +14,7 @@ use crate::bucket_config::parse_bucket_config;
 use crate::credentials::Credentials;
 use crate::hook::StoredHook;
 use crate::issuer::StoredIssuer;
+use crate::key::StoredKey;
 
 /// Stored as JSON. An unknown field may be a restriction, so a node that meets one refuses to serve.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -34,6 +34,9 @@ pub struct Document {
     /// When the last backup of each bucket ended. The empty name is the whole cluster. From feature level 4.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub backups: BTreeMap<String, u64>,
+    /// IAM policies as JSON, by name. From feature level 4.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub policies: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -47,24 +50,6 @@ pub struct StoredBucket {
     pub attributes: BTreeMap<String, String>,
     pub config: String,
     pub created_unix_ms: u64,
-}
-
-/// Without its token, which is derived from its id and the data key.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct StoredKey {
-    pub name: String,
-    pub role: String,
-    pub bucket: String,
-    pub prefix: String,
-    pub verbs: Vec<String>,
-    pub created_unix_ms: u64,
-    /// Imported ones. Its own id stays random, so that importing an id again revives no token, URL or ownership.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub s3: Option<Credentials>,
-    /// From feature level 4.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expires_unix_ms: Option<u64>,
 }
 
 impl Document {
@@ -85,31 +70,6 @@ impl StoredBucket {
         old.undo.check_successor(&new.undo)?;
         self.config = config;
         Ok([old, new])
-    }
-}
-
-impl StoredKey {
-    /// Its rights. Errors if its fields contradict each other.
-    pub fn caller(&self) -> Result<Caller, Error> {
-        let has_scope = !(self.bucket.is_empty() && self.prefix.is_empty() && self.verbs.is_empty());
-        match &*self.role {
-            "admin" | "monitor" | "backup" if has_scope => {
-                Err(invalid("only a data key has a bucket, a prefix or verbs"))
-            }
-            "admin" => Ok(Caller::Admin),
-            "monitor" => Ok(Caller::Monitor),
-            "backup" => Ok(Caller::Backup),
-            "data" if self.verbs.is_empty() => Err(invalid("a data key needs at least one verb")),
-            "data" => Ok(Caller::Key {
-                bucket: (!self.bucket.is_empty())
-                    .then(|| BucketName::new(&self.bucket))
-                    .transpose()?
-                    .map(|name| name.to_string()),
-                prefix: self.prefix.clone(),
-                verbs: parse_verbs(&self.verbs)?,
-            }),
-            _ => Err(invalid("a key's role must be admin, monitor, backup or data")),
-        }
     }
 }
 

@@ -32,6 +32,9 @@ pub struct StoredHook {
     pub retry_for_s: u64,
     pub disabled: bool,
     pub seeds: Seeds,
+    /// The name of one of the nodes' webhook targets, whose present URL and token it uses. From feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
 }
 
 /// Random text, from which the data key derives the secrets.
@@ -67,6 +70,7 @@ impl StoredHook {
             format,
             retry_for_s: if retry_for_s == 0 { RETRY_FOR_S_DEFAULT } else { retry_for_s },
             disabled,
+            target: None,
             seeds: Seeds { current: seed, previous: None },
         };
         hook.check(&name).map(|()| hook)
@@ -117,6 +121,11 @@ impl StoredHook {
             }
             Some((uri, _)) => Ok(uri.clone()),
         }
+    }
+
+    /// What S3 calls it: its name, or its target's ARN.
+    pub fn destination(&self, name: &str) -> String {
+        self.target.as_ref().map_or(name.to_owned(), |target| format!("arn:minio:sqs::{target}:webhook"))
     }
 
     /// Filters that are valid, but probably match nothing.

@@ -19,7 +19,7 @@ const SUBJECT_BYTES_MAX: usize = 255;
 
 /// What a valid token says.
 pub struct Verified {
-    pub subject: String,
+    /// They have one `sub`.
     pub claims: Claims,
     pub expires_unix_ms: u64,
 }
@@ -68,9 +68,8 @@ pub fn verify_jwt(
     }
     let subject =
         claims.get("sub").and_then(Value::as_str).filter(|sub| (1..=SUBJECT_BYTES_MAX).contains(&sub.len()));
-    let subject =
-        subject.ok_or_else(|| unauthenticated("the token's claim sub must have 1 to 255 bytes"))?.to_owned();
-    Ok(Some(Verified { subject, claims: user_claims(claims), expires_unix_ms }))
+    subject.ok_or_else(|| unauthenticated("the token's claim sub must have 1 to 255 bytes"))?;
+    Ok(Some(Verified { claims: user_claims(claims), expires_unix_ms }))
 }
 
 /// A token's claims as rules see them.

@@ -63,10 +63,14 @@ fn field_of_level_4(document: &Value) -> Option<&'static str> {
             .map(|_| "expires")
             .or((key["role"] == "backup").then_some("backup"))
             .or(of_verbs(key))
+            .or(["more_scopes", "iam"].into_iter().find(|name| key.get(name).is_some()))
     };
     keys.find_map(of_key)
         .or_else(|| configs.find_map(of_config))
-        .or(document.get("backups").map(|_| "backups"))
+        .or(["backups", "policies"].into_iter().find(|name| document.get(name).is_some()))
+        .or_else(|| {
+            document["hooks"].as_object()?.values().find_map(|hook| hook.get("target")).map(|_| "target")
+        })
 }
 
 /// Errors with the first duration or date whose spelling 0.2.0 refuses.
@@ -151,6 +155,10 @@ mod tests {
             json!({ "keys": { "k": { "role": "backup" } } }),
             json!({ "keys": { "k": { "expires_unix_ms": 1 } } }),
             json!({ "backups": { "": 1 } }),
+            json!({ "policies": { "p": "" } }),
+            json!({ "keys": { "k": { "iam": {} } } }),
+            json!({ "keys": { "k": { "more_scopes": [] } } }),
+            json!({ "hooks": { "h": { "target": "t" } } }),
             json!({ "keys": { "k": { "verbs": ["grant"] } } }),
             with_config("[grants]"),
             with_config("[[allow]]\nverbs = ['grant']"),

@@ -61,12 +61,23 @@ impl PublicEdit {
                 rewrite.grant(grants);
             }
         }
-        let config = config.trim_start_matches('\u{feff}');
-        if config.trim_start().starts_with('{') { rewrite.json(config) } else { rewrite.toml(config) }
+        rewrite.applied_to(config)
     }
 }
 
+/// The settings' text with this quota, or without one.
+pub fn with_quota(config: &str, bytes: Option<u64>) -> Result<String, Error> {
+    let (settings, rules) =
+        (vec![("quota", json!(bytes.map(|bytes| bytes.to_string())))], parse_bucket_config(config)?.rules);
+    Rewrite { settings, is_kept: vec![true; rules.len()], added: Vec::new() }.applied_to(config)
+}
+
 impl<'a> Rewrite<'a> {
+    fn applied_to(self, config: &str) -> Result<String, Error> {
+        let config = config.trim_start_matches('\u{feff}');
+        if config.trim_start().starts_with('{') { self.json(config) } else { self.toml(config) }
+    }
+
     fn grant(&mut self, grants: &'a PublicGrants) {
         let mut public_read = Value::Null;
         for (prefix, verbs) in grants.by_prefix() {

@@ -1,6 +1,7 @@
 //! TCP, by tokio.
 
 use std::io;
+use std::task::Poll;
 
 use futures_util::future::BoxFuture;
 use holdfast_net::Tcp;
@@ -29,7 +30,7 @@ impl Net for RealNet {
     fn listen(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
             let listener = TcpListener::bind(address).await?;
-            Ok(Box::new(RealListener(listener)) as Box<dyn Listener>)
+            Ok(Box::new(RealListener(vec![listener])) as Box<dyn Listener>)
         })
     }
 
@@ -41,12 +42,25 @@ impl Net for RealNet {
 }
 
 /// The machine's network, with one port on which several nodes accept. A node that stops just takes no more connections.
-pub struct SharedPort(pub std::net::TcpListener);
+pub struct SharedPort(Vec<std::net::TcpListener>);
 
 impl SharedPort {
+    /// Who listens on the first address accepts on all. Also answers that as it is bound. The error is for people.
+    pub async fn bind(addresses: impl IntoIterator<Item = &String>) -> Result<(Self, String), String> {
+        let mut sockets = Vec::new();
+        for address in addresses {
+            let bound = TcpListener::bind(address).await.and_then(TcpListener::into_std);
+            sockets.push(bound.map_err(|error| format!("cannot listen on {address}: {error}"))?);
+        }
+        let first = sockets[0].local_addr().map_err(|error| error.to_string())?;
+        Ok((Self(sockets), first.to_string()))
+    }
+
     /// Frees the port, which a thread that hangs on its disk would keep even after the process has exited.
     pub fn close(&self) {
-        drop(socket2::SockRef::from(&self.0).shutdown(std::net::Shutdown::Both));
+        for socket in &self.0 {
+            drop(socket2::SockRef::from(socket).shutdown(std::net::Shutdown::Both));
+        }
     }
 }
 
@@ -56,11 +70,14 @@ impl Net for SharedPort {
     }
 
     fn listen(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
-        if !self.0.local_addr().is_ok_and(|own| own.to_string() == address) {
+        if !self.0[0].local_addr().is_ok_and(|own| own.to_string() == address) {
             return RealNet.listen(address);
         }
-        let socket = self.0.try_clone();
-        Box::pin(async { Ok(Box::new(RealListener(TcpListener::from_std(socket?)?)) as Box<dyn Listener>) })
+        let sockets = Vec::from_iter(self.0.iter().map(std::net::TcpListener::try_clone));
+        Box::pin(async {
+            let listeners = sockets.into_iter().map(|socket| TcpListener::from_std(socket?));
+            Ok(Box::new(RealListener(listeners.collect::<Result<_, _>>()?)) as Box<dyn Listener>)
+        })
     }
 
     fn clients_max(&self) -> usize {
@@ -68,12 +85,15 @@ impl Net for SharedPort {
     }
 }
 
-struct RealListener(TcpListener);
+struct RealListener(Vec<TcpListener>);
 
 impl Listener for RealListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxIo, String)>> {
         Box::pin(async move {
-            let (stream, peer) = self.0.accept().await?;
+            let (stream, peer) = std::future::poll_fn(|cx| {
+                self.0.iter().rev().map(|it| it.poll_accept(cx)).find(Poll::is_ready).unwrap_or(Poll::Pending)
+            })
+            .await?;
             stream.set_nodelay(true)?;
             // Only a hint: some sandboxes lack the option.
             #[cfg(target_os = "linux")]
@@ -83,7 +103,7 @@ impl Listener for RealListener {
     }
 
     fn local_address(&self) -> io::Result<String> {
-        Ok(self.0.local_addr()?.to_string())
+        Ok(self.0[0].local_addr()?.to_string())
     }
 }
 

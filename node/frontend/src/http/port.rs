@@ -127,7 +127,14 @@ impl ClientPort {
         metrics
             .register(|registry| registry.register_collector(Box::new(HookCollector(Arc::downgrade(&api)))));
         let parts = Parts {
-            s3: S3Port::new(api.clone(), ambient.clone(), metrics.clone(), connections.clone(), &s3),
+            s3: S3Port::new(
+                api.clone(),
+                admin.clone(),
+                ambient.clone(),
+                metrics.clone(),
+                connections.clone(),
+                &s3,
+            ),
             streams: StreamsServer::new(streams).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX),
             one: server.clone().max_decoding_message_size(MESSAGE_BYTES_MAX),
             many: server.max_decoding_message_size(MANY_MESSAGE_BYTES_MAX),
@@ -433,7 +440,7 @@ impl Parts {
         let budgets = self.api.budgets();
         let read = if route == Route::Plain { read_of(request) } else { Ok(None) };
         let slots = match route {
-            Route::Health | Route::Ready | Route::MinioAdmin => {
+            Route::Health | Route::Ready => {
                 return (budgets.requests.charge(&principal), Ok(None));
             }
             Route::Objects(rpc) if rpc.is_many() => BATCH_SLOTS,
@@ -529,9 +536,7 @@ impl Parts {
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
             let (parts, body) = request.into_parts();
             discard(&parts, body, charge).await;
-            if route == Route::MinioAdmin {
-                return probes::no_minio_admin();
-            }
+
             let error = Error::new(Code::Invalid, "this path is read-only: objects are at /o/{bucket}/{key}");
             let mut response = reply::error(&error);
             *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
@@ -541,7 +546,7 @@ impl Parts {
         match route {
             Route::Health => probes::probe((self.store_check)()),
             Route::Ready => probes::ready(&self.admin, &request.into_parts().0.uri).await,
-            Route::MinioAdmin => probes::no_minio_admin(),
+
             Route::Metrics => {
                 let context = context_of(request.extensions());
                 match try_join(self.admin.status(&context, false), self.admin.bucket_usage(&context)).await {

@@ -44,12 +44,6 @@ pub(super) async fn ready(admin: &AdminApi, uri: &Uri) -> Response<Body> {
     }
 }
 
-pub(super) fn no_minio_admin() -> Response<Body> {
-    let message = "This is Holdfast, where MinIO's admin API is not supported: use `holdfast key`, `holdfast hook` and `holdfast cluster`";
-    let error = serde_json::json!({ "Code": "NotImplemented", "Message": message });
-    reply::with_body(StatusCode::NOT_IMPLEMENTED, "application/json", error.to_string().into())
-}
-
 /// What Prometheus reads.
 pub(super) fn metrics(metrics: &Metrics, status: &v1::StatusResponse) -> Response<Body> {
     let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";

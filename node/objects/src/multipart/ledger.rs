@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
@@ -49,7 +50,7 @@ pub struct MultipartUpload {
 pub struct OpenUpload {
     /// Its object's key.
     pub key: String,
-    /// Ids sort by their time of creation.
+    /// Those of access keys sort by their time of creation.
     pub id: UploadId,
     /// When it was created.
     pub created_unix_ms: u64,
@@ -91,6 +92,10 @@ pub(super) struct Ledger {
 impl Slot {
     pub(super) fn new(bucket: &BucketName, id: UploadId) -> Self {
         Self(format!("{bucket}:{id}"))
+    }
+
+    pub(super) fn id(&self) -> UploadId {
+        self.0.rsplit(':').next().and_then(|id| id.parse().ok()).expect("a slot ends with one")
     }
 
     pub(super) fn record(&self) -> ObjectName {
@@ -141,14 +146,12 @@ impl MultipartUpload {
 }
 
 impl Ledger {
-    pub(super) async fn create(&self, name: &ObjectName, head: Head) -> Result<UploadId, Error> {
-        let id = UploadId(
-            OpId::from_parts(
-                self.backend.clock(name).stamp_unix_ms,
-                *self.backend.fresh_upload_id().to_bytes().first_chunk().expect("an id is longer"),
-            )
-            .0,
-        );
+    pub(super) async fn create(
+        &self,
+        name: &ObjectName,
+        id: UploadId,
+        head: Head,
+    ) -> Result<UploadId, Error> {
         let stored = Stored {
             bucket: name.bucket.to_string(),
             key: name.key.to_string(),
@@ -275,12 +278,24 @@ impl Ledger {
     }
 
     pub(super) fn open_uploads(&self, bucket: &BucketName) -> BoxStream<'_, Result<OpenUpload, Error>> {
-        self.objects(format!("{UPLOADS}{bucket}:"), |key, mut record| {
+        self.open_uploads_of(bucket, None)
+    }
+
+    /// Only those that `owner` began, if there is one.
+    pub(super) fn open_uploads_of(
+        &self,
+        bucket: &BucketName,
+        owner: Option<String>,
+    ) -> BoxStream<'_, Result<OpenUpload, Error>> {
+        self.objects(format!("{UPLOADS}{bucket}:"), move |key, mut record| {
+            if owner.is_some() && Attribute::OWNER.of(&record.headers) != owner.as_deref() {
+                return None;
+            }
             let id: UploadId = key.as_str().rsplit(':').next()?.parse().ok()?;
             Some(OpenUpload {
                 key: record.headers.remove(OPEN_KEY)?,
                 id,
-                created_unix_ms: OpId(id.0).unix_ms(),
+                created_unix_ms: super::id::created_unix_ms(id),
             })
         })
     }
@@ -306,9 +321,10 @@ impl Ledger {
     pub(super) fn objects<T: Send + 'static>(
         &self,
         prefix: String,
-        read: fn(&ObjectKey, Object) -> Option<T>,
+        read: impl Fn(&ObjectKey, Object) -> Option<T> + Clone + Send + 'static,
     ) -> BoxStream<'_, Result<T, Error>> {
         let items = move |page: Listing| {
+            let read = read.clone();
             stream::iter(
                 page.objects.into_iter().filter_map(move |(key, _, object)| read(&key, object).map(Ok)),
             )
@@ -331,15 +347,11 @@ impl Ledger {
         let mut head = Head::default();
         if !matches!(stored.state, State::Completed { .. }) {
             head.headers.insert(OPEN_KEY.to_owned(), stored.key.clone());
+            Attribute::OWNER.set(&mut head.headers, Attribute::OWNER.of(&stored.head.headers));
         }
         let body = serde_json::to_vec(stored).expect("it is text and numbers");
         Ok(self.backend.put_row(slot.record(), condition, head, body, soon()).await?.version)
     }
-}
-
-/// The bucket and prefix under which the parts of a bucket's uploads are stored.
-pub(crate) fn parts_of_bucket(bucket: &BucketName) -> (BucketName, String) {
-    (SystemTable::bucket(), format!("{PARTS}{bucket}:"))
 }
 
 pub(super) fn no_such_upload() -> Error {

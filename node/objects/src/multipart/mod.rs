@@ -4,6 +4,7 @@
 //! can continue an upload. ETags and checksums are the front end's: here they are opaque attributes.
 
 mod completer;
+mod id;
 mod ledger;
 mod part_reader;
 mod sweeper;
@@ -14,7 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{TryStreamExt as _, future};
-use holdfast_core::access::Verb;
+use holdfast_core::access::{Caller, Verb};
+use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
@@ -28,13 +30,14 @@ use node_backend::deadline::soon;
 use node_backend::request::{Head, invalid, object_too_large};
 use node_backend::writer::WritePolicy;
 
+use crate::open_uploads::OpenUploads;
 use crate::permits::{Permits, WritePermit};
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Step};
 use completer::Completer;
 use ledger::{Ledger, Slot, no_such_upload};
 
-pub(crate) use ledger::parts_of_bucket;
+pub(crate) use id::parts_under;
 pub use ledger::{MultipartUpload, OpenUpload};
 pub(crate) use unfinished::UnfinishedUploads;
 
@@ -60,11 +63,23 @@ pub struct Multipart {
     authorizer: Arc<Authorizer>,
     permits: Arc<Permits>,
     streams: Arc<StreamWriter>,
+    open_uploads: Arc<OpenUploads>,
 }
 
 impl Multipart {
-    pub(crate) fn new(backend: Arc<dyn Backend>, permits: Arc<Permits>, streams: Arc<StreamWriter>) -> Self {
-        Self { ledger: Ledger { backend }, authorizer: permits.authorizer.clone(), permits, streams }
+    pub(crate) fn new(
+        backend: Arc<dyn Backend>,
+        permits: Arc<Permits>,
+        streams: Arc<StreamWriter>,
+        open_uploads: Arc<OpenUploads>,
+    ) -> Self {
+        Self {
+            ledger: Ledger { backend },
+            authorizer: permits.authorizer.clone(),
+            permits,
+            streams,
+            open_uploads,
+        }
     }
 
     /// Starts an upload of an object with this head.
@@ -75,9 +90,18 @@ impl Multipart {
         mut head: Head,
     ) -> Result<UploadId, Error> {
         self.check(context, name).await?;
-        self.check_write(context, name, &head, (Condition::Always, 0), Some(Step::Announce.into())).await?;
+        let quota_prefix = self
+            .check_write(context, name, &head, (Condition::Always, 0), Some(Step::Announce.into()))
+            .await?
+            .quota_prefix;
+        let (backend, key) = (&self.ledger.backend, name.key.as_str());
+        let charged_to = self
+            .user(context)
+            .map(|user| key.get(..quota_prefix).filter(|prefix| !prefix.is_empty()).unwrap_or(user));
+        let id = id::new(backend.clock(name).stamp_unix_ms, backend.fresh_upload_id(), charged_to);
+        self.on_use(context, name, id).await?;
         self.authorizer.record_owner(&context.principal, &mut head.headers);
-        self.ledger.create(name, head).await
+        self.ledger.create(name, id, head).await
     }
 
     /// An upload that takes parts.
@@ -88,7 +112,7 @@ impl Multipart {
         id: UploadId,
     ) -> Result<MultipartUpload, Error> {
         self.check(context, name).await?;
-        let upload = self.ledger.load_for(name, id).await?;
+        let upload = self.load(context, name, id).await?;
         if upload.result().is_some() { Err(no_such_upload()) } else { Ok(upload) }
     }
 
@@ -102,7 +126,7 @@ impl Multipart {
         self.check(context, name).await?;
         // In this order: parts are deleted only after the record says why.
         let parts = self.ledger.parts(&Slot::new(&name.bucket, id)).await?;
-        Ok((self.ledger.load_for(name, id).await?, parts))
+        Ok((self.load(context, name, id).await?, parts))
     }
 
     /// Stores a part durably, in place of an earlier one with its number.
@@ -117,6 +141,7 @@ impl Multipart {
         if !(1..=PARTS_MAX).contains(&number) {
             return Err(invalid("a part number is from 1 to 10000"));
         }
+        self.on_use(context, &upload.name, upload.slot.id()).await?;
         let part = &upload.part(number);
         let admit = |size, growth: Growth<'static>| async move {
             // A stored part takes the place of its chunks.
@@ -164,15 +189,20 @@ impl Multipart {
         }
         // An earlier attempt has passed the quota, and its object may count already.
         let growth = upload.is_open().then(|| Step::Commit.into());
-        let permit = self
-            .check_write(
-                &context.renewed(),
-                &upload.name,
-                upload.head(),
-                (completion.condition, size),
-                growth,
-            )
-            .await;
+        let permit = async {
+            let mut permit = self
+                .check_write(
+                    &context.renewed(),
+                    &upload.name,
+                    upload.head(),
+                    (completion.condition, size),
+                    growth,
+                )
+                .await?;
+            permit.condition = permit.reach.pin(&upload.name, permit.condition, soon()).await?;
+            Ok::<_, Error>(permit)
+        }
+        .await;
         if permit.is_err() {
             self.before_refusal(upload).await?;
         }
@@ -190,6 +220,7 @@ impl Multipart {
             head: &head,
         };
         let id = completer.run().await.map_err(permit.name_cause())?;
+        self.on_ended(context, upload.slot.id()).await;
         if permit.has_quota() {
             // They are being deleted anyway. The client's next write must not meet them in its quota.
             drop(self.ledger.delete_parts(&upload.slot).await);
@@ -216,6 +247,7 @@ impl Multipart {
         let upload = self.open(context, name, id).await?;
         let slot = upload.slot.clone();
         self.ledger.abort(upload).await?;
+        self.on_ended(context, id).await;
         sometimes!("an aborted upload still has its parts");
         drop(self.ledger.delete_parts(&slot).await);
         Ok(())
@@ -232,7 +264,7 @@ impl Multipart {
         self.check_key(context, bucket, prefix, &[Verb::List]).await?;
         let uploads = self
             .ledger
-            .open_uploads(bucket)
+            .open_uploads_of(bucket, self.user(context).map(str::to_owned))
             .try_filter(|upload| future::ready(upload.key.starts_with(prefix)));
         uploads.map_ok(visit).try_collect().await
     }
@@ -255,7 +287,36 @@ impl Multipart {
         self.check_key(context, &name.bucket, name.key.as_str(), &[Verb::Create, Verb::Replace]).await
     }
 
-    /// Parts count towards no user limit, so they are not for the public.
+    /// The caller as an owner, if it is a user.
+    fn user<'a>(&self, context: &'a RequestContext) -> Option<&'a str> {
+        context.principal.owner().filter(|_| matches!(self.authorizer.caller(context), Caller::User { .. }))
+    }
+
+    /// A user reaches only the uploads that it began.
+    async fn load(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        id: UploadId,
+    ) -> Result<MultipartUpload, Error> {
+        let upload = self.ledger.load_for(name, id).await?;
+        let is_own =
+            self.user(context).is_none_or(|user| Attribute::OWNER.of(&upload.head().headers) == Some(user));
+        if is_own { Ok(upload) } else { Err(no_such_upload()) }
+    }
+
+    async fn on_use(&self, context: &RequestContext, name: &ObjectName, id: UploadId) -> Result<(), Error> {
+        let Some(user) = self.user(context).and(context.principal.identity()) else { return Ok(()) };
+        self.open_uploads.on_part(user.id, name, id, soon()).await
+    }
+
+    async fn on_ended(&self, context: &RequestContext, id: UploadId) {
+        if let Some(identity) = context.principal.identity() {
+            self.open_uploads.on_ended(identity.id, id).await;
+        }
+    }
+
+    /// Nothing could bind an upload to an anonymous caller, so public rules give none.
     async fn check_key(
         &self,
         context: &RequestContext,
@@ -263,12 +324,15 @@ impl Multipart {
         key: &str,
         verbs: &[Verb],
     ) -> Result<(), Error> {
-        self.authorizer.check(context, bucket, key, verbs).await?;
-        match self.authorizer.is_in_scope(context, bucket, key, verbs) {
+        self.authorizer.permit(context, bucket, key, verbs).await?;
+        match self.user(context).is_some() || self.authorizer.is_in_scope(context, bucket, key, verbs) {
             true => Ok(()),
             false => Err(self.authorizer.logged(
                 &context.principal,
-                Error::new(Code::Forbidden, "multipart uploads need an access key for this object"),
+                Error::new(
+                    Code::Forbidden,
+                    "multipart uploads need an access key for this object, or a signed-in user",
+                ),
             )),
         }
     }

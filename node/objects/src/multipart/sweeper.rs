@@ -36,7 +36,7 @@ async fn expire_uploads(ledger: &Ledger, expiry: Duration) -> Result<(), Error> 
     Ok(())
 }
 
-async fn expire(ledger: &Ledger, slot: &Slot, before_unix_ms: u64) -> Result<(), Error> {
+pub(super) async fn expire(ledger: &Ledger, slot: &Slot, before_unix_ms: u64) -> Result<(), Error> {
     let upload = ledger.load(slot).await?;
     if upload.result().is_some() {
         ledger.remove(&upload).await?;

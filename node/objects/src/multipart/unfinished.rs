@@ -1,11 +1,12 @@
 //! An operator's view of unfinished uploads: the chunked ones on the replicas, and the multipart ones in the ledger.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, future};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::ids::{BucketName, ObjectName, OpId, UploadId};
+use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use holdfast_core::listing::Query;
 use holdfast_proto::v1;
 use node_backend::backend::Backend;
@@ -59,7 +60,7 @@ impl UnfinishedUploads {
 
     /// The latest that an entry can have begun. A chunked upload tells only its last use.
     pub(crate) fn began_unix_ms(upload: &v1::UnfinishedUpload, now_unix_ms: u64) -> u64 {
-        let created = upload.id.parse().ok().filter(|_| upload.multipart).map(OpId::unix_ms);
+        let created = upload.id.parse().ok().filter(|_| upload.multipart).map(super::id::created_unix_ms);
         created.unwrap_or(now_unix_ms.saturating_sub(upload.idle_ms))
     }
 
@@ -74,6 +75,22 @@ impl UnfinishedUploads {
             Err(error) if error.code == Code::NotFound => Ok(()),
             Err(error) => Err(error),
         }
+    }
+
+    /// Whether a multipart upload has ended. It is aborted first if no node has stored a part of it for `idle_max`.
+    pub(crate) async fn has_ended(
+        &self,
+        name: &ObjectName,
+        id: UploadId,
+        idle_max: Option<Duration>,
+    ) -> bool {
+        let slot = Slot::new(&name.bucket, id);
+        if let Some(idle_max) = idle_max {
+            let before_unix_ms =
+                self.ledger.backend.clock(name).past_unix_ms.saturating_sub(idle_max.as_millis() as u64);
+            drop(super::sweeper::expire(&self.ledger, &slot, before_unix_ms).await);
+        }
+        self.ledger.has_ended(&slot).await == Ok(true)
     }
 
     async fn measure(&self, bucket: &BucketName, upload: OpenUpload) -> Result<v1::UnfinishedUpload, Error> {

@@ -6,10 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{OptionFuture, join};
+use futures_util::future::join;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::ids::BucketName;
+use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
+use holdfast_core::system_table::SystemTable;
 use holdfast_core::usage::{Meter, Usage};
 use node_backend::backend::Backend;
 use node_backend::cache::new_cache;
@@ -19,7 +20,7 @@ use quick_cache::sync::Cache;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::multipart::parts_of_bucket;
+use crate::multipart::parts_under;
 
 /// Totals in use are refreshed in the background at this age, and not used at five times that.
 const REFRESH_AFTER: Duration = Duration::from_secs(2);
@@ -42,8 +43,8 @@ pub(crate) struct Meters {
 pub(crate) struct Scope {
     bucket: BucketName,
     prefix: String,
-    /// The parts of multipart uploads are stored by bucket, so they can only be added as a whole.
-    pub(crate) has_parts: bool,
+    /// Where its parts of multipart uploads are.
+    parts: String,
 }
 
 /// One prefix's meter. Its receivers learn of each refresh, and of each write that ends.
@@ -76,7 +77,11 @@ struct Counted {
 
 impl Scope {
     pub(crate) fn new(bucket: &BucketName, prefix: &str) -> Self {
-        Self { bucket: bucket.clone(), prefix: prefix.to_owned(), has_parts: prefix.is_empty() }
+        Self::with_part(bucket, prefix, None)
+    }
+
+    pub(crate) fn with_part(bucket: &BucketName, prefix: &str, part: Option<&ObjectName>) -> Self {
+        Self { bucket: bucket.clone(), prefix: prefix.to_owned(), parts: parts_under(bucket, prefix, part) }
     }
 }
 
@@ -199,11 +204,13 @@ async fn count(backend: &dyn Backend, scope: &Scope) -> Result<(Usage, usize, Co
         ));
     };
     let deadline = began + ATTEMPT_TIMEOUT;
-    let parts = scope.has_parts.then(|| parts_of_bucket(&scope.bucket));
-    let parts = parts.as_ref().map(|(bucket, prefix)| reader.total(bucket, prefix, deadline));
-    let (own, parts) =
-        join(reader.total(&scope.bucket, &scope.prefix, deadline), OptionFuture::from(parts)).await;
-    let ((own, nodes), (parts, _)) = (own?, parts.transpose()?.unwrap_or_default());
+    let reserved = SystemTable::bucket();
+    let (own, parts) = join(
+        reader.total(&scope.bucket, &scope.prefix, deadline),
+        reader.total(&reserved, &scope.parts, deadline),
+    )
+    .await;
+    let ((own, nodes), (parts, _)) = (own?, parts?);
     let counted =
         Counted { at: Instant::now(), listed_in: None, is_partial: own.missing + parts.missing > 0 };
     Ok((own.usage + Usage::of_uploads(parts.usage.charged_bytes()), nodes, counted))

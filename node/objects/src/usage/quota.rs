@@ -111,8 +111,7 @@ impl Quotas {
         deadline: Instant,
     ) -> Result<Reservation, Error> {
         let intent = Intent { size: if growth.shares_body { 0 } else { intent.size }, ..intent };
-        let mut scope = Scope::new(&intent.name.bucket, prefix);
-        scope.has_parts |= growth.part.is_some();
+        let scope = Scope::with_part(&intent.name.bucket, prefix, growth.part);
         let (cell, size) = (self.meters.cell(&scope), intent.size.max(OBJECT_BYTES_MIN));
         let bytes = match growth.step {
             Step::Announce => 0,

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, Uri, request};
-use node_objects::{ObjectApi, S3Key};
-use s3s::{S3Error, S3Result, s3_error};
+use node_objects::{ObjectApi, Principal, S3Key};
+use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::error::OrS3 as _;
 use super::form::Fields;
@@ -21,12 +21,19 @@ pub(crate) use v4::{Chain, SigningKeys};
 /// S3's limits on the clock skew and on the lifetime of a presigned request.
 const SKEW_S_MAX: u64 = 900;
 const PRESIGNED_S_MAX: u64 = 7 * 86_400;
+const SESSION_TOKEN: &str = "x-amz-security-token";
 /// The error codes of a failed authentication.
-pub(crate) const REFUSALS: [&str; 3] =
-    ["InvalidAccessKeyId", "SignatureDoesNotMatch", "RequestTimeTooSkewed"];
+pub(crate) const REFUSALS: [&str; 5] =
+    ["InvalidToken", "ExpiredToken", "InvalidAccessKeyId", "SignatureDoesNotMatch", "RequestTimeTooSkewed"];
 
 /// Checks the signature of one request.
+#[derive(Clone, Copy)]
 pub(crate) struct Verifier<'a> {
+    pub(crate) sender: &'a Principal,
+    /// `s3` or `sts`.
+    pub(crate) service: &'static str,
+    /// Set where a request or form is verified.
+    pub(crate) session_token: Option<&'a str>,
     pub(crate) api: &'a ObjectApi,
     pub(crate) options: &'a S3Options,
     pub(crate) signing_keys: &'a SigningKeys,
@@ -35,8 +42,7 @@ pub(crate) struct Verifier<'a> {
 
 /// A valid signature.
 pub(crate) struct Signed {
-    /// The bearer token of its key.
-    pub(crate) token: String,
+    pub(crate) key: S3Key,
     /// How long its URL still lasts.
     pub(crate) lifetime: Option<Duration>,
     /// What the signatures of the body's chunks continue.
@@ -67,13 +73,16 @@ impl Verifier<'_> {
         if others + parts.headers.get_all(AUTHORIZATION).iter().count() > 1 {
             return Err(s3_error!(InvalidArgument, "only one authentication mechanism is allowed"));
         }
+        let in_query = || Some(query.iter().find(|(name, _)| name.eq_ignore_ascii_case(SESSION_TOKEN))?.1);
+        let this =
+            &Verifier { session_token: text(&parts.headers, SESSION_TOKEN).or_else(in_query), ..*self };
         let signed = match text(&parts.headers, "authorization") {
-            None if v4_url => v4::url(self, parts, query).await,
-            None if v2_url => v2::url(self, parts, query, host_bucket).await,
+            None if v4_url => v4::url(this, parts, query).await,
+            None if v2_url => v2::url(this, parts, query, host_bucket).await,
             None => return Ok(None),
-            Some(value) if value.starts_with("AWS4-") => v4::header(self, parts, query, value).await,
+            Some(value) if value.starts_with("AWS4-") => v4::header(this, parts, query, value).await,
             Some(value) if let Some(value) = value.strip_prefix("AWS ") => {
-                v2::header(self, parts, query, host_bucket, value).await
+                v2::header(this, parts, query, host_bucket, value).await
             }
             Some(_) => Err(s3_error!(
                 InvalidArgument,
@@ -85,17 +94,28 @@ impl Verifier<'_> {
 
     /// The signature of a form's policy. `None`: the form is anonymous.
     pub(crate) async fn form(&self, fields: &Fields) -> S3Result<Option<Signed>> {
+        let this = &Verifier { session_token: fields.get(SESSION_TOKEN), ..*self };
         match ["x-amz-signature", "signature", "x-amz-credential", "awsaccesskeyid"]
             .map(|name| fields.get(name).is_some())
         {
-            [true, ..] | [_, false, true, _] => v4::form(self, fields).await.map(Some),
+            [true, ..] | [_, false, true, _] => v4::form(this, fields).await.map(Some),
             [false, false, false, false] => Ok(None),
-            _ => v2::form(self, fields).await.map(Some),
+            _ => v2::form(this, fields).await.map(Some),
         }
     }
 
     async fn key(&self, id: &str) -> S3Result<S3Key> {
-        let key = self.api.s3_key(id).await.or_s3()?;
+        let key = self.api.s3_key_for(id, self.sender).await.or_s3()?;
+        if let (None, Some(token)) = (&key, self.session_token) {
+            return self.api.session_key(id, token).map_err(|error| {
+                let code = if error.message.ends_with("has expired") {
+                    S3ErrorCode::ExpiredToken
+                } else {
+                    S3ErrorCode::InvalidToken
+                };
+                S3Error::with_message(code, error.message)
+            });
+        }
         key.ok_or_else(|| {
             s3_error!(InvalidAccessKeyId, "there is no access key with this id: see `holdfast key list`")
         })

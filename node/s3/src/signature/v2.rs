@@ -164,5 +164,5 @@ async fn verify(verifier: &Verifier<'_>, id: &str, signed: &[u8], signature: &st
     let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, found.secret.as_bytes());
     let is_valid =
         BASE64_STANDARD.decode(signature).is_ok_and(|tag| hmac::verify(&key, signed, &tag).is_ok());
-    is_valid.then_some(Signed { token: found.token, lifetime: None, chain: None }).ok_or_else(mismatch)
+    is_valid.then_some(Signed { key: found, lifetime: None, chain: None }).ok_or_else(mismatch)
 }

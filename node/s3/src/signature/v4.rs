@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use http::{HeaderMap, HeaderName, HeaderValue, request};
+use node_objects::S3Key;
 use parking_lot::Mutex;
 use percent_encoding::{percent_decode_str, percent_encode, utf8_percent_encode};
 use ring::digest::{Context, Digest, SHA256};
@@ -21,7 +22,7 @@ const EMPTY_SHA256: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495
 const MAY_BE_UNSIGNED: [&str; 2] = ["x-amz-content-sha256", "x-amz-cf-id"];
 
 /// Each lasts a day for one access key. Their names are bounded by the size of a request's headers.
-const SIGNING_KEYS_MAX: usize = 64;
+const SIGNING_KEYS_MAX: usize = 256;
 
 /// A signing key with its time and scope, and the last signature that it has verified.
 pub(crate) struct Chain {
@@ -63,11 +64,11 @@ pub(super) async fn header(
     if credential.unix_s.abs_diff(verifier.now_unix_s) > SKEW_S_MAX {
         return Err(skewed());
     }
-    let (token, mut chain) = credential.resolve(verifier).await?;
+    let (key, mut chain) = credential.resolve(verifier).await?;
     // Without the header, curl signs the hash of nothing whatever it uploads.
     let payload = text(&parts.headers, "x-amz-content-sha256").unwrap_or(EMPTY_SHA256);
     chain.request(parts, query, &names, payload, field("Signature=")?)?;
-    Ok(Signed { token, lifetime: None, chain: Some(Box::new(chain)) })
+    Ok(Signed { key, lifetime: None, chain: Some(Box::new(chain)) })
 }
 
 pub(super) async fn url(
@@ -83,13 +84,13 @@ pub(super) async fn url(
     let credential =
         Credential::parse(field("X-Amz-Algorithm")?, field("X-Amz-Credential")?, field("X-Amz-Date")?)?;
     let left = credential.left_of(lasts.as_secs(), verifier.now_unix_s)?;
-    let (token, mut chain) = credential.resolve(verifier).await?;
+    let (key, mut chain) = credential.resolve(verifier).await?;
     // SDKs differ in whether a hash also takes the payload's place in the signature.
     let (hash, signature) =
         (query.payload_hash().or(text(&parts.headers, "x-amz-content-sha256")), field("X-Amz-Signature")?);
     let mut verify = |payload| chain.request(parts, query, &names, payload, signature);
     verify("UNSIGNED-PAYLOAD").or_else(|mismatch| verify(hash.ok_or(mismatch)?))?;
-    Ok(Signed { token, lifetime: Some(left), chain: None })
+    Ok(Signed { key, lifetime: Some(left), chain: None })
 }
 
 pub(super) async fn form(verifier: &Verifier<'_>, fields: &Fields) -> S3Result<Signed> {
@@ -97,9 +98,9 @@ pub(super) async fn form(verifier: &Verifier<'_>, fields: &Fields) -> S3Result<S
     let credential =
         Credential::parse(field("x-amz-algorithm")?, field("x-amz-credential")?, field("x-amz-date")?)?;
     credential.left_of(PRESIGNED_S_MAX, verifier.now_unix_s)?;
-    let (token, mut chain) = credential.resolve(verifier).await?;
+    let (key, mut chain) = credential.resolve(verifier).await?;
     let is_valid = chain.verifies(field("policy")?, field("x-amz-signature")?);
-    is_valid.then_some(Signed { token, lifetime: None, chain: None }).ok_or_else(mismatch)
+    is_valid.then_some(Signed { key, lifetime: None, chain: None }).ok_or_else(mismatch)
 }
 
 impl<'a> Credential<'a> {
@@ -107,10 +108,10 @@ impl<'a> Credential<'a> {
         if algorithm != ALGORITHM {
             return Err(s3_error!(NotImplemented, "the only Version 4 algorithm is {ALGORITHM}"));
         }
-        let ["aws4_request", "s3", _, day, id] = Vec::from_iter(credential.rsplitn(5, '/'))[..] else {
+        let ["aws4_request", _, _, day, id] = Vec::from_iter(credential.rsplitn(5, '/'))[..] else {
             return Err(s3_error!(
                 AuthorizationHeaderMalformed,
-                "a credential is ID/DAY/REGION/s3/aws4_request: STS is not supported"
+                "a credential is ID/DAY/REGION/s3/aws4_request"
             ));
         };
         let unix_s = unix_s(time)
@@ -129,12 +130,19 @@ impl<'a> Credential<'a> {
         }
     }
 
-    /// Its key's token, and the signing key.
-    async fn resolve(&self, verifier: &Verifier<'_>) -> S3Result<(String, Chain)> {
+    /// Its key, and the signing key.
+    async fn resolve(&self, verifier: &Verifier<'_>) -> S3Result<(S3Key, Chain)> {
+        if self.scope.split('/').nth(2) != Some(verifier.service) {
+            return Err(s3_error!(
+                AuthorizationHeaderMalformed,
+                "this request's credential must be for the service {}",
+                verifier.service
+            ));
+        }
         let found = verifier.key(self.id).await?;
-        let key = verifier.signing_keys.derive(found.secret, self.scope);
+        let key = verifier.signing_keys.derive(found.secret.clone(), self.scope);
         Ok((
-            found.token,
+            found,
             Chain { key, time_and_scope: [self.time, "\n", self.scope].concat(), previous: String::new() },
         ))
     }

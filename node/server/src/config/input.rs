@@ -267,6 +267,10 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_GENERATE_CREDENTIALS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Security")]
     pub generate_credentials: Option<bool>,
 
+    /// Accept a weak root password and weak imported secrets, but only from loopback and private addresses
+    #[arg(long, env = "HOLDFAST_ALLOW_WEAK_SECRETS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Security")]
+    pub allow_weak_secrets: Option<bool>,
+
     /// A file with the value of --root-user, such as a Docker secret [default: none]
     #[arg(long, env = "HOLDFAST_ROOT_USER_FILE", value_name = "FILE", help_heading = "Security")]
     pub root_user_file: Option<PathBuf>,
@@ -412,6 +416,7 @@ impl SettingsInput {
             run_etcd: self.run_etcd.or(other.run_etcd),
             machine_folder: self.machine_folder.or(other.machine_folder),
             generate_credentials: self.generate_credentials.or(other.generate_credentials),
+            allow_weak_secrets: self.allow_weak_secrets.or(other.allow_weak_secrets),
             cluster: self.cluster.or(other.cluster),
             client_listen: self.client_listen.or(other.client_listen),
             peer_listen: self.peer_listen.or(other.peer_listen),

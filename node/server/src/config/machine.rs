@@ -29,6 +29,10 @@ pub struct MachineSettings {
     pub is_from_folder: bool,
     /// Whether the first layout waits for a zone for each replica: a count of nodes says little where machines have several.
     pub waits_for_zones: bool,
+    /// A second address of the client port.
+    pub console_listen: Option<String>,
+    /// For the log, which begins after the settings are checked.
+    pub warnings: Vec<String>,
 }
 
 impl MachineSettings {
@@ -76,6 +80,8 @@ impl MachineSettings {
             disks,
             allows_shared_device: input.allow_shared_device.unwrap_or(false),
             state_dir: has_state.then(|| input.state_dir.clone().unwrap_or_else(|| "holdfast-state".into())),
+            console_listen: None,
+            warnings: Vec::new(),
             runs_etcd,
             is_from_folder: input.machine_folder.unwrap_or(false),
         })

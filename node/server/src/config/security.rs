@@ -9,7 +9,7 @@ use holdfast_core::register::DigestKey;
 use node_env::Ambient as _;
 use node_env::real::RealAmbient;
 use node_frontend::http::{S3Options, TrustedProxies};
-use node_objects::{AdminOrigins, Credentials, DataKey, HookHosts, InitialBucket, UserLimits};
+use node_objects::{AdminOrigins, Credentials, DataKey, HookHosts, HookTargets, InitialBucket, UserLimits};
 use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
 use serde::Deserialize;
 
@@ -52,6 +52,10 @@ pub struct Security {
     pub root: Option<Credentials>,
     /// Whether clients can reach it beyond loopback, directly or through a proxy.
     pub is_exposed: bool,
+    /// Whether weak secrets work there too, from private addresses.
+    pub allows_weak_secrets: bool,
+    /// Receivers that `mc event add` can name.
+    pub hook_targets: HookTargets,
     /// What the operator declares of the data folder.
     pub is_volume_encrypted: bool,
     /// Created at the start, each private or public.
@@ -87,7 +91,8 @@ impl Security {
         let is_exposed =
             input.client_listen.iter().chain(&input.client_advertise).any(|address| is_remote(address))
                 || input.trusted_proxies.iter().flatten().any(|proxy| !proxy.trim().is_empty());
-        let root = super::root::credentials(input, is_exposed)?;
+        let allows_weak_secrets = input.allow_weak_secrets.unwrap_or(false);
+        let root = super::root::credentials(input, is_exposed && !allows_weak_secrets)?;
         let secrets = match (&input.secrets_file, &input.cluster_secret, &root) {
             (None, None, None) => None,
             (Some(file), None, _) => Some(Secrets::read(file)?),
@@ -134,6 +139,8 @@ impl Security {
             s3: s3_options(input)?,
             root,
             is_exposed,
+            allows_weak_secrets,
+            hook_targets: HookTargets::new(),
             is_volume_encrypted: input.encrypted_volume.unwrap_or(false),
             buckets: super::root::buckets(input)?,
             outbound_ca: input.outbound_ca.clone(),
@@ -161,6 +168,7 @@ fn s3_options(input: &SettingsInput) -> Result<S3Options, ConfigError> {
         allows_sigv2: input.s3_sigv2.unwrap_or(false),
         refuses_presigned_v2: input.s3_presigned_v2 == Some(false),
         is_https: client_tls(input)?.is_some(),
+        ..S3Options::default()
     })
 }
 
@@ -279,6 +287,12 @@ pub(crate) fn access_warning(settings: &Settings) -> Option<String> {
         && is_remote(&settings.peer_listen)
     {
         "NO PEER AUTHENTICATION: anybody who can reach the peer port can read and delete every object"
+    } else if security
+        .root
+        .as_ref()
+        .is_some_and(|root| root.check_strength(security.allows_weak_secrets).is_err())
+    {
+        "WEAK ROOT PASSWORD: anybody on the private network can guess it, and it is refused from public addresses"
     } else {
         return None;
     };

@@ -28,7 +28,7 @@ pub fn warnings(settings: &Settings, variables: impl Iterator<Item = String>) ->
             .iter()
             .any(|name| name.starts_with("MINIO_ROOT_USER") || name.starts_with("MINIO_ACCESS_KEY"))
     {
-        warnings.push("MinIO's variables are ignored, so there is no authentication: set HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD".to_owned());
+        warnings.push("MinIO's variables are ignored, so there is no authentication: run `holdfast server`, or set HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD".to_owned());
     }
     if let Some(name) = variables
         .iter()
@@ -37,6 +37,7 @@ pub fn warnings(settings: &Settings, variables: impl Iterator<Item = String>) ->
         warnings.push(format!("{name} is ignored: webhooks, issuers, ACME and traces are reached directly"));
     }
     warnings.extend(super::access_warning(settings));
+    warnings.extend(settings.machine.warnings.clone());
     if super::machine::available_bytes() < Memory::BYTES_MIN {
         warnings.push(
             "this process has under 512 MiB of memory: a flood of requests may get it killed".to_owned(),

@@ -1,0 +1,145 @@
+//! The rights of an access key: its scopes, and the IAM policies that narrow them.
+
+use alloc::borrow::ToOwned as _;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::Verb;
+
+/// A request must be within one scope, and allowed by every policy.
+///
+/// Verbs are coarser than a policy's actions. So a key with policies has only S3 credentials, and the S3 front end also asks
+/// [`Self::allows`] for each call.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct KeyRights {
+    /// Where it may do what.
+    pub scopes: Vec<Scope>,
+    /// Those of a user, of its service account and of a session. Each is the union of its statements.
+    pub policies: Vec<Vec<Statement>>,
+}
+
+/// Some verbs under a prefix.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Scope {
+    /// `None`: all buckets.
+    pub bucket: Option<String>,
+    /// The keys that it covers.
+    pub prefix: String,
+    /// What it allows.
+    pub verbs: Vec<Verb>,
+}
+
+/// One resource of an `Allow` statement.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Statement {
+    /// Without `s3:`.
+    pub actions: Arc<[Glob]>,
+    /// The buckets' names.
+    pub bucket: Glob,
+    /// What of those buckets.
+    pub on: On<Glob>,
+}
+
+/// What an action is on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum On<T> {
+    /// The bucket itself. A statement on that also covers every listing.
+    Bucket,
+    /// A listing that names this prefix.
+    Listing(T),
+    /// An object with this key.
+    Object(T),
+}
+
+/// A text, or all texts that begin with it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Glob {
+    /// Without its `*`.
+    pub text: String,
+    /// It ended with `*`.
+    pub is_prefix: bool,
+}
+
+impl Glob {
+    /// `None` if it has another wildcard than a final `*`.
+    pub fn new(pattern: &str) -> Option<Self> {
+        let text = pattern.trim_end_matches('*');
+        (!text.contains(['*', '?'])).then(|| Self { text: text.to_owned(), is_prefix: text != pattern })
+    }
+
+    /// Case-sensitively.
+    pub fn matches(&self, text: &str) -> bool {
+        if self.is_prefix { text.starts_with(&self.text) } else { text == self.text }
+    }
+}
+
+impl KeyRights {
+    /// Every verb on every object.
+    pub fn all() -> Self {
+        Self {
+            scopes: [Scope { bucket: None, prefix: String::new(), verbs: Verb::ALL.into() }].into(),
+            policies: Vec::new(),
+        }
+    }
+
+    /// Whether it has the verb on a key, or on the prefix of a listing.
+    pub fn has(&self, bucket: &str, key: &str, verb: Verb) -> bool {
+        let on_object = |actions: &[&str]| self.allows(actions, bucket, On::Object(key));
+        let (reads, lists) = (
+            || on_object(&["GetObject", "GetObjectVersion"]),
+            || self.allows(&["ListBucket", "ListBucketVersions"], bucket, On::Listing(key)),
+        );
+        self.scopes_in(bucket).any(|scope| key.starts_with(&scope.prefix) && scope.verbs.contains(&verb))
+            && match verb {
+                _ if self.policies.is_empty() => true,
+                Verb::Read => reads(),
+                Verb::List => {
+                    lists()
+                        || self.allows(
+                            &["ListBucketMultipartUploads", "ListenBucketNotification"],
+                            bucket,
+                            On::Bucket,
+                        )
+                }
+                Verb::Create | Verb::Replace => on_object(&["PutObject"]),
+                // As on MinIO, these need no actions of their own.
+                Verb::Delete | Verb::Purge => on_object(&["DeleteObject"]),
+                Verb::History => reads() || lists(),
+                Verb::Share | Verb::Grant => false,
+            }
+    }
+
+    /// Whether each policy allows one of the actions.
+    pub fn allows(&self, actions: &[&str], bucket: &str, on: On<&str>) -> bool {
+        let covers = |statement: &Statement| match (&statement.on, on) {
+            (On::Bucket, On::Bucket | On::Listing(_)) => true,
+            (On::Listing(own), On::Listing(text)) | (On::Object(own), On::Object(text)) => own.matches(text),
+            _ => false,
+        };
+        let names = |statement: &Statement| {
+            statement.actions.iter().any(|own| actions.iter().any(|action| own.matches(action)))
+        };
+        self.policies
+            .iter()
+            .all(|policy| policy.iter().any(|it| it.bucket.matches(bucket) && covers(it) && names(it)))
+    }
+
+    /// Whether a scope has one of the verbs somewhere in the bucket, and each policy names that.
+    pub fn reaches(&self, bucket: &str, verbs: &[Verb]) -> bool {
+        self.scopes_in(bucket).any(|scope| verbs.iter().any(|verb| scope.verbs.contains(verb)))
+            && self.policies.iter().all(|policy| policy.iter().any(|it| it.bucket.matches(bucket)))
+    }
+
+    /// About the memory that it takes.
+    pub fn bytes(&self) -> usize {
+        let of_scopes = self.scopes.iter().map(|scope| 128 + scope.prefix.len());
+        let text =
+            |it: &Statement| if let On::Listing(own) | On::Object(own) = &it.on { own.text.len() } else { 0 };
+        of_scopes.chain(self.policies.iter().flatten().map(|it| 128 + 48 * it.actions.len() + text(it))).sum()
+    }
+
+    fn scopes_in(&self, bucket: &str) -> impl Iterator<Item = &Scope> {
+        self.scopes.iter().filter(move |scope| scope.bucket.as_ref().is_none_or(|own| own == bucket))
+    }
+}

@@ -1,0 +1,86 @@
+//! The IAM actions that each call needs, as MinIO names them, and the calls that are open to users. Verbs are checked afterwards.
+
+use holdfast_core::access::{Caller, On};
+use http::HeaderMap;
+use s3s::{S3Result, s3_error};
+
+use super::parameters::Parameters;
+use super::text;
+
+/// The other calls read or change a bucket's settings, or tags, ACLs and locks.
+const FOR_USERS: &str = "GetObject HeadObject GetObjectAttributes PutObject CopyObject DeleteObject DeleteObjects ListObjects ListObjectsV2 \
+    ListObjectVersions CreateMultipartUpload UploadPart UploadPartCopy CompleteMultipartUpload AbortMultipartUpload ListParts \
+    ListMultipartUploads ListBuckets CreateBucket HeadBucket GetBucketLocation GetBucketVersioning";
+const OF_HEADERS: [(&str, &str); 3] = [
+    ("x-amz-object-lock-mode", "PutObjectRetention"),
+    ("x-amz-object-lock-retain-until-date", "PutObjectRetention"),
+    ("x-amz-object-lock-legal-hold", "PutObjectLegalHold"),
+];
+
+pub(crate) fn check(
+    caller: &Caller,
+    operation: &str,
+    (bucket, key): (&str, Option<&str>),
+    parameters: &Parameters,
+    headers: &HeaderMap,
+) -> S3Result {
+    let rights = match caller {
+        Caller::User { .. } if !FOR_USERS.split(' ').any(|name| name == operation) => {
+            return Err(s3_error!(AccessDenied, "{operation} needs an access key"));
+        }
+        Caller::Key(rights) if !rights.policies.is_empty() => rights,
+        _ => return Ok(()),
+    };
+    let prefix = parameters.get("prefix").filter(|_| operation.starts_with("ListObject"));
+    let on = key.map(On::Object).or(prefix.map(On::Listing)).unwrap_or(On::Bucket);
+    // MinIO takes an object's ACL for a part of its bucket's policy.
+    let (operation, on) = match operation {
+        "GetObjectAcl" => ("GetBucketPolicy", On::Bucket),
+        "PutObjectAcl" => ("PutBucketPolicy", On::Bucket),
+        _ => (operation, on),
+    };
+    let of_headers =
+        OF_HEADERS.iter().filter(|(name, _)| text(headers, name).is_some()).map(|(_, action)| *action);
+    let mut needed = needed(operation, parameters.get("versionId").is_some_and(|id| !id.is_empty()))
+        .split_whitespace()
+        .chain(of_headers);
+    match needed.find(|actions| !rights.allows(&Vec::from_iter(actions.split('|')), bucket, on)) {
+        Some(actions) => Err(s3_error!(
+            AccessDenied,
+            "no policy of this key allows s3:{} here",
+            actions.replace('|', " or ")
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Every word is needed, and `|` joins alternatives.
+fn needed(operation: &str, has_version: bool) -> &str {
+    match operation {
+        // These two decide bucket by bucket, and key by key.
+        "ListBuckets" | "DeleteObjects" => "",
+        "GetObject" | "HeadObject" => "GetObject|GetObjectVersion",
+        "GetObjectAttributes" if has_version => "GetObjectVersionAttributes GetObjectVersion",
+        "GetObjectAttributes" => "GetObjectAttributes GetObject",
+        "CopyObject"
+        | "CreateMultipartUpload"
+        | "UploadPart"
+        | "UploadPartCopy"
+        | "CompleteMultipartUpload" => "PutObject",
+        "ListParts" => "ListMultipartUploadParts",
+        "ListMultipartUploads" => "ListBucketMultipartUploads",
+        "ListObjects" | "ListObjectsV2" | "HeadBucket" => "ListBucket",
+        "ListObjectVersions" => "ListBucketVersions|ListBucket",
+        "GetBucketAcl"
+        | "GetBucketWebsite"
+        | "GetBucketLogging"
+        | "GetBucketAccelerateConfiguration"
+        | "GetBucketRequestPayment" => "GetBucketPolicy",
+        "GetBucketLifecycleConfiguration" => "GetLifecycleConfiguration",
+        "GetBucketEncryption" => "GetEncryptionConfiguration",
+        "GetBucketReplication" => "GetReplicationConfiguration",
+        "GetBucketNotificationConfiguration" => "GetBucketNotification",
+        "GetObjectLockConfiguration" => "GetBucketObjectLockConfiguration",
+        same => same,
+    }
+}

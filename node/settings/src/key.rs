@@ -1,0 +1,179 @@
+//! An access key as it is stored, and the rights that follow from its scopes, policies and parents.
+
+use std::collections::BTreeSet;
+
+use holdfast_core::access::{Caller, KeyRights, Scope};
+use holdfast_core::error::Error;
+use holdfast_core::ids::{BucketName, KEY_BYTES_MAX};
+use holdfast_proto::v1;
+use node_backend::request::{invalid, unauthenticated};
+use serde::{Deserialize, Serialize};
+
+use crate::credentials::Credentials;
+use crate::document::{Document, parse_verbs};
+use crate::iam_policy::{IamPolicy, built_in};
+
+/// The parent of the root user's service accounts.
+pub const ROOT: &str = "root";
+const SCOPES_MAX: usize = 100;
+
+/// Without its token, which is derived from its id and the data key.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StoredKey {
+    pub name: String,
+    pub role: String,
+    pub bucket: String,
+    pub prefix: String,
+    pub verbs: Vec<String>,
+    pub created_unix_ms: u64,
+    /// Imported ones. Its own id stays random, so that importing an id again revives no token, URL or ownership.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub s3: Option<Credentials>,
+    /// From feature level 4, as are the next two.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_unix_ms: Option<u64>,
+
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub more_scopes: Vec<StoredScope>,
+    /// In place of its scopes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub iam: Option<Iam>,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StoredScope {
+    pub bucket: String,
+    pub prefix: String,
+    pub verbs: Vec<String>,
+}
+
+/// Of a user or a service account of MinIO's admin API.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Iam {
+    /// A user has the union of these.
+    pub policies: BTreeSet<String>,
+    /// A service account has the rights of the key with this id, which has no parent itself, or those of [`ROOT`].
+    pub parent: Option<String>,
+    /// Narrows those.
+    pub policy: Option<String>,
+    pub description: String,
+    pub disabled: bool,
+}
+
+impl StoredKey {
+    /// Its rights, unless it has `iam`. Errors if its fields contradict each other.
+    pub fn caller(&self) -> Result<Caller, Error> {
+        let has_scope = !(self.bucket.is_empty()
+            && self.prefix.is_empty()
+            && self.verbs.is_empty()
+            && self.more_scopes.is_empty());
+        match &*self.role {
+            "admin" | "monitor" | "backup" if has_scope => {
+                Err(invalid("only a data key has a bucket, a prefix or verbs"))
+            }
+            "admin" => Ok(Caller::Admin),
+            "monitor" => Ok(Caller::Monitor),
+            "backup" => Ok(Caller::Backup),
+            "data" if self.more_scopes.len() >= SCOPES_MAX => Err(invalid("a key has at most 100 scopes")),
+            "data" => {
+                let first = self.iam.is_none().then(|| scope(&self.bucket, &self.prefix, &self.verbs));
+                let all = first
+                    .into_iter()
+                    .chain(self.more_scopes.iter().map(|it| scope(&it.bucket, &it.prefix, &it.verbs)));
+                Ok(Caller::Key(KeyRights { scopes: all.collect::<Result<_, _>>()?, policies: Vec::new() }))
+            }
+            _ => Err(invalid("a key's role must be admin, monitor, backup or data")),
+        }
+    }
+
+    pub fn parent(&self) -> Option<&str> {
+        self.iam.as_ref()?.parent.as_deref()
+    }
+
+    pub fn details(&self) -> v1::KeyDetails {
+        let Iam { policies, parent, policy, disabled, .. } = self.iam.clone().unwrap_or_default();
+        let scopes = self
+            .more_scopes
+            .iter()
+            .cloned()
+            .map(|StoredScope { bucket, prefix, verbs }| v1::KeyScope { bucket, prefix, verbs });
+        let policies = policies.into_iter().chain(policy.map(|_| "(inline)".to_owned())).collect();
+        v1::KeyDetails {
+            more_scopes: scopes.collect(),
+            policies,
+            parent: parent.unwrap_or_default(),
+            disabled,
+        }
+    }
+}
+
+impl Document {
+    /// The text of a named policy.
+    pub fn policy(&self, name: &str) -> Option<String> {
+        self.policies.get(name).cloned().or_else(|| built_in(name))
+    }
+
+    /// The names of the users who have a policy.
+    pub fn users_of(&self, policy: &str) -> impl Iterator<Item = &String> {
+        self.keys
+            .values()
+            .filter(move |key| key.iam.as_ref().is_some_and(|iam| iam.policies.contains(policy)))
+            .map(|key| &key.name)
+    }
+
+    /// The key whose rights a service account has. `None`: it is none, or the root user's.
+    pub fn parent_of(&self, key: &StoredKey) -> Result<Option<&StoredKey>, Error> {
+        let find = |id| {
+            self.keys
+                .get(id)
+                .filter(|parent| parent.parent().is_none())
+                .ok_or_else(|| unauthenticated("this service account's user was removed"))
+        };
+        key.parent().filter(|id| *id != ROOT).map(find).transpose()
+    }
+
+    /// A key's rights.
+    pub fn caller_of(&self, key: &StoredKey) -> Result<Caller, Error> {
+        let Some(iam) = &key.iam else { return key.caller() };
+        if iam.parent.is_none() {
+            return narrowed(Caller::Admin, iam.policies.iter().filter_map(|name| self.policy(name)));
+        }
+        let parent = self.parent_of(key)?.map_or(Ok(Caller::Admin), |parent| self.caller_of(parent))?;
+        iam.policy.iter().try_fold(parent, |parent, policy| narrowed(parent, [policy]))
+    }
+}
+
+/// The caller's rights within the union of these policies.
+pub fn narrowed(caller: Caller, policies: impl IntoIterator<Item: AsRef<str>>) -> Result<Caller, Error> {
+    let mut rights = match &caller {
+        Caller::Admin => KeyRights::all(),
+        Caller::Key(rights) => rights.clone(),
+        _ => {
+            return Err(invalid(
+                "a Policy narrows only an admin or data key: a user's rights come from the bucket's rules",
+            ));
+        }
+    };
+    let policies =
+        policies.into_iter().map(|text| IamPolicy::parse(text.as_ref())).collect::<Result<Vec<_>, _>>()?;
+    if policies.iter().any(|policy| policy.is_admin) {
+        return Ok(caller);
+    }
+    rights.policies.push(policies.into_iter().flat_map(|policy| policy.statements).collect());
+    Ok(Caller::Key(rights))
+}
+
+fn scope(bucket: &str, prefix: &str, verbs: &[String]) -> Result<Scope, Error> {
+    if verbs.is_empty() {
+        return Err(invalid("a data key needs at least one verb"));
+    }
+    if prefix.len() > KEY_BYTES_MAX || prefix.contains(char::is_control) {
+        return Err(invalid("a key's prefix has at most 1024 bytes, without control characters"));
+    }
+    let bucket =
+        (!bucket.is_empty()).then(|| BucketName::new(bucket)).transpose()?.map(|name| name.to_string());
+    Ok(Scope { bucket, prefix: prefix.to_owned(), verbs: parse_verbs(verbs)? })
+}
