@@ -50,12 +50,23 @@ pub(super) async fn prepare(turn: &mut Turn<'_>) -> Checked {
             ),
             false => (key, prefix, verbs),
         };
-        let made = ask!(turn, Step, [key], |s| {
+        let more = turn
+            .random
+            .fork("scopes")
+            .pick(&[None, Some(("team/d/", "read")), Some(("u/", "create"))])
+            .filter(|_| !is_backup);
+        let more_scopes = Vec::from_iter(more.map(|(prefix, verb)| v1::KeyScope {
+            bucket: BUCKETS[0].into(),
+            prefix: prefix.into(),
+            verbs: vec![verb.into()],
+        }));
+        let made = ask!(turn, Step, [key, more_scopes], |s| {
             s.admin
                 .settings(&s.context)?
                 .create_key(v1::CreateKeyRequest {
                     request_id: s.request_id(),
                     key: Some(key),
+                    more_scopes,
                     expires_unix_ms,
                 })
                 .await
@@ -67,6 +78,7 @@ pub(super) async fn prepare(turn: &mut Turn<'_>) -> Checked {
             bucket,
             prefix,
             verbs,
+            more,
             is_revoked: false,
             is_backup,
             end_hour,

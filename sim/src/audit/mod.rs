@@ -24,6 +24,7 @@ mod listings;
 mod model;
 mod reads;
 mod rights;
+mod sessions;
 mod settings;
 mod stack;
 #[cfg(test)]
@@ -67,7 +68,7 @@ calls! {
     listings::list 3, listings::list_versions 3, listings::list_trash 2,
     versions::restore 3, versions::undelete 3, versions::purge_version 4, versions::purge 2, versions::edit_version 6, versions::rewind 2,
     links::sign 2, links::signer 1, links::share 2, links::list_shares 1, links::revoke_share 1, links::follow 6,
-    watches::watch 2, listings::find 2, links::share_folder 1,
+    watches::watch 2, sessions::session 3, listings::find 2, links::share_folder 1,
     grants::grant 5, grants::accept 2, grants::list_grants 2, grants::revoke_grant 1, grants::use_grant 10,
     admin::configure 4, admin::revoke_key 1, admin::next_hour 2,
 }

@@ -56,6 +56,7 @@ pub(super) struct Model {
     pub(super) keys: Vec<Key>,
     pub(super) links: Vec<Link>,
     pub(super) loans: Vec<Loan>,
+    pub(super) sessions: Vec<super::sessions::Kept>,
     /// The keys that the step may have changed.
     pub(super) touched: BTreeSet<Name>,
     /// The usage of each bucket and prefix that the step's verdict rests on.

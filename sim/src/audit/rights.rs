@@ -37,6 +37,8 @@ pub(super) struct Key {
     pub(super) bucket: &'static str,
     pub(super) prefix: &'static str,
     pub(super) verbs: Vec<&'static str>,
+    /// A second scope in the first bucket: a prefix and a verb.
+    pub(super) more: Option<(&'static str, &'static str)>,
     pub(super) is_revoked: bool,
     pub(super) is_backup: bool,
     pub(super) end_hour: Option<u64>,
@@ -178,6 +180,9 @@ impl<'a> Rights<'a> {
         ["", self.name.0].contains(&key.bucket)
             && self.name.1.starts_with(key.prefix)
             && key.verbs.contains(&verb)
+            || key
+                .more
+                .is_some_and(|(prefix, own)| own == verb && Name(super::BUCKETS[0], prefix).spans(self.name))
     }
 
     /// The expanded prefix, if a rule covers the caller and the key.

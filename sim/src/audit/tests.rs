@@ -20,7 +20,7 @@ const APIS: [(&str, &[&str]); 6] = [
     ("Watches", &["watches()"]),
 ];
 /// Steps of other verbs, which front ends also take by themselves.
-const NO_VERBS: [&str; 5] = ["may", "policy", "before_refusal", "admit_url", "for_call"];
+const NO_VERBS: [&str; 6] = ["may", "policy", "before_refusal", "admit_url", "for_call", "s3_key_for"];
 
 #[test]
 fn every_verb_has_a_generator() {

@@ -183,6 +183,13 @@ impl<'a> Turn<'a> {
         let read = link.map(|link| (link.name.real(), View { version: link.version, ..View::default() }));
         // In an outage a node may read by old settings. After the check of a write it has the newest.
         let refreshes = kind == Kind::Read && !self.audit.is_calm;
+        // A watch would outlive the rules that its session's claims were chosen for.
+        let is_session = matches!(role, Role::User(_))
+            && through.is_none()
+            && self.call != "watch"
+            && self.call != "session"
+            && self.audit.is_calm
+            && op.0 % 3 == 0;
         let admit = async move {
             if refreshes {
                 let mut root = Principal::default();
@@ -191,6 +198,14 @@ impl<'a> Turn<'a> {
             }
             let mut principal = Principal::anonymous(None, origin);
             api.admit_read(&mut principal, token.as_deref(), read.as_ref(), 1).await?;
+            if is_session {
+                principal = super::sessions::open(
+                    &api,
+                    &api.assume(&RequestContext::new(principal), None, None).await?,
+                    origin,
+                )
+                .await?;
+            }
             Ok(Session { api, admin, context: RequestContext::new(principal), op, retry })
         };
         door.run(Box::pin(admit)).await?

@@ -75,14 +75,14 @@ pub(super) async fn put_large(turn: &mut Turn<'_>) -> Checked {
 
 /// Parts in any order, some replaced and some left out; then a completion or an abort, and the calls that come too late.
 pub(super) async fn multipart(turn: &mut Turn<'_>) -> Checked {
-    if matches!(turn.who.role, Role::User(_)) && !turn.random.one_in(4) {
-        turn.who.role = Role::Admin;
+    if matches!(turn.who.role, Role::User(_)) && turn.random.one_in(4) {
+        turn.who = Who::ADMIN;
     }
     let (who, name, mut item) = (turn.who, turn.name, new_item(turn, Some(0)));
     let model = &mut turn.audit.model;
     let is_in_scope = ["create", "replace"].iter().any(|verb| model.rights(who, name).is_in_scope(verb));
     let expected = Refusal::Denied
-        .unless(is_in_scope)
+        .unless(is_in_scope || matches!(who.role, Role::User(_)))
         .and_then(|()| model.admit((who, name), Condition::Always, &item.shown, Growth::Body));
     let real = ask!(turn, Step, [item], |s| s
         .api
@@ -93,6 +93,10 @@ pub(super) async fn multipart(turn: &mut Turn<'_>) -> Checked {
     let Ok(id) = real else { return Ok(()) };
     let mut parts = put_parts(turn, id, &item.shown).await?;
     check_listed(turn, id, true).await?;
+    turn.who = Who { role: Role::User(usize::from(who.role == Role::User(0))), ..Who::ADMIN };
+    let real = ask!(turn, Read, [], |s| s.api.multipart().open(&s.context, &name.real(), id).await.map(drop));
+    turn.expect("the upload of another", Err(Refusal::Any), real)?;
+    turn.who = who;
     let count = parts.len();
     parts.retain(|_, _| count == 1 || !turn.random.one_in(5));
     let mut is_completed = false;
