@@ -20,17 +20,21 @@ const BODY = randomBytes(1024);
 export const overwrite = (bucket) => (node, number) => node.send("PUT", `${bucket}/${number % KEYS}`);
 export const get = (bucket) => (node, number) => node.send("GET", `${bucket}/${number % KEYS}`);
 
+export function nanosecondsOf({ pid }) {
+  const tasks = `/proc/${pid}/task`;
+  return readdirSync(tasks).reduce((sum, task) => sum + Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, "utf8"), 10), 0);
+}
+
 export async function startMeasured(scope, name, binary, flags = []) {
   const node = await StorageNode.create(scope, name, flags);
   const program = node.spawn(binary);
   await untilServing(program, `${node.url}/readyz`);
   const agent = new Agent({ keepAlive: true });
   scope.defer(() => agent.destroy());
-  const tasks = `/proc/${program.pid}/task`;
   return {
     url: node.url,
     cli: new Cli(scope, binary, node.url),
-    nanoseconds: () => readdirSync(tasks).reduce((sum, task) => sum + Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, "utf8"), 10), 0),
+    nanoseconds: () => nanosecondsOf(program),
     writtenBytes: () => Number(readFileSync(`/proc/${program.pid}/io`, "utf8").match(/^write_bytes: (\d+)/m)[1]),
     async send(method, path, body = method === "PUT" ? BODY : undefined) {
       const sent = (resolve, reject) => request(`${node.url}/o/${path}`, { method, agent }, resolve).on("error", reject).end(body);
