@@ -67,6 +67,17 @@ test("an expiry that a node would ignore creates no key", async () => {
   assert.deepEqual(requests.map(({ url }) => url.split("/").at(-1)), ["Status", "Status"]);
 });
 
+test("scopes that are malformed, or that a node would ignore, create no key", async () => {
+  const { admin, requests } = scripted([reply([16, 3])]);
+  const key = { name: "shop", scopes: [{ bucket: "media" }, { bucket: "logs" }] };
+  await assert.rejects(admin.createKey(key), { code: "invalid", message: /feature level 4/ });
+  await assert.rejects(admin.createKey({ ...key, verbs: ["read"] }), { code: "invalid", message: /either scopes/ });
+  for (const scopes of [[], null, "media", ["media"], [null], Array(1), [{}], [{ bucket: "media", verb: "read" }]]) {
+    await assert.rejects(admin.createKey({ ...key, scopes: scopes as never }), { code: "invalid" });
+  }
+  assert.equal(requests.length, 1);
+});
+
 test("a status has its machine, unless the node is older", async () => {
   const machine = encode([[1, encode([[1, "/b"], [2, "hangs"]])], [1, encode([[1, "/a"]])], [2, encode([[1, A]])], [3, 7]]);
   const { admin } = scripted([reply([24, machine]), reply()]);

@@ -38,6 +38,7 @@ import type {
   IssuerRequest,
   KeyImport,
   KeyRequest,
+  KeyScope,
   LayoutChange,
   LayoutPlan,
   OpenUpload,
@@ -45,10 +46,10 @@ import type {
   UploadList,
 } from "./types.js";
 
-const ALL_VERBS = ["read", "list", "create", "replace", "delete"];
+const ALL_VERBS = ["read", "list", "create", "replace", "delete"] as const;
 /** How long a node waits for a webhook's receiver. */
 const RECEIVER_TIMEOUT_MS = 15_000;
-const KEY_EXPIRY_FEATURE_LEVEL = 4;
+const KEY_OPTIONS_FEATURE_LEVEL = 4;
 
 /** Administers a cluster. On a secured one, `status` and `metrics` need a monitor or admin key, the rest an admin key. */
 export class Admin {
@@ -77,7 +78,7 @@ export class Admin {
 
   async createKey(key: KeyRequest, options?: AdminCallOptions): Promise<CreatedKey> {
     const request = keyRequest(key);
-    if (request.expiresUnixMs) await this.#checkKeysExpire(options);
+    await this.#checkFeatureLevel(request, options);
     const reply = await this.#connection.call("change", Access.method.createKey, request, options);
     return { id: reply.id, token: reply.token };
   }
@@ -85,19 +86,20 @@ export class Admin {
   /** Keeps an app's S3 credentials. Importing the same key again changes nothing. Needs feature level 3. */
   async importKey({ accessKeyId, secretAccessKey, ...key }: KeyImport, options?: AdminCallOptions): Promise<CreatedKey> {
     const request = { ...keyRequest(key), ...texts({ accessKeyId, secretAccessKey }) };
-    if (request.expiresUnixMs) await this.#checkKeysExpire(options);
+    await this.#checkFeatureLevel(request, options);
     const reply = await this.#connection.call("change", Access.method.importKey, request, options);
     return { id: reply.id, token: reply.token };
   }
 
-  /** An older node would ignore the expiry, and create a key that lasts forever. */
-  async #checkKeysExpire(options?: AdminCallOptions): Promise<void> {
+  /** An older node would create a key that lasts forever, and has only its first scope. */
+  async #checkFeatureLevel({ expiresUnixMs, moreScopes }: ReturnType<typeof keyRequest>, options?: AdminCallOptions): Promise<void> {
+    if (!expiresUnixMs && moreScopes.length === 0) return;
     const { featureLevel } = await this.#connection.call("read", Cluster.method.status, {}, options);
-    if (featureLevel < KEY_EXPIRY_FEATURE_LEVEL)
-      throw new AdminError("invalid", `a key that expires needs feature level ${KEY_EXPIRY_FEATURE_LEVEL}: upgrade every node first`);
+    if (featureLevel < KEY_OPTIONS_FEATURE_LEVEL)
+      throw new AdminError("invalid", `a key that expires or has several scopes needs feature level ${KEY_OPTIONS_FEATURE_LEVEL}: upgrade every node first`);
   }
 
-  /** Also ends the URLs that the key has signed. */
+  /** Also ends the key's signed URLs, sessions and service accounts. */
   async revokeKey(id: string, options?: AdminCallOptions): Promise<void> {
     const request = { requestId: requestId(), name: text(id, "the key's id") };
     await this.#connection.call("change", Access.method.revokeKey, request, options);
@@ -259,13 +261,23 @@ export class Admin {
   }
 }
 
-function keyRequest(key: KeyRequest) {
-  const { name, role = "data", bucket = "", prefix = "", verbs = role === "data" ? ALL_VERBS : [], expires, ...rest } = key;
-  // Ignoring a misspelt scope would widen access.
-  const [unknown] = Object.keys(rest);
-  if (unknown !== undefined) throw new AdminError("invalid", `a key has no field "${unknown}"`);
+function keyRequest({ name, role = "data", expires, scopes, ...own }: KeyRequest) {
+  const { bucket = "", verbs = role === "data" ? ALL_VERBS : [] } = own;
+  const single = scopeFields({ ...own, bucket, verbs }, "a key");
+  if (scopes !== undefined) {
+    if (!Array.isArray(scopes) || scopes.length === 0) throw new AdminError("invalid", "scopes must be an array of at least one scope");
+    if (Object.values(own).some((value) => value !== undefined)) throw new AdminError("invalid", "give either scopes, or bucket, prefix and verbs");
+  }
+  const [first = single, ...moreScopes] = Array.from(scopes ?? [], (scope) => scopeFields({ ...scope }, "a scope"));
   const expiresUnixMs = expires === undefined ? 0n : unixMs(expires, "expires");
-  return { requestId: requestId(), key: { ...texts({ name, role, bucket, prefix }), verbs: list(verbs, "verbs") }, expiresUnixMs };
+  return { requestId: requestId(), key: { ...texts({ name, role }), ...first }, expiresUnixMs, moreScopes };
+}
+
+function scopeFields({ bucket, prefix = "", verbs = ALL_VERBS, ...rest }: KeyScope, subject: string) {
+  // Ignoring a misspelt field would widen access.
+  const [unknown] = Object.keys(rest);
+  if (unknown !== undefined) throw new AdminError("invalid", `${subject} has no field "${unknown}"`);
+  return { ...texts({ bucket, prefix }), verbs: list(verbs, "verbs") };
 }
 
 function layoutFields({ drain = [], undrain = [], replication = 0, shareZones }: LayoutChange) {

@@ -1,7 +1,7 @@
 /** Converts the generated reply messages to the public types. */
 
 import type { Verb } from "../access-types.js";
-import type { ListIssuersResponse, ListKeysResponse } from "../generated/holdfast/v1/access_pb.js";
+import type { KeyScope, ListIssuersResponse, ListKeysResponse } from "../generated/holdfast/v1/access_pb.js";
 import * as wire from "../generated/holdfast/v1/cluster_pb.js";
 import type { ListUploadsResponse } from "../generated/holdfast/v1/usage_pb.js";
 import type * as api from "./types.js";
@@ -83,16 +83,26 @@ export function scrubOf(id: string, scrub: wire.ScrubResponse): api.ScrubStatus 
   return { id, sound: scrub.sound, unhealthyPartitions: scrub.notWhole, nodes };
 }
 
-export function keysOf({ keys, importedIds, expiresUnixMs }: ListKeysResponse): api.AccessKey[] {
-  return keys.map((key) => ({
-    ...pick(key, "id", "name"),
-    accessKeyId: importedIds[key.id] ?? key.id,
-    role: key.role as api.Role,
-    ...pick(key, "bucket", "prefix"),
-    verbs: key.verbs as Verb[],
-    created: new Date(Number(key.createdUnixMs)),
-    ...(key.id in expiresUnixMs && { expires: new Date(Number(expiresUnixMs[key.id])) }),
-  }));
+export function keysOf({ keys, importedIds, expiresUnixMs, details }: ListKeysResponse): api.AccessKey[] {
+  return keys.map((key) => {
+    const { moreScopes = [], policies = [], parent, disabled = false } = details[key.id] ?? {};
+    return {
+      ...pick(key, "id", "name"),
+      accessKeyId: importedIds[key.id] ?? key.id,
+      role: key.role as api.Role,
+      ...scopeOf(key),
+      created: new Date(Number(key.createdUnixMs)),
+      ...(key.id in expiresUnixMs && { expires: new Date(Number(expiresUnixMs[key.id])) }),
+      scopes: [key, ...moreScopes].filter(({ verbs }) => verbs.length > 0).map(scopeOf),
+      policies,
+      ...(parent && { parent }),
+      disabled,
+    };
+  });
+}
+
+function scopeOf({ bucket, prefix, verbs }: Pick<KeyScope, keyof api.KeyScope>): Required<api.KeyScope> {
+  return { bucket, prefix, verbs: verbs as Verb[] };
 }
 
 export function issuersOf({ issuers, withSecret }: ListIssuersResponse): api.Issuer[] {

@@ -28,8 +28,18 @@ export interface KeyRequest {
   readonly bucket?: string;
   readonly prefix?: string;
   readonly verbs?: readonly Verb[];
+  /** In place of `bucket`, `prefix` and `verbs`: 1 to 100, of which a request needs one. Several need feature level 4. */
+  readonly scopes?: readonly KeyScope[];
   /** When the key, its signed URLs and its share links stop working. Default: never. Needs feature level 4. */
   readonly expires?: Date | undefined;
+}
+
+/** Some verbs under a prefix, with the defaults of {@link KeyRequest}. */
+export interface KeyScope {
+  /** Empty for all buckets. */
+  readonly bucket: string;
+  readonly prefix?: string;
+  readonly verbs?: readonly Verb[];
 }
 
 /** A key with S3 credentials that an app already has. */
@@ -69,6 +79,14 @@ export interface AccessKey extends Required<Omit<KeyRequest, "expires">> {
   readonly created: Date;
   /** Absent if it never expires. An expired key is listed until it is revoked. */
   readonly expires?: Date;
+  /** The first is also in `bucket`, `prefix` and `verbs`. Other roles than `data`, and the keys of `mc admin`, have none. */
+  readonly scopes: readonly Required<KeyScope>[];
+  /** Attached with `mc admin`. `(inline)` is a service account's own, which narrows its parent's rights. */
+  readonly policies: readonly string[];
+  /** Of a service account: the `id` of its user's key, or `root`. */
+  readonly parent?: string;
+  /** By `mc admin`. A service account also stops working while its parent is disabled. */
+  readonly disabled: boolean;
 }
 
 /** The token cannot be retrieved again. For S3, these are the access key ID and the secret access key. */

@@ -1,6 +1,7 @@
 /** The form for a new access key, and the only display of its token. */
 
-import type { CreatedKey, Role } from "holdfast/admin";
+import type { CreatedKey, KeyScope, Role } from "holdfast/admin";
+import { Plus } from "lucide-react";
 import { useState } from "react";
 import { ENDPOINT, useSession } from "../session/session.js";
 import { Button, Checkbox, CopyField, Field, Select } from "../ui/controls.js";
@@ -9,25 +10,25 @@ import { Notice } from "../ui/states.js";
 import { DEFAULT_VERBS, VERBS } from "./verbs.js";
 
 const ROLES = {
-  data: "Data: objects within a scope",
+  data: "Data: objects within its scopes",
   monitor: "Monitor: status and metrics",
   backup: "Backup: reads everything",
   admin: "Admin: everything",
 };
 const LIFETIMES_DAYS = { Never: 0, "In 1 day": 1, "In 7 days": 7, "In 30 days": 30, "In 90 days": 90, "In 1 year": 365 };
 type Lifetime = keyof typeof LIFETIMES_DAYS;
+type Scope = Required<KeyScope>;
+const NEW_SCOPE: Scope = { bucket: "", prefix: "", verbs: DEFAULT_VERBS };
 
 export function CreateKey({ onCreated, onClose }: { onCreated(key: CreatedKey): void; onClose(): void }) {
   const { admin } = useSession();
   const [name, setName] = useState("");
   const [role, setRole] = useState<Role>("data");
-  const [bucket, setBucket] = useState("");
-  const [prefix, setPrefix] = useState("");
-  const [verbs, setVerbs] = useState(DEFAULT_VERBS);
+  const [scopes, setScopes] = useState([NEW_SCOPE]);
   const [lifetime, setLifetime] = useState<Lifetime>("Never");
   const create = () => {
     const expires = lifetime === "Never" ? undefined : new Date(Date.now() + LIFETIMES_DAYS[lifetime] * 86_400_000);
-    return admin.createKey({ name, role, expires, ...(role === "data" && { bucket, prefix, verbs }) }).then(onCreated);
+    return admin.createKey({ name, role, expires, ...(role === "data" && { scopes }) }).then(onCreated);
   };
   return (
     <ActionDialog title="New access key" confirm="Create key" action={create} onClose={onClose}>
@@ -35,25 +36,45 @@ export function CreateKey({ onCreated, onClose }: { onCreated(key: CreatedKey): 
       <Select<Role> label="Role" value={role} options={Object.keys(ROLES) as Role[]} labels={ROLES} onValue={setRole} />
       {role === "data" && (
         <>
-          <div className="pair">
-            <Field label="Bucket" placeholder="All buckets" value={bucket} onValue={setBucket} />
-            <Field label="Prefix" placeholder="All objects" value={prefix} onValue={setPrefix} />
+          {[...scopes.entries()].map(([at, scope]) => (
+            <fieldset key={at} className="stack card" aria-label={`Scope ${at + 1}`}>
+              <ScopeFields scope={scope} needsBucket={at > 0} onValue={(next) => setScopes(scopes.map((each, index) => (index === at ? next : each)))} />
+            </fieldset>
+          ))}
+          <div className="row">
+            <Button icon={Plus} onClick={() => setScopes([...scopes, NEW_SCOPE])}>
+              Add scope
+            </Button>
+            {scopes.length > 1 && <Button onClick={() => setScopes(scopes.slice(0, -1))}>Remove last scope</Button>}
           </div>
-          <fieldset>
-            <legend>Permissions</legend>
-            {VERBS.map((verb) => (
-              <Checkbox
-                key={verb}
-                label={verb}
-                checked={verbs.includes(verb)}
-                onValue={(isOn) => setVerbs(isOn ? [...verbs, verb] : verbs.filter((each) => each !== verb))}
-              />
-            ))}
-          </fieldset>
         </>
       )}
       <Select label="Expires" value={lifetime} options={Object.keys(LIFETIMES_DAYS) as Lifetime[]} onValue={setLifetime} />
     </ActionDialog>
+  );
+}
+
+/** A further scope `needsBucket`: left empty by mistake, it would open all buckets. */
+function ScopeFields({ scope, needsBucket, onValue }: { scope: Scope; needsBucket: boolean; onValue(scope: Scope): void }) {
+  const { bucket, prefix, verbs } = scope;
+  return (
+    <>
+      <div className="pair">
+        <Field label="Bucket" required={needsBucket} placeholder={needsBucket ? "" : "All buckets"} value={bucket} onValue={(bucket) => onValue({ ...scope, bucket })} />
+        <Field label="Prefix" placeholder="All objects" value={prefix} onValue={(prefix) => onValue({ ...scope, prefix })} />
+      </div>
+      <fieldset>
+        <legend>Permissions</legend>
+        {VERBS.map((verb) => (
+          <Checkbox
+            key={verb}
+            label={verb}
+            checked={verbs.includes(verb)}
+            onValue={(isOn) => onValue({ ...scope, verbs: isOn ? [...verbs, verb] : verbs.filter((each) => each !== verb) })}
+          />
+        ))}
+      </fieldset>
+    </>
   );
 }
 

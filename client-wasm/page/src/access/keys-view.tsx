@@ -58,12 +58,7 @@ export function KeysView() {
                   </>
                 ),
                 role: ({ role }) => <Badge tone={role === "admin" ? "warn" : "neutral"}>{sentence(role)}</Badge>,
-                scope: (key) => (
-                  <>
-                    {scopeOf(key)}
-                    <small>{key.verbs.join(", ")}</small>
-                  </>
-                ),
+                scope: (key) => <Rights of={key} user={keys.find(({ id }) => id === key.parent)} />,
                 created: (key) => formatDate(key.created),
                 expires: ({ expires }) => (expires ? <Expiry date={expires} /> : "Never"),
                 actions: (key) => (
@@ -87,13 +82,33 @@ export function KeysView() {
           onClose={() => setRevoking(undefined)}
         >
           <p>Clients that use this key lose access, and its share links and signed links stop working. This cannot be undone.</p>
+          {query.data?.some(({ parent }) => parent === revoking.id) && <p>Its service accounts are revoked too.</p>}
         </ActionDialog>
       )}
     </>
   );
 }
 
-function scopeOf({ role, bucket, prefix }: AccessKey): string {
-  if (role !== "data") return SCOPES[role];
-  return bucket ? `${bucket}/${prefix}` : `All buckets${prefix && `, under ${prefix}`}`;
+/** `user` is the parent of a service account, unless that is the root user. */
+function Rights({ of: { role, scopes, policies, parent, disabled }, user }: { of: AccessKey; user: AccessKey | undefined }) {
+  return (
+    <>
+      {role !== "data" && <div>{SCOPES[role]}</div>}
+      {[...scopes.entries()].map(([at, { bucket, prefix, verbs }]) => (
+        <div key={at}>
+          {bucket ? `${bucket}/${prefix}` : `All buckets${prefix && `, under ${prefix}`}`}
+          <small>{verbs.join(", ")}</small>
+        </div>
+      ))}
+      {parent && (
+        <div>
+          Service account of {parent === "root" ? "the root user" : (user?.name ?? parent)}
+          {policies.length > 0 && <small>Narrowed by its own policy</small>}
+        </div>
+      )}
+      {!parent && policies.length > 0 && <div>Policies: {policies.join(", ")}</div>}
+      {role === "data" && !parent && scopes.length + policies.length === 0 && <div>No rights: no policy is attached</div>}
+      {(disabled || user?.disabled) && <Badge tone="warn">{disabled ? "Disabled" : "Its user is disabled"}</Badge>}
+    </>
+  );
 }
