@@ -6,15 +6,17 @@ import { test } from "node:test";
 import { createPresignedPost } from "@aws-sdk/s3-presigned-post";
 
 import { read } from "../docs/markdown.mjs";
+import { Issuer } from "../harness/issuer.mjs";
 import { assertEveryCallHasRow, Bucket, CALLS, CopySource, MATRIX, NAME } from "./harness/calls.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { answers, assertAbsent, uploadParts } from "./harness/objects.mjs";
 import { allow, policyOf } from "./harness/public.mjs";
+import { allowing, assume } from "./harness/sts.mjs";
 import { postForm, send } from "./harness/wire.mjs";
 
 const RESERVED = "holdfast.system.5f1c9a7e";
 
-/** The flags of each caller's key. There is also "anonymous". */
+/** The flags of each caller's key. There are also "anonymous" and the sessions of `clientsOf`. */
 const KEYS = {
   revoked: ["--role=admin"],
   monitor: ["--role=monitor"],
@@ -22,14 +24,27 @@ const KEYS = {
   "other-prefix": [`--bucket=${Bucket}`, "--prefix=bob/"],
   "read-only": [`--bucket=${Bucket}`, "--verbs=read,list"],
   owner: [`--bucket=${Bucket}`, "--prefix=ann/"],
+  scopes: ["--scope=elsewhere", `--scope=read,list:${Bucket}/ann/`, `--scope=create,replace,delete:${Bucket}/ann/`],
+  "crossed-scopes": ["--scope=elsewhere/ann/", `--scope=${Bucket}/bob/`],
   admin: ["--role=admin"],
+};
+/** Callers with the rights of one in the matrix. */
+const LIKE = { scopes: "owner", "crossed-scopes": "other-prefix", "owner-session": "owner", "admin-session": "admin" };
+const FOR_ALL_USERS = "listBuckets createBucket headBucket getBucketLocation getBucketVersioning";
+/** All calls that the other sessions may make. */
+const CALLS_OF = {
+  "narrowed-session": "getObject headObject",
+  "other-user": FOR_ALL_USERS,
+  user: `${FOR_ALL_USERS} putObject postObject copyObject getObject headObject getObjectAttributes deleteObject deleteObjects
+    listObjects listObjectsV2 listObjectVersions listMultipartUploads
+    createMultipartUpload uploadPart uploadPartCopy listParts completeMultipartUpload abortMultipartUpload`,
 };
 
 test("authorization", async (t) => {
   const cluster = await Cluster.start(t);
   const clients = await clientsOf(cluster);
   const { admin } = clients;
-  await cluster.createBucket(Bucket);
+  await cluster.setBucket(Bucket, 'allow = [{ prefix = "{sub}/", verbs = ["read", "list", "create", "replace", "delete"] }]');
   await admin.putObject({ Bucket, Key: "ann/source", Body: "source" });
 
   await t.test("every call has a row, and is documented", () => {
@@ -40,17 +55,18 @@ test("authorization", async (t) => {
   for (const [call, { allowed, error = "ok", input, needsUpload }] of Object.entries(MATRIX)) {
     await t.test(call, async () => {
       await admin.putObject({ ...NAME, Body: "old", Tagging: "x=1&y=2" });
-      const prepare = async () => ({ ...(needsUpload ? await uploadParts(admin, NAME, ["part"]) : NAME), ...input });
-      const request = await prepare();
-      for (const caller of Object.keys(clients).filter((caller) => !allowed.includes(caller))) {
+      const isAllowed = (caller) => CALLS_OF[caller]?.split(/\s+/).includes(call) ?? allowed.includes(LIKE[caller] ?? caller);
+      const prepare = async (s3) => ({ ...(needsUpload ? await uploadParts(s3, NAME, ["part"]) : NAME), ...input });
+      const request = await prepare(admin);
+      for (const caller of Object.keys(clients).filter((caller) => !isAllowed(caller))) {
         const code = caller === "revoked" ? "InvalidAccessKeyId" : "AccessDenied";
         assert.deepEqual([caller, await attempt(clients[caller], call, request)], [caller, call.startsWith("head") ? 403 : code]);
       }
       const { Body, TagCount } = await admin.getObject(NAME);
       assert.deepEqual([await Body.transformToString(), TagCount], ["old", 2]);
       if (needsUpload) assert.equal((await admin.listParts(request)).Parts.length, 1);
-      for (const caller of allowed) {
-        assert.deepEqual([caller, await attempt(clients[caller], call, await prepare())], [caller, error]);
+      for (const caller of Object.keys(clients).filter(isAllowed)) {
+        assert.deepEqual([caller, await attempt(clients[caller], call, await prepare(caller === "user" ? clients.user : admin))], [caller, error]);
       }
     });
   }
@@ -96,8 +112,18 @@ async function clientsOf(cluster) {
     const { body } = await send("GET", `${cluster.urls[1]}/?x-id=ListBuckets`);
     return body.includes("ListAllMyBucketsResult") ? {} : { Errors: [{ Code: "AccessDenied" }] };
   };
-  const signed = Object.entries(KEYS).map(async ([caller, flags]) => {
-    const credentials = await cluster.createKey(`matrix-${caller}`, ...flags);
+  const issuer = new Issuer();
+  await issuer.register(cluster.cli);
+  const keys = Object.fromEntries(Object.entries(KEYS).map(([caller, flags]) => [caller, cluster.createKey(`matrix-${caller}`, ...flags)]));
+  const sessions = {
+    "owner-session": assume(cluster.urls[0], await keys.owner),
+    "admin-session": assume(cluster.urls[0], cluster.admin),
+    "narrowed-session": assume(cluster.urls[0], cluster.admin, allowing("s3:GetObject", `${Bucket}/ann/*`)),
+    "other-user": assume(cluster.urls[0], issuer.token("bob")),
+    user: assume(cluster.urls[0], issuer.token("ann")),
+  };
+  const signed = Object.entries({ ...keys, ...sessions }).map(async ([caller, pending]) => {
+    const credentials = await pending;
     // Otherwise the SDK puts a bucket with dots, like the reserved one, in front of the IP address.
     const s3 = cluster.sdk(1, { credentials, forcePathStyle: true });
     s3.postObject = async (name) => post(await createPresignedPost(s3, name));

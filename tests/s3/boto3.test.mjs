@@ -14,7 +14,7 @@ test("boto3", async (t) => {
   await t.test("over https", async (t) => runScript(await Cluster.start(t, { tls: true })));
   await t.test("the scripts pass ruff", async () => {
     const ruff = join(PYTHON_PACKAGES, "bin/ruff");
-    const scripts = [SCRIPT, join(FOLDER, "boto3_proxy.py")];
+    const scripts = [SCRIPT, join(FOLDER, "boto3_proxy.py"), join(FOLDER, "boto3_sts.py")];
     await cluster.run(ruff, "check", "--no-cache", ...scripts);
     await cluster.run(ruff, "format", "--no-cache", "--diff", ...scripts);
   });

@@ -18,10 +18,10 @@ export class Cluster {
   nodes = [];
 
   /** The cluster ends with the test `t`. A suite asks for three `nodes` if it tests that they agree. */
-  static async start(t, { nodes = full ? 3 : 1, tls = false } = {}) {
+  static async start(t, { nodes = full ? 3 : 1, tls = false, flags = [] } = {}) {
     isolateClients();
     const cluster = new Cluster(Scope.of(t));
-    await cluster.#start(nodes, tls);
+    await cluster.#start(nodes, tls, flags);
     return cluster;
   }
 
@@ -29,9 +29,9 @@ export class Cluster {
     this.scope = scope;
   }
 
-  async #start(count, tls) {
+  async #start(count, tls, more) {
     const secrets = await createSecrets(this.scope, "init");
-    const flags = [secrets.serveFlag, `--s3-domains=${DOMAIN}`];
+    const flags = [secrets.serveFlag, `--s3-domains=${DOMAIN}`, ...more];
     if (count > 1) flags.push("--registry-dir=registry");
     if (tls) flags.push("--tls-cert=init/cert.pem", "--tls-key=init/key.pem");
     for (let number = 1; number <= count; number++) this.nodes.push(await StorageNode.create(this.scope, `node-${number}`, flags));

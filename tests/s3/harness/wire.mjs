@@ -12,7 +12,8 @@ const sha256 = (bytes) => digest("sha256", bytes);
 const hmac = (key, message) => createHmac("sha256", key).update(message).digest();
 
 export class Wire {
-  constructor(endpoint, credentials, region = REGION) {
+  constructor(endpoint, credentials, region = REGION, service = "s3") {
+    this.service = service;
     this.region = region;
     this.endpoint = endpoint;
     this.credentials = credentials;
@@ -22,6 +23,11 @@ export class Wire {
   send(method, path, { body = "", headers, unsigned, date } = {}) {
     const signed = this.#sign(method, path, { "x-amz-content-sha256": sha256(body), ...headers }, date);
     return send(method, this.endpoint + path, { headers: { ...signed.headers, ...unsigned }, body });
+  }
+
+  /** The headers of a request with any body, which the caller sends. */
+  headersFor(method, path, headers) {
+    return this.#sign(method, path, { "x-amz-content-sha256": "UNSIGNED-PAYLOAD", ...headers }).headers;
   }
 
   /** As curl 7.88 signs: without `x-amz-content-sha256`. */
@@ -87,9 +93,10 @@ export class Wire {
   }
 
   #sign(method, path, given, date = new Date()) {
-    const signer = new Signer(this.credentials, this.region, date);
+    const signer = new Signer(this.credentials, this.region, date, this.service);
     const url = new URL(this.endpoint + path);
     const headers = { host: url.host, "x-amz-date": signer.time, ...given };
+    if (this.credentials.sessionToken) headers["x-amz-security-token"] = this.credentials.sessionToken;
     const signature = signer.signRequest(method, url, headers, headers["x-amz-content-sha256"] ?? sha256(""));
     const names = Object.keys(headers).sort().join(";");
     headers.authorization = `${ALGORITHM} Credential=${signer.credential}, SignedHeaders=${names}, Signature=${signature}`;
@@ -133,9 +140,9 @@ function chunkedHeaders(mode, length) {
 
 /** Signature Version 4 at one time. */
 class Signer {
-  constructor({ accessKeyId, secretAccessKey }, region, date) {
+  constructor({ accessKeyId, secretAccessKey }, region, date, service = "s3") {
     this.time = date.toISOString().replace(/[-:]|\.\d+/g, "");
-    this.scope = `${this.time.slice(0, 8)}/${region}/s3/aws4_request`;
+    this.scope = `${this.time.slice(0, 8)}/${region}/${service}/aws4_request`;
     this.credential = `${accessKeyId}/${this.scope}`;
     this.key = this.scope.split("/").reduce(hmac, `AWS4${secretAccessKey}`);
   }
