@@ -4,6 +4,8 @@ import { randomBytes } from "node:crypto";
 
 import { BUCKET, PUBLIC_FOLDER } from "../harness/secured-node.mjs";
 import { noise } from "../images/pictures.mjs";
+import { credentialsOf } from "../s3/harness/sts.mjs";
+import { Wire } from "../s3/harness/wire.mjs";
 import { call } from "./grpc.mjs";
 import { decode } from "./protobuf.mjs";
 import { encodeRequest } from "./schema.mjs";
@@ -30,5 +32,14 @@ export async function prepareAccount(node, name) {
   session.destroy();
   const fields = decode(response);
   const chunks = { upload: fields.get(4), size: LARGE_BYTES, hash: decode(fields.get(1)).get(6) };
-  return { name, token, folder, link, inline, large, picture, scratch, chunks };
+  const s3 = name === "user" ? await prepareSession(node, token, scratch) : undefined;
+  return { name, token, s3, folder, link, inline, large, picture, scratch, chunks };
+}
+
+/** A user's temporary credentials, and an open multipart upload. */
+async function prepareSession(node, token, key) {
+  const credentials = credentialsOf(await node.request("POST", `/?Action=AssumeRoleWithWebIdentity&DurationSeconds=43200&WebIdentityToken=${token}`));
+  const query = `uploads&X-Amz-Security-Token=${credentials.sessionToken}`;
+  const { body } = await node.request("POST", new Wire(node.url, credentials).presign("POST", `/${BUCKET}/${key}?${query}`).slice(node.url.length));
+  return { credentials, uploadId: `${body}`.match(/<UploadId>(\w+)/)[1] };
 }

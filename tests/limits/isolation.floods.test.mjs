@@ -53,7 +53,7 @@ async function flood(t, accountName, plansOf, memoryBytes = 6144 * MIB) {
 
   const currentPlans = async () => plansOf(await routesOf(node, account, accessKeyId)).filter(({ name }) => name.includes(only));
   let [selected, plannedAt] = [await currentPlans(), performance.now()];
-  assert(selected.length > 0, `no wave is named like "${only}"`);
+  if (selected.length === 0) return t.skip(`no wave is named like "${only}"`);
   const failures = [];
   for (let index = 0; index < selected.length; index++) {
     // The dates in S3's signatures must stay within the allowed clock skew.

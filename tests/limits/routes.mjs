@@ -16,7 +16,7 @@ import { MIB } from "./accounts.mjs";
 import { BODY, END, GRPC_HEADERS, STREAMED_BODY_BYTES } from "./grpc.mjs";
 import { operationId } from "./operation-id.mjs";
 import { encode, frame } from "./protobuf.mjs";
-import { s3Routes } from "./s3-routes.mjs";
+import { s3Routes, sessionRoutes } from "./s3-routes.mjs";
 import { carriesBody, encodeRequest, isBatch, RPCS } from "./schema.mjs";
 
 const EMPTY = Buffer.alloc(0);
@@ -34,7 +34,7 @@ export const STANDARD_RPCS = [
   ["grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", encode([[4, "holdfast.v1.Objects"]])],
 ];
 
-/** S3 knows no JWTs, so only the anonymous account gets its routes. They name `accessKeyId`, but lack its secret. */
+/** A user signs S3 requests in a session. Those of the anonymous account name `accessKeyId`, but lack its secret. */
 export async function routesOf(node, account, accessKeyId) {
   const native = [
     ...RPCS.flatMap((rpc) => ownRpc(rpc, account)),
@@ -42,7 +42,8 @@ export async function routesOf(node, account, accessKeyId) {
     ...plainRoutes(account, await consoleFiles(node)),
   ].map((route) => ({ ...route, headers: { ...route.headers, ...bearer(account.token) } }));
   const defaults = { protocols: ["h1", "h2"], valid: EMPTY, largest: ZEROS, opening: EMPTY, filler: ZEROS, oversized: EMPTY };
-  return [...native, ...(account.token ? [] : s3Routes(account, accessKeyId))].map((route) => ({ ...defaults, ...route }));
+  const s3 = account.token ? sessionRoutes(node, account) : s3Routes(account, accessKeyId);
+  return [...native, ...s3].map((route) => ({ ...defaults, ...route }));
 }
 
 function ownRpc({ name, request, response, streamsRequests }, account) {
