@@ -31,11 +31,12 @@ const ROUTES = {
     ["GET /o/private/absent", "404", "401"],
     ["GET /o", "400", "400"],
     ["GET /o/", "400", "400"],
+    ["GET /_s/", "400", "400"],
   ],
   Health: ["/healthz", "/minio/health/live"].map((path) => [`GET ${path}`, "200", "200"]),
   Ready: PROBES.map((path) => [`GET ${path}`, "200", "200"]),
   Metrics: [["GET /metrics", "200", "401"]],
-  MinioAdmin: ["v3", "v4"].map((version) => [`GET /minio/admin/${version}/`, "501", "501"]),
+  MinioAdmin: ["v3", "v4"].map((version) => [`GET /minio/admin/${version}/`, "400", "403"]),
   Page: [["GET /", "200", "200"]],
 };
 
@@ -167,6 +168,12 @@ async function ofS3(t, cluster, url) {
       if (call !== "listBuckets") assert.equal(refusal["cache-control"], "no-store");
     });
   }
+
+  await t.test("a signed call of MinIO's admin API", async () => {
+    const path = "/minio/admin/v3/list-canned-policies";
+    await uncached(wire.send("GET", path), "200");
+    await uncached(send("GET", url + path), "403");
+  });
 
   await t.test("other S3 reads, also by virtual host", async () => {
     for (const rest of [...Object.keys(STORED), "large", "fresh?partNumber=1", "fresh?versionId=null", "absent", ""]) {

@@ -25,10 +25,10 @@ test("dialects", async (t) => {
   await ofHeaders(t, cluster);
   await ofBodies(t, cluster);
 
-  await t.test("MinIO's probes answer, and its admin API says that it is not supported", async () => {
+  await t.test("MinIO's probes answer, and its admin API needs a signature", async () => {
     const get = (path) => send("GET", `${cluster.urls[0]}/minio/${path}`);
     for (const probe of ["live", "ready", "cluster", "cluster/read"]) await answers(get(`health/${probe}`), "200");
-    assert.match(JSON.parse((await answers(get("admin/v3/info"), "501")).body).Message, /not supported/);
+    assert.match(JSON.parse((await answers(get("admin/v3/info"), "403")).body).Message, /signed request/);
   });
 
   await t.test("MinIO's metadata=true adds each object's own metadata and tags to a listing", async () => {

@@ -77,7 +77,6 @@ test("unsupported", async (t) => {
       await answers(wire.send(method, `/${Bucket}${rest}`, { headers: { [name.toLowerCase()]: "true" } }), "501 NotImplemented");
       await answers(send(method, wire.presign(method, `/${Bucket}${rest}?${name}=true`)), "501 NotImplemented");
     }
-    await answers(wire.send("GET", `/${Bucket}?events=s3:ObjectCreated:Put`), "501 NotImplemented");
     await answers(wire.send("DELETE", `/${Bucket}`, { headers: { "x-minio-force-delete": "true" } }), "409 BucketNotEmpty");
     await answers(wire.send("DELETE", `/${Bucket}/ke`, { headers: { "x-minio-force-delete": "false" } }), "204");
     await assertBytes(s3, kept, "meow");
