@@ -1,6 +1,7 @@
 # Builds the image of a node from source. Run this in the repository's root:
 #
 #   docker build -f docs/deploy/Dockerfile -t holdfast .
+#   docker build -f docs/deploy/Dockerfile -t holdfast:minio --target minio .
 #
 # Mount the files of `holdfast init` and set HOLDFAST_SECRETS_FILE, as compose.yml does, or set HOLDFAST_ROOT_USER and
 # HOLDFAST_ROOT_PASSWORD, as docs/minio.md does. Without either a standalone node generates a password: see docs/install.md.
@@ -27,8 +28,8 @@ FROM docker.io/library/debian:bookworm-slim AS base
 ARG PACKAGES="ca-certificates curl etcd-server"
 RUN apt-get update && apt-get install -y --no-install-recommends $PACKAGES && rm -rf /var/lib/apt/lists/*
 
-# xtask/image builds this stage too, with its own `build` and `base`.
-FROM base
+# xtask/image builds the stages from here on too, with its own `build` and `base`.
+FROM base AS files
 
 RUN groupadd --gid 7070 holdfast \
     && useradd --uid 7070 --gid 7070 --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast \
@@ -40,15 +41,32 @@ COPY --from=build /out/THIRD-PARTY-NOTICES /usr/share/doc/holdfast/
 # For scripts that call the program `node`. Running it shows that the image has its libraries.
 RUN ln -s holdfast /usr/local/bin/node && /usr/local/bin/node --version
 
+# MinIO's and Bitnami's program names, and their users' usual data folders: a new named volume takes its owner from the image.
+COPY --chmod=755 docs/deploy/entrypoint.sh /usr/bin/docker-entrypoint.sh
+COPY --chmod=755 docs/deploy/mc.sh /usr/bin/mc
+RUN for name in /usr/bin/minio /opt/bin/minio /opt/bitnami/scripts/minio/run.sh; do \
+        mkdir -p "$(dirname $name)" && ln -s /usr/bin/docker-entrypoint.sh $name; \
+    done \
+    && install -d -m 0770 -o holdfast -g root /data /data1 /data2 /data3 /data4 /export /minio_data /mnt/data /bitnami/minio/data
+
 # Set the addresses that reach the container from outside with --client-advertise and --peer-advertise.
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     HOLDFAST_GENERATE_CREDENTIALS=true \
     HOLDFAST_DATA_DIR=/var/lib/holdfast \
     HOLDFAST_CLIENT_LISTEN=0.0.0.0:7070 \
     HOLDFAST_PEER_LISTEN=0.0.0.0:7071
+ENTRYPOINT ["/usr/bin/docker-entrypoint.sh"]
+
+# In place of MinIO's image, which runs as root and so can write to any bind mount.
+FROM files AS minio
+ENV HOLDFAST_DATA_DIR=/data HOLDFAST_ENDPOINT=http://127.0.0.1:9000
+VOLUME /data
+EXPOSE 9000
+CMD ["minio"]
+
+FROM files AS holdfast
 WORKDIR /var/lib/holdfast
 VOLUME /var/lib/holdfast
 EXPOSE 7070 7071
 USER 7070:7070
-ENTRYPOINT ["/usr/local/bin/holdfast"]
 CMD ["serve"]

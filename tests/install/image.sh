@@ -22,7 +22,7 @@ exec </dev/null
 set -x
 
 podman load --input "$archive"
-image=$(podman images --format '{{.Repository}}:{{.Tag}}')
+image=$(podman images --format '{{.Repository}}:{{.Tag}}' | grep -v ':minio$')
 # Kubernetes can verify `runAsNonRoot` only for a numeric user.
 test "$(podman inspect --format '{{.Config.User}}' "$image")" = 7070:7070
 start

@@ -38,7 +38,9 @@ export const deb = async (project, { packages }) => {
 
 /** @type {Route} */
 export const image = async (project, { packages }) => {
-  await project.run(join(REPOSITORY, "tests/install/image.sh"), [verifiedPackage(packages, ".oci.tar")]);
+  const images = verifiedPackage(packages, ".oci.tar");
+  await project.run(join(REPOSITORY, "tests/install/image.sh"), [images]);
+  await project.run("unshare", ["--net", process.execPath, join(REPOSITORY, "tests/install/minio-services.mjs"), images]);
 };
 
 /** @type {Route} */

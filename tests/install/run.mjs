@@ -21,7 +21,7 @@ const USAGE = `usage: node tests/install/run.mjs [--packages DIR] [--debug] [ROU
   ROUTE           ${[...ROUTES.keys()].join(", ")} [default: all]
 
 The routes cargo, rust-client and npm-git build the last commit, in CARGO_TARGET_DIR if it is set.
-The route image needs Podman.
+The route image needs Podman, Chromium and root.
 The route cargo needs protoc, etcd and etcdctl. Browser routes need Chromium, on PATH or named by CHROMIUM.`;
 
 const { values, positionals } = parseArgs({
