@@ -10,6 +10,7 @@ use core::fmt;
 use core::str::FromStr;
 
 use crate::error::Invalid;
+use crate::system_table::Reserve;
 use crate::system_table::SystemTable;
 
 /// Longest bucket name, in bytes (S3's limit, so that names can be carried over).
@@ -267,7 +268,12 @@ impl ObjectName {
         Some((Self { bucket, key: ObjectKey(key.into()) }, number))
     }
 
-    /// Whether it holds the access settings. They may use a disk's reserve: a full disk must not keep a key valid.
+    /// Whether a write to it may be a revocation, which neither a full disk nor a wrong clock must stop.
+    pub fn holds_rights(&self) -> bool {
+        Reserve::of(self) == Reserve::All
+    }
+
+    /// Whether it holds the access settings.
     pub fn is_settings(&self) -> bool {
         self.bucket.as_str() == SYSTEM_BUCKET && self.key.as_str().starts_with(SETTINGS_KEY)
     }

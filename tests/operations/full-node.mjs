@@ -6,6 +6,7 @@ import { statfsSync } from "node:fs";
 import { join } from "node:path";
 
 import { createSecrets } from "../harness/cluster.mjs";
+import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber, MIB, Server } from "../harness/server.mjs";
 import { until } from "../harness/wait.mjs";
@@ -43,6 +44,8 @@ export async function assertDeletesFreeSpace(t, take) {
   const { server, disk, freeBytes } = await startOnSmallDisk(t);
   const objects = 600;
   await server.json("key", "create", "leaked");
+  await new Issuer().register(server.cli);
+  const grants = await Promise.all([1, 2, 3].map((user) => server.json("grant", "create", "b/shared/", `--user=${user}`)));
   await fill(server, objects);
   take(join(disk, "other"));
   const before = freeBytes();
@@ -50,6 +53,7 @@ export async function assertDeletesFreeSpace(t, take) {
   await until("the status shows a full disk", async () => (await server.cli.status()).nodes[0].full);
   assertDiskFull(await tryPut(server, objects));
   await server.cli.run("key", "revoke", "leaked");
+  for (const { id } of grants) await server.cli.run("grant", "revoke", "b", id);
   for (let number = 1; number < objects; number++) await remove(server, number);
   await until("the deleted objects' space is free", () => freeBytes() > before + 0.8 * objects * BODY_BYTES);
   assert.equal((await server.object("GET", "b/0")).bytes.length, BODY_BYTES);

@@ -365,7 +365,7 @@ impl Router {
     pub fn check_clock(&self, name: &ObjectName, change: &Change, is_plain: bool) -> Result<Clock, Error> {
         let clock = self.cluster.clock(name.partition());
         match change {
-            Change::Write { keep, .. } if !name.is_settings() => self.cluster.check_clock(clock, *keep)?,
+            Change::Write { keep, .. } if !name.holds_rights() => self.cluster.check_clock(clock, *keep)?,
             Change::Delete(_) if !is_plain => self.cluster.check_clock(clock, Keep::default())?,
             _ => {}
         }

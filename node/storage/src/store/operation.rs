@@ -242,7 +242,7 @@ impl Task {
                     let is_new = record.version.0 == ballot && !is_revised_at(&record, ballot);
                     let grows = has_body(&record)
                         && (is_new || is_acknowledgement(&record, ballot))
-                        && !name.is_settings();
+                        && !name.holds_rights();
                     Self::Accept {
                         key,
                         partition: name.partition(),
@@ -262,7 +262,7 @@ impl Task {
                         partition: name.partition(),
                         ballot,
                         value,
-                        grows: has_body(&record) && !name.is_settings(),
+                        grows: has_body(&record) && !name.holds_rights(),
                         known,
                     }
                 }
