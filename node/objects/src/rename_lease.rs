@@ -42,15 +42,21 @@ impl RenameLease {
         let taken = async {
             while Instant::now() + POLL_EVERY < deadline {
                 backend.check_condition(source, Condition::IfVersion(version), deadline).await?;
-                if let Some(version) = try_take(backend, &register, &holder, deadline).await? {
-                    return Ok(version);
+                let (backend, register, holder) = (backend.clone(), register.clone(), holder.clone());
+                // If the caller hangs up during the write, the task still drops the lease.
+                let attempt = tasks::spawn(async move {
+                    let taken = try_take(&backend, &register, &holder, deadline).await;
+                    taken.map(|version| version.map(|version| Self { backend, register, version }))
+                });
+                if let Some(lease) = attempt.await.unwrap_or(Ok(None))? {
+                    return Ok(lease);
                 }
                 sleep(POLL_EVERY).await;
             }
             Err(Error::new(Code::Unavailable, "another rename of this object is under way"))
         };
         match taken.await {
-            Ok(version) => Ok(Some(Self { backend: backend.clone(), register, version })),
+            Ok(lease) => Ok(Some(lease)),
             Err(Error { code: Code::ConditionFailed(_) | Code::DiskFull, .. }) => Ok(None),
             Err(error) => {
                 Err(Error::owned(Code::Unavailable, format!("the rename has not begun: {}", error.message)))
