@@ -105,9 +105,12 @@ impl Completer<'_> {
         if error.code.is_transient() {
             return Err(error);
         }
+        // This has fenced the op id, which a busy key's history may not tell any more.
+        if matches!(error.code, Code::ConditionFailed(_)) {
+            return self.ledger.reopen(upload, copy).await.and(Err(error));
+        }
         self.ledger.settle(upload).await?;
-        // These two have fenced the op id.
-        if matches!(error.code, Code::ConditionFailed(_) | Code::DiskFull) { Err(error) } else { Ok(None) }
+        if error.code == Code::DiskFull { Err(error) } else { Ok(None) }
     }
 
     /// Frees a copy that no attempt can commit any more. `refusal` stands only if no other call has come between.

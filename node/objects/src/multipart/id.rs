@@ -31,7 +31,7 @@ pub(crate) fn parts_under(bucket: &BucketName, prefix: &str, part: Option<&Objec
     }
 }
 
-fn tag(prefix: &str) -> u128 {
+pub(super) fn tag(prefix: &str) -> u128 {
     0xf << 44
         | u128::from_be_bytes(
             *blake3::hash(prefix.as_bytes()).as_bytes().first_chunk().expect("a hash is longer"),

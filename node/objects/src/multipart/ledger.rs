@@ -224,11 +224,7 @@ impl Ledger {
             OutcomeAnswer::Committed(_) => {
                 self.advance(upload, State::Completed { attributes }).await.map(drop)
             }
-            OutcomeAnswer::Fenced => {
-                self.advance(upload.clone(), State::Open).await?;
-                self.backend.give_up(&upload.name, UploadId(fingerprint)).await;
-                Ok(())
-            }
+            OutcomeAnswer::Fenced => self.reopen(upload, UploadId(fingerprint)).await,
             OutcomeAnswer::Unknown => {
                 self.remove(&upload).await?;
                 Err(Error::new(
@@ -237,6 +233,13 @@ impl Ledger {
                 ))
             }
         }
+    }
+
+    /// After the put of this copy was fenced.
+    pub(super) async fn reopen(&self, upload: MultipartUpload, copy: UploadId) -> Result<(), Error> {
+        self.advance(upload.clone(), State::Open).await?;
+        self.backend.give_up(&upload.name, copy).await;
+        Ok(())
     }
 
     pub(super) async fn abort(&self, mut upload: MultipartUpload) -> Result<(), Error> {
@@ -278,16 +281,17 @@ impl Ledger {
     }
 
     pub(super) fn open_uploads(&self, bucket: &BucketName) -> BoxStream<'_, Result<OpenUpload, Error>> {
-        self.open_uploads_of(bucket, None)
+        self.open_uploads_of(bucket, "", None)
     }
 
-    /// Only those that `owner` began, if there is one.
+    /// Only those whose ids begin with `tag`, and that `owner` began, if there is one.
     pub(super) fn open_uploads_of(
         &self,
         bucket: &BucketName,
+        tag: &str,
         owner: Option<String>,
     ) -> BoxStream<'_, Result<OpenUpload, Error>> {
-        self.objects(format!("{UPLOADS}{bucket}:"), move |key, mut record| {
+        self.objects(format!("{UPLOADS}{bucket}:{tag}"), move |key, mut record| {
             if owner.is_some() && Attribute::OWNER.of(&record.headers) != owner.as_deref() {
                 return None;
             }

@@ -264,7 +264,7 @@ impl Multipart {
         self.check_key(context, bucket, prefix, &[Verb::List]).await?;
         let uploads = self
             .ledger
-            .open_uploads_of(bucket, self.user(context).map(str::to_owned))
+            .open_uploads_of(bucket, "", self.user(context).map(str::to_owned))
             .try_filter(|upload| future::ready(upload.key.starts_with(prefix)));
         uploads.map_ok(visit).try_collect().await
     }

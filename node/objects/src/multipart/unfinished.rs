@@ -77,6 +77,24 @@ impl UnfinishedUploads {
         }
     }
 
+    /// The oldest of users' multipart uploads that count towards the quota on `prefix`.
+    pub(crate) async fn under_quota(
+        &self,
+        bucket: &BucketName,
+        prefix: &str,
+    ) -> Result<Vec<v1::UnfinishedUpload>, Error> {
+        let uploads = self
+            .ledger
+            .open_uploads_of(bucket, &format!("{:x}", super::id::tag(prefix)), None)
+            .take(LISTINGS);
+        uploads
+            .map_ok(|upload| self.measure(bucket, upload))
+            .try_buffered(LISTINGS)
+            .boxed()
+            .try_collect()
+            .await
+    }
+
     /// Whether a multipart upload has ended. It is aborted first if no node has stored a part of it for `idle_max`.
     pub(crate) async fn has_ended(
         &self,

@@ -203,7 +203,7 @@ impl Quotas {
         demand: Demand,
         deadline: Instant,
     ) -> Room {
-        let (meter, backend) = (cell.state.borrow().meter, &*self.backend);
+        let (meter, backend) = (cell.state.borrow().meter, &self.backend);
         let fits = |gone| meter.without_uploads(gone).judge(limit, demand) != Verdict::Refuse;
         let rivals = match meter.totals().upload_bytes {
             0 => Rivals::default(),

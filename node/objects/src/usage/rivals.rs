@@ -1,6 +1,7 @@
 //! The unfinished uploads that stand in the way of a write. [`Rival`] decides which of them give way.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::ids::ObjectName;
@@ -10,6 +11,7 @@ use node_backend::backend::Backend;
 use tokio::time::Instant;
 
 use super::quota::{Growth, Step};
+use crate::multipart::UnfinishedUploads;
 
 /// The listing waits this long for a node that hangs.
 const LIST_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -29,7 +31,7 @@ pub(super) struct Rivals {
 impl Rivals {
     /// None if they cannot be listed: then none gives way.
     pub(super) async fn list(
-        backend: &dyn Backend,
+        backend: &Arc<dyn Backend>,
         (name, prefix): (&ObjectName, &str),
         growth: Growth<'_>,
         deadline: Instant,
@@ -60,6 +62,21 @@ impl Rivals {
                 Claim::Firm => {}
             }
         }
+        // A commit may be that of the idle upload itself.
+        if !prefix.is_empty() && growth.step != Step::Commit {
+            let mut idle = UnfinishedUploads::new(backend.clone())
+                .under_quota(&name.bucket, prefix)
+                .await
+                .unwrap_or_default();
+            idle.retain(|upload| {
+                // A part shows only when it is whole, so an upload of the same key gets as long as any other.
+                let claim = Rival { idle_ms: upload.idle_ms, has_same_key: false, is_behind: false }.claim();
+                matches!(claim, Claim::Abandoned)
+                    && !growth.part.is_some_and(|part| part.key.as_str().contains(&upload.id))
+            });
+            rivals.listed_bytes += idle.iter().map(|upload| upload.bytes).sum::<u64>();
+            rivals.abandoned.extend(idle);
+        }
         rivals.abandoned.sort_by_key(|upload| Reverse(upload.idle_ms));
         rivals
     }
@@ -71,7 +88,7 @@ impl Rivals {
     /// Aborts abandoned uploads until the freed bytes are enough. A failure shows in the next totals.
     pub(super) async fn evict(
         &self,
-        backend: &dyn Backend,
+        backend: &Arc<dyn Backend>,
         are_enough: impl Fn(u64) -> bool,
         deadline: Instant,
     ) {
@@ -80,9 +97,7 @@ impl Rivals {
             if are_enough(freed) {
                 return;
             }
-            if let (Ok(name), Ok(id)) = (ObjectName::new(&upload.bucket, &upload.key), upload.id.parse())
-                && backend.abort(name, id, deadline).await.is_ok()
-            {
+            if UnfinishedUploads::new(backend.clone()).abort(upload, deadline).await.is_ok() {
                 freed += upload.bytes;
             }
         }
