@@ -13,11 +13,11 @@ const PAGE_SIZE = 200;
 export async function deletePrefix(
   store: Pick<BaseStore, "list" | "deleteMany">, prefix: string, options: DeletePrefixOptions & StepOptions,
 ): Promise<number> {
-  const { all, dryRun, onProgress, signal, timeout } = options;
+  const { all, dryRun, onProgress } = options;
   if (text(prefix, "the prefix") === "" && all !== true) {
     throw errorOf({ code: "invalid", message: "an empty prefix deletes every object in the bucket: pass { all: true } to confirm" });
   }
-  const call = { [CALLER]: options[CALLER], ...(signal && { signal }), ...(timeout !== undefined && { timeout }) };
+  const call = stepOf(options);
   let deleted = 0;
   for await (const { objects } of store.list(prefix, { ...call, pageSize: PAGE_SIZE }).pages()) {
     const results = dryRun ? [] : await store.deleteMany(objects.map(({ key }) => key), call);
@@ -29,4 +29,9 @@ export async function deletePrefix(
     }
   }
   return deleted;
+}
+
+/** The options of each call that it makes. */
+export function stepOf({ signal, timeout, ...options }: StepOptions): StepOptions {
+  return { [CALLER]: options[CALLER], ...(signal && { signal }), ...(timeout !== undefined && { timeout }) };
 }

@@ -4,10 +4,11 @@ import { secondsOf } from "./duration.js";
 import { StoreError } from "./errors.js";
 import type { Grant, GrantRole, Group, InviteOptions, Recipient, WhoAmI } from "./grant-types.js";
 import type { GrantCall } from "./grants.js";
-import { renewed } from "./limits.js";
+import { renewed, type StepOptions } from "./limits.js";
 import { plainRead } from "./operation.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { run } from "./run.js";
+import type { BaseStore } from "./store.js";
 import type { ObjectRef } from "./url-types.js";
 import { ANONYMOUS } from "./user.js";
 import { check, shown, text } from "./words.js";
@@ -57,13 +58,17 @@ export async function revokeGrant(call: GrantCall, id: string): Promise<boolean>
   return (await send(call, "Revoke", [[1, call.bucket], [2, text(id, "the grant's id")]])).number(1) === 1;
 }
 
-/** Does nothing if the caller lacks `grant` there, or if the cluster has no grants because it is open or old. */
-export async function revokeGrantsUnder(call: GrantCall, prefix: string): Promise<void> {
-  const grants = await listGrants(call, prefix).catch((error: unknown) => {
+/** With the caller's folder links. Leaves the grants if the caller lacks `grant` there, or if the cluster has no grants because it is open or old. */
+export async function revokeGrantsUnder(call: GrantCall, { shares }: Pick<BaseStore, "shares">, prefix: string, step: StepOptions): Promise<void> {
+  const none = (error: unknown) => {
     const harmless = ["forbidden", "invalid", call.limits.caller?.user === ANONYMOUS && "unauthenticated"];
     return error instanceof StoreError && harmless.includes(error.code) ? [] : Promise.reject(error);
-  });
-  for (const { id } of grants) {
+  };
+  const links = await shares.list(prefix, step).catch(none);
+  for (const { id } of links.filter((link) => link.folder)) {
+    await shares.revoke(id, step);
+  }
+  for (const { id } of await listGrants(call, prefix).catch(none)) {
     await revokeGrant({ ...call, limits: renewed(call.limits) }, id);
   }
 }

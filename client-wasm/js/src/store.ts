@@ -264,7 +264,7 @@ export class BaseStore {
     return store.#parts.use("calls", limits, async (part) => {
       const deleted = await part.deletePrefix(this, prefix, bound);
       if (!bound.dryRun && !bound.keepGrants) {
-        await part.revokeGrantsUnder({ client: store.#client, bucket: this.bucket, options, limits }, prefix);
+        await part.revokeGrantsUnder({ client: store.#client, bucket: this.bucket, options, limits }, store, prefix, part.stepOf(bound));
       }
       return deleted;
     });

@@ -167,7 +167,7 @@ export interface DeletePrefixOptions extends CallOptions {
   readonly dryRun?: boolean;
   /** Called after each page of keys, with the count so far. */
   readonly onProgress?: (progress: { readonly deleted: number }) => void;
-  /** Empties a folder that stays shared. By default the grants under the prefix are revoked, if the caller has `grant` there. */
+  /** Empties a folder that stays shared. By default the caller's folder links are revoked, and the grants if it has `grant`. */
   readonly keepGrants?: boolean;
 }
 

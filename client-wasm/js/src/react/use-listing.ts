@@ -12,6 +12,7 @@ import { useSource } from "./use-source.js";
 type Comparator = (a: ObjectInfo, b: ObjectInfo) => number;
 
 const LOADING: WatchSnapshot = { status: "loading", objects: [], prefixes: [], error: undefined };
+const DENIED = { objects: [], prefixes: [] };
 const ORDERS = new Map<ListingSort, Comparator>([
   ["newest", (a, b) => b.modified.getTime() - a.modified.getTime()],
   ["oldest", (a, b) => a.modified.getTime() - b.modified.getTime()],
@@ -24,7 +25,7 @@ export function useListing(store: BaseStore, prefix = "", { sort = "key", delimi
   const open = useCallback(() => store.watch(prefix, delimiter === undefined ? {} : { delimiter }), [store, prefix, delimiter]);
   const snapshot = useInitial(store, prefix, { initial, delimiter }, useSource(store, LOADING, open));
   const objects = useMemo(() => sorted(snapshot.objects, sort), [snapshot.objects, sort]);
-  return useMemo(() => ({ ...snapshot, objects }), [snapshot, objects]);
+  return useMemo(() => ({ ...snapshot, ...(snapshot.error?.code === "forbidden" ? DENIED : { objects }) }), [snapshot, objects]);
 }
 
 /** `objects` are in key order, which the stable sort keeps among equals. */

@@ -55,7 +55,7 @@ class UsageSource extends SharedSource<UsageState> {
     if (this.#isWatching) {
       const options = { signal, [UNLISTED]: true };
       const watch = this.#store.watch(this.#prefix, options);
-      watch.subscribe(() => watch.getSnapshot().status === "live" && this.#refreshSoon());
+      watch.subscribe(() => ["live", "error"].includes(watch.getSnapshot().status) && this.#refreshSoon());
     }
     this.publish({ usage: this.getSnapshot().usage, error: undefined, refresh: this.#refresh });
     void this.#refresh();
