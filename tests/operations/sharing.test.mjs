@@ -42,7 +42,7 @@ test("sharing", async (t) => {
     for await (const { path } of store.grants.received()) paths.push(path);
     return paths;
   };
-  for (const key of ["film/a", "film/<b>&.ts", "film/sub/c", "film2/a", "Cafe\u0301", "cat", "cat.bak"]) await ann.put(`ann/${key}`, key);
+  for (const key of ["film/a", "film/<b>&.ts", "film/sub/c", "film2/a", "İzmir Straße", "Cafe\u0301", "cat", "cat.bak"]) await ann.put(`ann/${key}`, key);
 
   await t.test("bad input grants nothing", async () => {
     await assert.rejects(share("bob/"), FORBIDDEN);
@@ -116,10 +116,14 @@ test("sharing", async (t) => {
     assert.match(await page.text(), /<a href="\.\/%3Cb%3E%26\.ts">&lt;b&gt;&amp;\.ts<\/a>/);
     await node.cli.run("share", "revoke", "b", plain.url);
     assert.equal((await fetch(`${plain.url}a`)).status, 401);
+    const ofDeleted = await ann.shares.createFolder("ann/big/");
+    await ann.deletePrefix("ann/big/");
+    assert.equal((await fetch(`${ofDeleted.url}later`)).status, 401);
   });
 
   await t.test("find folds case and accents' forms", async () => {
     assert.equal(JSON.parse(await node.cli.run("find", "b/ann/", "--name=CAF\u00c9", "--json")).key, "ann/Cafe\u0301");
+    assert.equal((await ann.find("ann/", { name: "izmir STRASSE" })).objects.length, 1);
     await ann.put("ann/film/a", "new");
     assert.match(await node.cli.run("find", "b", "--sort=newest", "--limit=1"), /^3 {2}\S+ {2}ann\/film\/a\n$/);
   });

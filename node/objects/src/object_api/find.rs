@@ -70,11 +70,11 @@ impl ObjectApi {
     }
 }
 
-/// macOS writes names in NFD. A Greek sigma has another lower case at the end of a word.
+/// macOS writes names in NFD. Upper case turns ß into SS. A final sigma and İ have lower cases of their own.
 fn folded(text: &str) -> String {
     if text.is_ascii() {
         text.to_ascii_lowercase()
     } else {
-        text.to_lowercase().replace('ς', "σ").nfc().collect()
+        text.to_uppercase().to_lowercase().replace('ς', "σ").replace("i\u{307}", "i").nfc().collect()
     }
 }
