@@ -32,7 +32,7 @@ pub const TOKEN_BYTES_MAX: usize = 24 << 10;
 /// Of claims that take more memory, only those are kept that a rule uses. Nested names multiply a token's bytes.
 const CLAIMS_BYTES_MAX: usize = 16 << 10;
 const KEY_PREFIX: &str = "hfk_";
-pub(crate) const WEAK: &str = "a weak password or secret works only from loopback and private addresses: choose one of 16 random characters";
+pub(crate) const WEAK: &str = "a weak password or secret works only from loopback and private addresses, and not from the pages of other sites: choose one of 16 random characters";
 pub(crate) const NO_TOKEN: &str = "the token is not a signed JWT, an access key or a signed URL's token";
 const SIGNED_URL: &str = "signed URL";
 const ALTERED: Error =
@@ -266,7 +266,10 @@ impl Authenticator {
             authority.to_owned(),
             Some(authority.to_owned()),
         );
-        Ok(Identity { expires_unix_ms: self.expiry_of(key, document)?, ..identity })
+        let secret_id = key.s3.as_ref().map(|it| {
+            self.data_key.mac("holdfast secret id", it.secret.as_bytes()).to_hex()[..16].to_owned()
+        });
+        Ok(Identity { secret_id, expires_unix_ms: self.expiry_of(key, document)?, ..identity })
     }
 
     /// Errors if this node would not accept them for an access key.

@@ -112,13 +112,14 @@ impl<'a> IamEditor<'a> {
         credentials.as_ref().map_or(parent, |it| &it.id).to_owned()
     }
 
-    /// Creates an account unless it exists, and changes it. A service account belongs to `user`.
+    /// Creates an account, or changes a user that exists. A service account belongs to `user`.
     pub async fn put(&self, account: Account<'_>, user: &str, change: &AccountChange) -> Result<(), Error> {
         let (name, id) = (account.name(), self.random()[..20].to_owned());
         let credentials = Credentials::new(name, change.secret.as_deref().unwrap_or_default())?;
         self.change("set account", name, &|document| {
             let parent =
                 matches!(account, Account::Service(_)).then(|| self.parent(user, document)).transpose()?;
+            let before = account.find(document).ok().map(|(_, key)| key.clone()).filter(|_| parent.is_some());
             if document.key_named(name).is_none() {
                 let (s3, iam) = (Some(credentials.clone()), Some(Iam { parent, ..Iam::default() }));
                 let key = StoredKey {
@@ -133,7 +134,14 @@ impl<'a> IamEditor<'a> {
             } else if !account.find(document).is_ok_and(|(_, key)| key.parent() == parent.as_deref()) {
                 return Err(invalid("another key has this access key id: remove that first"));
             }
-            self.apply(account, change, document)
+            self.apply(account, change, document)?;
+            // A start script must not undo the rotation of a leaked secret.
+            match before {
+                Some(before) if before != *account.find(document)?.1 => {
+                    Err(invalid("this service account exists with other settings: edit or remove it"))
+                }
+                _ => Ok(()),
+            }
         })
         .await
     }

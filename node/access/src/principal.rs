@@ -63,6 +63,8 @@ pub struct Identity {
     pub expires_unix_ms: u64,
     /// It has temporary credentials.
     pub is_session: bool,
+    /// Changes with the imported secret of its key.
+    pub secret_id: Option<String>,
     /// If it is a share link.
     pub(crate) share: Option<Arc<FoundShare>>,
     /// The id of the grant that its token names. That gives it nothing until `grant` is set.
@@ -80,6 +82,7 @@ impl Identity {
             owner,
             expires_unix_ms: u64::MAX,
             is_session: false,
+            secret_id: None,
             share: None,
             through: None,
             grant: None,

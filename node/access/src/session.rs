@@ -83,7 +83,7 @@ pub async fn assume(
             .min(principal.key_expires_unix_ms()),
         user: None,
         policy: policy.map(str::to_owned),
-        secret_id: secret_id(&identity.authority, &authenticator.data_key, &settings.document),
+        secret_id: identity.secret_id.clone(),
     };
     if let Caller::User { issuer, mut claims, .. } = identity.caller.clone() {
         claims.retain(|name, _| settings.uses_claim(name));
@@ -127,7 +127,7 @@ impl Session {
             Some((issuer, claims)) => Identity::of_user(issuer, claims, self.authority.clone()),
             None => authenticator.key_of(&self.authority, document)?,
         };
-        if self.secret_id != secret_id(&self.authority, &authenticator.data_key, document) {
+        if self.secret_id != identity.secret_id {
             return Err(unauthenticated("the key behind this session has a new secret"));
         }
         let caller =
@@ -162,9 +162,4 @@ fn key_of(token: &str, data_key: &DataKey) -> (String, S3Key) {
         format!("ASIA{}", id[..16].to_uppercase()),
         S3Key { secret: secret[..40].to_owned(), token: format!("{token}.{proof}") },
     )
-}
-
-fn secret_id(authority: &str, data_key: &DataKey, document: &Document) -> Option<String> {
-    let imported = document.keys.get(authority.strip_prefix("key:")?)?.s3.as_ref()?;
-    Some(data_key.mac("holdfast secret id", imported.secret.as_bytes()).to_hex()[..16].to_owned())
 }

@@ -211,6 +211,9 @@ fn row(
             .into_iter()
             .chain(disabled.then(|| "disabled".to_owned())),
     );
+    more.extend(
+        (key.role == "data" && key.verbs.is_empty() && more.is_empty()).then(|| "no policy".to_owned()),
+    );
     let more_scopes = Vec::from_iter(
         more_scopes.iter().map(|it| json!({ "bucket": it.bucket, "prefix": it.prefix, "verbs": it.verbs })),
     );

@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use http::header::{AUTHORIZATION, ORIGIN};
-use http::{HeaderMap, Request};
+use http::header::{AUTHORIZATION, HOST, ORIGIN};
+use http::{HeaderMap, HeaderValue, Request, Uri};
 use ipnet::IpNet;
 use node_env::Listener;
 use node_objects::{Principal, RequestContext, is_url_token};
@@ -59,7 +59,7 @@ impl TrustedProxies {
             request.headers().get(ORIGIN).map(|origin| origin.to_str().unwrap_or("null")),
         )
         .same_origin(request.headers().get("sec-fetch-site").is_some_and(|site| site == "same-origin"))
-        .forwarded(claimed_hops(request.headers()))
+        .forwarded(claimed_hops(request.headers()).chain(foreign_page(request)))
         .in_transit(transit_of(request))
     }
 
@@ -69,6 +69,22 @@ impl TrustedProxies {
             |address| tracing::debug!(%address, "connection refused: the address is at its connection limit");
         Box::new(Limited { listener, addresses: Seats::new(max), proxies: self.clone(), on_refused })
     }
+}
+
+/// A browser lends its address to any site. So a page of another host that sends credentials counts as a hop.
+fn foreign_page<B>(request: &Request<B>) -> impl Iterator<Item = Option<IpAddr>> {
+    let headers = request.headers();
+    let host = |value: &HeaderValue| Some(Uri::try_from(value.as_bytes()).ok()?.host()?.to_owned());
+    let page = headers
+        .get(ORIGIN)
+        .filter(|_| headers.contains_key(AUTHORIZATION))
+        .map(|origin| host(origin).unwrap_or_default());
+    let is_own = |page: &String| {
+        page.rsplit('.').next() == Some("localhost")
+            || request.uri().host() == Some(page)
+            || headers.get(HOST).and_then(host).as_ref() == Some(page)
+    };
+    page.filter(|page| !is_own(page)).map(|page| page.trim_matches(['[', ']']).parse().ok()).into_iter()
 }
 
 /// Every address that any proxy reports.

@@ -25,7 +25,7 @@ pub(crate) fn check(
     headers: &HeaderMap,
 ) -> S3Result {
     let rights = match caller {
-        Caller::User { .. } if !FOR_USERS.split(' ').any(|name| name == operation) => {
+        Caller::User { .. } if needs_key(operation) => {
             return Err(s3_error!(AccessDenied, "{operation} needs an access key"));
         }
         Caller::Key(rights) if !rights.policies.is_empty() => rights,
@@ -52,6 +52,10 @@ pub(crate) fn check(
         )),
         None => Ok(()),
     }
+}
+
+pub(crate) fn needs_key(operation: &str) -> bool {
+    !FOR_USERS.split(' ').any(|name| name == operation)
 }
 
 /// Every word is needed, and `|` joins alternatives.

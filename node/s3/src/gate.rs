@@ -8,12 +8,13 @@ use http::header::{AUTHORIZATION, HOST};
 use http::{Method, Request, request};
 use node_http::connection_limit::ConnectionLimit;
 use node_http::reply::ascii;
-use node_objects::{Admission, Charge, ObjectApi, Principal};
+use node_objects::{Admission, Charge, Principal};
 use ring::digest::{SHA256, digest};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::{HttpRequest, S3Result, s3_error};
 
 use super::addressing::Addressing;
+use super::calls::Backend;
 use super::checksum::Digests;
 use super::error::OrS3 as _;
 use super::form::Form;
@@ -200,7 +201,7 @@ fn prepare(parts: &mut request::Parts) -> S3Result {
 }
 
 /// Runs once s3s knows the call, before it reads the body.
-pub(crate) struct Routed(pub(crate) Arc<ObjectApi>);
+pub(crate) struct Routed(pub(crate) Backend);
 
 #[async_trait::async_trait]
 impl S3Access for Routed {
@@ -212,14 +213,17 @@ impl S3Access for Routed {
         node_env::trail::note(|notes| {
             notes.operation = if is_form { "PostObject" } else { operation }.to_owned();
         });
-        unsupported::check(&self.0, operation, request.uri(), headers)?;
+        unsupported::check(&self.0.api, operation, request.uri(), headers)?;
         let (principal, passed) =
             extensions.get::<Principal>().zip(extensions.get::<Passed>()).expect("the gate has added both");
+        if self.0.options.is_minio && !passed.is_signed && actions::needs_key(operation) {
+            return Err(s3_error!(AccessDenied, "{operation} needs an access key"));
+        }
         let target =
             (request.s3_path().get_bucket_name().unwrap_or_default(), request.s3_path().get_object_key());
         actions::check(principal.caller(), operation, target, &passed.aside.parameters, headers)
             .inspect_err(|error| {
-                self.0.log_refusal(principal, error.message().unwrap_or_default().to_owned());
+                self.0.api.log_denial(principal, error.message().unwrap_or_default().to_owned());
             })?;
         if !matches!(
             operation,

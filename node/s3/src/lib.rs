@@ -124,7 +124,7 @@ impl S3Port {
         builder.set_validation(addressing.clone());
         // It sees no signature, but without any keys it would skip the next hook.
         builder.set_auth(s3s::auth::SimpleAuth::new());
-        builder.set_access(Routed(backend.api.clone()));
+        builder.set_access(Routed(backend.clone()));
         Self {
             admin: minio::Admin::new(backend.api.clone(), admin, ambient.clone()),
             method: backend.metrics.method("s3"),

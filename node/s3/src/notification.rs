@@ -64,6 +64,8 @@ pub(crate) async fn put_bucket_notification_configuration(
         let mut name = hook_in(&arn)?.to_owned();
         if arn.starts_with("arn:minio:") && (hooks.has_target(&name) || old.contains_key(&arn)) {
             name = format!("arn:minio:sqs::{name}:webhook");
+        }
+        if arn.starts_with("arn:minio:") {
             // `mc event add` asks for reads unless it is told otherwise. The stored configuration shows that they are left out.
             events.retain(|event| event.as_ref() != "s3:ObjectAccessed:*");
         }

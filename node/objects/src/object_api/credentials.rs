@@ -1,6 +1,6 @@
 //! The calls on S3's credentials: lasting and temporary ones.
 
-use holdfast_core::error::Error;
+use holdfast_core::error::{Code, Error};
 use node_access::context::RequestContext;
 use node_access::iam::IamEditor;
 use node_access::principal::Principal;
@@ -44,6 +44,11 @@ impl ObjectApi {
     /// As [`Self::s3_key`], for such credentials.
     pub fn session_key(&self, id: &str, token: &str) -> Result<S3Key, Error> {
         session::session_key(&self.authorizer, id, token)
+    }
+
+    /// Logs a call that the front end has refused for its IAM action.
+    pub fn log_denial(&self, principal: &Principal, reason: String) {
+        self.authorizer.logged(principal, Error::owned(Code::Forbidden, reason));
     }
 
     /// The calls on MinIO's users and policies. Errors unless the caller is an administrator.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use holdfast_core::access::{Glob, On};
+use holdfast_core::access::{Glob, On, Verb};
 use holdfast_core::error::Error;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::listing::Query;
@@ -17,7 +17,7 @@ use http_body::Frame;
 use http_body_util::StreamBody;
 use node_env::Ambient;
 use node_http::caller::context_of;
-use node_objects::{ObjectApi, RequestContext, infos_for, list_query, s3_etag};
+use node_objects::{ObjectApi, Principal, RequestContext, infos_for, list_query, s3_etag};
 use s3s::{HttpRequest, HttpResponse, S3Result, s3_error};
 use serde_json::{Value, json};
 
@@ -67,7 +67,7 @@ pub(crate) async fn listen(
     addressing: &Addressing,
     mut parts: request::Parts,
 ) -> S3Result<HttpResponse> {
-    let (Passed { token, aside, .. }, context) =
+    let (Passed { token, aside, has_authorization, .. }, context) =
         (parts.extensions.remove().unwrap_or_default(), context_of(&parts.extensions));
     let (parameters, bucket, began_unix_ms) =
         (aside.parameters, addressing.bucket_alone(&parts), ambient.unix_ms());
@@ -85,6 +85,9 @@ pub(crate) async fn listen(
     node_env::trail::note(|notes| action.clone_into(&mut notes.operation));
     if !context.principal.caller().is_within_policies(&[action], name, On::Bucket) {
         return Err(s3_error!(AccessDenied, "no policy of this key allows s3:{action} here"));
+    }
+    if !has_authorization {
+        return Err(s3_error!(AccessDenied, "listening needs a signature in the Authorization header"));
     }
     let names = match &bucket {
         Some(bucket) => vec![bucket.to_string()],
@@ -133,14 +136,14 @@ impl Listener {
     /// `None` ends the response, and clients then connect again.
     async fn next(&mut self) -> Option<String> {
         let (bucket, present, absent) = self.changes().await?;
-        // A key's policies can change, and a watch follows only its rules and revocation.
+        // A key's policies and secret can change, and a watch follows only its rules and revocation.
         let mut now = self.context.principal.clone();
         if now.account().is_none() {
-            self.api
-                .admit(&mut now, self.token.as_deref(), 0)
-                .await
-                .ok()
-                .filter(|_| now.caller() == self.context.principal.caller())?;
+            let secret = |of: &Principal| of.identity()?.secret_id.clone();
+            self.api.admit(&mut now, self.token.as_deref(), 0).await.ok().filter(|_| {
+                now.caller() == self.context.principal.caller()
+                    && secret(&now) == secret(&self.context.principal)
+            })?;
         }
         let absent = absent.into_iter().map(|key| v1::ObjectInfo { key, ..Default::default() });
         let mut lines = String::new();
@@ -161,6 +164,7 @@ impl Listener {
     /// A bucket, its new objects, and its deleted keys.
     async fn changes(&mut self) -> Option<(String, Vec<v1::ObjectInfo>, Vec<String>)> {
         if let Some((query, since_unix_ms)) = self.missed.take() {
+            self.api.admit_batch(&self.context, 1).ok()?;
             let mut page = self.api.list(&self.context.renewed(), query.clone()).await.ok()?;
             self.missed = page.next_after.map(|after| (query.continued(after), since_unix_ms));
             page.objects.retain(|(.., object)| object.modified_unix_ms >= since_unix_ms);
@@ -205,13 +209,16 @@ impl Listener {
         if event == CREATED
             && let Ok(name) = ObjectName::new(bucket, &info.key)
         {
-            let head = self
-                .api
-                .head(&self.context.renewed(), name)
-                .await
-                .ok()
-                .filter(|head| head.version.to_text() == info.version);
-            object["eTag"] = head.and_then(|head| head.object().map(s3_etag)).into();
+            // A watch has no ETags, and no rate limit would bound these reads for others.
+            if self.api.buckets(&self.context).is_in_scope(&name.bucket, Some(&info.key), &[Verb::Read]) {
+                let head = self
+                    .api
+                    .head(&self.context.renewed(), name)
+                    .await
+                    .ok()
+                    .filter(|head| head.version.to_text() == info.version);
+                object["eTag"] = head.and_then(|head| head.object().map(s3_etag)).into();
+            }
             (object["size"], object["contentType"]) = (info.size.into(), info.content_type.into());
             object["userMetadata"] = info
                 .metadata

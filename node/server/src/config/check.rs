@@ -285,7 +285,7 @@ pub(super) fn check_one_folder(folder: &Path) -> Result<(), ConfigError> {
     Ok(())
 }
 
-fn read_file(path: &Path) -> Result<SettingsInput, ConfigError> {
+pub(super) fn read_file(path: &Path) -> Result<SettingsInput, ConfigError> {
     let shown = path.display();
     // There is no Env yet: what it is made of is in this file.
     let text = std::fs::read_to_string(path)

@@ -1,24 +1,26 @@
 //! `holdfast server`: MinIO's command line and variables, translated into the settings of `serve`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args as _, FromArgMatches as _};
 use http::HeaderValue;
 use node_objects::{HookTarget, HookTargets, InitialBucket};
 
-use super::check::{ConfigError, wrong};
-use super::root::{SECRET_FILE, own_secret};
+use super::check::{ConfigError, read_file, wrong};
+use super::root::{PASSWORD_FILE, SECRET_FILE, own_secret};
 use super::{LogFormat, Secret, Settings, SettingsInput, random_secret};
 use crate::store::IDENTITY_FILE;
 
 /// In each given folder, whose other subfolders name buckets.
 const OWN_FOLDER: &str = ".holdfast";
+const STATE_FOLDER: &str = ".holdfast-state";
 const DEFAULT_CREDENTIAL: &str = "minioadmin";
 const FOLDERS_MAX: usize = 32;
 /// Starts of variables that promise a protection or a delivery, with the value that asks for nothing, and a remedy.
-const UNSUPPORTED: [(&str, &str, &str); 16] = [
+const UNSUPPORTED: [(&str, &str, &str); 15] = [
     ("KMS_", "off", "use an encrypted volume"),
     ("SSE_", "off", "use an encrypted volume"),
     ("IDENTITY_", "off", "see `holdfast issuer set`"),
@@ -33,8 +35,7 @@ const UNSUPPORTED: [(&str, &str, &str); 16] = [
     ("WORM", "off", "use Object Lock"),
     ("API_ROOT_ACCESS", "on", "choose a strong password"),
     ("API_CORS_ALLOW_ORIGIN", "*", "set each bucket's cors_origins"),
-    ("OPTS", "", "give the flags on the command line"),
-    ("CONFIG", "", "give flags and variables"),
+    ("CONFIG=", "", "give flags and variables"),
 ];
 
 /// What `server` takes. The variables of `serve` apply too.
@@ -52,6 +53,9 @@ pub struct MinioServer {
     /// Serve TLS if this folder has public.crt and private.key [default: ~/.minio/certs]
     #[arg(long, short = 'S', value_name = "DIR")]
     certs_dir: Option<PathBuf>,
+    /// As --certs-dir DIR/certs
+    #[arg(long, short = 'C', value_name = "DIR", hide = true)]
+    config_dir: Option<PathBuf>,
     /// Log only warnings and errors
     #[arg(long, short)]
     quiet: bool,
@@ -84,7 +88,9 @@ impl MinioServer {
         let mut settings = Settings::resolve(input)?;
         let Settings { security, machine, .. } = &mut settings;
         if !security.is_enforced {
-            return Err(wrong("`holdfast server` always enforces access: remove HOLDFAST_ACCESS"));
+            return Err(wrong(
+                "`holdfast server` always enforces access: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, and no HOLDFAST_ACCESS",
+            ));
         }
         security.buckets.extend(buckets);
         (security.hook_targets, security.s3.region, security.s3.is_minio) = (hook_targets, region, true);
@@ -113,6 +119,9 @@ impl MinioServer {
     fn input(&self, folders: &[PathBuf], variables: &mut Variables) -> Result<SettingsInput, ConfigError> {
         let matches = SettingsInput::augment_args(clap::Command::new("server")).get_matches_from(["server"]);
         let mut own = SettingsInput::from_arg_matches(&matches).map_err(|error| wrong(error.to_string()))?;
+        if let Some(path) = own.config.take() {
+            own = own.or(read_file(&path)?);
+        }
         // The image's default is for a cluster.
         own.peer_listen.take_if(|address| address.starts_with("0.0.0.0:") && own.peer_advertise.is_none());
         let address = self.address.clone().or(variables.address("ADDRESS", "API_PORT_NUMBER"));
@@ -120,6 +129,7 @@ impl MinioServer {
         let certs = self
             .certs_dir
             .clone()
+            .or(self.config_dir.as_ref().map(|folder| folder.join("certs")))
             .or(std::env::home_dir().map(|home| home.join(".minio/certs")))
             .filter(|folder| folder.join("public.crt").exists());
         let scheme = if certs.is_some() || own.tls_cert.is_some() { "https" } else { "http" };
@@ -129,12 +139,18 @@ impl MinioServer {
         let port = ["0.0.0.0:", "[::]:"].iter().find_map(|any| client_listen.strip_prefix(any));
         let (has_one, data) =
             (folders.len() == 1, Vec::from_iter(folders.iter().map(|folder| data_in(folder))));
-        let has_own_root = own.root_user.is_some() || own.root_user_file.is_some();
+        let has_own_root = [&own.root_user_file, &own.root_password_file, &own.secrets_file]
+            .iter()
+            .any(|file| file.is_some())
+            || own.root_user.is_some()
+            || own.root_password.is_some()
+            || own.cluster_secret.is_some()
+            || data[0].join(PASSWORD_FILE).exists();
         let (user, password) = match (
             variables.secret("ROOT_USER", "ACCESS_KEY")?,
             variables.secret("ROOT_PASSWORD", "SECRET_KEY")?,
         ) {
-            (None, None) if !has_own_root && own.secrets_file.is_none() && own.config.is_none() => {
+            (None, None) if !has_own_root => {
                 (Some(DEFAULT_CREDENTIAL.to_owned()), Some(DEFAULT_CREDENTIAL.to_owned()))
             }
             (Some(_), None) | (None, Some(_)) => {
@@ -145,8 +161,8 @@ impl MinioServer {
         let defaults = SettingsInput {
             client_advertise: port.map(|port| format!("{scheme}://127.0.0.1:{port}")),
             peer_listen: has_one.then(|| "127.0.0.1:0".to_owned()),
-            state_dir: (!has_one).then(|| folders[0].join(".holdfast-state")),
-            allow_shared_device: Some(!has_one),
+            state_dir: (!has_one).then(|| state_in(folders)),
+            allow_shared_device: Some(!has_one && !are_disks(&data)),
             allow_weak_secrets: Some(true),
             s3_sigv2: Some(true),
             ..SettingsInput::default()
@@ -178,13 +194,19 @@ impl Variables {
             all.filter_map(|[name, value]| Some((name.strip_prefix("MINIO_")?.to_owned(), value))),
         );
         if let Some(path) = own.remove("CONFIG_ENV_FILE").filter(|path| !path.is_empty()) {
-            for line in read("CONFIG_ENV_FILE", path.as_ref())?.lines() {
-                let pair = line
-                    .trim()
-                    .trim_start_matches("export ")
-                    .trim_start()
-                    .strip_prefix("MINIO_")
-                    .and_then(|rest| rest.split_once('='));
+            let text = read("CONFIG_ENV_FILE", path.as_ref())?.replace("\r\n", "\n");
+            for (number, line) in (1..)
+                .zip(text.split(['\r', '\n']).map(str::trim))
+                .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
+            {
+                let is_name = |(name, _): &(&str, &str)| {
+                    name.trim().chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+                };
+                let (name, value) =
+                    line.trim_start_matches("export").split_once('=').filter(is_name).ok_or_else(|| {
+                        wrong(format!("MINIO_CONFIG_ENV_FILE: line {number} is not NAME=VALUE"))
+                    })?;
+                let pair = name.trim().strip_prefix("MINIO_").zip(Some(value));
                 own.extend(
                     pair.map(|(name, value)| (name.trim().to_owned(), unquoted(value.trim()).to_owned())),
                 );
@@ -252,7 +274,7 @@ impl Variables {
     fn finish(self) -> Result<Option<String>, ConfigError> {
         for (name, value) in &self.0 {
             if let Some((.., remedy)) = UNSUPPORTED.iter().find(|(start, idle, _)| {
-                name.starts_with(start) && !unquoted(value).eq_ignore_ascii_case(idle)
+                format!("{name}=").starts_with(start) && !unquoted(value).eq_ignore_ascii_case(idle)
             }) {
                 return Err(wrong(format!("MINIO_{name} is not supported: {remedy}")));
             }
@@ -330,6 +352,25 @@ fn share_secret(input: &mut SettingsInput) -> Result<(), ConfigError> {
         Err(error) if known.is_none() => Err(error),
         _ => Ok(()),
     })
+}
+
+/// It moves on to the next disk with data when its own has failed.
+fn state_in(folders: &[PathBuf]) -> PathBuf {
+    let with_data = || folders.iter().find(|folder| data_in(folder).join(IDENTITY_FILE).exists());
+    folders
+        .iter()
+        .rfind(|folder| folder.join(STATE_FOLDER).is_dir())
+        .or_else(with_data)
+        .unwrap_or(&folders[0])
+        .join(STATE_FOLDER)
+}
+
+/// Whether the folders with data each have a device. Then one on the root file system is a disk that is not mounted.
+fn are_disks(data: &[PathBuf]) -> bool {
+    let devices = Vec::from_iter(
+        data.iter().filter_map(|folder| Some(folder.join(IDENTITY_FILE).metadata().ok()?.dev())),
+    );
+    devices.len() > 1 && BTreeSet::from_iter(&devices).len() == devices.len()
 }
 
 /// A folder that `serve` has used stays as it is.

@@ -13,7 +13,7 @@ use super::{Secret, SettingsInput};
 
 /// In a standalone node's data folder. The data key cannot follow from the root password, which must be able to change.
 pub(super) const SECRET_FILE: &str = "cluster-secret";
-const PASSWORD_FILE: &str = "root-password";
+pub(super) const PASSWORD_FILE: &str = "root-password";
 const BUCKETS_MAX: usize = 1000;
 /// More than a valid value has.
 const FILE_BYTES_MAX: u64 = 4096;

@@ -292,7 +292,7 @@ pub(crate) fn access_warning(settings: &Settings) -> Option<String> {
         .as_ref()
         .is_some_and(|root| root.check_strength(security.allows_weak_secrets).is_err())
     {
-        "WEAK ROOT PASSWORD: anybody on the private network can guess it, and it is refused from public addresses"
+        "WEAK ROOT PASSWORD: only public addresses are kept from using it, and NAT or a TCP proxy makes them look private"
     } else {
         return None;
     };
