@@ -46,7 +46,7 @@ test("the MinIO guide starts a secured node with buckets, and imports a key", as
   const { background, localize, shell } = await openProject(t, binary);
   const [[start], [keep]] = ["Start a node", "Keep your access keys"].map((heading) => snippets("docs/minio.md", heading, ["sh"]));
   const lines = start.trim().split("\n");
-  await shell(`${lines.slice(0, -1).join("\n")}\nexport -p | grep HOLDFAST_ > variables`);
+  await shell(`${lines.slice(0, -1).join("\n")}\nexport -p | grep MINIO_ > variables`);
   const node = background(`bash -c '. ./variables; exec ${lines.at(-1).replace("&", "")}'`);
   await untilServing(node, localize("http://127.0.0.1:7070/minio/health/ready"));
   const status = async (bucket) => (await fetch(localize(`http://127.0.0.1:7070/${bucket}/absent`))).status;
