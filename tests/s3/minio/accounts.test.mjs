@@ -127,6 +127,8 @@ test("mc admin", async (t) => {
     await store.refuses("mc admin policy rm s app", /in use/);
     await store.refuses("mc admin user add s owner other-password", /root/);
     await store.refuses("mc admin user add s reader other-password", /another key/);
+    await store.refuses("mc admin user svcacct add s app --access-key reader --secret-key other-password", /exists|another key/);
+    assert.equal((await fetch(store.wire().presign("GET", "/media?events=s3:ObjectCreated:Put"))).status, 403);
     await assertRights(store);
   });
 
@@ -153,9 +155,10 @@ test("mc admin", async (t) => {
   ]) {
     await t.test(`${change} ends requests, presigned URLs and listeners`, async (t) => {
       if (undo) t.after(() => store.run(`mc admin ${undo}`));
-      const urls = names.split(" ").map((name) => store.wire(name).presign("GET", "/media?events=s3:ObjectCreated:Put"));
-      const listeners = await Promise.all(urls.map((url) => fetch(url)));
-      for (const { status } of listeners) assert.equal(status, 200);
+      const wires = names.split(" ").map((name) => store.wire(name));
+      const urls = wires.map((wire) => wire.presign("GET", "/media"));
+      const listeners = await Promise.all(wires.map((wire) => store.listen(wire, "/media")));
+      for (const { status } of [...listeners, await fetch(urls[0])]) assert.equal(status, 200);
       await store.run(`mc admin ${change}`);
       for (const name of ["app", "worker"]) assert.match(await store.outcome(name, "GET /media"), names.includes(name) ? /^403/ : /^200/, name);
       for (const url of urls) assert.equal((await fetch(url)).status, 403);

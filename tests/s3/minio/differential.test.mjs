@@ -10,7 +10,7 @@ import { Attempt, element, FRESH, LOCKED, PLAIN, PUBLIC, REQUESTS, SCRATCH } fro
 import { allow, policy, Store, secretOf } from "./stores.mjs";
 
 const ALONE = process.env.HOLDFAST_SEED;
-const SEEDS = ALONE ? [ALONE] : Array.from({ length: full ? 60 : 4 }, (_, seed) => seed);
+const SEEDS = ALONE ? [ALONE] : Array.from({ length: full ? 60 : 8 }, (_, seed) => seed);
 /** Requests that Holdfast keeps for administrators. */
 const FOR_ADMINS = /^(PUT|DELETE) \?|bypass|with locks|LegalHold off/;
 const USUAL_ACTIONS = "* * Get* Put* List* Delete* GetObject* GetObject GetObject PutObject PutObject DeleteObject ListBucket".split(" ");

@@ -96,7 +96,7 @@ const listingMetadata = async (it) => {
 };
 // An anonymous request for `/` gets the console.
 const listening = (pathOf) => showing("text/event-stream", async (it) => {
-  const response = await fetch(it.url("GET", `${pathOf(it)}?events=s3:ObjectCreated:Put${it.prefixed}`));
+  const response = await it.store.listen(it.wire, pathOf(it), it.prefix, it.session);
   return { outcome: `${response.status}`, headers: [...response.headers], body: await response.body.cancel() };
 });
 const onScratch = (method, query, body, headers) => (it) => it.send(method, `/${SCRATCH}${query}`, headers, body);

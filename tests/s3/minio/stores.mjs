@@ -5,11 +5,14 @@ import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
+import { S3 } from "@aws-sdk/client-s3";
+
 import { freePort } from "../../harness/ports.mjs";
 import { Scope } from "../../harness/scope.mjs";
 import { binary } from "../../harness/settings.mjs";
 import { untilServing, within } from "../../harness/wait.mjs";
-import { Wire } from "../harness/wire.mjs";
+import { isolateClients } from "../harness/clients.mjs";
+import { REGION, Wire } from "../harness/wire.mjs";
 
 export const secretOf = (name) => `${name}-password`;
 export const policy = (...Statement) => JSON.stringify({ Version: "2012-10-17", Statement });
@@ -24,6 +27,7 @@ export class Store {
   /** It ends with the test `t`. */
   static async start(t, variables = {}, command = binary) {
     for (const name of Object.keys(process.env)) if (/^(MC|MINIO)_|_proxy$/i.test(name)) delete process.env[name];
+    isolateClients();
     const store = Object.assign(new Store(), { scope: Scope.of(t), address: `127.0.0.1:${await freePort()}`, variables, command });
     await store.restart();
     return store;
@@ -53,6 +57,14 @@ export class Store {
   /** The outcome of a request such as "GET /bucket/key". */
   async outcome(name, request, options) {
     return (await this.wire(name).send(...request.split(" "), options)).outcome;
+  }
+
+  /** Opens a stream of events, anonymously if there is no `wire`. */
+  async listen(wire, path, prefix = "", session = {}) {
+    const query = { events: "s3:ObjectCreated:Put", prefix };
+    const signer = wire && (await new S3({ endpoint: this.url, region: REGION, credentials: { ...wire.credentials } }).config.signer());
+    const signed = await signer?.sign({ method: "GET", path, query, headers: { host: this.address, ...session } });
+    return fetch(`${this.url}${path}?${new URLSearchParams(query)}`, { headers: { ...signed?.headers, connection: "close" } });
   }
 
   /** Writes a file in the working folder, and returns its name. */
