@@ -24,7 +24,7 @@ async function openSite(t) {
   const [scope, address] = [Scope.of(t), `127.0.0.1:${await freePort()}`];
   const url = `http://${address}`;
   const spawn = (args, variables = {}) => {
-    const named = Object.entries({ ADDRESS: address, ...variables }).map(([name, value]) => [`MINIO_${name}`, value]);
+    const named = Object.entries({ ADDRESS: address, ...variables }).map(([name, value]) => [name.replace(/^(?!HOLDFAST_)/, "MINIO_"), value]);
     return scope.spawn("server", binary, ["server", ...args], { HOME: scope.folder, ...Object.fromEntries(named) });
   };
   writeFileSync(join(scope.folder, "key"), "minioadmin", { mode: 0o600 });
@@ -53,12 +53,12 @@ describe("holdfast server", { concurrency: true }, () => {
     const { address, url, as, path, start } = await openSite(t);
     const second = `127.0.0.1:${await freePort()}`;
     mkdirSync(path("data/made"), { recursive: true });
-    const program = await start(["--address", address, "data", `--console-address=${second}`, "--json", "--quiet"], {
+    const program = await start(["--address", address, "data", `--console-address=${second}`, "--config-dir=config", "--json", "--quiet"], {
       ADDRESS: "127.0.0.1:0",
       DEFAULT_BUCKETS: "files,media:download,open:public",
       DOMAIN: "s3.test",
       REGION: "eu-west-3",
-      UPDATE: "off",
+      OPTS: "--quiet",
       BUCKET: "of-the-app",
     });
     for (const bucket of ["made", "files", "media"]) await answers(as().send("PUT", `/${bucket}/cat`), "200");
@@ -70,7 +70,7 @@ describe("holdfast server", { concurrency: true }, () => {
     await answers(send("GET", `${url}/made/cat`), "403 AccessDenied");
     await stop(program);
     for (const line of program.stderr.trim().split("\n")) assert.equal(JSON.parse(line).level, "WARN");
-    assert.match(program.stderr, /ignored: MINIO_BUCKET, MINIO_UPDATE"/);
+    assert.match(program.stderr, /ignored: MINIO_BUCKET, MINIO_OPTS"/);
     assert.deepEqual(readdirSync(path(".")), ["data", "key"]);
   });
 
@@ -79,10 +79,12 @@ describe("holdfast server", { concurrency: true }, () => {
     writeFileSync(path("user"), "filed\n");
     writeFileSync(path("password"), `${STRONG}\r\n`);
     writeFileSync(path("env"), `\ufeff# Root\rexport\tMINIO_ROOT_USER=listed\r\nMINIO_ROOT_PASSWORD="${STRONG}"\r\n`);
+    writeFileSync(path("node.toml"), `root-user = "native"\nroot-password = "${STRONG}"`);
     for (const [user, variables] of Object.entries({
       plain: { ROOT_USER: "plain", ROOT_PASSWORD: STRONG, ACCESS_KEY: "app", SECRET_KEY: "of-the-app", DEFAULT_BUCKETS: "files" },
       older: { ACCESS_KEY: "older", SECRET_KEY: STRONG },
       filed: { ROOT_USER_FILE: "user", ROOT_PASSWORD_FILE: "password" },
+      native: { HOLDFAST_CONFIG: "node.toml" },
       listed: { CONFIG_ENV_FILE: "env" },
     })) {
       const program = await start([], { VOLUMES: "data", ...variables });
@@ -100,9 +102,11 @@ describe("holdfast server", { concurrency: true }, () => {
     const names = [..."abcdefgh"];
     for (const body of names) await answers(as().send("PUT", `/files/${body}`, { body }), "200");
     assert.deepEqual(readdirSync(path(".")), ["d01", "d02", "d03", "d04", "key"]);
-    for (const isLost of [false, true]) {
+    for (const disk of ["kept", "unusable", "replaced"]) {
       await stop(program);
-      if (isLost) for (const name of readdirSync(path("d01"))) rmSync(path(`d01/${name}`), { recursive: true });
+      if (disk !== "kept") rmSync(path("d01"), { recursive: true });
+      if (disk === "unusable") writeFileSync(path("d01"), "");
+      if (disk === "replaced") mkdirSync(path("d01"));
       program = await start(["d{01...04}"]);
       for (const name of names) assert.equal((await as(id, token).send("GET", `/files/${name}`)).body, name);
       await answers(as().send("PUT", "/files/new"), "200");
@@ -123,6 +127,7 @@ describe("holdfast server", { concurrency: true }, () => {
       [["data"], { ROOT_USER: "admin", ROOT_PASSWORD: "short" }, /password/i],
       [["data"], { ROOT_USER: "admin", ROOT_PASSWORD_FILE: path("absent") }, /MINIO_ROOT_PASSWORD_FILE/],
       [["data"], { DEFAULT_BUCKETS: "files:all" }, /MINIO_DEFAULT_BUCKETS/],
+      [["data"], { HOLDFAST_ROOT_PASSWORD: STRONG }, /give both/],
       [["data"], { SCHEME: "https" }, /MINIO_SCHEME/],
       [["data"], { CONFIG_ENV_FILE: "env" }, /MINIO_CONFIG_ENV_FILE.*line 2/],
       [["data"], { NOTIFY_WEBHOOK_ENABLE_A: "on" }, /MINIO_NOTIFY_WEBHOOK_ENDPOINT_A/],
@@ -151,6 +156,9 @@ describe("holdfast server", { concurrency: true }, () => {
     for (const headers of [AFAR, { "x-forwarded-for": "10.0.0.1, 203.0.113.9" }, { forwarded: 'for="[2001:db8::1]:80"' }]) {
       for (const { outcome, body } of await puts(headers)) assert.match(`${outcome} ${body}`, /^40[13] .*weak password/s);
     }
+    const from = (origin) => as().send("PUT", "/files/a", { unsigned: { origin } });
+    await answers(from("http://localhost:3000"), "200");
+    assert.match((await from("https://other.test")).body, /weak password/);
     for (const text of [program.stderr, await cli.run("cluster", "status")]) assert.match(text, /WEAK ROOT PASSWORD/);
   });
 
