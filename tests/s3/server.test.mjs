@@ -97,7 +97,9 @@ describe("holdfast server", { concurrency: true }, () => {
 
   test("a range of disks keeps objects and keys through a restart and the loss of the first", async (t) => {
     const { as, cli, path, start } = await openSite(t);
-    let program = await start(["d{01...04}"], { DEFAULT_BUCKETS: "files" });
+    // Four ports in a row, at a loopback address that no other test has.
+    const peers = { HOLDFAST_PEER_LISTEN: `127.0.9.1:${await freePort()}` };
+    let program = await start(["d{01...04}"], { ...peers, DEFAULT_BUCKETS: "files" });
     const { id, token } = JSON.parse(await cli.run("key", "create", "app", "--json"));
     const names = [..."abcdefgh"];
     for (const body of names) await answers(as().send("PUT", `/files/${body}`, { body }), "200");
@@ -107,7 +109,7 @@ describe("holdfast server", { concurrency: true }, () => {
       if (disk !== "kept") rmSync(path("d01"), { recursive: true });
       if (disk === "unusable") writeFileSync(path("d01"), "");
       if (disk === "replaced") mkdirSync(path("d01"));
-      program = await start(["d{01...04}"]);
+      program = await start(["d{01...04}"], peers);
       for (const name of names) assert.equal((await as(id, token).send("GET", `/files/${name}`)).body, name);
       await answers(as().send("PUT", "/files/new"), "200");
     }
