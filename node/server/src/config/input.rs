@@ -268,6 +268,7 @@ pub struct SettingsInput {
     pub generate_credentials: Option<bool>,
 
     /// Accept a weak root password and weak imported secrets, but only from loopback and private addresses
+    /// [default: false]
     #[arg(long, env = "HOLDFAST_ALLOW_WEAK_SECRETS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Security")]
     pub allow_weak_secrets: Option<bool>,
 
