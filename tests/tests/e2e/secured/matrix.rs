@@ -211,6 +211,8 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str, grant: &str) -> (&'static [
         ("Versions", "List" | "ListTrash" | "Rewind") => HISTORIANS,
         (_, "Get" | "Head" | "GetMany" | "Read" | "Watch" | "Sign" | "CreateSigner" | "Find")
         | ("Objects", "List") => READERS,
+        // Of the current version, which needs no history.
+        ("Versions", "Restore") => WRITERS,
         ("Versions" | "Shares" | "Grants", _) => OWNERS,
         _ => WRITERS,
     };
