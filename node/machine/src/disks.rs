@@ -33,6 +33,8 @@ pub(crate) struct Disks<'a> {
 
     /// At the first start.
     to_mark: Vec<&'a Path>,
+    /// Then a disk that cannot be marked is reported by its supervisor, and the others serve.
+    has_data: bool,
 }
 
 /// A folder before the start.
@@ -89,7 +91,7 @@ impl<'a> Disks<'a> {
         let (port, shared) = bind(settings).await?;
         let nodes =
             (0..).zip(folders).map(|(at, folder)| of_disk(&shared, at, folder)).collect::<Result<_, _>>()?;
-        Ok(Some(Self { state_dir, nodes, port, to_mark }))
+        Ok(Some(Self { state_dir, nodes, port, to_mark, has_data }))
     }
 
     /// Until `stop`, or until no disk is left.
@@ -97,7 +99,11 @@ impl<'a> Disks<'a> {
         let create = |folder: &Path| {
             create_dir_durably(folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))
         };
-        self.to_mark.iter().try_for_each(|folder| create(folder).and_then(|()| marker::write(folder)))?;
+        self.to_mark.iter().try_for_each(|folder| {
+            create(folder)
+                .and_then(|()| marker::write(folder))
+                .or_else(|error| self.has_data.then_some(()).ok_or(error))
+        })?;
         create(&self.state_dir.join(STARTED))?;
         let security = &self.nodes[0].security;
         if let Some(ClientTls::Acme(acme)) = security.client_tls.clone() {
