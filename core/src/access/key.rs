@@ -7,6 +7,17 @@ use alloc::vec::Vec;
 
 use super::Verb;
 
+/// The actions whose calls need the verb `replace`.
+const CHANGES: [&str; 7] = [
+    "PutObject",
+    "PutObjectTagging",
+    "DeleteObjectTagging",
+    "PutObjectRetention",
+    "PutObjectLegalHold",
+    "AbortMultipartUpload",
+    "ListMultipartUploadParts",
+];
+
 /// A request must be within one scope, and allowed by every policy.
 ///
 /// Verbs are coarser than a policy's actions. So a key with policies has only S3 credentials, and the S3 front end also asks
@@ -87,7 +98,7 @@ impl KeyRights {
     pub fn has(&self, bucket: &str, key: &str, verb: Verb) -> bool {
         let on_object = |actions: &[&str]| self.allows(actions, bucket, On::Object(key));
         let (reads, lists) = (
-            || on_object(&["GetObject", "GetObjectVersion"]),
+            || on_object(&["GetObject"]),
             || self.allows(&["ListBucket", "ListBucketVersions"], bucket, On::Listing(key)),
         );
         self.scopes_in(bucket).any(|scope| key.starts_with(&scope.prefix) && scope.verbs.contains(&verb))
@@ -102,7 +113,8 @@ impl KeyRights {
                             On::Bucket,
                         )
                 }
-                Verb::Create | Verb::Replace => on_object(&["PutObject"]),
+                Verb::Create => on_object(&["PutObject"]),
+                Verb::Replace => on_object(&CHANGES),
                 // As on MinIO, these need no actions of their own.
                 Verb::Delete | Verb::Purge => on_object(&["DeleteObject"]),
                 Verb::History => reads() || lists(),

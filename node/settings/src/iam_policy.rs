@@ -133,6 +133,10 @@ impl IamPolicy {
                 .and_then(Glob::new)
                 .filter(|action| known.iter().any(|names| is_among(action, names)))
             {
+                // On MinIO this name implies the other, and a pattern that matches it does not.
+                Some(action) if name == "s3:GetObjectVersion" => {
+                    actions.extend([action].into_iter().chain(Glob::new("GetObject")));
+                }
                 Some(action) => actions.push(action),
                 None if prefixes.is_some() => {
                     return Err(format!("s3:prefix applies only to listings, not to {name:?}"));
