@@ -190,7 +190,7 @@ impl Multipart {
         // An earlier attempt has passed the quota, and its object may count already.
         let growth = upload.is_open().then(|| Step::Commit.into());
         let permit = async {
-            let mut permit = self
+            let mut pinned = self
                 .check_write(
                     &context.renewed(),
                     &upload.name,
@@ -199,8 +199,8 @@ impl Multipart {
                     growth,
                 )
                 .await?;
-            permit.condition = permit.reach.pin(&upload.name, permit.condition, soon()).await?;
-            Ok::<_, Error>(permit)
+            pinned.condition = pinned.reach.pin(&upload.name, pinned.condition, soon()).await?;
+            Ok::<_, Error>(pinned)
         }
         .await;
         if permit.is_err() {
