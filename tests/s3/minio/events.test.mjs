@@ -48,6 +48,7 @@ test("events", async (t) => {
     const [keys, expected] = [[...ODD_KEYS, "in/a.jpg", "in/a.png", "out/a.jpg"], []];
     for (const [action, type, names] of [[put, "Created:Put", keys], [remove, "Removed:Delete", keys], [put, "Created:Put", ["in/last.jpg"]]]) {
       for (const key of names) await action(`watched/${key}`);
+      if (action === put && names === keys) await store.run("mc tag set s/watched/in/a.jpg scanned=yes");
       expected.push(...names.map((key) => `s3:Object${type} ${key}`));
       const selected = expected.filter((line) => /Put in.*jpg/.test(line));
       for (const [seen, lines] of [[all, expected], [some, selected], [everywhere, expected]]) {

@@ -51,7 +51,7 @@ struct Listener {
     began_unix_ms: u64,
     /// The next page of a search for writes that the watch has missed, and since when.
     missed: Option<(Query, u64)>,
-    /// Hashes of a name and of its version, the newest last.
+    /// Hashes of a name and of its last write, the newest last.
     recent: VecDeque<(u64, u64)>,
 }
 
@@ -191,7 +191,9 @@ impl Listener {
 
     fn is_news(&mut self, bucket: &str, info: &v1::ObjectInfo) -> bool {
         let hasher = BuildHasherDefault::<DefaultHasher>::new();
-        let state = (hasher.hash_one((bucket, &info.key)), hasher.hash_one(&info.version));
+        // Tags and holds make a new version, but keep these.
+        let written = (info.modified_unix_ms, &info.hash);
+        let state = (hasher.hash_one((bucket, &info.key)), hasher.hash_one(written));
         let is_news = self.recent.iter().rfind(|(name, _)| *name == state.0) != Some(&state);
         self.recent.extend(is_news.then_some(state));
         self.recent.drain(..self.recent.len().saturating_sub(RECENT_MAX));
