@@ -54,7 +54,12 @@ pub(crate) fn check(
     }
 }
 
-pub(crate) fn needs_key(operation: &str) -> bool {
+/// Whether none of MinIO's canned public policies allows it.
+pub(crate) fn is_private_on_minio(operation: &str) -> bool {
+    needs_key(operation) || ["GetObjectAttributes", "GetBucketVersioning"].contains(&operation)
+}
+
+fn needs_key(operation: &str) -> bool {
     !FOR_USERS.split(' ').any(|name| name == operation)
 }
 
@@ -63,7 +68,7 @@ fn needed(operation: &str, has_version: bool) -> &str {
     match operation {
         // These two decide bucket by bucket, and key by key.
         "ListBuckets" | "DeleteObjects" => "",
-        "GetObject" | "HeadObject" => "GetObject|GetObjectVersion",
+        "GetObject" | "HeadObject" => "GetObject",
         "GetObjectAttributes" if has_version => "GetObjectVersionAttributes GetObjectVersion",
         "GetObjectAttributes" => "GetObjectAttributes GetObject",
         "CopyObject"
@@ -85,6 +90,11 @@ fn needed(operation: &str, has_version: bool) -> &str {
         "GetBucketReplication" => "GetReplicationConfiguration",
         "GetBucketNotificationConfiguration" => "GetBucketNotification",
         "GetObjectLockConfiguration" => "GetBucketObjectLockConfiguration",
+        "PutBucketEncryption" | "DeleteBucketEncryption" => "PutEncryptionConfiguration",
+        "DeleteBucketReplication" => "PutReplicationConfiguration",
+        "DeleteBucketWebsite" | "DeletePublicAccessBlock" | "DeleteBucketOwnershipControls" => {
+            "PutBucketPolicy"
+        }
         same => same,
     }
 }
