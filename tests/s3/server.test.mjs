@@ -56,6 +56,7 @@ describe("holdfast server", { concurrency: true }, () => {
     const program = await start(["--address", address, "data", `--console-address=${second}`, "--config-dir=config", "--json", "--quiet"], {
       ADDRESS: "127.0.0.1:0",
       DEFAULT_BUCKETS: "files,media:download,open:public",
+      API_CORS_ALLOW_ORIGIN: "https://app.test",
       DOMAIN: "s3.test",
       REGION: "eu-west-3",
       OPTS: "--quiet",
@@ -68,6 +69,8 @@ describe("holdfast server", { concurrency: true }, () => {
     await answers(send("PUT", `${url}/open/cat`), "200");
     await answers(send("PUT", `${url}/media/cat`), "403 AccessDenied");
     await answers(send("GET", `${url}/made/cat`), "403 AccessDenied");
+    const allowed = async (origin) => (await fetch(`${url}/media/cat`, { method: "HEAD", headers: { origin } })).headers.get("access-control-allow-origin");
+    assert.deepEqual([await allowed("https://app.test"), await allowed("https://other.test")], ["https://app.test", null]);
     await stop(program);
     for (const line of program.stderr.trim().split("\n")) assert.equal(JSON.parse(line).level, "WARN");
     assert.match(program.stderr, /ignored: MINIO_BUCKET, MINIO_OPTS"/);

@@ -77,7 +77,13 @@ pub(crate) async fn headers(
         {
             from_xml::<CORSConfiguration>(&xml)?.cors_rules
         }
-        _ => vec![allow_all()],
+        _ => vec![
+            backend
+                .options
+                .cors_origins
+                .clone()
+                .map_or_else(allow_all, |allowed_origins| CORSRule { allowed_origins, ..allow_all() }),
+        ],
     };
     let asked = text(&parts.headers, "access-control-request-headers").unwrap_or_default();
     let allows = |rule: &CORSRule| {

@@ -216,7 +216,7 @@ impl S3Access for Routed {
         unsupported::check(&self.0.api, operation, request.uri(), headers)?;
         let (principal, passed) =
             extensions.get::<Principal>().zip(extensions.get::<Passed>()).expect("the gate has added both");
-        if self.0.options.is_minio && !passed.is_signed && actions::needs_key(operation) {
+        if self.0.options.is_minio && !passed.is_signed && actions::is_private_on_minio(operation) {
             return Err(s3_error!(AccessDenied, "{operation} needs an access key"));
         }
         let target =

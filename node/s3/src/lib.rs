@@ -91,6 +91,8 @@ pub struct S3Options {
     pub region: Option<String>,
     /// A public ACL is accepted and has no effect, unless the bucket has `object_acls`.
     pub is_minio: bool,
+    /// Of the buckets without CORS rules. `None`: any.
+    pub cors_origins: Option<Vec<String>>,
 }
 
 /// The S3 side of the client port.
@@ -157,6 +159,9 @@ impl S3Port {
         let service = self.addressing.service_of(&parts.method, &parts.uri, &parts.headers);
         let guarded = async {
             let (parts, body) = (parts, body);
+            if self.backend.options.is_minio {
+                self.admin.started().await;
+            }
             admission = self.admit(&parts, &sender).await?;
             let context = RequestContext::new(sender.clone());
             cors = cors::headers(&self.backend, &context, self.addressing.bucket_of(&parts), &parts).await?;

@@ -5,6 +5,7 @@ mod envelope;
 mod listen;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
@@ -16,7 +17,8 @@ use node_objects::{AdminApi, ObjectApi, RequestContext};
 use s3s::{HttpResponse, S3Error, S3Result, s3_error};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
+use tokio::time::{Instant, sleep};
 
 use crate::error::{convert, custom};
 use crate::gate::Whole;
@@ -32,6 +34,7 @@ const SEALED: [&str; 5] = [
     "idp/builtin/policy/attach",
     "idp/builtin/policy/detach",
 ];
+const START_WAIT_MAX: Duration = Duration::from_secs(10);
 const NO_BUCKET: Error = Error::new(Code::NotFound, "there is no such bucket");
 
 pub(crate) struct Admin {
@@ -40,6 +43,7 @@ pub(crate) struct Admin {
     ambient: Arc<dyn Ambient>,
     /// One key is derived at a time.
     deriving: Arc<Mutex<()>>,
+    started: OnceCell<()>,
 }
 
 enum Reply {
@@ -62,7 +66,20 @@ struct Quota {
 
 impl Admin {
     pub(crate) fn new(api: Arc<ObjectApi>, cluster: Arc<AdminApi>, ambient: Arc<dyn Ambient>) -> Self {
-        Self { api, cluster, ambient, deriving: Arc::default() }
+        Self { api, cluster, ambient, deriving: Arc::default(), started: OnceCell::new() }
+    }
+
+    /// Waits for the node's first readiness. Start scripts begin as soon as the port is open, and `mc alias set` does not retry.
+    pub(crate) async fn started(&self) {
+        let ready = || {
+            Box::pin(async {
+                let end = Instant::now() + START_WAIT_MAX;
+                while self.cluster.ready().is_err() && Instant::now() < end {
+                    sleep(START_WAIT_MAX / 200).await;
+                }
+            })
+        };
+        self.started.get_or_init(ready).await;
     }
 
     pub(crate) async fn answer(&self, request: Whole) -> S3Result<HttpResponse> {

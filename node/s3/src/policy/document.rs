@@ -154,7 +154,10 @@ impl Statement {
                 return Err(format!("the Action {action:?} applies to none of its resources"));
             }
             grants.extend(
-                prefixes.iter().flat_map(|prefix| verbs.iter().map(|verb| ((*prefix).to_owned(), *verb))),
+                prefixes
+                    .iter()
+                    .filter(|prefix| **prefix != "*")
+                    .flat_map(|prefix| verbs.iter().map(|verb| ((*prefix).to_owned(), *verb))),
             );
         }
         Ok(grants)
@@ -169,7 +172,10 @@ impl Statement {
         };
         let prefixes = texts(keys.get("s3:prefix").ok_or_else(other_condition)?)?.into_iter();
         match &**operator {
-            "StringEquals" => prefixes.map(plain).collect(),
+            // `mc anonymous set download BUCKET/*` writes this literal prefix, which shows no key.
+            "StringEquals" => {
+                prefixes.map(|prefix| if prefix == "*" { Ok(prefix) } else { plain(prefix) }).collect()
+            }
             "StringLike" => {
                 prefixes.map(|pattern| plain(pattern.strip_suffix('*').unwrap_or(pattern))).collect()
             }

@@ -20,7 +20,7 @@ const STATE_FOLDER: &str = ".holdfast-state";
 const DEFAULT_CREDENTIAL: &str = "minioadmin";
 const FOLDERS_MAX: usize = 32;
 /// Starts of variables that promise a protection or a delivery, with the value that asks for nothing, and a remedy.
-const UNSUPPORTED: [(&str, &str, &str); 15] = [
+const UNSUPPORTED: [(&str, &str, &str); 14] = [
     ("KMS_", "off", "use an encrypted volume"),
     ("SSE_", "off", "use an encrypted volume"),
     ("IDENTITY_", "off", "see `holdfast issuer set`"),
@@ -34,7 +34,6 @@ const UNSUPPORTED: [(&str, &str, &str); 15] = [
     ("DISTRIBUTED_", "no", "see docs/deployment.md"),
     ("WORM", "off", "use Object Lock"),
     ("API_ROOT_ACCESS", "on", "choose a strong password"),
-    ("API_CORS_ALLOW_ORIGIN", "*", "set each bucket's cors_origins"),
     ("CONFIG=", "", "give flags and variables"),
 ];
 
@@ -80,6 +79,9 @@ impl MinioServer {
         let has_console = variables.take(&["BROWSER"]).is_none_or(|it| it != "off");
         let region =
             variables.take(&["SITE_REGION", "REGION", "REGION_NAME"]).filter(|region| region != "us-east-1");
+        let origins = variables
+            .take(&["API_CORS_ALLOW_ORIGIN"])
+            .map(|list| unquoted(&list).split(',').map(|it| it.trim().to_owned()).collect());
         let mut warnings = Vec::new();
         let buckets =
             buckets(&variables.take(&["DEFAULT_BUCKETS"]).unwrap_or_default(), &folders[0], &mut warnings)?;
@@ -93,6 +95,7 @@ impl MinioServer {
             ));
         }
         security.buckets.extend(buckets);
+        security.s3.cors_origins = origins;
         (security.hook_targets, security.s3.region, security.s3.is_minio) = (hook_targets, region, true);
         (machine.console_listen, machine.warnings) =
             (console.filter(|_| has_console).as_deref().map(with_host), warnings);
@@ -231,7 +234,11 @@ impl Variables {
         let mut one = |name: &str| {
             let (value, name) = (self.take(&[name]), format!("{name}_FILE"));
             let Some(file) = self.take(&[&name]).map(PathBuf::from) else { return Ok(value) };
-            read(&name, &if file.exists() { file } else { Path::new("/run/secrets").join(file) }).map(Some)
+            read(
+                &name,
+                &if file.exists() && !file.is_dir() { file } else { Path::new("/run/secrets").join(file) },
+            )
+            .map(Some)
         };
         one(name)?.map_or_else(|| one(older), |value| Ok(Some(value)))
     }
