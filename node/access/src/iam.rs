@@ -49,6 +49,29 @@ pub struct AccountChange {
     pub expires_unix_ms: Option<u64>,
 }
 
+/// What becomes of a user's policies.
+#[derive(Clone, Copy)]
+pub enum Attach {
+    Set,
+    Add,
+    Remove,
+}
+
+impl AccountChange {
+    /// For the audit log, so without the secret.
+    fn describe(&self, account: &str) -> String {
+        let fields = [
+            self.secret.as_ref().map(|_| "secret"),
+            self.disabled.map(|disabled| if disabled { "disabled" } else { "enabled" }),
+            self.name.as_ref().map(|_| "name"),
+            self.description.as_ref().map(|_| "description"),
+            self.policy.as_ref().map(|_| "policy"),
+            self.expires_unix_ms.map(|_| "expiry"),
+        ];
+        format!("{account}: {}", Vec::from_iter(fields.into_iter().flatten()).join(", "))
+    }
+}
+
 impl<'a> Account<'a> {
     /// Its key's own id, and its key.
     pub fn find(self, document: &Document) -> Result<(&String, &StoredKey), Error> {
@@ -116,7 +139,7 @@ impl<'a> IamEditor<'a> {
     pub async fn put(&self, account: Account<'_>, user: &str, change: &AccountChange) -> Result<(), Error> {
         let (name, id) = (account.name(), self.random()[..20].to_owned());
         let credentials = Credentials::new(name, change.secret.as_deref().unwrap_or_default())?;
-        self.change("set account", name, &|document| {
+        self.change("add account", &change.describe(name), &|document| {
             let parent =
                 matches!(account, Account::Service(_)).then(|| self.parent(user, document)).transpose()?;
             let before = account.find(document).ok().map(|(_, key)| key.clone()).filter(|_| parent.is_some());
@@ -147,7 +170,10 @@ impl<'a> IamEditor<'a> {
     }
 
     pub async fn update(&self, account: Account<'_>, change: &AccountChange) -> Result<(), Error> {
-        self.change("set account", account.name(), &|document| self.apply(account, change, document)).await
+        self.change("edit account", &change.describe(account.name()), &|document| {
+            self.apply(account, change, document)
+        })
+        .await
     }
 
     /// With its service accounts and sessions.
@@ -159,17 +185,21 @@ impl<'a> IamEditor<'a> {
             .map(drop)
     }
 
-    /// Gives a user `combine(its policies, named)`.
-    pub async fn attach(
-        &self,
-        user: &str,
-        named: &BTreeSet<String>,
-        combine: fn(&BTreeSet<String>, &BTreeSet<String>) -> BTreeSet<String>,
-    ) -> Result<(), Error> {
-        self.change("set policies", user, &|document| {
+    pub async fn attach(&self, user: &str, named: &BTreeSet<String>, how: Attach) -> Result<(), Error> {
+        let action = match how {
+            Attach::Set => "set policies",
+            Attach::Add => "attach policies",
+            Attach::Remove => "detach policies",
+        };
+        let target = format!("{user}: {}", Vec::from_iter(named.iter().cloned()).join(", "));
+        self.change(action, &target, &|document| {
             named.iter().try_for_each(|name| document.policy(name).map(drop).ok_or(NO_POLICY))?;
             let policies = &mut key_mut(Account::User(user), document)?.iam.get_or_insert_default().policies;
-            *policies = combine(policies, named);
+            *policies = match how {
+                Attach::Set => named.clone(),
+                Attach::Add => &*policies | named,
+                Attach::Remove => &*policies - named,
+            };
             if policies.len() > USER_POLICIES_MAX {
                 Err(invalid("a user has at most 100 policies"))
             } else {

@@ -78,9 +78,19 @@ test("mc admin", async (t) => {
     assert.deepEqual((await column("mc admin policy info s app", "policyInfo"))[0].Policy, JSON.parse(APP));
     assert.deepEqual(await column("mc admin user svcacct ls s app", "accessKey"), ["reader", "worker"]);
     assert.deepEqual(await column("mc admin accesskey info s worker", "parentUser"), ["app"]);
+    assert.match(await store.run("mc admin user svcacct info s reader"), /Expiration: no-expiry/);
+    assert.match(store.program.stderr, /attach policies.*console: consoleAdmin/);
     assert.match(await store.run("mc admin accesskey ls s"), /worker/);
     assert.match(await store.run("mc admin policy entities s --policy consoleAdmin"), /\bconsole\b/);
     assert.equal((await column("mc admin info s", "info"))[0].buckets.count, 3);
+  });
+
+  await t.test("mc anonymous takes BUCKET/*", async () => {
+    await store.run("mc anonymous set download 's/media/*'");
+    const status = async (path) => (await fetch(store.url + path)).status;
+    assert.deepEqual([await status("/media/a"), await status("/media?list-type=2")], [200, 403]);
+    await store.run("mc anonymous set none 's/media/*'");
+    assert.equal(await status("/media/a"), 403);
   });
 
   await t.test("a generated key works", async () => {

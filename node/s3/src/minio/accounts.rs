@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_core::error::{Code, Error};
 use node_objects::iam::Account::{Service, User};
-use node_objects::iam::{AccountChange, IamEditor, NO_POLICY};
+use node_objects::iam::{AccountChange, Attach, IamEditor, NO_POLICY};
 use node_objects::{BUILT_IN_POLICIES, Document, StoredKey};
 use s3s::dto::{Timestamp, TimestampFormat};
 use serde::Deserialize;
@@ -80,18 +80,13 @@ impl Accounts<'_> {
             ("PUT", "set-user-or-group-policy") => {
                 let named =
                     self.get("policyName").split_terminator(',').map(|name| name.trim().to_owned()).collect();
-                iam.attach(self.get("userOrGroup"), &named, |_, named| named.clone()).await?;
+                iam.attach(self.get("userOrGroup"), &named, Attach::Set).await?;
             }
             ("POST", "idp/builtin/policy/attach" | "idp/builtin/policy/detach") => {
                 let (Association { policies, user, group }, attaches) =
                     (parse(self.body)?, call.ends_with("attach"));
                 group.is_empty().then_some(()).ok_or(NO_GROUPS)?;
-                iam.attach(
-                    &user,
-                    &policies,
-                    if attaches { |own, named| own | named } else { |own, named| own - named },
-                )
-                .await?;
+                iam.attach(&user, &policies, if attaches { Attach::Add } else { Attach::Remove }).await?;
                 let field = if attaches { "policiesAttached" } else { "policiesDetached" };
                 return Ok(Reply::Sealed(
                     json!({ field: policies, "updatedAt": time_text(self.now_unix_ms) }),
@@ -136,7 +131,7 @@ impl Accounts<'_> {
                     .keys
                     .values()
                     .filter(|key| key.parent() == Some(parent))
-                    .map(|key| self.service(key, document)),
+                    .map(|key| self.service(key, document, Some(0))),
             )
         };
         Ok(match call {
@@ -169,7 +164,7 @@ impl Accounts<'_> {
                 )
             }
             "info-service-account" | "info-access-key" => {
-                Reply::Sealed(self.service(Service(key).find(document)?.1, document))
+                Reply::Sealed(self.service(Service(key).find(document)?.1, document, None))
             }
             "list-service-accounts" => {
                 Reply::Sealed(json!({ "accounts": services(&self.iam.parent(self.get("user"), document)?) }))
@@ -198,7 +193,8 @@ impl Accounts<'_> {
         })
     }
 
-    fn service(&self, key: &StoredKey, document: &Document) -> Value {
+    /// For an expiry of `never`, `mc` needs the epoch in lists, and null elsewhere.
+    fn service(&self, key: &StoredKey, document: &Document, never: Option<u64>) -> Value {
         let iam = key.iam.clone().unwrap_or_default();
         json!({
             "accessKey": key.s3.as_ref().map(|it| &it.id),
@@ -208,7 +204,7 @@ impl Accounts<'_> {
             "policy": iam.policy.unwrap_or_else(|| "{}".to_owned()),
             "name": key.name,
             "description": iam.description,
-            "expiration": time_text(key.expires_unix_ms.unwrap_or(0)),
+            "expiration": key.expires_unix_ms.or(never).map(time_text),
         })
     }
 
