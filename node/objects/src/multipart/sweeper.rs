@@ -17,7 +17,7 @@ pub(super) async fn run(ledger: Ledger, expiry: Duration) {
     loop {
         tokio::time::sleep(expiry.min(SWEEP_EVERY_MAX)).await;
         log(expire_uploads(&ledger, expiry).await);
-        log(delete_orphans(&ledger).await);
+        log(delete_orphans(&ledger, PARTS.to_owned()).await);
         Workers::did("looked for abandoned uploads");
     }
 }
@@ -49,8 +49,8 @@ pub(super) async fn expire(ledger: &Ledger, slot: &Slot, before_unix_ms: u64) ->
 }
 
 /// A record is written before its first part, so parts without one are never needed.
-async fn delete_orphans(ledger: &Ledger) -> Result<(), Error> {
-    let mut pages = ledger.pages(PARTS.to_owned());
+pub(super) async fn delete_orphans(ledger: &Ledger, under: String) -> Result<(), Error> {
+    let mut pages = ledger.pages(under);
     while let Some(page) = pages.try_next().await? {
         for prefix in page.prefixes {
             if let Some(slot) = prefix.strip_prefix(PARTS).and_then(Slot::parse)

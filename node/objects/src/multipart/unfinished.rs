@@ -95,6 +95,11 @@ impl UnfinishedUploads {
             .await
     }
 
+    /// Deletes the parts of ended uploads that still count towards the quota on `prefix`.
+    pub(crate) async fn sweep_quota(&self, bucket: &BucketName, prefix: &str) -> Result<(), Error> {
+        super::sweeper::delete_orphans(&self.ledger, super::parts_under(bucket, prefix, None)).await
+    }
+
     /// Whether a multipart upload has ended. It is aborted first if no node has stored a part of it for `idle_max`.
     pub(crate) async fn has_ended(
         &self,

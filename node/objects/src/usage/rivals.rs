@@ -64,10 +64,10 @@ impl Rivals {
         }
         // A commit may be that of the idle upload itself.
         if !prefix.is_empty() && growth.step != Step::Commit {
-            let mut idle = UnfinishedUploads::new(backend.clone())
-                .under_quota(&name.bucket, prefix)
-                .await
-                .unwrap_or_default();
+            let uploads = UnfinishedUploads::new(backend.clone());
+            let mut idle = uploads.under_quota(&name.bucket, prefix).await.unwrap_or_default();
+            // An upload that another chunk is evicting is no longer listed, but its parts still count.
+            drop(uploads.sweep_quota(&name.bucket, prefix).await);
             idle.retain(|upload| {
                 // A part shows only when it is whole, so an upload of the same key gets as long as any other.
                 let claim = Rival { idle_ms: upload.idle_ms, has_same_key: false, is_behind: false }.claim();
