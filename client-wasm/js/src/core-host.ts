@@ -31,7 +31,11 @@ let generation = 0;
 
 /** Loads the core and the part with its bindings, once. A failure is not remembered. */
 export function loadCore(source: CoreSource, part: PartSource<Bindings>): Promise<void> {
-  loading ??= Promise.all([source(), part.load?.()]).then(([module]) => {
+  // A failure waits for both, or the next attempt would join a request of this one.
+  loading ??= Promise.allSettled([source(), part.load?.()]).then(([wasm, script]) => {
+    if (wasm.status === "rejected") throw wasm.reason;
+    if (script.status === "rejected") throw script.reason;
+    const module = wasm.value;
     bindings = part.module as Bindings;
     memory = bindings.initSync({ module }).memory;
     compiled = module;

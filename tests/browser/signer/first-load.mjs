@@ -1,6 +1,7 @@
 // What a page can do while the wasm core is late or missing, and how the core takes over.
 
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { until } from "../../harness/wait.mjs";
 import { openPage, statusOf } from "./deployment.mjs";
@@ -96,7 +97,8 @@ export async function firstReadsEnd(test) {
 
 export async function missingCore(test) {
   const { page, core } = await open(test);
-  const block = (route) => route.abort();
+  // The script fails last: a later call must not join that request.
+  const block = (route) => sleep(route.request().url().endsWith(".wasm") ? 0 : 1000).then(() => route.abort());
   await page.route(CORE, block);
   const failed = page.waitForEvent("requestfailed");
   await page.exposeFunction("coreHasFailed", () => failed.then(() => undefined));
