@@ -192,8 +192,13 @@ impl Uploads {
         let upload = self.coming(body.upload, false).await?;
         let check = |is: &LargeBody| match is {
             is if is == body => Ok(()),
-            is if is.name == body.name => Err(UploadError::Mismatch),
-            _ => Err(UploadError::Taken),
+            is if is.name != body.name => Err(UploadError::Taken),
+            // An unsealed replica names the same chunk. It is never `Missing` here, because no chunk can be added.
+            is if is.size != body.size => {
+                let first_different = is.size.min(body.size) / CHUNK_BYTES;
+                Err(UploadError::Incomplete(Incomplete::Size(first_different)))
+            }
+            _ => Err(UploadError::Mismatch),
         };
         upload.found.as_ref().map_or(Ok(()), check)?;
         let footer = Footer { owner: body.name.clone(), size: body.size };

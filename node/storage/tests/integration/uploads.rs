@@ -82,6 +82,24 @@ fn start(disk: &SimDisk, blocking: Blocking) -> Uploads {
 }
 
 #[tokio::test]
+async fn a_wrong_size_gets_the_same_refusal_before_and_after_the_seal() {
+    let object = Object::new(2 * CHUNK_BYTES + 77);
+    for (size, chunk) in [(1, 0), (2 * CHUNK_BYTES - 1, 1), (2 * CHUNK_BYTES, 2), (4 * CHUNK_BYTES, 2)] {
+        let disk = new_disk(1);
+        let uploads = start(&disk, Blocking::Threads);
+        let resized = LargeBody { size, ..object.body.clone() };
+        let refusal = Err(UploadError::Incomplete(Incomplete::Size(chunk)));
+        object.send(&uploads, [0, 1, 2]).await.unwrap();
+        assert_eq!(uploads.seal(&resized).await, refusal);
+        object.seal(&uploads).await.unwrap();
+        assert_eq!(uploads.seal(&resized).await, refusal);
+        let reopened = start(&disk, Blocking::Threads);
+        assert_eq!(reopened.seal(&resized).await, refusal);
+        object.read_all(&reopened).await;
+    }
+}
+
+#[tokio::test]
 async fn chunks_in_any_order_become_an_object() {
     for (size, order) in [(5, vec![0]), (CHUNK_BYTES, vec![0]), (3 * CHUNK_BYTES + 5, vec![3, 1, 1, 0, 2])] {
         let (disk, object) = (new_disk(1), Object::new(size));
