@@ -21,6 +21,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{RETRY_PAUSE, RETRY_PAUSE_MAX};
 
+/// When a majority refuses for different reasons, the other replicas have this long to settle which one is reported.
+/// It covers a busy replica's lag, and is the most that a hung replica adds to a request that fails anyway.
+const TIE_BREAK_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// Asks until `deadline`. Once a majority has answered well, the others are waited for so long as `patience` says.
 /// `quorum`: the replicas of now. They may change meanwhile.
 pub(crate) async fn ask_majority<A: Future<Output = Result<Reply, LinkError>>>(
@@ -35,6 +39,7 @@ pub(crate) async fn ask_majority<A: Future<Output = Result<Reply, LinkError>>>(
     let (mut overloaded, mut until) = (None, deadline);
     // Who has not answered yet, and how long each is left alone before it is asked again.
     let (mut asked, mut busy, mut pauses) = (FuturesUnordered::new(), BTreeSet::new(), BTreeMap::new());
+    let mut tie_break_deadline = None;
     let ask_after = |pause: Duration, node| {
         let ask = &ask;
         async move {
@@ -61,16 +66,21 @@ pub(crate) async fn ask_majority<A: Future<Output = Result<Reply, LinkError>>>(
                 }
             }
         }
-        let is_over = is_hopeless || is_enough && patience.is_zero();
-        let answer = if is_over { None } else { timeout_at(until, asked.next()).await.ok().flatten() };
+        // Without a majority against it, a refusal says nothing of what the others may do later.
+        let refusal = most_common(&refused).filter(|_| is_hopeless);
+        let is_refusal_agreed = is_hopeless && !quorum.is_majority(|node| refused.get(&node) != refusal);
+        let wait_until = if is_hopeless {
+            until.min(*tie_break_deadline.get_or_insert_with(|| Instant::now() + TIE_BREAK_TIMEOUT))
+        } else {
+            tie_break_deadline = None;
+            until
+        };
+        let is_over = is_refusal_agreed || is_enough && patience.is_zero();
+        let answer = if is_over { None } else { timeout_at(wait_until, asked.next()).await.ok().flatten() };
         let Some((node, reply)) = answer else {
             return match is_enough {
                 true => Ok(done.into_iter().collect()),
-                // Without a majority against it, a refusal says nothing of what the others may do later.
-                false => {
-                    let refusal = refused.into_values().next().filter(|_| is_hopeless);
-                    Err(refusal.or(overloaded).unwrap_or_else(unanswered))
-                }
+                false => Err(refusal.cloned().or(overloaded).unwrap_or_else(unanswered)),
             };
         };
         busy.remove(&node);
@@ -89,6 +99,15 @@ pub(crate) async fn ask_majority<A: Future<Output = Result<Reply, LinkError>>>(
             Err(LinkError) => {}
         }
     }
+}
+
+/// The refusal that most replicas gave, by its code and then by its message. The lowest node id breaks a tie.
+fn most_common(refused: &BTreeMap<NodeId, Error>) -> Option<&Error> {
+    refused.values().rev().max_by_key(|&error| {
+        let same_code = refused.values().filter(|other| other.code == error.code).count();
+        let identical = refused.values().filter(|&other| other == error).count();
+        (same_code, identical)
+    })
 }
 
 /// Asks each replica once to write a chunk, and answers the hash that a majority reports. Gives up at the first refusal:
@@ -230,5 +249,21 @@ mod tests {
             let script = [vec![(0, Some(Code::DiskFull))], vec![(0, Some(busy.clone()))], vec![(0, None)]];
             assert_eq!(ask(script, Duration::ZERO).await.0, Err(busy));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_refusal_of_most_replicas_is_reported_in_any_order() {
+        for dissenter in 0..3 {
+            let mut script = [0; 3].map(|after| vec![(after, Some(Code::Invalid))]);
+            script[dissenter] = vec![(0, Some(Code::ChecksumMismatch))];
+            assert_eq!(ask(script, Duration::ZERO).await.0, Err(Code::Invalid), "{dissenter}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn different_refusals_do_not_wait_for_a_hung_replica() {
+        let script = [vec![(0, Some(Code::Invalid))], vec![(0, Some(Code::DiskFull))], vec![(200, None)]];
+        let (result, took, _) = ask(script, Duration::ZERO).await;
+        assert_eq!((result, took.as_secs()), (Err(Code::Invalid), 0));
     }
 }
