@@ -7,8 +7,7 @@ use crate::error::Invalid;
 use crate::ids::{BucketName, KEY_BYTES_MAX};
 use crate::record::Record;
 
-/// Most objects and common prefixes on one page (S3's limit). At most about 3.5 KiB each with the largest metadata
-/// and key, so a page stays below the 4 MiB that gRPC clients take by default.
+/// Most objects and common prefixes on one page (S3's limit). A gRPC page of large heads has fewer.
 pub const LIST_LIMIT_MAX: usize = 1000;
 
 /// One page of a listing, checked.

@@ -36,6 +36,11 @@ impl<T> Top<T> {
         }
     }
 
+    /// The most items that it keeps.
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
     /// Their keys follow all earlier ones, so a stable sort breaks ties by key.
     pub fn extend(&mut self, items: impl IntoIterator<Item = T>, modified: impl Fn(&T) -> u64) {
         self.best.extend(items);

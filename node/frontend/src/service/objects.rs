@@ -17,7 +17,7 @@ use node_http::metrics::Metrics;
 use node_http::status::to_status;
 use node_objects::{
     CopyObject, ObjectApi, Operations, OutcomeAnswer, Put, RequestContext, encode_page_token, info_for,
-    infos_for, list_query, op_id, range_from_wire,
+    infos_for, list_query, op_id, range_from_wire, shorten_page,
 };
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
@@ -176,14 +176,15 @@ impl<O: 'static> ObjectsService<O> {
         let v1::ListRequest { bucket, prefix, delimiter, page_token, page_size } = request;
         let query = list_query(&bucket, &prefix, &delimiter, &page_token, page_size)?;
         let page = self.api.list(context, query).await?;
-        Ok(v1::ListResponse {
+        let mut response = v1::ListResponse {
             objects: infos_for(&context.principal, page.objects),
             prefixes: page.prefixes,
-            next_page_token: page
-                .next_after
-                .map(|after| encode_page_token(&bucket, &prefix, &delimiter, &after))
-                .unwrap_or_default(),
-        })
+            next_page_token: String::new(),
+        };
+        if let Some(after) = shorten_page(&mut response).or(page.next_after) {
+            response.next_page_token = encode_page_token(&bucket, &prefix, &delimiter, &after);
+        }
+        Ok(response)
     }
 }
 

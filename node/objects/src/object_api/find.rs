@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use unicode_normalization::UnicodeNormalization as _;
 
 use super::ObjectApi;
+use crate::page_bytes::SearchBytes;
 
 const PAGE_KEYS: Limit = Limit::new("keys in a page of a search", LIST_LIMIT_MAX, 1);
 const PAGES_MAX: Limit = Limit::new("pages of a search", 20, 2);
@@ -40,16 +41,28 @@ impl ObjectApi {
         let (name, began, principal) = (folded(&name), Instant::now(), &context.principal);
         let ends = began + SCAN_TIME_MAX.min(context.deadline.saturating_duration_since(began) / 2);
         let (mut scanned, mut pages) = (0, 0);
+        let mut bytes = SearchBytes::new(top.limit());
         let next = loop {
             self.authorizer.check(context, query.bucket(), &prefix, &[Verb::List]).await?;
             let mut page = self.backend.list(query.clone(), context.deadline).await?;
-            (scanned, pages) = (scanned + page.objects.len() as u32, pages + 1);
-            page.objects
-                .retain(|(key, ..)| name.is_empty() || folded(&key.as_str()[prefix.len()..]).contains(&name));
-            top.extend(page.objects, |(.., object)| object.modified_unix_ms);
+            pages += 1;
+            let mut matches = Vec::new();
+            for (key, version, object) in page.objects {
+                scanned += 1;
+                if name.is_empty() || folded(&key.as_str()[prefix.len()..]).contains(&name) {
+                    bytes.on_match(&key, &object);
+                    matches.push((key, version, object));
+                }
+                // Dropping results afterwards would lose them: the cursor is a key, and they may be sorted by age.
+                if bytes.is_full() {
+                    page.next_after = matches.last().map(|(key, ..)| key.to_string());
+                    break;
+                }
+            }
+            top.extend(matches, |(.., object)| object.modified_unix_ms);
             match (top.settled_at(), page.next_after) {
                 (Some((key, ..)), _) => break Some(key.to_string()),
-                (_, Some(after)) if pages < PAGES_MAX.get() && Instant::now() < ends => {
+                (_, Some(after)) if !bytes.is_full() && pages < PAGES_MAX.get() && Instant::now() < ends => {
                     query = query.continued(after);
                 }
                 (_, next) => break next,

@@ -13,10 +13,12 @@ use node_access::reach::Reach;
 use node_access::redact::redact;
 use node_backend::page_token::{decode_page_token, encode_page_token};
 use node_backend::request::{invalid, list_query};
+use prost::Message as _;
 use tokio::time::Instant;
 
 use super::reader::{Deleted, Found, Key, Reader};
 use super::{VersionApi, version_info};
+use crate::page_bytes::last_fitting;
 
 /// Reads in flight for one page.
 const READS: usize = 32;
@@ -87,7 +89,11 @@ impl VersionApi<'_> {
         &self,
         request: v1::ListVersionsRequest,
     ) -> Result<v1::ListVersionsResponse, Error> {
-        let v1::ListVersionsRequest { bucket, prefix, delimiter, page_token, page_size, key } = request;
+        let v1::ListVersionsRequest { bucket, prefix, delimiter, page_token, page_size, key, trace } = request;
+        if trace {
+            let trace = Some(self.trace(&ObjectName::new(&bucket, &key)?).await?);
+            return Ok(v1::ListVersionsResponse { trace, ..Default::default() });
+        }
         if !(key.is_empty() || prefix.is_empty() && delimiter.is_empty()) {
             return Err(invalid("give either a key, or a prefix and a delimiter"));
         }
@@ -96,7 +102,7 @@ impl VersionApi<'_> {
         let from =
             (!page_token.is_empty()).then(|| Position::of_token(&bucket, &scope, &delimiter, &page_token));
         let (after, within) = from.transpose()?.map(|from| (from.after, from.version)).unzip();
-        let page = match (key.is_empty(), after) {
+        let mut page = match (key.is_empty(), after) {
             (true, Some(after)) => self.list(query.continued(after), within.flatten()).await?,
             (true, None) => self.list(query, None).await?,
             (false, _) => {
@@ -110,8 +116,17 @@ impl VersionApi<'_> {
                 v1::VersionInfo { info, version_id: id.to_string(), lost: true, ..Default::default() }
             }
         };
+        let mut positions = Vec::from_iter(page.versions.iter().map(Position::of_version));
+        let mut versions = Vec::from_iter(page.versions.into_iter().map(info));
+        if let Some(last) = last_fitting(versions.iter().map(v1::VersionInfo::encoded_len), &page.prefixes) {
+            let end = positions.swap_remove(last);
+            versions.truncate(last + 1);
+            page.prefixes.retain(|prefix| *prefix < end.after);
+            page.next = Some(end);
+        }
         Ok(v1::ListVersionsResponse {
-            versions: page.versions.into_iter().map(info).collect(),
+            trace: None,
+            versions,
             prefixes: page.prefixes,
             next_page_token: page
                 .next
@@ -176,8 +191,12 @@ impl VersionApi<'_> {
         let names = Vec::from_iter(keys.iter().map(|key| key.name.key.to_string()));
         let in_time =
             keys.into_iter().enumerate().take_while(|(at, _)| *at == 0 || began.elapsed() < PAGE_TIME);
-        let mut entries: Vec<_> =
+        let mut entries: Vec<Option<v1::list_trash_response::Entry>> =
             stream::iter(in_time).map(|(_, key)| entry(key)).buffered(READS).boxed().try_collect().await?;
+        let entry_bytes = entries.iter().map(|entry| entry.as_ref().map_or(0, |entry| entry.encoded_len()));
+        if let Some(last) = last_fitting(entry_bytes, &listing.prefixes) {
+            entries.truncate(last + 1);
+        }
         if entries.len() < names.len() {
             let last = &names[entries.len() - 1];
             listing.prefixes.retain(|prefix| prefix < last);
@@ -312,6 +331,14 @@ impl Picked {
 }
 
 impl Position {
+    fn of_version(listed: &ListedVersion) -> Self {
+        let version = match &listed.entry {
+            Some(entry) => VersionId::Numbered { epoch: 1, number: entry.number },
+            None => listed.id,
+        };
+        Self { after: listed.key.to_string(), version: Some(version) }
+    }
+
     pub(super) fn to_token(&self, bucket: &str, scope: &str, delimiter: &str) -> String {
         let version = self.version.map(|id| id.to_string()).unwrap_or_default();
         format!("{version}:{}", encode_page_token(bucket, scope, delimiter, &self.after))

@@ -19,6 +19,8 @@ use node_backend::deadline::DEADLINE_DEFAULT;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use crate::page_bytes::shorten_page;
+
 /// Heads and pages that a node reads at a time for all watches, and entries for one.
 const HEADS_MAX: usize = 64;
 const PAGES_MAX: usize = 8;
@@ -55,9 +57,9 @@ impl Reader {
             query.bucket(),
             objects.iter_mut().map(|(key, _, object)| (&*key, object)),
         );
-        *next = next_after.map(|after| query.continued(after));
-        let present =
+        let mut present =
             ListResponse { objects: infos_for(principal, objects), prefixes, ..ListResponse::default() };
+        *next = shorten_page(&mut present).or(next_after).map(|after| query.continued(after));
         Ok(WatchResponse { listed: next.is_none(), present: Some(present), ..WatchResponse::default() })
     }
 
