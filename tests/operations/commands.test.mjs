@@ -30,6 +30,18 @@ describe("commands", { concurrency: true }, () => {
     assert.match(metrics, /worker_running\{worker="record-repair"\} 0/);
   });
 
+  test("a mistyped variable is reported as ignored, and those that a command's help names are not", async (t) => {
+    const scope = Scope.of(t);
+    const { cli, url } = await Server.start(scope, "node");
+    const names = (await cli.run("mirror", "--help")).match(/HOLDFAST_\w+_TOKEN\b/g);
+    assert(names.includes("HOLDFAST_TO_TOKEN") && names.includes("HOLDFAST_FROM_TOKEN"));
+    const variables = Object.fromEntries([...names, "HOLDFAST_FORM_TOKEN"].map((name) => [name, "unused"]));
+    const status = scope.spawn("status", binary, ["cluster", "status", `--endpoint=${url}`], variables);
+    await status.exited;
+    const expected = 'the variable "HOLDFAST_FORM_TOKEN" is ignored: did you mean HOLDFAST_FROM_TOKEN?';
+    assert.deepEqual(status.stderr.match(/the variable .*/g), [expected]);
+  });
+
   test("bucket set prints what changed, and warns of likely mistakes", async (t) => {
     const scope = Scope.of(t);
     const { cli } = await Server.start(scope, "node", { secrets: await createSecrets(scope) });

@@ -8,10 +8,12 @@ use super::{RegistrySettings, Settings, SettingsInput};
 /// A smaller capacity most likely lacks its unit.
 const CAPACITY_BYTES_MIN: u64 = 1_000_000;
 /// The variables that the client commands read.
-const CLIENT_VARIABLES: [&str; 6] = [
+const CLIENT_VARIABLES: [&str; 8] = [
     "HOLDFAST_CA",
     "HOLDFAST_TOKEN",
     "HOLDFAST_TOKEN_FILE",
+    "HOLDFAST_FROM_TOKEN",
+    "HOLDFAST_TO_TOKEN",
     "HOLDFAST_ENDPOINT",
     "HOLDFAST_ENDPOINTS_ONLY",
     "HOLDFAST_PUBLIC_URL",
