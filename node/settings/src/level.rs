@@ -1,7 +1,9 @@
 //! Keeps the settings readable for every member during an upgrade.
 //!
-//! A node that meets an unknown setting refuses every bucket, because the setting may be a restriction. The names that the
-//! release `e7ac530` knows are frozen here, so any other one waits for feature level 3 without further code.
+//! A node that meets an unknown setting refuses every bucket, because the setting may be a restriction. The names that each
+//! release knows are frozen in [`names`], so any other one waits for the next feature level without further code.
+
+mod names;
 
 use holdfast_core::error::Error;
 use holdfast_core::feature_level::FeatureLevel;
@@ -9,137 +11,106 @@ use node_backend::request::invalid;
 use serde_json::Value;
 
 use crate::moment::has_unit;
+use names::{RELEASED, UNRELEASED};
 
-const OF_DOCUMENT: &[&str] = &["buckets", "keys", "issuers", "requests"];
-const OF_STORED_BUCKET: &[&str] = &["region", "attributes", "config", "created_unix_ms"];
-const OF_KEY: &[&str] = &["name", "role", "bucket", "prefix", "verbs", "created_unix_ms"];
-const OF_ISSUER: &[&str] = &["url", "audience", "jwks_url", "public_key", "secret", "algorithms"];
-const OF_CONFIG: &[&str] = &[
-    "public_read",
-    "public-read",
-    "cors_origins",
-    "cors-origins",
-    "max_size",
-    "max-size",
-    "types",
-    "quota",
-    "allow",
-];
-const OF_RULE: &[&str] =
-    &["prefix", "verbs", "anonymous", "issuer", "claims", "max_size", "max-size", "types", "quota"];
-const VERBS: &[&str] = &["read", "list", "create", "replace", "delete"];
-const SIZES: &[&str] = &["max_size", "max-size", "quota"];
-/// Each may be followed by `B`.
+/// The units of sizes, each of which may be followed by `B`. From level 3 their case does not matter.
 const UNITS: &[&str] = &["", "k", "K", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"];
+
+/// The highest level that a document needs, and the first name that needs it.
+struct Requirement {
+    level: FeatureLevel,
+    name: Option<String>,
+}
 
 /// Errors if a member at this level might not understand the document, as it would be stored.
 pub(crate) fn check_level(document: &Value, level: FeatureLevel) -> Result<(), Error> {
-    let (needed, known) = match level {
-        _ if level >= FeatureLevel::PINS => return Ok(()),
-        _ if let Some(name) = field_of_level_4(document) => (FeatureLevel::PINS, Err(name.to_owned())),
-        FeatureLevel::USAGE => (FeatureLevel::PINS, known_at_level_3(document)),
-        _ => (FeatureLevel::USAGE, known_at_level_2(document)),
-    };
-    known.map_err(|name| {
-        invalid(format!(
-            "{name:?} needs feature level {needed}, and the cluster is at {level}: upgrade every node first"
-        ))
+    let mut requirement = Requirement { level: level.max(FeatureLevel::HEADERS), name: None };
+    requirement.visit_table("document", document);
+    let Requirement { level: needed, name: Some(name) } = requirement else { return Ok(()) };
+    // Users know this field by the name of its option.
+    let name = if name == "expires_unix_ms" { "expires" } else { name.as_str() };
+    Err(invalid(format!(
+        "{name:?} needs feature level {needed}, and the cluster is at {level}: upgrade every node first"
+    )))
+}
+
+impl Requirement {
+    fn visit_table(&mut self, field: &str, table: &Value) {
+        let Some(table) = table.as_object().filter(|_| names_in(field).next().is_some()) else { return };
+        for name in table.keys() {
+            self.raise(level_of_name(field, name), name);
+        }
+        for (name, value) in table {
+            self.visit(name, value);
+        }
+    }
+
+    fn visit(&mut self, field: &str, value: &Value) {
+        match (field, value) {
+            (_, Value::Array(items)) => items.iter().for_each(|item| self.visit(field, item)),
+            ("buckets" | "keys" | "issuers" | "hooks", Value::Object(entries)) => {
+                entries.values().for_each(|entry| self.visit_table(field, entry));
+            }
+            ("config", Value::String(text)) => self.visit_table(field, &parse_config(text)),
+            ("verbs" | "role" | "kinds" | "format", Value::String(name)) => {
+                self.raise(level_of_name(field, name), name);
+            }
+            // A TOML date is a table with one text.
+            ("on", Value::Object(date)) => date.values().for_each(|text| self.visit(field, text)),
+            (_, Value::String(text)) => self.visit_spelling(field, text.trim()),
+            _ => self.visit_table(field, value),
+        }
+    }
+
+    /// Later releases accept more spellings of sizes, dates and durations.
+    fn visit_spelling(&mut self, field: &str, text: &str) {
+        match field.replace('-', "_").as_str() {
+            "max_size" | "quota" | "larger_than" | "smaller_than" => {
+                let unit = text.trim_start_matches(|letter: char| !letter.is_alphabetic());
+                let unit = unit.strip_suffix('B').unwrap_or(unit);
+                self.raise(level_of_unit(unit), unit);
+            }
+            "on" if text.len() != "2030-01-31".len() && humantime::parse_rfc3339(text).is_err() => {
+                self.raise(FeatureLevel::PINS, text);
+            }
+            "trash" | "retain" | "after" | "versions_after" | "uploads_after"
+                if has_unit(&text.to_lowercase(), "mo") =>
+            {
+                self.raise(FeatureLevel::PINS, text);
+            }
+            _ => {}
+        }
+    }
+
+    fn raise(&mut self, level: FeatureLevel, name: &str) {
+        if level > self.level {
+            *self = Self { level, name: Some(name.to_owned()) };
+        }
+    }
+}
+
+/// The released names that may occur in a field's value, with the level that added them.
+fn names_in(field: &str) -> impl Iterator<Item = (FeatureLevel, &'static [&'static str])> {
+    RELEASED.iter().flat_map(move |&(level, rows)| {
+        rows.iter().filter(move |(parent, _)| *parent == field).map(move |&(_, names)| (level, names))
     })
 }
 
-fn field_of_level_4(document: &Value) -> Option<&'static str> {
-    let mut keys = document["keys"].as_object().into_iter().flat_map(|keys| keys.values());
-    let of_verbs = |table: &Value| table["verbs"].as_array()?.contains(&"grant".into()).then_some("grant");
-    let mut configs =
-        document["buckets"].as_object().into_iter().flat_map(|buckets| buckets.values()).map(config_of);
-    let of_config = |config: Value| {
-        ["grants", "website"]
-            .into_iter()
-            .find(|name| config.get(name).is_some())
-            .or_else(|| config["allow"].as_array()?.iter().find_map(of_verbs))
-    };
-    let of_key = |key: &Value| {
-        key.get("expires_unix_ms")
-            .map(|_| "expires")
-            .or((key["role"] == "backup").then_some("backup"))
-            .or(of_verbs(key))
-            .or(["more_scopes", "iam"].into_iter().find(|name| key.get(name).is_some()))
-    };
-    keys.find_map(of_key)
-        .or_else(|| configs.find_map(of_config))
-        .or(["backups", "policies", "mirrors", "former_keys"]
-            .into_iter()
-            .find(|name| document.get(name).is_some()))
-        .or_else(|| {
-            document["hooks"].as_object()?.values().find_map(|hook| hook.get("target")).map(|_| "target")
-        })
+fn level_of_name(field: &str, name: &str) -> FeatureLevel {
+    names_in(field).find(|(_, names)| names.contains(&name)).map_or(UNRELEASED, |(level, _)| level)
 }
 
-/// Errors with the first duration or date whose spelling 0.2.0 refuses.
-fn known_at_level_3(document: &Value) -> Result<(), String> {
-    for bucket in document["buckets"].as_object().into_iter().flat_map(|buckets| buckets.values()) {
-        let config = config_of(bucket);
-        let tables =
-            [&config, &config["lock"]].into_iter().chain(config["expire"].as_array().into_iter().flatten());
-        for (name, value) in tables.filter_map(Value::as_object).flatten() {
-            // A TOML date is a table with one text.
-            let text = value
-                .as_str()
-                .or_else(|| value.as_object()?.values().next()?.as_str())
-                .unwrap_or_default()
-                .trim();
-            let is_new = match &**name {
-                "on" => {
-                    !value.is_null()
-                        && text.len() != "2030-01-31".len()
-                        && humantime::parse_rfc3339(text).is_err()
-                }
-                name => {
-                    (name == "trash" || name == "retain" || name.ends_with("after"))
-                        && has_unit(&text.to_lowercase(), "mo")
-                }
-            };
-            if is_new {
-                return Err(text.to_owned());
-            }
-        }
+fn level_of_unit(unit: &str) -> FeatureLevel {
+    if UNITS.contains(&unit) {
+        return FeatureLevel::HEADERS;
     }
-    Ok(())
+    let unit = unit.strip_suffix('b').unwrap_or(unit);
+    if UNITS.iter().any(|known| known.eq_ignore_ascii_case(unit)) { FeatureLevel::USAGE } else { UNRELEASED }
 }
 
-fn config_of(bucket: &Value) -> Value {
-    let text = bucket["config"].as_str().unwrap_or_default().trim_start_matches('\u{feff}');
+fn parse_config(text: &str) -> Value {
+    let text = text.trim_start_matches('\u{feff}');
     serde_json::from_str(text).or_else(|_| toml::from_str(text)).unwrap_or_default()
-}
-
-/// Errors with the first name that `e7ac530` does not know.
-fn known_at_level_2(document: &Value) -> Result<(), String> {
-    let entries = |name: &str| document[name].as_object().into_iter().flat_map(|entries| entries.values());
-    known(document, OF_DOCUMENT)?;
-    entries("keys").try_for_each(|key| known(key, OF_KEY))?;
-    entries("issuers").try_for_each(|issuer| known(issuer, OF_ISSUER))?;
-    for bucket in entries("buckets") {
-        known(bucket, OF_STORED_BUCKET)?;
-        let config = config_of(bucket);
-        known(&config, OF_CONFIG)?;
-        config["allow"].as_array().into_iter().flatten().try_for_each(|rule| known(rule, OF_RULE))?;
-    }
-    Ok(())
-}
-
-fn known(table: &Value, names: &[&str]) -> Result<(), String> {
-    let fields = table.as_object().into_iter().flat_map(|fields| fields.keys()).map(|name| (&**name, names));
-    let verbs =
-        table["verbs"].as_array().into_iter().flatten().filter_map(Value::as_str).map(|verb| (verb, VERBS));
-    let units = SIZES.iter().filter_map(|name| table[name].as_str()).map(|size| {
-        let unit = size.trim().trim_start_matches(|letter: char| !letter.is_alphabetic());
-        (unit.strip_suffix('B').unwrap_or(unit), UNITS)
-    });
-    fields
-        .chain(verbs)
-        .chain(units)
-        .find(|(name, known)| !known.contains(name))
-        .map_or(Ok(()), |(name, _)| Err(name.to_owned()))
 }
 
 #[cfg(test)]
@@ -182,14 +153,14 @@ mod tests {
     }
 
     #[test]
-    fn any_other_name_waits_for_level_3() {
+    fn the_names_of_0_2_0_wait_for_level_3() {
         for (document, name) in [
             (with_config("max_size = '10 mb'"), "mb"),
             (with_config("trash = '30d'"), "trash"),
             (with_config(&format!("{RULE}owner = true")), "owner"),
             (with_config(r#"{"allow": [{"prefix": "", "verbs": ["purge"]}]}"#), "purge"),
             (json!({ "keys": { "k": { "verbs": ["read", "history"] } } }), "history"),
-            (json!({ "issuers": { "i": { "leeway": 1 } } }), "leeway"),
+            (with_config("[[expire]]\ntags = { role = 'any' }"), "expire"),
             (json!({ "hooks": {} }), "hooks"),
         ] {
             let message = check_level(&document, FeatureLevel::HEADERS).unwrap_err().message;
@@ -216,5 +187,50 @@ mod tests {
                 "{config}"
             );
         }
+    }
+
+    #[test]
+    fn any_other_name_waits_for_the_unreleased_level() {
+        let tables = ["", "[[allow]]", "[lock]", "[[expire]]", "[grants]", "[grants.email]", "[website]"];
+        let configs = tables.map(|table| with_config(&format!("{table}\nfuture = 1")));
+        let others = [
+            json!({ "future": 1 }),
+            json!({ "buckets": { "b": { "future": 1 } } }),
+            json!({ "issuers": { "i": { "future": 1 } } }),
+            json!({ "former_keys": [{ "future": 1 }] }),
+            json!({ "keys": { "k": { "future": 1 } } }),
+            json!({ "keys": { "k": { "role": "future" } } }),
+            json!({ "keys": { "k": { "s3": { "future": 1 } } } }),
+            json!({ "keys": { "k": { "iam": { "future": 1 } } } }),
+            json!({ "keys": { "k": { "more_scopes": [{ "verbs": ["future"] }] } } }),
+            json!({ "hooks": { "h": { "future": 1 } } }),
+            json!({ "hooks": { "h": { "format": "future" } } }),
+            json!({ "hooks": { "h": { "seeds": { "future": 1 } } } }),
+            json!({ "hooks": { "h": { "filters": [{ "kinds": ["future"] }] } } }),
+            with_config("[[allow]]\nverbs = ['future']"),
+            with_config("quota = '1 future'"),
+        ];
+        for document in configs.iter().chain(&others) {
+            for &(level, _) in RELEASED {
+                let message = check_level(document, level).unwrap_err().message;
+                assert!(
+                    message.starts_with(&format!("\"future\" needs feature level {UNRELEASED}")),
+                    "{message}"
+                );
+            }
+            assert_eq!(check_level(document, UNRELEASED), Ok(()));
+        }
+    }
+
+    #[test]
+    fn merge_bases_wait_for_level_5() {
+        let document = json!({ "bases": { "any": {} } });
+        assert!(check_level(&document, FeatureLevel::PINS).is_err());
+        assert_eq!(check_level(&document, FeatureLevel::MERGE), Ok(()));
+    }
+
+    #[test]
+    fn only_the_newest_level_lacks_a_list() {
+        assert_eq!(UNRELEASED, FeatureLevel::SUPPORTED, "freeze the names of the last release");
     }
 }
