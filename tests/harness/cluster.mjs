@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { Cli } from "./cli.mjs";
 import { freePort } from "./ports.mjs";
 import { binary as testedBinary } from "./settings.mjs";
+import { slowDownIfChosen } from "./slow-node.mjs";
 import { untilServing, within } from "./wait.mjs";
 
 /** Starts three nodes and waits until all partitions are healthy. `flags` returns one node's additional flags. */
@@ -40,6 +41,7 @@ export class StorageNode {
   spawn(binary = testedBinary, ...flags) {
     const own = [`--data-dir=${this.folder}`, `--client-listen=${this.address}`, `--zone=${this.name}`];
     this.program = this.scope.spawn(this.name, binary, ["serve", ...own, ...this.flags, ...flags]);
+    slowDownIfChosen(this);
     return this.program;
   }
 

@@ -8,3 +8,6 @@ export const binary = resolve(process.env.HOLDFAST_NODE_BIN || fileURLToPath(new
 
 /** Whether to use the large sizes and counts. */
 export const full = process.env.HOLDFAST_FULL === "1";
+
+/** The seed of the pauses of one node in each cluster. Without it no node is slowed. */
+export const slowNodeSeed = process.env.HOLDFAST_SLOW_NODE;

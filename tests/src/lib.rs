@@ -11,3 +11,4 @@ pub mod node;
 pub mod place;
 pub mod ports;
 pub mod process;
+pub mod slow_node;

@@ -7,7 +7,7 @@ use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
 use crate::process::Process;
-use crate::{http, ports};
+use crate::{http, ports, slow_node};
 
 /// Where a node finds its registry.
 #[derive(Clone, Debug)]
@@ -118,7 +118,13 @@ impl Node {
     /// Starts it again after [`Node::kill`] or [`Node::stop`], on the same data and ports.
     pub fn restart(&mut self) -> io::Result<()> {
         assert!(self.process.is_none(), "the node is running already");
-        self.process = Some(Process::start("node", &mut self.options.command(), &self.options.log)?);
+        let process = Process::start("node", &mut self.options.command(), &self.options.log)?;
+        let name = self.options.data.file_name().unwrap_or_default().to_string_lossy();
+        if let Some(seed) = slow_node::seed_for(&name, self.options.bootstrap_nodes) {
+            eprintln!("{name} is slowed: {}={seed}", slow_node::SEED_VARIABLE);
+            process.slow_down(seed);
+        }
+        self.process = Some(process);
         Ok(())
     }
 

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::slow_node::{Pauser, State};
+
 /// How often a child that should end is looked at.
 const POLL: Duration = Duration::from_millis(5);
 
@@ -17,6 +19,7 @@ pub struct Process {
     name: String,
     child: Child,
     log: PathBuf,
+    pauser: Pauser,
 }
 
 impl Process {
@@ -30,7 +33,12 @@ impl Process {
         let child = command.stdin(Stdio::null()).stdout(out).stderr(errors).spawn().map_err(|error| {
             io::Error::new(error.kind(), format!("cannot start {name} ({command:?}): {error}"))
         })?;
-        Ok(Self { name: name.to_owned(), child, log: log.to_owned() })
+        Ok(Self { name: name.to_owned(), child, log: log.to_owned(), pauser: Pauser::default() })
+    }
+
+    /// Pauses the child at random from now on, except while it is frozen.
+    pub(crate) fn slow_down(&self, seed: String) {
+        self.pauser.begin(Pid::from_child(&self.child), seed);
     }
 
     /// Its process id.
@@ -40,21 +48,29 @@ impl Process {
 
     /// Its exit status, if it has ended.
     pub fn exited(&mut self) -> io::Result<Option<ExitStatus>> {
-        self.child.try_wait()
+        let mut state = self.pauser.state();
+        let status = self.child.try_wait()?;
+        if status.is_some() {
+            *state = State::Ended;
+        }
+        Ok(status)
     }
 
     /// SIGSTOP: it hangs, with its connections open.
     pub fn freeze(&self) -> io::Result<()> {
+        self.pauser.enter(State::Frozen);
         self.signal(Signal::STOP)
     }
 
     /// SIGCONT: ends a freeze.
     pub fn thaw(&self) -> io::Result<()> {
+        self.pauser.enter(State::Running);
         self.signal(Signal::CONT)
     }
 
     /// SIGKILL, also when it is frozen; returns when it is gone.
     pub fn kill(mut self) -> io::Result<()> {
+        self.pauser.enter(State::Ended);
         self.child.kill()?;
         self.child.wait().map(drop)
     }
@@ -69,7 +85,7 @@ impl Process {
     pub fn wait(&mut self, within: Duration) -> io::Result<ExitStatus> {
         let deadline = Instant::now() + within;
         loop {
-            if let Some(status) = self.child.try_wait()? {
+            if let Some(status) = self.exited()? {
                 return Ok(status);
             }
             if Instant::now() >= deadline {
@@ -93,6 +109,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
+        self.pauser.enter(State::Ended);
         // Both fail only when it is gone already.
         let _ = self.child.kill();
         let _ = self.child.wait();

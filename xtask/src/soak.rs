@@ -1,8 +1,10 @@
 //! `cargo xtask soak`: the tests that are too slow for the gate. The gate runs every test that no part claims.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::process::Command;
 
 use clap::ValueEnum;
+use holdfast_tests::slow_node::SEED_VARIABLE;
 
 use crate::build::run;
 use crate::install;
@@ -22,6 +24,8 @@ pub(crate) enum Part {
     Firefox,
     /// Browsers and the CLI on shaped links
     SlowLinks,
+    /// The gate's end-to-end tests, with one node of each cluster paused at random
+    SlowNode,
     /// One account floods a node while another works
     Floods,
     /// The largest model checks of `core`, and the store's crash sweeps at full size
@@ -105,6 +109,14 @@ impl Part {
             }
             Self::Variants | Self::Firefox | Self::SlowLinks | Self::Floods | Self::Upgrades => {
                 tests(&own, &[])
+            }
+            Self::SlowNode => {
+                let seed = std::env::var(SEED_VARIABLE)
+                    .unwrap_or_else(|_| RandomState::new().hash_one(0).to_string());
+                eprintln!("{SEED_VARIABLE}={seed}");
+                let filter = format!("{own} + (package(holdfast-tests) and {})", gate_filter());
+                // The gate's profile runs the tests side by side.
+                selection.run_tests("default", &filter, &[(SEED_VARIABLE, seed.as_str())], cases)
             }
             Self::Models => tests(&format!("{own} + package(node-storage)"), &[FULL]),
             Self::Seeds => tests(&format!("{own} + package(sim)"), &[FULL]),
