@@ -1,6 +1,6 @@
 apiVersion: v2
 name: holdfast
 description: The Holdfast object store, from one pod to a cluster with its own etcd
-version: 0.1.0
+version: 0.4.0
 # For the preStop sleep.
 kubeVersion: ">=1.30.0-0"
