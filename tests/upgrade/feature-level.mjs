@@ -11,7 +11,7 @@ const HEADERS = { "cache-control": "max-age=60", "content-disposition": 'attachm
 /** One stored inline, one in chunks. */
 const OBJECTS = [1_000, 3_000_000].map((size) => ({ key: `with-headers-${size}`, body: randomBytes(size) }));
 
-export const CURRENT_LEVEL = 4;
+export const CURRENT_LEVEL = 5;
 export const JOIN_DELAY_S = 1;
 /** Many times the join delay: a node that was going to be admitted would have been. */
 const JOIN_WATCH_S = 15 * JOIN_DELAY_S;

@@ -2,7 +2,7 @@
 //!
 //! `format-5.tar.xz` was written by `29ac221`, `format-7.tar.xz` by `e7ac530` and `format-8.tar.xz` by `f72ff34d`. All ended
 //! with `kill -9`. Their `objects.json` has null for deleted objects. The last two are secured with secrets made for them,
-//! and their `access.json` lists the expected answers.
+//! and their `access.json` lists the expected answers. `tests/released/folders.test.mjs` opens the folders of 0.3.0.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -264,8 +264,8 @@ fn format_7_opens_with_every_object_and_the_same_access() {
         );
         assert!(nodes.iter().all(|node| has_level(node, "format: 7") && has_level(node, "level: 2")));
         nodes.push(sample.start(2));
-        until("all folders record level 4", READY_MAX, async || {
-            nodes.iter().all(|node| has_level(node, "format: 8") && has_level(node, "level: 4"))
+        until("all folders record level 5", READY_MAX, async || {
+            nodes.iter().all(|node| has_level(node, "format: 8") && has_level(node, "level: 5"))
         })
         .await;
         check_usage().await;
@@ -290,8 +290,8 @@ fn format_5_opens_with_every_object_and_is_migrated() {
         ask(&nodes[0], "PUT", "/o/new/k", &[("cache-control", "no-cache")], b"x").status == 200
     }));
     nodes.push(start(2));
-    play(until("all folders record level 4", READY_MAX, async || {
-        nodes.iter().all(|node| has_level(node, "level: 4"))
+    play(until("all folders record level 5", READY_MAX, async || {
+        nodes.iter().all(|node| has_level(node, "level: 5"))
     }));
     run(Command::new(&binary).args(["cluster", "wait", "--nodes", "3", "--endpoint", &nodes[0].url()]));
     assert_eq!(put_with_headers(&nodes[0]).status, 200);
