@@ -1,6 +1,6 @@
-//! The public names of the releases up to 0.2.0 (`f72ff34d`). This file stops compiling if one of them goes, or if an
+//! The public names of the releases up to 0.3.0 (`82564f5b`). This file stops compiling if one of them goes, or if an
 //! exhaustive type gains, loses or changes a field, a variant or a required method. Never edit it to pass: put new data
-//! into a new, non-exhaustive type.
+//! into a new, non-exhaustive type. `MirrorCalls` is hidden, and is not a stable interface.
 
 #![allow(dead_code, unused_imports, reason = "compiling it is the check")]
 
@@ -204,6 +204,49 @@ members! {
     Version { to_text }
     Watcher { changes entries next }
 }
+
+// Release 0.3.0 added the following names.
+
+structs! {
+    KeyDetails { more_scopes: Vec<KeyScope>, policies: Vec<String>, parent: String, disabled: bool }
+    KeyScope { bucket: String, prefix: String, verbs: Vec<String> }
+}
+
+type StaticKeyOptions = KeyOptions<'static>;
+
+fields! {
+    EtcdMember { url: String, healthy: bool, certificate_expires_unix_ms: Option<u64> }
+    FindOptions { sort: Sort, limit: Option<u32>, name: String }
+    FolderOptions { list: bool, expires_in: Option<Duration> }
+    Found { objects: Vec<Details>, complete: bool }
+    Grant { id: String, path: String, role: Role, to: Option<Recipient>, issuer: String, creator: String,
+        creator_email: Option<String>, accepted_email: Option<String>, created_unix_ms: u64,
+        expires_unix_ms: Option<u64>, pinned: bool, invitation: Option<String> }
+    GrantOptions { to: Option<Recipient>, role: Role, expires_in: Option<Duration>, pin: Option<Version>,
+        issuer: Option<String> }
+    Health { warnings: Vec<String>, partitions_at_risk: BTreeMap<String, u32>, disks: BTreeMap<String, Option<String>>,
+        etcd_members: Vec<EtcdMember>, encrypted: Vec<NodeId>, data_keys: BTreeMap<NodeId, Vec<String>> }
+    ShareLink { pinned: bool, folder: bool, lists: bool }
+    StaticKeyOptions { imported: Option<(&str, &str)>, expires_unix_ms: Option<u64>, more_scopes: Vec<KeyScope> }
+    WhoAmI { kind: String, owner: Option<String>, issuer: Option<String>, user: Option<String>, email: Option<String>,
+        groups: Vec<Recipient>, expires_unix_ms: Option<u64>, enforced: bool }
+    WorkerStatus { name: String, ended: bool, steps: u64, last_step: Option<(String, u64)> }
+}
+
+members! {
+    Client { accept_grant all_shares cluster_health cluster_status_with_warnings create_expiring_key create_key_with
+        explain_grant export_grants find grant grants import_grants key_details key_expiries received_grants
+        record_backup revoke_grant share_folder through whoami workers }
+    FindOptions { limit name sort }
+    GrantOptions { invitation to }
+    Recipient { Email User }
+    Role { Editor Viewer name verbs }
+    ShareOptions { pinned }
+    Signer { folder_url }
+    Sort { Key Newest name }
+}
+
+const _: fn(String, String) -> Recipient = |claim, value| Recipient::Group { claim, value };
 
 /// Generic functions cannot be named without a call.
 async fn generic(client: Client, connect: Arc<dyn Connect>, _: NodeChannel, _: &dyn Io) -> Result<(), Error> {

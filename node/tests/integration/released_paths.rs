@@ -1,4 +1,4 @@
-//! Every public path of the releases up to 0.2.0 (`f72ff34d`). This file stops compiling if one of them goes.
+//! Every public path of the releases up to 0.3.0 (`82564f5b`). This file stops compiling if one of them goes.
 
 #![allow(unused_imports, reason = "importing them is the check")]
 
@@ -63,4 +63,19 @@ paths! {
         ScanPage ScanStart Space Store StoreError StoreOptions StoreStats Tombstone TombstonePage is_guarded raise_level
         stored_level }
     node::uploads { Footer LargeBody Proved UploadError Uploads }
+}
+
+// Release 0.3.0 added these.
+paths! {
+    node::config { MachineSettings MinioServer read_keys }
+    node::env { Roster WorkerStatus }
+    node::env::buggify { Mishap install mishap }
+    node::env::real { SharedPort create_private_files open_folder_warning }
+    node::host { Host }
+    node::metrics { InFlight Membership MethodMetrics MetricsGroup }
+    node::objects { AdminOrigins BUILT_IN_POLICIES Document EngineCalls Grants HookTarget HookTargets Resources Site
+        StoredKey TemporaryKey UrlRead iam moment with_operations with_website }
+    node::page { Files answer has install }
+    node::store { copy_identity end_rotation }
+    node::uploads { Part }
 }
