@@ -13,7 +13,7 @@ import { API, SignatureKind, SymbolFlags } from "typescript/unstable/sync";
 const PACKAGE = fileURLToPath(new URL("..", import.meta.url));
 const isOurs = (declaration) => declaration?.path.toLowerCase().startsWith(join(PACKAGE, "dist/").toLowerCase());
 
-/** The package as a graph. A node has a `members` map from names to nodes, and may have a `label`. */
+/** The package as a graph. A node has a `members` map from names to nodes, the names of its `required` fields, and may have a `label`. */
 export function readNames() {
   const api = new API({ cwd: PACKAGE });
   try {
@@ -31,7 +31,7 @@ export function readNames() {
   }
 }
 
-const nodeOf = (members, label) => ({ members: new Map(members), label });
+const nodeOf = (members, label) => ({ members: new Map(members), required: [], label });
 
 /** Parsed, because Node.js cannot import every entry. */
 function exportsOf(path) {
@@ -75,6 +75,7 @@ class Types {
     if (this.#nodes.has(key)) return this.#nodes.get(key);
     const literals = parts.filter((part) => part.isStringLiteralType()).map(({ value }) => [`"${encodeURI(value)}"`, nodeOf([])]);
     const node = nodeOf(literals, (types[0].getAliasSymbol() ?? parts[0]?.getSymbol())?.name.replace(/^(__.*|Omit|Pick)$/, ""));
+    node.required = parts.flatMap((part) => this.#required(part));
     // Before its fields, which may refer to it.
     this.#nodes.set(key, node);
     const fields = parts.flatMap((part) => this.#fields(part)).map((field) => [field.name, this.#checker.getTypeOfSymbol(field)]);
@@ -93,6 +94,12 @@ class Types {
   #fields(type) {
     const isPublic = ({ name, declarations }) => !/[#@]|^prototype$/.test(name) && (declarations.length === 0 || declarations.some(isOurs));
     return type.isObjectType() ? this.#checker.getPropertiesOfType(type).filter(isPublic) : [];
+  }
+
+  /** The fields that a literal of this type must have. Only the package makes instances of classes, and objects with methods. */
+  #required(type) {
+    if (type.getSymbol()?.flags & SymbolFlags.Class) return [];
+    return this.#fields(type).filter(({ flags }) => !(flags & (SymbolFlags.Optional | SymbolFlags.Method))).map(({ name }) => name);
   }
 
   #signatures(type) {

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Admin, type AdminOptions, histogramQuantile, parseMetrics, usage } from "./admin.js";
+import { Admin, type AdminOptions, histogramQuantile, type KeyRequest, parseMetrics, usage } from "./admin.js";
 import { CONTENT_TYPE, frame } from "./grpc-web.js";
-import { encode, type Field } from "./protobuf.js";
+import { encode, type Field, Message } from "./protobuf.js";
 import "./virtual-clock.js";
 
 const [A, B] = ["https://a.test", "https://b.test"];
@@ -76,6 +76,50 @@ test("scopes that are malformed, or that a node would ignore, create no key", as
     await assert.rejects(admin.createKey({ ...key, scopes: scopes as never }), { code: "invalid" });
   }
   assert.equal(requests.length, 1);
+});
+
+const READER: Field[] = [[3, "data"], [4, "media"], [5, "a/"], [6, "read"], [6, "list"]];
+const SECOND_SCOPE = encode([[1, "logs"], [3, "delete"]]);
+
+/** What is left of a listed key without the fields that a node assigns. */
+async function restOfListed(key: Field[], ...details: Field[]) {
+  const { admin } = scripted([reply([1, encode([[1, "id"], [2, "shop"], ...key])], [4, encode([[1, "id"], [2, encode(details)]])])]);
+  const { id: _id, accessKeyId: _accessKeyId, created: _created, ...rest } = (await admin.listKeys())[0] ?? assert.fail();
+  return rest;
+}
+
+/** The encoded key and further scopes that `createKey` sends. */
+async function sentFor(key: KeyRequest): Promise<Uint8Array[]> {
+  const { admin, requests } = scripted([reply([16, 4]), reply()]);
+  await admin.createKey(key);
+  const sent = new Message(new Uint8Array(await (requests.at(-1) ?? assert.fail()).arrayBuffer()).subarray(5));
+  return [...sent.repeated(2), ...sent.repeated(4)];
+}
+
+test("the rest of a listed key creates a key with the same rights", async () => {
+  assert.deepEqual(await sentFor(await restOfListed([[3, "admin"]])), [encode([[2, "shop"], [3, "admin"]])]);
+  assert.deepEqual(await sentFor(await restOfListed(READER)), [encode([[2, "shop"], ...READER])]);
+  assert.deepEqual(await sentFor(await restOfListed(READER, [1, SECOND_SCOPE])), [encode([[2, "shop"], ...READER]), SECOND_SCOPE]);
+});
+
+test("an edit that narrows a listed key applies or is refused", async () => {
+  const key = await restOfListed(READER);
+  const narrower = { bucket: "media", prefix: "a/b/", verbs: ["read"] } as const;
+  assert.deepEqual(await sentFor({ ...key, ...narrower }), await sentFor({ name: "shop", ...narrower }));
+  const ambiguous = [
+    { ...key, scopes: [] },
+    { ...key, scopes: [{ bucket: "media", verbs: narrower.verbs }] },
+    { ...key, scopes: [{ bucket: "media", prefix: narrower.prefix }] },
+    { ...key, scopes: [{ bucket: "logs" }] },
+    { ...(await restOfListed(READER, [1, SECOND_SCOPE])), ...narrower },
+  ];
+  for (const edited of ambiguous) await assert.rejects(sentFor(edited), { code: "invalid", message: /scopes/ });
+});
+
+test("a listed key is not copied without its policies, its parent or being disabled", async () => {
+  await assert.rejects(sentFor(await restOfListed(READER, [2, "readonly"])), { code: "invalid", message: /with policies/ });
+  await assert.rejects(sentFor(await restOfListed(READER, [3, "root"])), { code: "invalid", message: /with a parent/ });
+  await assert.rejects(sentFor(await restOfListed(READER, [4, 1])), { code: "invalid", message: /created disabled/ });
 });
 
 test("a status has its machine, unless the node is older", async () => {

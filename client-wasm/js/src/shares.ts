@@ -7,7 +7,7 @@ import type { ObjectUrls } from "./object-urls.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { run } from "./run.js";
 import { folderOf, parametersOf, queryOf, resolved } from "./url-query.js";
-import type { FolderShareOptions, ObjectRef, ShareLink, ShareOptions } from "./url-types.js";
+import type { FolderShareOptions, IssuedShareLink, ObjectRef, ShareOptions } from "./url-types.js";
 import { check, shown, text } from "./words.js";
 
 /** The nodes' limit: ten years. */
@@ -15,7 +15,7 @@ const EXPIRES_DAYS_MAX = 3_653;
 /** Delays hedging: of two requests that revoke one link, the second finds none. */
 const REVOKE_WORK_MS = 1_500;
 
-export async function createShare(client: Client, urls: ObjectUrls, object: ObjectRef, options: ShareOptions, limits: Limits): Promise<ShareLink> {
+export async function createShare(client: Client, urls: ObjectUrls, object: ObjectRef, options: ShareOptions, limits: Limits): Promise<IssuedShareLink> {
   const { expiresIn, version: given, ...rest } = options;
   const [key, wanted] = resolved(object, given == null ? rest : { ...rest, version: given });
   const { version, ...image } = parametersOf(wanted);
@@ -28,7 +28,7 @@ export async function createShare(client: Client, urls: ObjectUrls, object: Obje
   return linkOf(urls, await call(client, urls.bucket, key, "Create", fields, limits));
 }
 
-export async function createFolderShare(client: Client, urls: ObjectUrls, prefix: string, options: FolderShareOptions, limits: Limits): Promise<ShareLink> {
+export async function createFolderShare(client: Client, urls: ObjectUrls, prefix: string, options: FolderShareOptions, limits: Limits): Promise<IssuedShareLink> {
   const { expiresIn, list = false } = options;
   check(typeof list === "boolean", `list must be true or false, not ${shown(list)}`);
   const fields: Field[] = [
@@ -38,8 +38,8 @@ export async function createFolderShare(client: Client, urls: ObjectUrls, prefix
   return linkOf(urls, await call(client, urls.bucket, "", "CreateFolder", fields, limits));
 }
 
-export async function listShares(client: Client, urls: ObjectUrls, method: "List" | "ListAll", prefix: string, limits: Limits): Promise<ShareLink[]> {
-  const links: ShareLink[] = [];
+export async function listShares(client: Client, urls: ObjectUrls, method: "List" | "ListAll", prefix: string, limits: Limits): Promise<IssuedShareLink[]> {
+  const links: IssuedShareLink[] = [];
   let pageToken = "";
   do {
     const page = await call(client, urls.bucket, "", method, [[1, urls.bucket], [2, text(prefix, "the prefix")], [3, pageToken]], limits);
@@ -60,7 +60,7 @@ function call(client: Client, bucket: string, key: string, method: string, field
   return run(client, { path: `holdfast.v1.Shares/${method}`, bucket, key, workMs, encode: () => request, read: (message) => new Message(message) }, limits);
 }
 
-function linkOf(urls: ObjectUrls, share: Message): ShareLink {
+function linkOf(urls: ObjectUrls, share: Message): IssuedShareLink {
   const [key, version, token, expiresMs] = [share.text(2), share.text(3), share.text(4), share.number(7)];
   const [creator, folder] = [share.text(5), share.number(10) === 1];
   // A token covers the version. An open cluster gives neither a token nor a creator.

@@ -53,7 +53,7 @@ export interface Signer {
   renew(): Promise<void>;
 }
 
-/** A URL that reads one object or folder until it expires or is revoked. */
+/** A URL that reads one object or folder until it expires or is revoked. The package returns an {@link IssuedShareLink}. */
 export interface ShareLink {
   /** For `revoke`. It is not secret. */
   readonly id: string;
@@ -61,11 +61,11 @@ export interface ShareLink {
   /** The only version that it reads. Undefined: it is pinned, or follows the key. */
   readonly version: string | undefined;
   /** It reads the key only while that has the bytes that were shared. */
-  readonly pinned: boolean;
+  readonly pinned?: boolean;
   /** `key` is a prefix, and `url` ends with `/`. */
-  readonly folder: boolean;
+  readonly folder?: boolean;
   /** A folder's URL gives a listing. */
-  readonly lists: boolean;
+  readonly lists?: boolean;
   /** Empty for another user's link from `listAll`. */
   readonly url: string;
   /** `user:ISSUER:SUBJECT`, `key:ID` or `root`. Undefined on an open cluster. */
@@ -73,6 +73,13 @@ export interface ShareLink {
   readonly created: Date;
   /** Null: never. */
   readonly expires: Date | null;
+}
+
+/** A link that was created or listed. It has every field. */
+export interface IssuedShareLink extends ShareLink {
+  readonly pinned: boolean;
+  readonly folder: boolean;
+  readonly lists: boolean;
 }
 
 /** Options of `shares.create`. With image options the link reads only that variant. */
@@ -95,13 +102,13 @@ export interface Shares {
    * An object's link is pinned to its bytes. A key's link reads whatever is stored there later, even another user's file.
    * Needs the verbs `read` and `share` on the key. Rejects with `NotFoundError` if there is no such object or version.
    */
-  create(object: ObjectRef, options?: ShareOptions): Promise<ShareLink>;
+  create(object: ObjectRef, options?: ShareOptions): Promise<IssuedShareLink>;
   /** A link to everything under `prefix`, which ends with `/`, including later uploads. Append the rest of a key to its URL. */
-  createFolder(prefix: string, options?: FolderShareOptions): Promise<ShareLink>;
+  createFolder(prefix: string, options?: FolderShareOptions): Promise<IssuedShareLink>;
   /** The caller's own links to keys that begin with `prefix`, newest first. An admin key gets everybody's. */
-  list(prefix?: string, options?: CallOptions): Promise<ShareLink[]>;
+  list(prefix?: string, options?: CallOptions): Promise<IssuedShareLink[]>;
   /** Everybody's links, newest first. Needs `grant` on the prefix. Those of others can be revoked, but have no URL. */
-  listAll(prefix?: string, options?: CallOptions): Promise<ShareLink[]>;
+  listAll(prefix?: string, options?: CallOptions): Promise<IssuedShareLink[]>;
   /** False if there was no such link, perhaps because an earlier attempt of this call revoked it. */
   revoke(id: string, options?: CallOptions): Promise<boolean>;
 }

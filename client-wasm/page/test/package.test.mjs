@@ -68,6 +68,17 @@ test("the package on a secured node", async (t) => {
     await assert.rejects(backup.delete("taken"), { code: "forbidden" });
   });
 
+  await t.test("a listed key is copied with its role, scopes and expiry", async () => {
+    const admin = new Admin({ endpoints: node.url, token });
+    const listed = async () => (await admin.listKeys()).map(({ id: _id, accessKeyId: _accessKeyId, created: _created, ...rest }) => rest);
+    await admin.createKey({ name: "shop", scopes: [{ bucket: "photos", verbs: ["read"] }, { bucket: "logs", prefix: "shop/" }] });
+    for (const key of await listed()) {
+      const copy = { ...key, name: `${key.name}-copy` };
+      await admin.createKey(copy);
+      assert.deepEqual((await listed()).find(({ name }) => name === copy.name), copy);
+    }
+  });
+
   await t.test("endpoints may have a capital scheme, a final slash, commas and empty entries", async () => {
     const typed = `${node.url.toUpperCase()}/`;
     for (const endpoints of [typed, `${typed},`, `${typed}, ${node.url},,`, [typed, "", " "]]) {

@@ -5,7 +5,7 @@ import { Hooks } from "../generated/holdfast/v1/hooks_pb.js";
 import { Usage } from "../generated/holdfast/v1/usage_pb.js";
 import { Versions } from "../generated/holdfast/v1/versions_pb.js";
 import { bytesOf, hexOf } from "../hex.js";
-import { list, text, texts, unixMs, unsigned } from "./arguments.js";
+import { list, text, texts, unsigned } from "./arguments.js";
 import { Connection } from "./connection.js";
 import { DeliveryQueue } from "./delivery-queue.js";
 import { AdminError } from "./error.js";
@@ -22,10 +22,10 @@ import type {
   HookRequest,
   SavedHook,
 } from "./hook-types.js";
+import { keyFields } from "./key-request.js";
 import { parseMetrics, type Sample } from "./metrics.js";
 import { issuersOf, keysOf, planOf, scrubOf, statusOf, uploadsOf } from "./replies.js";
 import type {
-  AccessKey,
   AdminCallOptions,
   AdminOptions,
   CreatedKey,
@@ -38,15 +38,14 @@ import type {
   IssuerRequest,
   KeyImport,
   KeyRequest,
-  KeyScope,
   LayoutChange,
   LayoutPlan,
+  ListedKey,
   OpenUpload,
   ScrubStatus,
   UploadList,
 } from "./types.js";
 
-const ALL_VERBS = ["read", "list", "create", "replace", "delete"] as const;
 /** How long a node waits for a webhook's receiver. */
 const RECEIVER_TIMEOUT_MS = 15_000;
 const KEY_OPTIONS_FEATURE_LEVEL = 4;
@@ -72,12 +71,13 @@ export class Admin {
     return parseMetrics(await this.#connection.metrics(url, options));
   }
 
-  async listKeys(options?: AdminCallOptions): Promise<AccessKey[]> {
+  async listKeys(options?: AdminCallOptions): Promise<ListedKey[]> {
     return keysOf(await this.#connection.call("read", Access.method.listKeys, {}, options));
   }
 
+  /** Also takes an entry of {@link listKeys} without its `id`, `accessKeyId` and `created`, unless `mc admin` manages that key. */
   async createKey(key: KeyRequest, options?: AdminCallOptions): Promise<CreatedKey> {
-    const request = keyRequest(key);
+    const request = { requestId: requestId(), ...keyFields(key) };
     await this.#checkFeatureLevel(request, options);
     const reply = await this.#connection.call("change", Access.method.createKey, request, options);
     return { id: reply.id, token: reply.token };
@@ -85,14 +85,14 @@ export class Admin {
 
   /** Keeps an app's S3 credentials. Importing the same key again changes nothing. Needs feature level 3. */
   async importKey({ accessKeyId, secretAccessKey, ...key }: KeyImport, options?: AdminCallOptions): Promise<CreatedKey> {
-    const request = { ...keyRequest(key), ...texts({ accessKeyId, secretAccessKey }) };
+    const request = { requestId: requestId(), ...keyFields(key), ...texts({ accessKeyId, secretAccessKey }) };
     await this.#checkFeatureLevel(request, options);
     const reply = await this.#connection.call("change", Access.method.importKey, request, options);
     return { id: reply.id, token: reply.token };
   }
 
   /** An older node would create a key that lasts forever, and has only its first scope. */
-  async #checkFeatureLevel({ expiresUnixMs, moreScopes }: ReturnType<typeof keyRequest>, options?: AdminCallOptions): Promise<void> {
+  async #checkFeatureLevel({ expiresUnixMs, moreScopes }: ReturnType<typeof keyFields>, options?: AdminCallOptions): Promise<void> {
     if (!expiresUnixMs && moreScopes.length === 0) return;
     const { featureLevel } = await this.#connection.call("read", Cluster.method.status, {}, options);
     if (featureLevel < KEY_OPTIONS_FEATURE_LEVEL)
@@ -259,25 +259,6 @@ export class Admin {
     const request = { id: new DataView(bytesOf(id).buffer).getBigUint64(0, true) };
     return scrubOf(id, await this.#connection.call("read", Cluster.method.scrub, request, options));
   }
-}
-
-function keyRequest({ name, role = "data", expires, scopes, ...own }: KeyRequest) {
-  const { bucket = "", verbs = role === "data" ? ALL_VERBS : [] } = own;
-  const single = scopeFields({ ...own, bucket, verbs }, "a key");
-  if (scopes !== undefined) {
-    if (!Array.isArray(scopes) || scopes.length === 0) throw new AdminError("invalid", "scopes must be an array of at least one scope");
-    if (Object.values(own).some((value) => value !== undefined)) throw new AdminError("invalid", "give either scopes, or bucket, prefix and verbs");
-  }
-  const [first = single, ...moreScopes] = Array.from(scopes ?? [], (scope) => scopeFields({ ...scope }, "a scope"));
-  const expiresUnixMs = expires === undefined ? 0n : unixMs(expires, "expires");
-  return { requestId: requestId(), key: { ...texts({ name, role }), ...first }, expiresUnixMs, moreScopes };
-}
-
-function scopeFields({ bucket, prefix = "", verbs = ALL_VERBS, ...rest }: KeyScope, subject: string) {
-  // Ignoring a misspelt field would widen access.
-  const [unknown] = Object.keys(rest);
-  if (unknown !== undefined) throw new AdminError("invalid", `${subject} has no field "${unknown}"`);
-  return { ...texts({ bucket, prefix }), verbs: list(verbs, "verbs") };
 }
 
 function layoutFields({ drain = [], undrain = [], replication = 0, shareZones }: LayoutChange) {

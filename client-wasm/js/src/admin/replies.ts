@@ -84,7 +84,7 @@ export function scrubOf(id: string, scrub: wire.ScrubResponse): api.ScrubStatus 
   return { id, sound: scrub.sound, unhealthyPartitions: scrub.notWhole, nodes };
 }
 
-export function keysOf({ keys, importedIds, expiresUnixMs, details }: ListKeysResponse): api.AccessKey[] {
+export function keysOf({ keys, importedIds, expiresUnixMs, details }: ListKeysResponse): api.ListedKey[] {
   return keys.map((key) => {
     const { moreScopes = [], policies = [], parent, disabled = false } = details[key.id] ?? {};
     return {

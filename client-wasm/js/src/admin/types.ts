@@ -28,7 +28,10 @@ export interface KeyRequest {
   readonly bucket?: string;
   readonly prefix?: string;
   readonly verbs?: readonly Verb[];
-  /** In place of `bucket`, `prefix` and `verbs`: 1 to 100, of which a request needs one. Several need feature level 4. */
+  /**
+   * In place of `bucket`, `prefix` and `verbs`: 1 to 100, of which a request needs one. Several need feature level 4.
+   * If those fields are given too, they must repeat the first scope, or narrow the only one.
+   */
   readonly scopes?: readonly KeyScope[];
   /** When the key, its signed URLs and its share links stop working. Default: never. Needs feature level 4. */
   readonly expires?: Date | undefined;
@@ -72,7 +75,8 @@ export interface Issuer extends Required<Omit<IssuerRequest, "secret">> {
   readonly hasSecret: boolean;
 }
 
-export interface AccessKey extends Required<Omit<KeyRequest, "expires">> {
+/** An access key without its secret. The package returns a {@link ListedKey}, which has fewer optional fields. */
+export interface AccessKey extends Required<Omit<KeyRequest, "expires" | "scopes">> {
   readonly id: string;
   /** For S3: the imported ID, or else `id`. */
   readonly accessKeyId: string;
@@ -80,12 +84,19 @@ export interface AccessKey extends Required<Omit<KeyRequest, "expires">> {
   /** Absent if it never expires. An expired key is listed until it is revoked. */
   readonly expires?: Date;
   /** The first is also in `bucket`, `prefix` and `verbs`. Other roles than `data`, and the keys of `mc admin`, have none. */
-  readonly scopes: readonly Required<KeyScope>[];
+  readonly scopes?: readonly Required<KeyScope>[];
   /** Attached with `mc admin`. `(inline)` is a service account's own, which narrows its parent's rights. */
-  readonly policies: readonly string[];
+  readonly policies?: readonly string[];
   /** Of a service account: the `id` of its user's key, or `root`. */
   readonly parent?: string;
   /** By `mc admin`. A service account also stops working while its parent is disabled. */
+  readonly disabled?: boolean;
+}
+
+/** An entry of `listKeys`. */
+export interface ListedKey extends AccessKey {
+  readonly scopes: readonly Required<KeyScope>[];
+  readonly policies: readonly string[];
   readonly disabled: boolean;
 }
 

@@ -4,7 +4,7 @@ import type { PrefixUsage } from "../access-types.js";
 import type { StoreError } from "../errors.js";
 import type { Grant, Grants } from "../grant-types.js";
 import type { ObjectInfo, PutOptions } from "../types.js";
-import type { ImageOptions, ShareLink, Shares, Signer, SignerOptions } from "../url-types.js";
+import type { ImageOptions, IssuedShareLink, Shares, Signer, SignerOptions } from "../url-types.js";
 import type { Trash, TrashEntry, VersionInfo, Versions } from "../version-types.js";
 
 /** Equal objects stay in key order. Define a function outside the component, or every render sorts again. */
@@ -140,7 +140,7 @@ export interface ReceivedGrantsState extends ListState, Pick<Grants, "accept"> {
 /** The result of `useShareLinks`. */
 export interface ShareLinksState extends ListState, Pick<Shares, "create" | "createFolder" | "revoke"> {
   /** Newest first. */
-  readonly links: readonly ShareLink[];
+  readonly links: readonly IssuedShareLink[];
 }
 
 /** Options of `useTrash` and `useVersions`. */

@@ -1,5 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
-import type { AccessKey, CreatedKey } from "holdfast/admin";
+import type { CreatedKey, ListedKey } from "holdfast/admin";
 import { KeyRound, Plus } from "lucide-react";
 import { useState } from "react";
 import { useSession } from "../session/session.js";
@@ -17,7 +17,7 @@ export function KeysView() {
   const query = useQuery({ queryKey: ["keys"], queryFn: ({ signal }) => admin.listKeys({ signal }) });
   const [isCreating, setCreating] = useState(false);
   const [created, setCreated] = useState<CreatedKey>();
-  const [revoking, setRevoking] = useState<AccessKey>();
+  const [revoking, setRevoking] = useState<ListedKey>();
   const onCreated = (key: CreatedKey) => {
     setCreated(key);
     void query.refetch();
@@ -90,7 +90,7 @@ export function KeysView() {
 }
 
 /** `user` is the parent of a service account, unless that is the root user. */
-function Rights({ of: { role, scopes, policies, parent, disabled }, user }: { of: AccessKey; user: AccessKey | undefined }) {
+function Rights({ of: { role, scopes, policies, parent, disabled }, user }: { of: ListedKey; user: ListedKey | undefined }) {
   return (
     <>
       {role !== "data" && <div>{SCOPES[role]}</div>}
