@@ -57,7 +57,7 @@ const SUITES: &[(&str, &[&str])] = &[
     ("sim/report-check/", &["failure_report::"]),
     ("tests/browser/exchange", &["browser_and_cli::"]),
     ("tests/browser/large", &["large_in_browser::"]),
-    ("tests/released/", &["released_data::"]),
+    ("tests/released/", &["released_data::", "tests/released/"]),
 ];
 
 /// Crates that the integration tests of `node` cover, and the modules that do.
