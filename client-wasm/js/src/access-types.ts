@@ -158,6 +158,8 @@ export interface BucketInfo {
   readonly config: string;
   /** Null: it was never created, and exists because it holds objects. */
   readonly created: Date | null;
+  /** True if only a mirror writes to the bucket. Absent otherwise, and from nodes older than 0.4. */
+  readonly standby?: boolean;
 }
 
 /** What new settings did, in sentences for people. Both lists are empty from nodes older than 0.2, and may be after a retry. */

@@ -19,7 +19,7 @@ export function listBuckets(client: Client, limits: Limits): Promise<BucketInfo[
     bucket: "",
     key: "",
     encode: () => [],
-    read: (message) => new Message(message).repeated(1).map(bucketOf),
+    read: (message) => bucketsIn(new Message(message)),
   }, limits);
 }
 
@@ -31,6 +31,11 @@ export async function putBucket(client: Client, name: string, config: string, cr
 
 export async function deleteBucket(client: Client, name: string, limits: Limits): Promise<void> {
   await change(client, "DeleteBucket", name, [], limits);
+}
+
+function bucketsIn(reply: Message): BucketInfo[] {
+  const standbys = new Set(reply.texts(2));
+  return reply.repeated(1).map(bucketOf).map((bucket) => (standbys.has(bucket.name) ? { ...bucket, standby: true } : bucket));
 }
 
 function bucketOf(bytes: Uint8Array): BucketInfo {

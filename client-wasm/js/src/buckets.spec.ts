@@ -12,6 +12,13 @@ test("buckets are listed with their settings", async (context) => {
   assert.deepEqual(await buckets.list(), [{ name: "a", config: "quota = 1", created: new Date(1.8e12) }, { name: "b", config: "", created: null }]);
 });
 
+test("only standbys are marked", async (context) => {
+  const bed = await TestBed.start(context, 1);
+  const { buckets } = await bed.warmStore();
+  bed.intercept = () => answer([1, encode([[1, "a"]])], [1, encode([[1, "b"]])], [2, "b"]);
+  assert.deepEqual((await buckets.list()).map(({ standby }) => standby), [undefined, true]);
+});
+
 test("settings get the node's names, while claims and TOML stay as they are", async (context) => {
   const bed = await TestBed.start(context, 1);
   const { buckets } = await bed.warmStore();

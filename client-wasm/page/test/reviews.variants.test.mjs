@@ -9,6 +9,7 @@ import "./history.test.mjs";
 import "./photos.test.mjs";
 import "./public.test.mjs";
 import "./sharing.test.mjs";
+import "./standby.test.mjs";
 import "./webhooks.test.mjs";
 
 reviews.wanted = /./;

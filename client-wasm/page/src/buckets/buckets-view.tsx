@@ -7,7 +7,7 @@ import { ActionDialog } from "../ui/dialog.js";
 import { onConflict } from "../ui/errors.js";
 import { formatDate, plural } from "../ui/format.js";
 import { PageHeader, Table } from "../ui/layout.js";
-import { Empty, Loaded } from "../ui/states.js";
+import { Badge, Empty, Loaded } from "../ui/states.js";
 import { AccessSummary } from "./public-access.js";
 import { settingsOf } from "./settings.js";
 import { useBuckets } from "./use-buckets.js";
@@ -42,7 +42,7 @@ export function BucketsView() {
                     {name}
                   </a>
                 ),
-                access: ({ config }) => <AccessSummary config={config} />,
+                access: ({ config, standby }) => (standby ? <Standby /> : <AccessSummary config={config} />),
                 rules: ({ name, config }) => (
                   <a href={hrefOf("rules", name)}>{plural(settingsOf(config)?.allow?.length ?? 0, "rule")}</a>
                 ),
@@ -69,6 +69,16 @@ export function BucketsView() {
           <p>This removes the bucket's rules and quotas. Only an empty bucket with an empty trash can be deleted.</p>
         </ActionDialog>
       )}
+    </>
+  );
+}
+
+/** Replaces the summary of access, because a standby's rules and public access are off. */
+function Standby() {
+  return (
+    <>
+      <Badge tone="warn">Standby</Badge>
+      <small>Only the mirror writes to it</small>
     </>
   );
 }
