@@ -190,11 +190,12 @@ groups:
           do: Unless it was a one-off, check the schedule and output of `holdfast backup`, and whether its key has expired.
       - alert: HoldfastMirrorBehind
         # Also during a long first copy. With an S3 source, keep the threshold above --interval plus one pass.
+        # The bucket is empty while a mirror waits for a side at its start.
         expr: max by (instance, bucket) (holdfast_mirror_lag_seconds) > 300
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: The mirror of the bucket {{ $labels.bucket }} is over 5 minutes behind
+          summary: The mirror{{ with $labels.bucket }} of the bucket {{ . }}{{ end }} is over 5 minutes behind
           do: Read the log of `holdfast mirror`. If the first site is lost, follow "Fail over" in docs/disaster-recovery.md.
       - alert: HoldfastMirrorHoldsDeletes
         expr: max by (instance, bucket) (holdfast_mirror_held_deletes) > 0
@@ -202,6 +203,21 @@ groups:
         annotations:
           summary: The source of the bucket {{ $labels.bucket }} has lost more versions than the mirror may delete
           do: Follow "Held deletes" in docs/disaster-recovery.md.
+      - alert: HoldfastMirrorDiverged
+        # It pages, because clients are using a first site that has lost acknowledged writes and revocations.
+        expr: max by (instance) (holdfast_mirror_diverged) > 0
+        labels: { severity: page }
+        annotations:
+          summary: The source of the mirror {{ $labels.instance }} went back in time, so the mirror has stopped copying
+          do: Follow "The first site went back in time" in docs/disaster-recovery.md.
+      - alert: HoldfastMirrorHasConflicts
+        # An operator who makes the same change at both sites causes a brief conflict.
+        expr: max by (instance) (holdfast_mirror_conflicts) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: The mirror {{ $labels.instance }} cannot merge some settings, so a promotion would be refused
+          do: Follow "Conflicts" in docs/disaster-recovery.md.
       - alert: HoldfastMirrorDown
         # A pod that cannot be scheduled has no `up`, so a target that has vanished also counts, for a day.
         expr: count by (instance) (last_over_time(up{job="holdfast-mirror"}[1d])) unless on (instance) up{job="holdfast-mirror"} == 1
