@@ -21,8 +21,10 @@ impl FeatureLevel {
     pub const USAGE: Self = Self(3);
     /// There are grants, links may be pinned or for folders and have keyed ids, and a key's versions record gaps and shared bodies.
     pub const PINS: Self = Self(4);
+    /// The settings keep the base of a [mirror's merge](crate::mirror::merge), and a source keeps marks for its mirrors.
+    pub const MERGE: Self = Self(5);
     /// The highest that this version supports.
-    pub const SUPPORTED: Self = Self::PINS;
+    pub const SUPPORTED: Self = Self::MERGE;
 
     /// From its number. The first release sends none, which reads as 0.
     pub fn new(number: u32) -> Self {
