@@ -43,7 +43,7 @@ impl SystemTable {
     /// The leases of renames.
     pub const RENAMES: Self = Self { prefix: "renames/", reserve: Reserve::Nothing };
 
-    /// What a mirror saves for the promotion: the source's settings, and which buckets it has copied whole.
+    /// The state of mirrors: marks at a source, and at a target the source's settings, progress and held deletes.
     pub const MIRRORS: Self = Self { prefix: "mirrors/", reserve: Reserve::All };
 
     /// The tables that a mirror copies with their bucket, sorted. Their rows begin with `BUCKET:`.

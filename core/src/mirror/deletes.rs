@@ -4,41 +4,57 @@
 const DEFAULT_MIN: u64 = 100;
 const PERIOD_MS: u64 = 3_600_000;
 
-/// Times are milliseconds since the mirror's start.
-#[derive(Debug, Default)]
+/// The deletes of the current hour. The target stores it, so that it outlasts a restart of the mirror.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct DeleteBudget {
     given: Option<u64>,
-    target_versions: u64,
-    period: u64,
+    since_unix_ms: u64,
     used: u64,
 }
 
 impl DeleteBudget {
-    /// Allows `given` deletes in each hour; by default a tenth of the target.
-    pub fn new(given: Option<u64>) -> Self {
-        Self { given, ..Self::default() }
+    /// The budget at this time, under the limit that the operator has `given`. Another limit begins another hour, so deletes
+    /// that were reviewed and allowed by hand do not use up the service's budget.
+    #[must_use]
+    pub fn at(self, now_unix_ms: u64, given: Option<u64>) -> Self {
+        let is_running = self.given == given && self.since_unix_ms.abs_diff(now_unix_ms) < PERIOD_MS;
+        if is_running { self } else { Self { given, since_unix_ms: now_unix_ms, used: 0 } }
     }
 
-    /// A comparison has counted the target's versions.
-    pub fn on_counted(&mut self, versions: u64) {
-        self.target_versions = versions;
+    /// The deletes of one hour; by default a tenth of the target.
+    pub fn limit(self, target_versions: u64) -> u64 {
+        self.given.unwrap_or(DEFAULT_MIN.max(target_versions / 10))
     }
 
-    /// The deletes of one hour.
-    pub fn limit(&self) -> u64 {
-        self.given.unwrap_or(DEFAULT_MIN.max(self.target_versions / 10))
+    /// The deletes so far.
+    pub fn used(self) -> u64 {
+        self.used
     }
 
-    /// Whether so many more may be deleted now.
-    pub fn allows(&mut self, count: u64, now_ms: u64) -> bool {
-        if self.period != now_ms / PERIOD_MS {
-            (self.period, self.used) = (now_ms / PERIOD_MS, 0);
-        }
-        self.used + count <= self.limit()
+    /// The deletes that are still allowed.
+    pub fn left(self, target_versions: u64) -> u64 {
+        self.limit(target_versions).saturating_sub(self.used)
     }
 
-    /// The same, and counts them if so.
-    pub fn take(&mut self, count: u64, now_ms: u64) -> bool {
-        self.allows(count, now_ms).then(|| self.used += count).is_some()
+    /// The budget after `count` further deletes.
+    #[must_use]
+    pub fn after(self, count: u64) -> Self {
+        Self { used: self.used.saturating_add(count), ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_budget_lasts_for_its_hour_and_its_limit() {
+        let start = 10 * PERIOD_MS;
+        let budget = DeleteBudget::default().at(start, None).after(60);
+        assert_eq!(budget.at(start + PERIOD_MS - 1, None).left(0), 40);
+        assert_eq!(budget.at(start - 1, None).left(2000), 140);
+        assert_eq!(budget.at(start + PERIOD_MS, None).left(0), 100);
+        assert_eq!(budget.at(start, Some(70)).left(0), 70);
     }
 }

@@ -1,9 +1,16 @@
-//! The decisions of a mirror: what makes one key equal to its source, what is yet to be synced, and how much may be deleted.
+//! The decisions of a mirror and a restore: the steps for one key, which losses are allowed, and how settings merge.
 
+mod crossed;
 mod deletes;
+mod evidence;
+mod losses;
+pub mod merge;
 mod pending;
 mod plan;
 
+pub use crossed::Crossed;
 pub use deletes::DeleteBudget;
+pub use evidence::{Doomed, Evidence, Revision, Synced, Trace};
+pub use losses::{Circumstances, Hold, Loss, Losses};
 pub use pending::Pending;
-pub use plan::{Likeness, Step, plan};
+pub use plan::{Likeness, Removals, Step, plan};

@@ -29,16 +29,32 @@ pub enum Step {
     Remove { at: usize, returns: bool },
 }
 
-/// Both sides are oldest first. A source's id is `None` if the target is to give one. With `rebuilds` nothing is kept, because the
-/// key has refused an id: it never gives a number twice.
+/// Which versions of the target a plan may remove.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Removals {
+    /// None, and it edits none, as in a restore. It adds only versions that continue the target's history.
+    Off,
+    /// The versions that the source lacks, or that are in the way.
+    AsNeeded,
+    /// All, because the key has refused an id: it never gives a number twice.
+    Rebuild,
+}
+
+/// Both sides are oldest first. A source's id is `None` if the target is to give one.
 ///
 /// Removals come as late as they can, so the key is not absent meanwhile, and oldest first, so none revives a deleted object.
 pub fn plan(
     source: &[Option<VersionId>],
     target: &[VersionId],
     likeness: impl Fn(usize, usize) -> Likeness,
-    rebuilds: bool,
+    removals: Removals,
 ) -> Vec<Step> {
+    if removals == Removals::Off {
+        let after = |top| (0..source.len()).rfind(|from| likeness(*from, top) != Likeness::Other);
+        let first =
+            target.len().checked_sub(1).map_or(0, |top| after(top).map_or(source.len(), |from| from + 1));
+        return (first..source.len()).map(|from| Step::Append { from }).collect();
+    }
     let (mut steps, mut extra, mut kept) = (Vec::new(), Vec::new(), 0);
     for at in 0..target.len() {
         match (kept < source.len()).then(|| likeness(kept, at)) {
@@ -57,7 +73,7 @@ pub fn plan(
         at,
         returns: (kept..source.len()).any(|from| likeness(from, at) != Likeness::Other),
     };
-    if is_blocked || rebuilds && kept < source.len() {
+    if is_blocked || removals == Removals::Rebuild && kept < source.len() {
         return (0..target.len())
             .map(|at| remove(at, 0))
             .chain((0..source.len()).map(|from| Step::Append { from }))
@@ -89,7 +105,7 @@ mod tests {
     use super::*;
 
     /// A version is its number, with 0 for `null`, and a letter for its body, in upper case if it is tagged.
-    fn steps(source: &str, target: &str) -> Vec<Step> {
+    fn steps_with(removals: Removals, source: &str, target: &str) -> Vec<Step> {
         let [source, target] = [source, target].map(|text| Vec::from_iter(text.split_whitespace()));
         let id = |text: &&str| match text[..1].parse().unwrap() {
             0 => VersionId::Null,
@@ -104,12 +120,21 @@ mod tests {
             &Vec::from_iter(source.iter().map(id).map(Some)),
             &Vec::from_iter(target.iter().map(id)),
             likeness,
-            false,
+            removals,
         )
     }
 
     #[test]
+    fn without_removals_it_only_continues_the_history() {
+        let steps = |source, target| steps_with(Removals::Off, source, target);
+        assert_eq!(steps("1a 2b", ""), [Append { from: 0 }, Append { from: 1 }]);
+        assert_eq!(steps("1a 2b 3c", "2B"), [Append { from: 2 }]);
+        assert_eq!(steps("1a 2b", "1a 2c"), []);
+    }
+
+    #[test]
     fn each_difference_takes_the_fewest_steps_in_a_safe_order() {
+        let steps = |source, target| steps_with(Removals::AsNeeded, source, target);
         let gone = |at| Remove { at, returns: false };
         assert_eq!(steps("0a 1b", "0a 1b"), []);
         assert_eq!(steps("0b", "0a"), [Replace { from: 0, at: 0 }]);
