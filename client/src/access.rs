@@ -72,7 +72,13 @@ pub struct KeyOptions<'a> {
 impl Client {
     /// The buckets that were created or hold an object, by name.
     pub async fn buckets(&self) -> Result<Vec<Bucket>, Error> {
-        Ok(call!(self, AccessClient, list_buckets, v1::ListBucketsRequest {}, CHANGE_WORK_MS)?.buckets)
+        Ok(self.buckets_and_standbys().await?.0)
+    }
+
+    /// The buckets, and the names of those that a mirror fills. Nodes before 0.4.0 name none.
+    pub async fn buckets_and_standbys(&self) -> Result<(Vec<Bucket>, Vec<String>), Error> {
+        let listed = call!(self, AccessClient, list_buckets, v1::ListBucketsRequest {}, CHANGE_WORK_MS)?;
+        Ok((listed.buckets, listed.standbys))
     }
 
     /// Creates a bucket with settings and rules in TOML or JSON, which may be empty. Errors with `ConditionFailed` if it

@@ -23,6 +23,8 @@ pub struct ImportOptions {
     pub overwrite: bool,
     /// Only tell what would happen.
     pub dry_run: bool,
+    /// Another export of the same cluster, for [`ImportedSettings::differing`]. Nothing is taken from it.
+    pub compared_json: String,
 }
 
 /// What became of a backup's settings.
@@ -33,6 +35,8 @@ pub struct ImportedSettings {
     pub items: Vec<ImportedSetting>,
     /// Sentences for people.
     pub warnings: Vec<String>,
+    /// The credentials that have changed since [`ImportOptions::compared_json`]. Nodes before 0.4.0 name none.
+    pub differing: Vec<ImportedSetting>,
 }
 
 /// What became of one bucket, issuer or access key.
@@ -45,6 +49,12 @@ pub struct ImportedSetting {
     pub restored: bool,
     /// Why it was left out. `None` if it was restored, or was there already.
     pub skipped: Option<String>,
+    /// What has changed, or what it would have changed, for people. Nodes before 0.4.0 tell nothing.
+    pub changes: Vec<String>,
+    /// It was left out because nothing shows which side is right.
+    pub conflict: bool,
+    /// The cluster's own change has won.
+    pub kept: bool,
 }
 
 impl Client {
@@ -108,18 +118,19 @@ impl Client {
     }
 
     /// Adds the exported settings that the cluster lacks, in one change. It replaces no key or issuer, and revives none
-    /// that was removed. Needs [`Self::use_attributes`].
+    /// that was removed. Keys that the export lists as revoked are revoked. Needs [`Self::use_attributes`].
     pub async fn import_settings(
         &self,
         json: &str,
         options: &ImportOptions,
     ) -> Result<ImportedSettings, Error> {
-        let ImportOptions { bucket, overwrite, dry_run } = options.clone();
+        let ImportOptions { bucket, overwrite, dry_run, compared_json } = options.clone();
         self.import(v1::ImportSettingsRequest {
             json: json.to_owned(),
             bucket,
             overwrite,
             dry_run,
+            compared_json,
             ..Default::default()
         })
         .await
@@ -129,11 +140,19 @@ impl Client {
         let (dry_run, request) =
             (request.dry_run, v1::ImportSettingsRequest { request_id: self.request_id(), ..request });
         let answer = call!(self, AccessClient, import_settings, request, CHANGE_WORK_MS);
-        let v1::ImportSettingsResponse { items, warnings } = if dry_run { answer } else { changed(answer) }?;
-        let items =
-            items.into_iter().map(|v1::import_settings_response::Item { name, restored, skipped }| {
-                ImportedSetting { name, restored, skipped: (!skipped.is_empty()).then_some(skipped) }
-            });
-        Ok(ImportedSettings { items: items.collect(), warnings })
+        let answer = if dry_run { answer } else { changed(answer) }?;
+        let setting = |item: v1::import_settings_response::Item| ImportedSetting {
+            name: item.name,
+            restored: item.restored,
+            skipped: Some(item.skipped).filter(|why| !why.is_empty()),
+            changes: item.changes,
+            conflict: item.conflict,
+            kept: item.kept,
+        };
+        Ok(ImportedSettings {
+            items: answer.items.into_iter().map(setting).collect(),
+            warnings: answer.warnings,
+            differing: answer.differing.into_iter().map(setting).collect(),
+        })
     }
 }

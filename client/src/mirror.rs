@@ -4,6 +4,7 @@ use futures_util::stream::BoxStream;
 use holdfast_core::headers::AS_MIRROR;
 use holdfast_proto::v1;
 use holdfast_proto::v1::access_client::AccessClient;
+use holdfast_proto::v1::versions_client::VersionsClient;
 use tonic::Streaming;
 
 use crate::access::CHANGE_WORK_MS;
@@ -22,8 +23,18 @@ impl MirrorCalls {
     }
 
     pub async fn export_settings(&self, known_version: String) -> Result<v1::ExportedSettings, Error> {
-        let request = v1::ExportSettingsRequest { known_version, ..Default::default() };
+        self.export(v1::ExportSettingsRequest { known_version, ..Default::default() }).await
+    }
+
+    pub async fn export(&self, request: v1::ExportSettingsRequest) -> Result<v1::ExportedSettings, Error> {
         call!(&self.0, AccessClient, export_settings, request, CHANGE_WORK_MS)
+    }
+
+    /// `None` from nodes before 0.4.0.
+    pub async fn trace(&self, bucket: String, key: String) -> Result<Option<v1::KeyTrace>, Error> {
+        let request =
+            v1::ListVersionsRequest { bucket, key, page_size: 1, trace: true, ..Default::default() };
+        Ok(call!(&self.0, VersionsClient, list, request, CHANGE_WORK_MS)?.trace)
     }
 
     pub async fn import_settings(

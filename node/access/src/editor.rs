@@ -11,7 +11,7 @@ use holdfast_core::listing::{Keys, Query};
 use holdfast_proto::v1;
 use node_backend::backend::Backend;
 use node_backend::request::{check_not_reserved, invalid};
-use node_settings::backup::{Export, Target, remember_removal};
+use node_settings::backup::remember_removal;
 use node_settings::bucket_config::parse_bucket_config;
 use node_settings::credentials::Credentials;
 use node_settings::data_key::DataKey;
@@ -29,6 +29,7 @@ use crate::authorizer::Authorizer;
 use crate::context::RequestContext;
 use crate::explain::explain;
 use crate::share_store::ShareStore;
+use crate::transfer::Transfer;
 
 pub(crate) const KEY_NAME_BYTES_MAX: usize = 128;
 /// Buckets that are checked for an object at a time.
@@ -54,7 +55,9 @@ impl<'a> SettingsEditor<'a> {
 
     /// The created buckets and those that hold an object, by name.
     pub async fn list_buckets(&self) -> Result<v1::ListBucketsResponse, Error> {
-        let mut buckets = self.document().await?.buckets;
+        let document = self.document().await?;
+        let standbys = document.buckets.keys().filter(|name| document.is_standby(name)).cloned().collect();
+        let mut buckets = document.buckets;
         let mut others = self.backend.buckets(self.context.deadline).await?;
         others.retain(|name| name.as_str() != SYSTEM_BUCKET && !buckets.contains_key(name.as_str()));
         let probes = stream::iter(others)
@@ -64,7 +67,7 @@ impl<'a> SettingsEditor<'a> {
         let buckets = buckets.into_iter().map(|(name, StoredBucket { config, created_unix_ms, .. })| {
             v1::Bucket { name, config, created_unix_ms }
         });
-        Ok(v1::ListBucketsResponse { buckets: buckets.collect() })
+        Ok(v1::ListBucketsResponse { buckets: buckets.collect(), standbys })
     }
 
     /// Creates a bucket, or replaces its settings.
@@ -89,7 +92,7 @@ impl<'a> SettingsEditor<'a> {
             let mut review = review(&old, &policy, &issuers);
             review.warnings.extend(dated_rules(&policy.undo, self.backend.ambient().unix_ms()));
             if document.is_standby(&name) {
-                review.warnings.push(format!("bucket {name} is a mirror's standby: these settings are off until its promotion, when a source cluster's replace them"));
+                review.warnings.push(format!("bucket {name} is a mirror's standby: these settings are off until its promotion, and merge with a source cluster's"));
             }
             if created.is_none() {
                 review.changes.insert(0, format!("created bucket {name}"));
@@ -308,32 +311,12 @@ impl<'a> SettingsEditor<'a> {
         explain(self.authorizer, request.unwrap_or_default(), Some(&id), self.context.deadline).await
     }
 
-    /// The settings for a backup.
+    /// The settings for a backup or a mirror.
     pub async fn export_settings(
         &self,
         request: v1::ExportSettingsRequest,
     ) -> Result<v1::ExportedSettings, Error> {
-        self.check_attributes()?;
-        let settings = self.authorizer.settings.read(self.context.deadline).await?;
-        let mut answer =
-            v1::ExportedSettings { encrypted: self.backend.is_encrypted(), ..Default::default() };
-        if self.backend.feature_level() >= FeatureLevel::PINS {
-            answer.version = settings.version.map_or("none".to_owned(), |version| version.to_text());
-            // The export is sealed with this node's first key.
-            answer.version.extend(self.data_key().map(DataKey::id));
-            answer.cluster_id = format!("{:016x}", self.backend.cluster_id());
-            answer.mirrors = settings.document.mirrors.clone();
-        }
-        if answer.version.is_empty() || answer.version != request.known_version {
-            let export = Export::of(
-                settings.document.clone(),
-                &request.bucket,
-                self.data_key().ok(),
-                &**self.backend.ambient(),
-            );
-            answer.json = serde_json::to_string(&export).expect("it is text and numbers");
-        }
-        Ok(answer)
+        Box::pin(Transfer::new(self.context, self.authorizer)?.export(&request)).await
     }
 
     /// Notes that a backup has just succeeded.
@@ -361,58 +344,12 @@ impl<'a> SettingsEditor<'a> {
         self.write("record backup", &bucket, &request_id, &record).await.map(|()| v1::Changed::default())
     }
 
-    /// Adds the settings of a backup that the cluster lacks.
+    /// Merges the settings of a backup, or of a mirror's source.
     pub async fn import_settings(
         &self,
         request: v1::ImportSettingsRequest,
     ) -> Result<v1::ImportSettingsResponse, Error> {
-        self.check_attributes()?;
-        let is_from_s3 = request.mirror.is_some() && request.json.is_empty();
-        let export = if is_from_s3 { Export::default() } else { Export::parse(&request.json)? };
-        let target = Target {
-            bucket: &request.bucket,
-            overwrites: request.overwrite,
-            data_key: self.data_key().ok(),
-            is_enforced: self.authorizer.is_enforced,
-            salt: self.backend.fresh_upload_id().0 as u64,
-        };
-        let mut planned = self.document().await?;
-        let import = |document: &mut Document| match &request.mirror {
-            Some(change) => export.mirror(document, change, &target, self.backend.ambient().unix_ms()),
-            None => Ok(export.import(document, &target)),
-        };
-        let domains = planned.domains();
-        let imported = import(&mut planned)?;
-        planned.check_domains(&domains, |name| self.authorizer.is_node_name(name))?;
-        self.authorizer.settings.check_level(&planned)?;
-        if request.dry_run
-            || request.mirror.as_ref().is_none_or(|it| it.buckets.is_empty())
-                && !imported.items.iter().any(|item| item.restored)
-        {
-            return Ok(imported);
-        }
-        let imported = Mutex::new(imported);
-        let (action, name) = match &request.mirror {
-            Some(change) if change.buckets.is_empty() => {
-                ("revoke the keys of a mirror's source", change.source.clone())
-            }
-            Some(change) => {
-                (if change.promote { "promote" } else { "make standby" }, change.buckets.join(" "))
-            }
-            None => ("restore settings", request.bucket.clone()),
-        };
-        self.change(action, &name, &request.request_id, &|document| {
-            *imported.lock() = import(document)?;
-            Ok(())
-        })
-        .await?;
-        Ok(imported.into_inner())
-    }
-
-    /// A backup begins with its settings, so this is where a proxy that drops the header shows.
-    fn check_attributes(&self) -> Result<(), Error> {
-        let missing = "this call needs the header x-holdfast-attributes: a proxy must forward it";
-        if self.context.principal.has_attributes { Ok(()) } else { Err(invalid(missing)) }
+        Box::pin(Transfer::new(self.context, self.authorizer)?.import(self, &request)).await
     }
 
     /// Below feature level 3 there are no backups, and no older node may meet the field.

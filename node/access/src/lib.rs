@@ -15,6 +15,7 @@ pub mod grants;
 pub mod iam;
 pub mod info;
 pub mod link;
+mod marks;
 pub mod pages;
 pub mod principal;
 pub mod reach;
@@ -24,6 +25,7 @@ pub mod session;
 pub mod share_store;
 pub mod signer;
 mod standby;
+mod transfer;
 
 use node_settings::credentials::Credentials;
 use node_settings::data_key::DataKey;

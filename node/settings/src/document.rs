@@ -6,6 +6,7 @@ use std::sync::Arc;
 use holdfast_core::access::{BucketPolicy, Verb};
 use holdfast_core::error::{Error, Invalid};
 use holdfast_core::ids::ObjectName;
+use holdfast_core::mirror::merge::Base;
 use holdfast_core::site::{Releases, Website};
 use holdfast_core::term::Version;
 use node_backend::writer::WritePolicy;
@@ -48,6 +49,9 @@ pub struct Document {
     /// The data keys that have encrypted this document before, the oldest first. From feature level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_keys: Vec<FormerKey>,
+    /// What has last crossed between this cluster and another, by `OWN_ID OTHER_ID`. From feature level 5.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub bases: BTreeMap<String, Base>,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]

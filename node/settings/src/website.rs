@@ -77,16 +77,26 @@ impl Document {
         is_of_node: impl Fn(&str) -> bool,
     ) -> Result<(), Error> {
         let all = self.domains();
-        for (domain, bucket) in all.iter().filter(|entry| !before.contains(entry)) {
-            if let Some((_, other)) = all.iter().find(|(same, other)| same == domain && other != bucket) {
-                return Err(invalid(format!("the domain {domain} belongs to the website of bucket {other}")));
-            }
-            if is_of_node(domain) {
-                return Err(invalid(format!(
-                    "the domain {domain} is a node's name, or under its s3-domains: a website needs a name of its own"
-                )));
-            }
-        }
-        Ok(())
+        all.iter()
+            .filter(|entry| !before.contains(entry))
+            .try_for_each(|(domain, bucket)| check_domain(domain, bucket, &all, &is_of_node))
     }
+}
+
+/// Errors if `bucket` cannot have this domain. `all` is from [`Document::domains`].
+pub(crate) fn check_domain(
+    domain: &str,
+    bucket: &str,
+    all: &[(String, String)],
+    is_of_node: impl Fn(&str) -> bool,
+) -> Result<(), Error> {
+    if let Some((_, other)) = all.iter().find(|(same, other)| same == domain && other != bucket) {
+        return Err(invalid(format!("the domain {domain} belongs to the website of bucket {other}")));
+    }
+    if is_of_node(domain) {
+        return Err(invalid(format!(
+            "the domain {domain} is a node's name, or under its s3-domains: a website needs a name of its own"
+        )));
+    }
+    Ok(())
 }

@@ -1,162 +1,207 @@
-//! Makes buckets the standbys of a mirror, and promotes them with their source's settings.
+//! Makes buckets the standbys of a mirror, merges their source's settings, and promotes them.
 //!
-//! Unlike a backup, the source is newer than this cluster. So between sites with one data key its entries replace those here,
-//! and its revocations apply. That ends once this cluster is the primary of some bucket: its own changes may be the newer ones then.
+//! The base of the merge is part of the settings, so both change in one write.
 
-use holdfast_core::error::Error;
+use std::collections::BTreeSet;
+
+use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
+use holdfast_core::mirror::merge::{Base, Side, Winner};
 use holdfast_proto::v1;
 use holdfast_proto::v1::import_settings_response::Item;
+use holdfast_proto::v1::mirror_change::Prefer;
 use node_backend::request::{check_not_reserved, invalid};
+use node_env::Ambient;
 
+use super::kinds::Kind as _;
+use super::merger::{Merger, Terms, side_of};
 use super::{Export, Target};
-use crate::bucket_config::parse_bucket_config;
+use crate::data_key::DataKey;
 use crate::document::{Document, StoredBucket};
-use crate::undo_config::UndoEdit;
 
 const SOURCE_BYTES_MAX: usize = 512;
+/// Derives the key that seals a base. Its digests would let a reader test guesses of passwords.
+const BASE_KEY: &str = "holdfast merge base";
+
+/// A mirror's request, with what the node has looked up for it.
+pub struct Mirroring<'a> {
+    pub change: &'a v1::MirrorChange,
+    pub own_id: String,
+    /// The mark that this cluster keeps for the source, from when their roles were the opposite.
+    pub own_mark: u64,
+    /// The new standbys that have objects.
+    pub used: BTreeSet<String>,
+    /// The feature level allows storing the base.
+    pub keeps_base: bool,
+}
 
 impl Export {
-    /// Applies `change`. For new standbys it answers what their promotion would do, so that its problems show early. Without buckets it
-    /// only revokes keys.
+    /// Applies a mirror's request. The caller refuses a promotion that has conflicts.
     pub fn mirror(
-        &self,
+        mut self,
         document: &mut Document,
-        change: &v1::MirrorChange,
+        asked: &Mirroring<'_>,
         target: &Target<'_>,
-        now_unix_ms: u64,
     ) -> Result<v1::ImportSettingsResponse, Error> {
-        if !(1..=SOURCE_BYTES_MAX).contains(&change.source.len()) {
-            return Err(invalid("the id of a mirror's source has 1 to 512 bytes"));
-        }
+        let change = asked.change;
         if !self.data_key_id.is_empty() && !target.is_enforced {
             return Err(invalid(
                 "the source is secured, and the target lets anybody read its objects: secure it first, with the source's data key",
             ));
         }
-        if change.buckets.is_empty() {
-            return Ok(v1::ImportSettingsResponse {
-                items: self.revoke_keys(document, target),
-                warnings: Vec::new(),
-            });
+        let was_primary = document.mirrors.values().any(String::is_empty);
+        set_roles(document, change, target.now_unix_ms)?;
+        let is_other_cluster = self.exported_unix_ms > 0 && !change.source.starts_with(&asked.own_id);
+        if !is_other_cluster {
+            return Ok(v1::ImportSettingsResponse::default());
         }
-        for name in &change.buckets {
-            check_not_reserved(&BucketName::new(name)?)?;
-            let source = if change.promote { "" } else { &change.source };
-            let was = document.mirrors.insert(name.clone(), source.to_owned());
-            if change.promote && was.is_none_or(|was| !was.is_empty() && was != change.source) {
-                return Err(invalid(format!("bucket {name} is not a standby of this source")));
-            }
-            document
-                .buckets
-                .entry(name.clone())
-                .or_insert(StoredBucket { created_unix_ms: now_unix_ms, ..StoredBucket::default() });
-        }
-        let (domains, mut rehearsal) = (document.domains(), document.clone());
-        let document = if change.promote { document } else { &mut rehearsal };
-        let done = self.clone().promote(document, &change.buckets, target)?;
-        document.check_domains(&domains, |_| false).map(|()| done)
-    }
-
-    /// A former primary has the source's keys, which must not read on after their revocation.
-    fn revoke_keys(&self, document: &mut Document, target: &Target<'_>) -> Vec<Item> {
-        let is_revoked =
-            |id: &String| self.shares_key(target.data_key) && self.removed.contains_key(&format!("key {id}"));
-        document
-            .keys
-            .extract_if(.., |id, _| is_revoked(id))
-            .map(|(id, _)| removal(&format!("key {id}")))
-            .collect()
-    }
-
-    /// So that none of the target's own rules applies afterwards. It cannot drop versioning or a lock.
-    fn cover_buckets(&mut self, document: &Document, names: &[String]) -> Result<(), Error> {
-        self.buckets.retain(|name, _| names.contains(name));
-        for name in names.iter().filter(|_| self.exported_unix_ms > 0) {
-            let own = &document.buckets[name];
-            let new = self
-                .buckets
-                .entry(name.clone())
-                .or_insert(StoredBucket { created_unix_ms: own.created_unix_ms, ..StoredBucket::default() });
-            let kept = parse_bucket_config(&own.config)?.undo;
-            if kept.check_successor(&parse_bucket_config(&new.config)?.undo).is_err() {
-                new.config = UndoEdit::Versioning(kept.has_lock).applied_to(&new.config)?;
-                if kept.has_lock {
-                    new.config = UndoEdit::Lock(None).applied_to(&new.config)?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn promote(
-        mut self,
-        document: &mut Document,
-        buckets: &[String],
-        target: &Target<'_>,
-    ) -> Result<v1::ImportSettingsResponse, Error> {
-        self.cover_buckets(document, buckets)?;
-        self.hooks.retain(|_, hook| buckets.contains(&hook.bucket));
-        for (name, issuer) in &self.issuers {
-            if document.issuers.get(name).is_some_and(|own| own.url != issuer.url) {
-                return Err(invalid(format!(
-                    "the target has another issuer named {name}, whose users would get the source's files: delete it first"
-                )));
-            }
-        }
-        let (mut revoked, mut former) = (self.revoke_keys(document, target), Vec::new());
-        let is_first =
-            document.mirrors.iter().all(|(name, source)| !source.is_empty() || buckets.contains(name));
-        let replaces = is_first && self.shares_key(target.data_key);
-        let mut stays = |is_replaced: bool, name: String| {
-            let is_revoked = !is_replaced && self.removed.contains_key(&name);
-            revoked.extend(is_revoked.then(|| removal(&name)));
-            !is_replaced && !is_revoked
+        let buckets = if change.promote {
+            self.adopt_former_keys(document, target.data_key, was_primary);
+            BTreeSet::from_iter(change.buckets.iter().cloned())
+        } else {
+            let standbys = document.mirrors.iter().filter(|(_, source)| **source == change.source);
+            standbys.map(|(name, _)| name.clone()).collect()
         };
-        document.hooks.retain(|name, hook| {
-            !buckets.contains(&hook.bucket) || stays(self.hooks.contains_key(name), format!("hook {name}"))
-        });
-        if replaces {
-            document.keys.retain(|id, _| !self.keys.contains_key(id));
-            document
-                .issuers
-                .retain(|name, _| stays(self.issuers.contains_key(name), format!("issuer {name}")));
-            document
-                .policies
-                .retain(|name, _| stays(self.policies.contains_key(name), format!("policy {name}")));
-            former = std::mem::take(&mut document.former_keys);
+        let mut base = asked.base(document, target.data_key)?;
+        for name in &buckets {
+            self.add_bucket(name, document, &mut base, asked);
         }
-        // Names are used again, unlike the ids of keys.
-        let named = [
-            ("issuer", Vec::from_iter(self.issuers.keys())),
-            ("policy", self.policies.keys().collect()),
-            ("hook", self.hooks.keys().collect()),
-        ];
-        for name in
-            named.iter().flat_map(|(kind, names)| names.iter().map(move |name| format!("{kind} {name}")))
-        {
-            self.removed.remove(&name);
-            if is_first {
-                document.removed.remove(&name);
-            }
+        let terms = Terms {
+            covers: &|bucket| bucket.is_none_or(|name| buckets.contains(name)),
+            prefers: &|_, _| match change.prefer() {
+                Prefer::Neither => Winner::Conflict,
+                Prefer::Source => Winner::There,
+                Prefer::Target => Winner::Here,
+            },
+            discards_own: change.discards_own,
+            is_standby: !change.promote,
+        };
+        let mut items = Merger { document, base: &mut base, export: &self, target, terms }.run();
+        asked.store(base, document);
+        if change.promote {
+            describe_opening(&mut items, &buckets, document);
         }
-        let mut done = self.import(document, &Target { bucket: "", overwrites: true, salt: 0, ..*target });
-        // The source's first, since its users' links are named by that.
-        document.add_former_keys(former, target.data_key);
-        for (name, hook) in &self.hooks {
-            if let Some(own) = document.hooks.get_mut(name).filter(|own| own.id == hook.id) {
-                own.disabled = hook.disabled;
-            }
+        let warnings = Vec::from_iter(self.key_warning(target, "source"));
+        Ok(v1::ImportSettingsResponse { items, warnings, differing: Vec::new() })
+    }
+
+    /// A bucket without stored settings has the default ones. Those are no choice of the target's unless they have protected
+    /// objects, so they are the base of a new standby.
+    fn add_bucket(&mut self, name: &str, document: &Document, base: &mut Base, asked: &Mirroring<'_>) {
+        let created_unix_ms = document.buckets.get(name).map_or(0, |own| own.created_unix_ms);
+        let default = StoredBucket { created_unix_ms, ..StoredBucket::default() };
+        let id = default.label(name);
+        if !base.entries.contains_key(&id) {
+            let is_new = match asked.change.buckets.iter().any(|named| named == name) && !asked.change.promote
+            {
+                true => !asked.used.contains(name),
+                false => base.epoch == 0,
+            };
+            let is_unset = is_new && document.buckets.get(name) == Some(&default);
+            base.on_crossed(id, if is_unset { side_of(&default) } else { Side::Unknown }, None);
         }
-        done.warnings.retain(|warning| !warning.starts_with("hook "));
-        for text in done.warnings.iter_mut().chain(done.items.iter_mut().map(|item| &mut item.skipped)) {
-            *text = text.replace("the backup's", "the source's");
-        }
-        done.items.extend(revoked);
-        Ok(done)
+        self.buckets.entry(name.to_owned()).or_insert(default);
+    }
+
+    /// The ids of users' links follow from the oldest data key. The source's comes first, unless this cluster has had users.
+    fn adopt_former_keys(&self, document: &mut Document, data_key: Option<&DataKey>, was_primary: bool) {
+        let follows_source = !was_primary && self.shares_key(data_key);
+        let own = if follows_source { std::mem::take(&mut document.former_keys) } else { Vec::new() };
+        let has_users =
+            document.issuers.keys().any(|name| !(follows_source && self.issuers.contains_key(name)));
+        document.add_former_keys(self.former_keys(data_key), data_key.filter(|_| has_users));
+        document.add_former_keys(own, data_key);
     }
 }
 
-fn removal(name: &str) -> Item {
-    Item { name: format!("the removal of {name}"), restored: true, skipped: String::new() }
+impl Mirroring<'_> {
+    /// The later of both clusters' bases. It is void if either has gone back to before what the other has received.
+    fn base(&self, document: &Document, data_key: Option<&DataKey>) -> Result<Base, Error> {
+        let change = self.change;
+        let mut base =
+            document.bases.get(&base_name(&self.own_id, &change.source)).cloned().unwrap_or_default();
+        let text =
+            data_key.map_or(Some(change.base.clone()), |key| key.derived(BASE_KEY).unseal_text(&change.base));
+        let other: Base = text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
+        let has_gone_back = other.epoch >= base.epoch && self.own_mark < other.mark;
+        base.learn(other);
+        let has_source_gone_back = change.mark.is_some_and(|mark| mark < base.mark);
+        if has_source_gone_back && !change.accepts_rollback {
+            return Err(Error::new(
+                Code::ConditionFailed(None),
+                "later settings of this source have crossed before: try again, or pass --overwrite if it went back in time",
+            ));
+        }
+        if has_gone_back || has_source_gone_back {
+            base.forget();
+        }
+        Ok(base)
+    }
+
+    /// The mark alone is no reason to write. Two sites that mirror each other would never come to rest.
+    fn store(&self, mut base: Base, document: &mut Document) {
+        let name = base_name(&self.own_id, &self.change.source);
+        if self.keeps_base && document.bases.get(&name) != Some(&base) {
+            base.mark = self.change.mark.unwrap_or(base.mark);
+            document.bases.retain(|name, _| name.starts_with(&self.own_id));
+            document.bases.insert(name, base);
+        }
+    }
+}
+
+impl Document {
+    /// What this cluster has received from `other_id`, for a mirror in the opposite direction. Empty if nothing.
+    pub fn sealed_base(
+        &self,
+        own_id: &str,
+        other_id: &str,
+        data_key: Option<&DataKey>,
+        ambient: &dyn Ambient,
+    ) -> String {
+        let Some(base) = self.bases.get(&base_name(own_id, other_id)) else { return String::new() };
+        let text = serde_json::to_string(base).expect("it is text and numbers");
+        match data_key {
+            Some(key) => key.derived(BASE_KEY).seal_text(text, ambient),
+            None => text,
+        }
+    }
+}
+
+/// Restored data folders get a new cluster id, and so lose their outdated bases.
+fn base_name(own_id: &str, other_id: &str) -> String {
+    format!("{own_id} {other_id}")
+}
+
+fn set_roles(document: &mut Document, change: &v1::MirrorChange, now_unix_ms: u64) -> Result<(), Error> {
+    if !(1..=SOURCE_BYTES_MAX).contains(&change.source.len()) {
+        return Err(invalid("the id of a mirror's source has 1 to 512 bytes"));
+    }
+    for name in &change.buckets {
+        check_not_reserved(&BucketName::new(name)?)?;
+        let source = if change.promote { "" } else { &change.source };
+        let was = document.mirrors.insert(name.clone(), source.to_owned());
+        if change.promote && was.is_none_or(|was| !was.is_empty() && was != change.source) {
+            return Err(invalid(format!("bucket {name} is not a standby of this source")));
+        }
+        let new = StoredBucket { created_unix_ms: now_unix_ms, ..StoredBucket::default() };
+        document.buckets.entry(name.clone()).or_insert(new);
+    }
+    Ok(())
+}
+
+/// A standby's settings are off, so a promotion turns all of them on, whenever they have crossed.
+fn describe_opening(items: &mut Vec<Item>, promoted: &BTreeSet<String>, document: &Document) {
+    for (name, bucket) in document.buckets.iter().filter(|(name, _)| promoted.contains(*name)) {
+        let opened = Item {
+            name: bucket.label(name),
+            restored: true,
+            changes: StoredBucket::changes(None, bucket),
+            ..Item::default()
+        };
+        match items.iter_mut().find(|item| item.name == opened.name) {
+            Some(item) if item.conflict => {}
+            Some(item) => *item = Item { kept: item.kept, ..opened },
+            None => items.push(opened),
+        }
+    }
 }
