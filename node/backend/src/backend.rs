@@ -102,6 +102,7 @@ backend! {
         fn feature_level() -> FeatureLevel;
         fn is_encrypted() -> bool;
         fn cluster_id() -> u64;
+        fn tombstone_expiry_ms() -> u64;
         fn has_quorums(is_leaving: bool) -> bool;
         fn advertises(origin: &str) -> bool;
         fn advertises_host(host: &str) -> bool;

@@ -41,6 +41,11 @@ pub trait Extensions: Send + Sync {
         false
     }
 
+    /// How long a deleted key leaves a record, at least.
+    fn tombstone_expiry_ms(&self) -> u64 {
+        0
+    }
+
     /// Tells this cluster from another with its name.
     fn cluster_id(&self) -> u64 {
         0

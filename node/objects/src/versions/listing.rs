@@ -89,7 +89,8 @@ impl VersionApi<'_> {
         &self,
         request: v1::ListVersionsRequest,
     ) -> Result<v1::ListVersionsResponse, Error> {
-        let v1::ListVersionsRequest { bucket, prefix, delimiter, page_token, page_size, key, trace } = request;
+        let v1::ListVersionsRequest { bucket, prefix, delimiter, page_token, page_size, key, trace } =
+            request;
         if trace {
             let trace = Some(self.trace(&ObjectName::new(&bucket, &key)?).await?);
             return Ok(v1::ListVersionsResponse { trace, ..Default::default() });

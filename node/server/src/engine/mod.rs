@@ -83,6 +83,7 @@ pub struct Engine {
     ambient: Arc<dyn Ambient>,
     operations: Arc<Semaphore>,
     listed_pages: Counter,
+    tombstone_expiry: Duration,
     tracer: Option<Tracer>,
     _connected: Arc<Connected>,
 }
@@ -146,6 +147,7 @@ impl Engine {
             readiness,
             ambient: env.ambient,
             listed_pages: Counter::default(),
+            tombstone_expiry: parts.tombstone_expiry,
             tracer,
             operations: Arc::new(Semaphore::new(OPERATIONS_MAX)),
         })

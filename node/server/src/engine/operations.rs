@@ -80,6 +80,10 @@ impl Extensions for Engine {
         self.cluster.view().map_or(0, |view| view.layout.cluster)
     }
 
+    fn tombstone_expiry_ms(&self) -> u64 {
+        self.tombstone_expiry.as_millis() as u64
+    }
+
     fn is_encrypted(&self) -> bool {
         self.cluster.view().is_some_and(|view| {
             view.layout.nodes.keys().all(|node| view.nodes.get(node).is_some_and(|it| it.is_encrypted))
