@@ -31,7 +31,7 @@ use crate::pages::{AdminOrigins, FOREIGN_PAGE, foreign_page};
 use crate::principal::Principal;
 use crate::reach::Reach;
 use crate::share_store::ShareStore;
-use crate::standby::{check_bucket, check_standby};
+use crate::standby::{check_bucket, check_sharing, check_standby};
 use crate::{AUDIT, AccessOptions};
 
 /// Denials that one node logs per second.
@@ -470,6 +470,9 @@ impl Authorizer {
         // A revocation also ends a transfer that is under way.
         if let (Some(authenticator), Some(identity)) = (&self.authenticator, &principal.identity) {
             authenticator.check_authority(&identity.authority, &settings.document)?;
+            if identity.share.is_some() || identity.grant.is_some() {
+                check_sharing(&settings.document, bucket)?;
+            }
             if let Some(share) = &identity.share {
                 Box::pin(authenticator.shares.confirm(share)).await?;
             }
@@ -488,6 +491,11 @@ impl Authorizer {
     ) -> Result<Arc<Snapshot>, Error> {
         self.confirm_settings(context, bucket).await?;
         self.settings_for(&context.principal, bucket).await
+    }
+
+    /// Errors if only a mirror may change the bucket's links and grants.
+    pub async fn check_sharing(&self, principal: &Principal, bucket: &BucketName) -> Result<(), Error> {
+        check_sharing(&self.settings_for(principal, bucket).await?.document, bucket)
     }
 
     async fn confirm_settings(&self, context: &RequestContext, bucket: &BucketName) -> Result<(), Error> {

@@ -35,3 +35,14 @@ pub(crate) fn check_standby(
     };
     Err(Error::owned(Code::Forbidden, format!("bucket {name} {why}")))
 }
+
+/// Links and grants are copies at a standby. They open nothing there, and the next pass would undo a change to them.
+pub(crate) fn check_sharing(document: &Document, bucket: &BucketName) -> Result<(), Error> {
+    if !document.is_standby(bucket.as_str()) {
+        return Ok(());
+    }
+    let message = format!(
+        "bucket {bucket} is a mirror's standby: its share links and grants are used and changed only at the primary"
+    );
+    Err(Error::owned(Code::Forbidden, message))
+}

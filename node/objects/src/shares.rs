@@ -234,6 +234,7 @@ impl Shares {
     ) -> Result<v1::RevokeShareResponse, Error> {
         let (bucket, principal) = (BucketName::new(&bucket)?, &context.principal);
         let visible = self.visible_to(context, &bucket).await?;
+        self.authorizer.check_sharing(principal, &bucket).await?;
         let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         if id.len() != ID_DIGITS.iter().sum::<usize>() || !id.bytes().all(is_digit) {
             return Err(invalid("not the id of a share link: pass one exactly as it was returned"));

@@ -26,6 +26,7 @@ use crate::authorizer::{Authorizer, refusal};
 use crate::context::RequestContext;
 use crate::link::{LinkToken, parse_view};
 use crate::signer::{check_level_4, delegate};
+use crate::standby::check_sharing;
 
 pub(crate) use found::{FoundGrant, split_token};
 use record::StoredGrant;
@@ -114,6 +115,7 @@ impl<'a> Grants<'a> {
 
     pub async fn accept(&self, request: v1::AcceptGrantRequest) -> Result<v1::Grant, Error> {
         let (issuer, claims) = self.user()?;
+        check_sharing(&self.settings.document, &self.store.bucket)?;
         let id = request.invitation.split('_').nth(1).unwrap_or_default();
         if !self
             .authorizer
@@ -164,6 +166,7 @@ impl<'a> Grants<'a> {
         if !matches!(caller, Caller::Admin | Caller::Key { .. }) {
             self.user()?;
         }
+        check_sharing(&self.settings.document, &self.store.bucket)?;
         let Some(stored) = self.store.get(&request.id).await?.0 else {
             return Ok(v1::RevokeGrantResponse::default());
         };
@@ -184,6 +187,7 @@ impl<'a> Grants<'a> {
     pub async fn import(&self, request: v1::ImportGrantsRequest) -> Result<v1::ImportGrantsResponse, Error> {
         self.authorizer.check_editor(self.context)?;
         check_level_4(self.authorizer)?;
+        check_sharing(&self.settings.document, &self.store.bucket)?;
         let is_sound = |stored: &StoredGrant| {
             let fits = |length: &u32| stored.shown.path.is_char_boundary(*length as usize);
             stored.rights.bucket == request.bucket
