@@ -81,19 +81,22 @@ impl BucketCommand {
                 connection.client()?.delete_bucket(name).await.map_err(Failure::of_settings)
             }
             Self::Show(Shown { name, json, connection }) => {
-                match connection.client()?.buckets().await?.iter().find(|bucket| bucket.name == *name) {
-                    Some(bucket) if *json => print_json(&row(bucket)),
+                let (buckets, standbys) = connection.client()?.buckets_and_standbys().await?;
+                match buckets.iter().find(|bucket| bucket.name == *name) {
+                    Some(bucket) if *json => print_json(&row(bucket, &standbys)),
                     Some(bucket) => print(bucket.config.as_bytes()),
                     None => Err(Failure::of_settings(
                         Error::new(Code::NotFound, "there is no such bucket").into(),
                     )),
                 }
             }
-            Self::List(Listed { json, connection }) => print_rows(
-                connection.client()?.buckets().await?.iter().map(row).collect(),
-                &["name", "created", "public_read", "rules", "acl", "object_acls"],
-                *json,
-            ),
+            Self::List(Listed { json, connection }) => {
+                let (buckets, standbys) = connection.client()?.buckets_and_standbys().await?;
+                let rows = buckets.iter().map(|bucket| row(bucket, &standbys)).collect();
+                let mut columns = vec!["name", "created", "public_read", "rules", "acl", "object_acls"];
+                columns.extend(standbys.first().map(|_| "standby"));
+                print_rows(rows, &columns, *json)
+            }
         }
     }
 }
@@ -112,7 +115,7 @@ impl Shown {
     }
 }
 
-fn row(bucket: &holdfast::Bucket) -> serde_json::Value {
+fn row(bucket: &holdfast::Bucket, standbys: &[String]) -> serde_json::Value {
     let policy = parse_bucket_config(&bucket.config).ok();
     json!({
         "name": bucket.name,
@@ -121,6 +124,7 @@ fn row(bucket: &holdfast::Bucket) -> serde_json::Value {
         "acl": policy.as_ref().map(|policy| policy.acl.name()),
         "object_acls": policy.as_ref().map(|policy| policy.object_acls),
         "rules": policy.map(|policy| policy.rules.len()),
+        "standby": standbys.contains(&bucket.name),
         "config": bucket.config,
     })
 }
