@@ -150,7 +150,7 @@ impl From<node_mirror::Error> for Failure {
         let exit_code = match error.kind {
             node_mirror::Kind::Denied => DENIED,
             node_mirror::Kind::Invalid => USAGE,
-            node_mirror::Kind::Conflict => CONDITION,
+            node_mirror::Kind::Conflict | node_mirror::Kind::Diverged => CONDITION,
             node_mirror::Kind::Changed | node_mirror::Kind::Unavailable => FAILED,
         };
         Self { message: super::output::printable(&error.message), exit_code }

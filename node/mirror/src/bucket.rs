@@ -1,23 +1,23 @@
 //! Finds the keys of one bucket that may differ: by merging both listings, and by watching the source.
 
 use std::convert::Infallible;
-use std::pin::Pin;
-use std::sync::Arc;
+use std::future::ready;
 use std::time::Duration;
 
-use futures_util::stream::{self, FuturesUnordered, Peekable};
-use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
-use holdfast_core::mirror::{DeleteBudget, Pending};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use holdfast_core::mirror::{Losses, Pending};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{Error, Kind, Result};
-use crate::item::Item;
-use crate::key::{Mode, Outcome, Sides, Syncer};
+use crate::key::{Mode, Outcome, Syncer};
+use crate::ledger::{Filled, Ledger};
+use crate::progress::{Reached, Sample};
 use crate::report::Counts;
-use crate::run::{Pair, Run};
-use crate::store::Listing;
+use crate::sharing::ROW;
+use crate::sides::Sides;
 
 /// Keys in flight, for a comparison and for the watch each. So many outages in a row end a comparison.
 const KEYS_MAX: usize = 128;
@@ -30,6 +30,11 @@ pub(crate) const UNNOTICED_MS_MAX: u64 = 3000;
 /// By then, the requests of a killed predecessor have ended, and so have the own ones that timed out.
 const SETTLED_AFTER: Duration = Duration::from_secs(120);
 const COMPARE_EVERY: Duration = Duration::from_secs(86_400);
+/// Between saves of the mark and the held deletes, while there are new ones. S3 charges for each write, and may keep its versions.
+const SAVE_EVERY: Duration = Duration::from_secs(1);
+const SAVE_TO_S3_EVERY: Duration = Duration::from_secs(10);
+/// The horizon of an idle bucket moves after so many such periods.
+const IDLE_PERIODS: u32 = 60;
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
@@ -39,29 +44,39 @@ pub(crate) struct Bucket {
     has_keys: Notify,
     /// While there is no watch: since when changes are missed.
     deaf_since_ms: Mutex<Option<u64>>,
+    /// When the last message of the watch came.
+    heard_ms: Mutex<u64>,
     compare_at: Mutex<Instant>,
     last_differed: Mutex<String>,
     filled: OnceCell<()>,
 }
 
-/// Of one comparison.
-#[derive(Default, PartialEq)]
+/// What one comparison has found.
+#[derive(Default)]
 pub(crate) struct Tally {
     differed: u64,
-    held: u64,
+    kept: u64,
     failed: u64,
+    /// Some key has failed because a side did not answer.
+    has_gaps: bool,
+    /// The losses that it has not made.
+    losses: Losses,
+    /// The guard has decided against them.
+    is_held: bool,
+    target_versions: u64,
 }
 
 impl Bucket {
-    pub(crate) fn new(run: Arc<Run>, pair: Pair) -> Self {
-        let (deletes, now_ms) = (DeleteBudget::new(run.options.max_deletes).into(), run.now_ms());
+    pub(crate) fn new(syncer: Syncer) -> Self {
+        let now_ms = syncer.run.now_ms();
         Self {
-            syncer: Syncer { run, pair, counts: Mutex::default(), deletes },
+            syncer,
             pending: Mutex::default(),
             has_keys: Notify::new(),
             filled: OnceCell::new(),
             last_differed: Mutex::default(),
             deaf_since_ms: Some(now_ms).into(),
+            heard_ms: Mutex::default(),
             compare_at: (Instant::now() + SETTLED_AFTER).into(),
         }
     }
@@ -80,19 +95,30 @@ impl Bucket {
         }
     }
 
-    /// Whether a comparison has found both sides equal.
+    /// Whether a comparison has found nothing left to do.
     pub(crate) async fn pass(&self) -> Result<bool> {
         if self.syncer.run.options.dry_run {
-            let is_equal = self.compare(Mode::ShowAll).await? == Tally::default();
-            let deletes = self.syncer.counts.lock().deleted;
-            return self.mode_after(deletes).await.map(|_| is_equal);
+            let tally = self.round(Mode::Copy).await?;
+            if tally.losses.all > 0 {
+                self.compare(if tally.is_held { Mode::ShowHeld } else { Mode::Lose }).await?;
+            }
+            return Ok(tally.is_done());
         }
+        self.tolerate(self.syncer.progress.save().await)?;
+        tokio::select! {
+            biased;
+            is_done = self.rounds() => is_done,
+            ended = self.save_regularly() => match ended? {},
+        }
+    }
+
+    async fn rounds(&self) -> Result<bool> {
         let mut mode = Mode::Copy;
         for _ in 0..ROUNDS_MAX {
-            let tally = self.compare(mode).await?;
-            mode = self.mode_after(tally.held).await?;
-            if mode == Mode::Copy && (tally.differed == 0 || tally.held + tally.failed > 0) {
-                return Ok(tally == Tally::default());
+            let tally = self.round(mode).await?;
+            mode = tally.next_mode();
+            if mode == Mode::Copy && (tally.differed == 0 || tally.is_held || tally.failed > 0) {
+                return Ok(tally.is_done());
             }
         }
         self.syncer
@@ -103,91 +129,163 @@ impl Bucket {
     }
 
     pub(crate) async fn follow(&self) -> Result<Infallible> {
+        self.tolerate(self.syncer.progress.save().await)?;
         tokio::select! {
             biased;
             never = self.watch() => Ok(never),
             ended = self.sync_changed() => ended,
             ended = self.compare_when_due() => ended,
+            ended = self.save_regularly() => ended,
+            ended = self.move_horizon() => ended,
         }
+    }
+
+    /// One comparison, with the verdict on the losses that it has left. The next one makes them, if all of them are allowed.
+    async fn round(&self, mode: Mode) -> Result<Tally> {
+        let Syncer { run, pair, counts, progress, guard, .. } = &self.syncer;
+        let sample = progress.sample().await?;
+        let first_page = guard.on_comparing().await?;
+        let mut tally = self.compare(mode).await?;
+        let hold = guard.verdict(tally.losses, tally.target_versions).await?;
+        tally.is_held = hold.is_some();
+        if !run.options.dry_run {
+            guard.record(tally.losses, hold, Some(first_page).filter(|_| !tally.has_gaps)).await?;
+            self.tolerate(self.save_horizon(&tally, sample).await)?;
+            if tally.failed == 0 {
+                let ledger = Ledger { store: &*run.target, bucket: &pair.to };
+                self.filled.get_or_try_init(|| ledger.write(&Filled(Some(true)))).await?;
+            }
+        }
+        counts.lock().kept = tally.kept;
+        counts.lock().held_deletes = if tally.is_held { tally.losses.all } else { 0 };
+        if let Some(hold) = hold {
+            run.observer.on_failure(&guard.explain(hold, tally.losses));
+        }
+        Ok(tally)
+    }
+
+    /// A follower's comparison leaves busy keys to the watch, so only its lag tells that all have crossed.
+    async fn save_horizon(&self, tally: &Tally, sample: Sample) -> Result<()> {
+        let Syncer { run, progress, .. } = &self.syncer;
+        progress.save().await?;
+        let reached = if tally.failed > 0 {
+            return Ok(());
+        } else if tally.losses.all > 0 || run.options.follows {
+            Reached::Deletes
+        } else if tally.differed > 0 {
+            Reached::Sample
+        } else {
+            Reached::Everything
+        };
+        progress.reach(sample, reached).await
     }
 
     /// Merges both listings, and syncs the keys that differ.
     pub(crate) async fn compare(&self, mode: Mode) -> Result<Tally> {
-        let Syncer { run, pair, counts, deletes } = &self.syncer;
+        let Syncer { run, pair, counts, .. } = &self.syncer;
         let _turn = run.comparisons.acquire().await;
-        let source = run.source.list(&pair.from).map_err(Error::at_source).boxed().peekable();
-        let target = run.target.list(&pair.to).map_err(Error::at_target).boxed().peekable();
-        let (mut tally, mut versions, mut outages, ended) = (Tally::default(), 0, 0, Mutex::new(None));
+        let mut tally = Tally::default();
+        let mut target_versions = 0;
+        let mut outages = 0;
+        let ended = Mutex::new(None);
         // After an error the keys in flight still finish, or they would stay busy.
-        let keys = stream::unfold([source, target], |mut listings| async {
-            ended.lock().is_none().then_some(())?;
-            let next = next_key(&mut listings).await.map_err(|error| *ended.lock() = Some(error));
-            Some((next.ok()??, listings))
-        });
-        let differing = keys.filter_map(|(key, [source, target])| {
+        let keys = Sides::list(run, pair)
+            .take_while(|_| ready(ended.lock().is_none()))
+            .boxed()
+            .filter_map(|next| ready(next.map_err(|error| *ended.lock() = Some(error)).ok()));
+        let differing = keys.filter_map(|(key, sides)| {
             counts.lock().compared += 1;
-            versions += target.len() as u64;
-            let sides = Sides::new(run, source, target);
+            if !key.starts_with(ROW) {
+                target_versions += sides.target.iter().filter(|copy| !copy.is_marker()).count() as u64;
+            }
+            self.syncer.on_seen(&key, &sides);
             let is_due = sides.differ() && self.pending.lock().begin(&key, run.now_ms());
-            std::future::ready(
-                is_due.then(|| self.sync(key, Some(sides).filter(Sides::is_new_object), mode).boxed()),
-            )
+            ready(is_due.then(|| self.sync(key, Some(sides).filter(Sides::is_new_object), mode).boxed()))
         });
         let mut outcomes = differing.buffer_unordered(KEYS_MAX).boxed();
         while let Some(outcome) = outcomes.next().await {
             outages =
                 if matches!(outcome, Err(Error { kind: Kind::Unavailable, .. })) { outages + 1 } else { 0 };
+            tally.has_gaps |= outages > 0;
             match outcome {
                 Ok(Outcome::Equal) => {}
                 Ok(Outcome::Differed) => tally.differed += 1,
-                Ok(Outcome::Held(count)) => tally.held += count,
-                Err(error) if error.kind == Kind::Conflict || outages >= KEYS_MAX => {
-                    *ended.lock() = Some(error);
-                }
+                Ok(Outcome::Kept) => tally.kept += 1,
+                Ok(Outcome::Held(losses)) => tally.losses.add(losses),
+                Err(error) if error.kind.stops_run() => return Err(error),
+                Err(error) if outages >= KEYS_MAX => *ended.lock() = Some(error),
                 Err(_) => tally.failed += 1,
             }
         }
         drop(outcomes);
         ended.into_inner().map_or(Ok(()), |error| Err(error.about(format_args!("bucket {}", pair.from))))?;
-        deletes.lock().on_counted(versions);
-        counts.lock().held_deletes = tally.held;
-        if mode == Mode::Copy && tally.failed == 0 {
-            self.filled
-                .get_or_try_init(|| run.target.set_filled(&pair.to, true))
-                .await
-                .map_err(Error::at_target)?;
-        }
-        Ok(tally)
+        Ok(Tally { target_versions, ..tally })
     }
 
-    /// A comparison only counts its deletes. The next one makes them, if all of them are allowed.
-    async fn mode_after(&self, held: u64) -> Result<Mode> {
-        let Syncer { run, pair, deletes, .. } = &self.syncer;
-        let why = if held == 0 {
-            return Ok(Mode::Copy);
-        } else if self.syncer.is_source_empty().await? {
-            "the source is empty. If that is right, pass --allow-empty-source".to_owned()
-        } else if deletes.lock().allows(held, run.now_ms()) {
-            return Ok(Mode::CopyAndDelete);
-        } else {
-            format!(
-                "the limit is {} an hour, with those deleted so far. Check them with --dry-run, then pass --max-deletes {held}",
-                deletes.lock().limit()
-            )
-        };
-        run.observer
-            .on_failure(&format!("bucket {}: {held} versions are not deleted, because {why}", pair.to));
-        Ok(Mode::Copy)
+    async fn save_regularly(&self) -> Result<Infallible> {
+        loop {
+            sleep(self.save_period()).await;
+            self.tolerate(self.syncer.guard.save().await)?;
+            self.tolerate(self.syncer.progress.save().await)?;
+        }
+    }
+
+    /// Takes a sample, and makes it the horizon once the lag is shorter than its age.
+    async fn move_horizon(&self) -> Result<Infallible> {
+        let Syncer { run, progress, .. } = &self.syncer;
+        loop {
+            let moved = async {
+                let sample = progress.sample().await?;
+                let heard_ms = run.now_ms() + UNNOTICED_MS_MAX;
+                while self.synced_ms() < heard_ms {
+                    sleep(2 * PAUSE_MIN).await;
+                }
+                progress.reach(sample, Reached::Sample).await
+            };
+            self.tolerate(moved.await)?;
+            for _ in 0..IDLE_PERIODS {
+                sleep(self.save_period()).await;
+                if progress.has_news() {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Everything that the source had reported by this time has crossed. Silence proves nothing: the watch may be cut off.
+    fn synced_ms(&self) -> u64 {
+        let heard_ms = self.deaf_since_ms.lock().unwrap_or(*self.heard_ms.lock());
+        self.pending.lock().oldest_ms().map_or(heard_ms, |oldest_ms| oldest_ms.min(heard_ms))
+    }
+
+    fn save_period(&self) -> Duration {
+        if self.syncer.run.target.is_cluster() { SAVE_EVERY } else { SAVE_TO_S3_EVERY }
+    }
+
+    /// A source that can no longer write its mark is the one whose objects are needed most.
+    fn tolerate(&self, saved: Result<()>) -> Result<()> {
+        match saved {
+            Err(error) if error.kind.stops_run() => return Err(error),
+            Err(error) => self.on_failure(
+                &error.about(format_args!("cannot record the progress of bucket {}", self.syncer.pair.to)),
+            ),
+            Ok(()) => {}
+        }
+        Ok(())
     }
 
     async fn sync(&self, key: String, listed: Option<Sides>, mode: Mode) -> Result<Outcome> {
         let outcome = self.syncer.sync(&key, listed, mode).await;
-        self.pending.lock().on_ended(&key, matches!(outcome, Ok(Outcome::Equal | Outcome::Differed)));
+        self.pending
+            .lock()
+            .on_ended(&key, matches!(outcome, Ok(Outcome::Equal | Outcome::Differed | Outcome::Kept)));
         self.has_keys.notify_one();
         if matches!(outcome, Ok(Outcome::Differed)) {
             self.last_differed.lock().clone_from(&key);
         }
-        if let Err(error) = &outcome {
+        if let Err(error) = &outcome
+            && !error.kind.stops_run()
+        {
             *self.compare_at.lock() = Instant::now() + SETTLED_AFTER;
             self.on_failure(&error.clone().about(format_args!("{}/{key}", self.syncer.pair.from)));
         }
@@ -213,6 +311,7 @@ impl Bucket {
                             None => pending.on_missed(heard_ms),
                         }
                         heard_ms = now_ms.saturating_sub(UNNOTICED_MS_MAX);
+                        *self.heard_ms.lock() = now_ms;
                         self.has_keys.notify_one();
                     }
                     *self.deaf_since_ms.lock() = Some(heard_ms);
@@ -236,11 +335,11 @@ impl Bucket {
             while running.len() < KEYS_MAX
                 && let Some(key) = self.pending.lock().begin_next()
             {
-                running.push(self.sync(key, None, Mode::CopyAndDelete).boxed());
+                running.push(self.sync(key, None, Mode::Lose).boxed());
             }
             tokio::select! {
                 biased;
-                Some(outcome) = running.next() => if let Err(error @ Error { kind: Kind::Conflict, .. }) = outcome {
+                Some(outcome) = running.next() => if let Err(error) = outcome && error.kind.stops_run() {
                     return Err(error);
                 },
                 () = self.has_keys.notified() => {}
@@ -260,9 +359,9 @@ impl Bucket {
             }
             self.pending.lock().on_comparing();
             let compared = async {
-                let tally = self.compare(std::mem::replace(&mut mode, Mode::Copy)).await?;
-                mode = self.mode_after(tally.held).await?;
-                Ok(tally.failed == 0 && (tally.held == 0 || mode == Mode::CopyAndDelete))
+                let tally = self.round(std::mem::replace(&mut mode, Mode::Copy)).await?;
+                mode = tally.next_mode();
+                Ok(tally.failed == 0 && !tally.is_held)
             };
             let compared: Result<bool> = compared.await;
             self.pending.lock().on_compared(compared.is_ok());
@@ -270,7 +369,7 @@ impl Bucket {
                 Ok(true) => PAUSE_MIN,
                 // One key that always fails must not keep both sides listing.
                 Ok(false) => (2 * pause).min(PAUSE_MAX.max(4 * began.elapsed())),
-                Err(error @ Error { kind: Kind::Conflict, .. }) => return Err(error),
+                Err(error) if error.kind.stops_run() => return Err(error),
                 Err(error) => {
                     self.on_failure(&error);
                     self.pending.lock().on_missed(self.syncer.run.now_ms());
@@ -281,22 +380,12 @@ impl Bucket {
     }
 }
 
-/// The lowest key of two listings, with its versions in each, oldest first.
-async fn next_key(listings: &mut [Peekable<Listing<'_>>; 2]) -> Result<Option<(String, [Vec<Item>; 2])>> {
-    let mut keys = Vec::new();
-    for listing in &mut *listings {
-        if let Some(next) = Pin::new(listing).peek().await {
-            keys.push(next.as_ref().map_err(Error::clone)?.0.clone());
-        }
+impl Tally {
+    fn is_done(&self) -> bool {
+        self.differed + self.failed + self.losses.all == 0
     }
-    let (Some(key), mut sides) = (keys.into_iter().min(), [Vec::new(), Vec::new()]) else { return Ok(None) };
-    for (listing, versions) in listings.iter_mut().zip(&mut sides) {
-        while let Some(next) =
-            Pin::new(&mut *listing).next_if(|next| !next.as_ref().is_ok_and(|next| next.0 != key)).await
-        {
-            versions.push(next?.1);
-        }
-        versions.reverse();
+
+    fn next_mode(&self) -> Mode {
+        if self.losses.all > 0 && !self.is_held { Mode::Lose } else { Mode::Copy }
     }
-    Ok(Some((key, sides)))
 }

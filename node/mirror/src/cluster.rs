@@ -1,34 +1,27 @@
 //! A Holdfast cluster as either side of a mirror.
-//!
-//! Between clusters, a bucket's grants and share links are presented as further keys of it. So they are watched, compared and
-//! copied as its objects are, and a revocation crosses as fast as a delete.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast::{
-    Client, Condition, GetOptions, ImportedSettings, MirrorCalls, ObjectInfo, Purge, PutOptions, UploadId,
-    VersionInfo, VersionOptions,
+    Client, DeleteOptions, GetOptions, ImportedSettings, MirrorCalls, Purge, PutOptions, VersionOptions,
 };
 use holdfast_core::attribute::Attribute;
-use holdfast_core::head::{HasHead as _, Head};
-use holdfast_core::headers::MODIFIED_ATTRIBUTE;
+use holdfast_core::condition::Condition;
 use holdfast_core::ids::SYSTEM_BUCKET;
+use holdfast_core::mirror::{Revision, Trace};
 use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_core::system_table::SystemTable;
-use holdfast_core::versions::{Lock, VersionId};
-use holdfast_proto::v1::{self, ExportedSettings, MirrorChange};
+use holdfast_core::versions::Lock;
+use holdfast_proto::v1::{self, ExportedSettings};
 use node_settings::bucket_config::parse_bucket_config;
-use tokio_util::io::StreamReader;
 
 use crate::error::{Error, Kind, Result};
-use crate::item::{Item, ORIGIN};
-use crate::store::{Body, Changes, Listing, Name, Place, Store};
-
-/// Begins the key of such a row. No object's key can, and it sorts before all of them.
-pub(crate) const ROW: &str = "\0";
+use crate::item::Item;
+use crate::sharing::ROW;
+use crate::store::{Body, Changes, Listing, Name, Note, Place, Store};
+use crate::writer::write_version;
 
 pub struct Cluster {
     client: Client,
@@ -59,32 +52,6 @@ impl Cluster {
             .chain([("", scope(bucket, String::new()))])
             .collect()
     }
-
-    async fn row(&self, key: &str) -> Result<String> {
-        let row = self.client.get(SYSTEM_BUCKET, key, GetOptions::default()).await?;
-        Ok(String::from_utf8_lossy(&row.body).into_owned())
-    }
-
-    async fn put(
-        &self,
-        name: Name<'_>,
-        item: &Item,
-        body: Body<'_>,
-        options: PutOptions,
-    ) -> Result<ObjectInfo> {
-        let ((bucket, key), client) =
-            (self.stored(name), self.client.with_object_headers(&item.head.headers));
-        if item.size <= BODY_BYTES_MAX as u64 {
-            return Ok(client
-                .put(bucket, key, body.try_collect::<Vec<_>>().await?.concat(), options)
-                .await?);
-        }
-        let mut cause = None;
-        let reader =
-            StreamReader::new(body.map_err(|error| io::Error::other(cause.insert(error).message.clone())));
-        let stored = client.put_sized(bucket, key, reader, item.size, options).await;
-        stored.map_err(|error| cause.unwrap_or_else(|| error.into()))
-    }
 }
 
 #[async_trait::async_trait]
@@ -93,14 +60,13 @@ impl Store for Cluster {
         true
     }
 
-    async fn survey(&self, known_version: String) -> Result<ExportedSettings> {
-        let survey =
-            self.calls.export_settings(known_version).await.map_err(|error| match Error::from(error) {
-                Error { kind, message } if message.contains("h2 protocol error") => {
-                    kind.because(message + ". An S3 store's URL begins with s3+")
-                }
-                error => error,
-            })?;
+    async fn survey(&self, request: v1::ExportSettingsRequest) -> Result<ExportedSettings> {
+        let survey = self.calls.export(request).await.map_err(|error| match Error::from(error) {
+            Error { kind, message } if message.contains("h2 protocol error") => {
+                kind.because(message + ". An S3 store's URL begins with s3+")
+            }
+            error => error,
+        })?;
         if survey.cluster_id.is_empty() {
             return Err(Kind::Invalid.because("a mirror needs feature level 4: upgrade every node first"));
         }
@@ -112,51 +78,47 @@ impl Store for Cluster {
     }
 
     async fn sources(&self, _: &[String]) -> Result<BTreeMap<String, String>> {
-        Ok(self.survey(String::new()).await?.mirrors)
+        Ok(self.survey(Default::default()).await?.mirrors)
     }
 
-    async fn mark(
-        &self,
-        change: MirrorChange,
-        settings: Option<&str>,
-        dry_run: bool,
-    ) -> Result<ImportedSettings> {
-        let json = match settings {
-            Some(json) => json.to_owned(),
-            None => self.row(&settings_row(&change.source)).await?,
+    async fn import(&self, request: v1::ImportSettingsRequest) -> Result<ImportedSettings> {
+        Ok(self.calls.import_settings(request).await?)
+    }
+
+    async fn read_note(&self, name: Name<'_>) -> Result<Option<Note>> {
+        let row = match self.client.get(SYSTEM_BUCKET, &note_key(name), GetOptions::default()).await {
+            Err(error) if error.is_not_found() => return Ok(None),
+            row => row?,
         };
-        let mut warnings = Vec::new();
-        for bucket in change.buckets.iter().filter(|_| change.promote) {
-            if self.row(&filled_row(bucket)).await.is_ok_and(|text| text == "false") {
-                warnings.push(format!(
-                    "the first copy of bucket {bucket} never finished: it lacks objects of any age"
-                ));
-            }
-        }
-        let request = v1::ImportSettingsRequest { json, dry_run, mirror: Some(change), ..Default::default() };
-        let mut done = self.calls.import_settings(request).await?;
-        done.warnings.extend(warnings);
-        Ok(done)
+        Ok(Some(Note {
+            body: row.body,
+            metadata: row.info.metadata,
+            condition: Condition::IfVersion(row.info.version),
+        }))
     }
 
-    async fn set_filled(&self, bucket: &str, is_filled: bool) -> Result<()> {
-        self.client
-            .put(SYSTEM_BUCKET, &filled_row(bucket), is_filled.to_string(), PutOptions::default())
-            .await?;
-        Ok(())
+    async fn write_note(&self, name: Name<'_>, note: Note) -> Result<()> {
+        let options =
+            PutOptions { metadata: note.metadata, condition: note.condition, ..PutOptions::default() };
+        Ok(self.client.put(SYSTEM_BUCKET, &note_key(name), note.body, options).await.map(drop)?)
     }
 
-    async fn save_settings(&self, source: &ExportedSettings) -> Result<()> {
-        self.client
-            .put(SYSTEM_BUCKET, &settings_row(&source.cluster_id), source.json.clone(), PutOptions::default())
-            .await?;
-        self.mark(
-            MirrorChange { source: source.cluster_id.clone(), ..Default::default() },
-            Some(&source.json),
-            false,
-        )
-        .await
-        .map(drop)
+    async fn remove_note(&self, name: Name<'_>) -> Result<()> {
+        Ok(self.client.delete(SYSTEM_BUCKET, &note_key(name), DeleteOptions::default()).await.map(drop)?)
+    }
+
+    async fn trace(&self, name: Name<'_>) -> Result<Option<Trace>> {
+        let (bucket, key) = self.stored(name);
+        let Some(wire) = self.calls.trace(bucket.to_owned(), key.to_owned()).await? else { return Ok(None) };
+        let latest = match &*wire.revision {
+            "" => None,
+            revision => Some(Revision {
+                version: revision.parse().map_err(|error| Kind::Invalid.because(error))?,
+                unix_ms: wire.changed_unix_ms,
+                next: wire.next_version_id.parse().map_err(|error| Kind::Invalid.because(error))?,
+            }),
+        };
+        Ok(Some(Trace { latest, remembers_since_unix_ms: wire.remembers_since_unix_ms }))
     }
 
     async fn create(&self, bucket: &str, config: &str) -> Result<()> {
@@ -210,7 +172,9 @@ impl Store for Cluster {
     fn list<'a>(&'a self, bucket: &'a str) -> Listing<'a> {
         let listings = Vec::from_iter(self.scopes(bucket).into_iter().map(|(start, scope)| {
             let versions = self.client.versions_under(&scope.bucket, &scope.prefix);
-            versions.map_ok(move |version| ([start, &version.info.key].concat(), listed(version))).boxed()
+            versions
+                .map_ok(move |version| ([start, &version.info.key].concat(), Item::listed(version)))
+                .boxed()
         }));
         stream::iter(listings).flatten().err_into().boxed()
     }
@@ -218,7 +182,7 @@ impl Store for Cluster {
     async fn versions(&self, name: Name<'_>) -> Result<Vec<Item>> {
         let (bucket, key) = self.stored(name);
         let versions: Vec<_> = self.client.versions(bucket, key).try_collect().await?;
-        Ok(versions.into_iter().rev().map(listed).collect())
+        Ok(versions.into_iter().rev().map(Item::listed).collect())
     }
 
     async fn read<'a>(&'a self, name: Name<'a>, item: &Item) -> Result<(Item, Body<'a>)> {
@@ -237,38 +201,13 @@ impl Store for Cluster {
         }
         let reading = self.client.read_version(bucket, key, &item.handle, GetOptions::default()).await?;
         Ok((
-            Item { id: item.id, ..described(reading.info.clone()) },
+            Item { id: item.id, ..Item::described(reading.info.clone()) },
             reading.into_stream().err_into().boxed(),
         ))
     }
 
-    async fn write(&self, name: Name<'_>, mut item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item> {
-        let upload = item.blake3.unwrap_or_else(|| blake3::hash(item.fingerprint().as_bytes()).into());
-        if item.blake3.is_none() {
-            item.head.headers.insert(ORIGIN.to_owned(), item.fingerprint());
-        }
-        let id = item.id.unwrap_or_else(|| new_id(name.1, &item, &place));
-        // A node would replace a time that goes backwards with the present, and then that of every later version.
-        let below = place.versions.last().filter(|_| !place.replaces).map_or(1, |top| top.modified_unix_ms);
-        item.head.headers.insert(MODIFIED_ATTRIBUTE.to_owned(), item.modified_unix_ms.max(below).to_string());
-        Attribute::VERSION_ID
-            .set(&mut item.head.headers, (!place.replaces).then(|| id.to_string()).as_deref());
-        let options = PutOptions {
-            content_type: item.head.content_type.clone(),
-            metadata: item.head.metadata.clone(),
-            condition: place
-                .versions
-                .last()
-                .and_then(|top| top.current)
-                .map_or(Condition::IfAbsent, Condition::IfVersion),
-            upload_id: upload
-                .first_chunk()
-                .filter(|_| place.resumes)
-                .map(|id| UploadId(u128::from_be_bytes(*id))),
-            ..PutOptions::default()
-        };
-        let info = self.put(name, &item, body, options).await?;
-        Ok(Item { id: Some(id), current: (!item.is_marker()).then_some(info.version), ..described(info) })
+    async fn write(&self, name: Name<'_>, item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item> {
+        write_version(&self.client, self.stored(name), item, body, place).await
     }
 
     async fn edit(&self, name: Name<'_>, copy: &Item, like: &Item) -> Result<()> {
@@ -281,7 +220,7 @@ impl Store for Cluster {
             retention: Some(Lock::of(&like.head.headers).retention.map(Into::into).unwrap_or_default()),
             legal_hold: (like.is_held() != copy.is_held()).then_some(like.is_held()),
             tags: Some(like.attribute(Attribute::TAGS).to_owned()),
-            is_public: Some(!like.attribute(Attribute::ACL).is_empty()),
+            is_public: Some(like.is_public()),
             ..Default::default()
         };
         Ok(self.calls.set_lock(request).await.map(drop)?)
@@ -298,47 +237,6 @@ impl Store for Cluster {
     }
 }
 
-/// `source` may have a bucket's name behind a space.
-fn settings_row(source: &str) -> String {
-    SystemTable::MIRRORS.key(&blake3::hash(source.split(' ').next().unwrap_or_default().as_bytes()).to_hex())
-}
-
-fn filled_row(bucket: &str) -> String {
-    SystemTable::MIRRORS.key(&format!("filled/{bucket}"))
-}
-
-/// For a version from S3. Consecutive numbers keep the key's record small. A purged version may have used the next one up, so a
-/// further attempt jumps ahead.
-fn new_id(key: &str, item: &Item, place: &Place<'_>) -> VersionId {
-    let own =
-        u64::from_be_bytes(*blake3::hash(key.as_bytes()).as_bytes().first_chunk().expect("a hash is longer"));
-    let (epoch, next) =
-        place.versions.iter().fold((own.max(1), 0), |(epoch, next), version| match version.id {
-            Some(VersionId::Numbered { epoch, number }) => (epoch, number + 1),
-            _ => (epoch, next + 1),
-        });
-    VersionId::Numbered { epoch, number: next + if place.resumes { 0 } else { item.modified_unix_ms } }
-}
-
-fn listed(version: VersionInfo) -> Item {
-    Item {
-        id: version.version_id.parse().ok(),
-        current: (version.current && !version.delete_marker).then_some(version.info.version),
-        is_lost: version.lost,
-        handle: version.version_id,
-        ..described(version.info)
-    }
-}
-
-fn described(mut info: ObjectInfo) -> Item {
-    let mut head: Head = info.take_head();
-    Attribute::VERSION_ID.set(&mut head.headers, None);
-    Item {
-        blake3: Some(info.hash),
-        size: info.size,
-        modified_unix_ms: info.modified_unix_ms,
-        head,
-        is_described: true,
-        ..Item::default()
-    }
+fn note_key((bucket, kind): Name<'_>) -> String {
+    SystemTable::MIRRORS.key(&if bucket.is_empty() { kind.to_owned() } else { format!("{kind}/{bucket}") })
 }

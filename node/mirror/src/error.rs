@@ -22,15 +22,29 @@ pub enum Kind {
     Invalid,
     /// The two sides do not belong together, so the run ends.
     Conflict,
+    /// The source lacks writes that it has shown. Nothing more is taken from it until the operator has chosen a side.
+    Diverged,
 }
 
 impl Kind {
+    /// Whether no other key may be worked on either.
+    pub(crate) fn stops_run(self) -> bool {
+        matches!(self, Self::Conflict | Self::Diverged)
+    }
+
     pub(crate) fn because(self, message: impl fmt::Display) -> Error {
         Error { kind: self, message: message.to_string() }
     }
 }
 
 impl Error {
+    pub(crate) fn diverged(cause: impl fmt::Display) -> Self {
+        Kind::Diverged.because(format!(
+            "{cause}. The mirror has stopped. To keep the target's data, --promote it. To give that up, review --overwrite \
+             --dry-run, and run one pass with --overwrite"
+        ))
+    }
+
     pub(crate) fn about(self, what: impl fmt::Display) -> Self {
         self.kind.because(format!("{what}: {}", self.message))
     }

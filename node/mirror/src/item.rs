@@ -1,8 +1,8 @@
 //! One version of a key on either side, and when two are the same.
 
-use holdfast::Version;
+use holdfast::{ObjectInfo, Version, VersionInfo};
 use holdfast_core::attribute::Attribute;
-use holdfast_core::head::Head;
+use holdfast_core::head::{HasHead as _, Head};
 use holdfast_core::mirror::Likeness;
 use holdfast_core::versions::{Lock, VersionId};
 
@@ -17,6 +17,8 @@ pub struct Item {
     pub(crate) handle: String,
     /// Of a cluster's current object.
     pub(crate) current: Option<Version>,
+    /// The version that it has in its cluster, or had when it was last current.
+    pub(crate) written: Option<Version>,
     /// `None` in S3.
     pub(crate) blake3: Option<[u8; 32]>,
     pub(crate) size: u64,
@@ -29,6 +31,51 @@ pub struct Item {
 }
 
 impl Item {
+    /// A version in a backup.
+    pub fn saved(id: VersionId, head: Head, size: u64, blake3: [u8; 32], modified_unix_ms: u64) -> Self {
+        Self {
+            id: Some(id),
+            head,
+            size,
+            blake3: Some(blake3),
+            modified_unix_ms,
+            is_described: true,
+            ..Self::default()
+        }
+    }
+
+    pub fn listed(version: VersionInfo) -> Self {
+        Self {
+            id: version.version_id.parse().ok(),
+            current: (version.current && !version.delete_marker).then_some(version.info.version),
+            is_lost: version.lost,
+            handle: version.version_id,
+            ..Self::described(version.info)
+        }
+    }
+
+    pub(crate) fn described(mut info: ObjectInfo) -> Self {
+        let mut head: Head = info.take_head();
+        Attribute::VERSION_ID.set(&mut head.headers, None);
+        Self {
+            written: Some(info.version),
+            blake3: Some(info.hash),
+            size: info.size,
+            modified_unix_ms: info.modified_unix_ms,
+            head,
+            is_described: true,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn lock(&self) -> Lock {
+        Lock::of(&self.head.headers)
+    }
+
+    pub(crate) fn is_public(&self) -> bool {
+        !self.attribute(Attribute::ACL).is_empty()
+    }
+
     pub(crate) fn attribute(&self, attribute: Attribute) -> &str {
         attribute.of(&self.head.headers).unwrap_or_default()
     }
@@ -38,7 +85,7 @@ impl Item {
     }
 
     pub(crate) fn is_held(&self) -> bool {
-        Lock::of(&self.head.headers).legal_hold == Some(true)
+        self.lock().legal_hold == Some(true)
     }
 
     /// Changes whenever its copy must. Targets store it, so another formula would copy everything again.
@@ -63,7 +110,7 @@ impl Item {
     }
 
     /// How the target's `copy` relates to this version of the source.
-    pub(crate) fn likeness(&self, copy: &Self) -> Likeness {
+    pub fn likeness(&self, copy: &Self) -> Likeness {
         let is_same = match (self.blake3, copy.blake3) {
             _ if self.is_lost => return if self.id == copy.id { Likeness::Same } else { Likeness::Other },
             (Some(own), Some(other)) => {

@@ -1,49 +1,47 @@
-//! Makes one key at the target equal to the source's.
+//! Makes one key at the target equal to the source's. A preview takes the same path, and leaves out only the writes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use holdfast_core::mirror::{DeleteBudget, Step, plan};
-use holdfast_core::site::Releases;
-use holdfast_core::versions::VersionId;
+use holdfast_core::mirror::{Losses, Removals, Step, Trace};
 use node_settings::store::FRESH_FOR;
 use parking_lot::Mutex;
 
-use crate::cluster::ROW;
 use crate::error::{Error, Kind, Result};
+use crate::guard::Guard;
 use crate::item::Item;
+use crate::progress::Progress;
 use crate::report::{Action, Change, Counts};
-use crate::run::{Pair, Run};
+use crate::run::{Pair, Run, unix_ms};
+use crate::sharing::{Shared, is_live};
+use crate::sides::{Effect, Sides};
 use crate::store::Place;
+use crate::takeover::Takeover;
 
 /// Of one key in a row. After them it is left to the next comparison.
 const ATTEMPTS_MAX: u32 = 6;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
-    ShowAll,
-    /// Only what the target would lose.
-    ShowLosses,
-    /// It counts the deletes.
+    /// Takes the steps that lose nothing, and counts the losses.
     Copy,
-    CopyAndDelete,
+    /// Also makes the losses that the guard admits.
+    Lose,
+    /// Shows the losses that a dry run has counted, as held.
+    ShowHeld,
+    /// Shows only what the operator must know before a takeover.
+    Review,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Equal,
     Differed,
-    /// So many versions are still to be deleted.
-    Held(u64),
-}
-
-/// A key's versions, oldest first.
-#[derive(PartialEq)]
-pub(crate) struct Sides {
-    source: Vec<Item>,
-    target: Vec<Item>,
-    /// Neither side has some version any more.
-    has_loss: bool,
+    /// These losses are still to be made.
+    Held(Losses),
+    /// A link or grant stays revoked.
+    Kept,
 }
 
 /// Works on the keys of one bucket. Its caller gives it each only once at a time.
@@ -51,52 +49,54 @@ pub(crate) struct Syncer {
     pub(crate) run: Arc<Run>,
     pub(crate) pair: Pair,
     pub(crate) counts: Mutex<Counts>,
-    pub(crate) deletes: Mutex<DeleteBudget>,
+    pub(crate) progress: Progress,
+    pub(crate) guard: Guard,
+    pub(crate) takeover: Option<Takeover>,
+    /// The links and grants that stay revoked, and those of them that were reported.
+    pub(crate) revoked: BTreeSet<String>,
+    pub(crate) reported: Mutex<BTreeSet<String>>,
 }
 
-impl Sides {
-    pub(crate) fn new(run: &Run, mut source: Vec<Item>, target: Vec<Item>) -> Self {
-        if !run.target.is_cluster() {
-            let current = source.pop().filter(|item| !item.is_marker());
-            source = Vec::from_iter(current.map(|item| Item { id: Some(VersionId::Null), ..item }));
-        }
-        let lost = source.extract_if(.., |item| item.is_lost && target.iter().all(|copy| copy.id != item.id));
-        Self { has_loss: lost.count() > 0, source, target }
-    }
-
-    pub(crate) fn differ(&self) -> bool {
-        self.has_loss || !self.steps(false).is_empty()
-    }
-
-    /// Whether the listings suffice. If they are outdated, the read or the write of this one object fails.
-    pub(crate) fn is_new_object(&self) -> bool {
-        self.target.is_empty() && matches!(&self.source[..], [only] if !only.is_marker())
-    }
-
-    fn steps(&self, rebuilds: bool) -> Vec<Step> {
-        let source = Vec::from_iter(self.source.iter().map(|item| item.id));
-        let target = Vec::from_iter(self.target.iter().map(|item| item.id.unwrap_or_default()));
-        plan(&source, &target, |from, at| self.source[from].likeness(&self.target[at]), rebuilds)
-    }
+/// One attempt at one key.
+struct Attempt<'a> {
+    key: &'a str,
+    sides: &'a Sides,
+    mode: Mode,
+    /// An interrupted upload may be continued.
+    resumes: bool,
+    /// In a takeover, what the target remembered of the key.
+    trace: Option<Trace>,
 }
 
 impl Syncer {
     pub(crate) async fn sync(&self, key: &str, mut listed: Option<Sides>, mode: Mode) -> Result<Outcome> {
-        let (mut attempt, mut refused, mut stuck) = (0, None, 0);
+        let mut attempt = 0;
+        let mut refused = None;
+        let mut stuck = 0;
         loop {
             let sides = match listed.take() {
                 Some(sides) => sides,
-                None => self.read(key).await?,
+                None => Sides::read(&self.run, &self.pair, key).await?,
             };
-            self.run.confirm_source(|_| ()).await?;
+            self.progress.confirm().await?;
+            self.on_seen(key, &sides);
+            if self.stays_revoked(key, &sides) {
+                return Ok(Outcome::Kept);
+            }
             // Nothing has changed that explains the refusals, so the key has used the version's number up.
             stuck = if refused.take().as_ref() == Some(&sides) { stuck + 1 } else { 0 };
-            let steps = sides.steps(stuck >= 2 && self.run.target.is_cluster());
-            if steps.iter().any(|step| matches!(step, Step::Append { from } if sides.source[*from].is_lost)) {
-                return Err(Kind::Invalid.because("only the target has a version that the source has lost: save it, then purge it at the source"));
-            }
+            let rebuilds = stuck >= 2 && self.run.target.is_cluster();
+            let steps = sides.steps(if rebuilds { Removals::Rebuild } else { Removals::AsNeeded });
+            check_possible(&sides, &steps)?;
             attempt += 1;
-            match self.apply(key, &sides, &steps, mode, attempt == 1).await {
+            let trace = match &self.takeover {
+                Some(takeover) => takeover.trace(key).await?,
+                None => None,
+            };
+            match self
+                .apply(&Attempt { key, sides: &sides, mode, resumes: attempt == 1, trace }, &steps)
+                .await
+            {
                 Ok(Some(_)) if sides.has_loss => {
                     return Err(
                         Kind::Invalid.because("a version was lost with the source's nodes: purge it there")
@@ -116,59 +116,102 @@ impl Syncer {
         }
     }
 
-    /// The target first: what it has and the source then lacks was removed there.
-    async fn read(&self, key: &str) -> Result<Sides> {
-        let target = self.run.target.versions((&self.pair.to, key)).await.map_err(Error::at_target)?;
-        let source = self.run.source.versions((&self.pair.from, key)).await.map_err(Error::at_source)?;
-        Ok(Sides::new(&self.run, source, target))
+    pub(crate) fn on_seen(&self, key: &str, sides: &Sides) {
+        if let Some(version) = sides.source.last().and_then(|item| item.written) {
+            self.progress.on_seen(key, version);
+        }
+    }
+
+    fn stays_revoked(&self, key: &str, sides: &Sides) -> bool {
+        let live = sides.source.last().filter(|item| is_live(key, item) && self.revoked.contains(key));
+        if let Some(item) = live
+            && self.reported.lock().insert(key.to_owned())
+        {
+            self.run.observer.on_change(&Change::new(Action::Keep, &self.pair.to, key, item));
+        }
+        live.is_some()
     }
 
     /// `None`: the target has refused a version, as if the key had changed there.
-    async fn apply(
-        &self,
-        key: &str,
-        sides: &Sides,
-        steps: &[Step],
-        mode: Mode,
-        resumes: bool,
-    ) -> Result<Option<Outcome>> {
-        let (name, store) = ((&*self.pair.to, key), &self.run.target);
+    async fn apply(&self, attempt: &Attempt<'_>, steps: &[Step]) -> Result<Option<Outcome>> {
+        let Attempt { key, sides, mode, .. } = *attempt;
+        let done = if steps.is_empty() { Outcome::Equal } else { Outcome::Differed };
         // `None` after a step that may have changed the key's current version.
-        let (mut versions, mut may_delete) = (Some(sides.target.clone()), false);
-        for &step in steps {
-            match step {
-                _ if matches!(mode, Mode::ShowAll | Mode::ShowLosses) => {}
-                Step::Append { from } | Step::Replace { from, .. } => {
-                    let mut known = match versions.take() {
-                        Some(known) => known,
-                        None => store.versions(name).await.map_err(Error::at_target)?,
-                    };
-                    let place =
-                        Place { versions: &known, replaces: matches!(step, Step::Replace { .. }), resumes };
-                    let Some(copy) = self.copy(key, &sides.source[from], place).await? else {
-                        return Ok(None);
-                    };
-                    known.push(copy);
-                    versions = Some(known);
-                }
-                Step::Edit { from, at } => {
-                    versions = None;
-                    store
-                        .edit(name, &sides.target[at], &sides.source[from])
-                        .await
-                        .map_err(Error::at_target)?;
-                }
-                Step::Remove { at, .. } => {
-                    if !may_delete && let Some(held) = self.hold(key, sides, steps, mode).await? {
-                        return Ok(Some(Outcome::Held(held)));
-                    }
-                    (versions, may_delete) = (None, true);
-                    store.remove(name, &sides.target[at]).await.map_err(Error::at_target)?;
-                }
-            }
-            self.report(key, sides, step, mode);
+        let versions = &mut Some(sides.target.clone());
+        if mode == Mode::Review {
+            return Ok(self.take(attempt, steps, versions).await?.then_some(done));
         }
-        Ok(Some(if steps.is_empty() { Outcome::Equal } else { Outcome::Differed }))
+        let weighed = self.guard.weigh(key, sides, steps, &self.progress).await?;
+        let (harmless, guarded) = steps.split_at(weighed.guarded_from);
+        let is_dry_run = self.run.options.dry_run;
+        // The second comparison of a dry run meets them again.
+        let were_shown = is_dry_run && mode != Mode::Copy;
+        if !were_shown && !self.take(attempt, harmless, versions).await? {
+            return Ok(None);
+        }
+        if guarded.is_empty() || were_shown || mode == Mode::Lose && self.guard.admit(weighed.losses).await? {
+            return Ok(self.take(attempt, guarded, versions).await?.then_some(done));
+        }
+        // No visitor reaches a pruned release, so a promotion need not ask about it.
+        if !is_dry_run && weighed.losses.budgeted > 0 {
+            self.guard.hold(key, sides, guarded).await?;
+        }
+        Ok(Some(Outcome::Held(weighed.losses)))
+    }
+
+    /// Takes or shows these steps. `false`: the target has refused a version.
+    async fn take(
+        &self,
+        attempt: &Attempt<'_>,
+        steps: &[Step],
+        versions: &mut Option<Vec<Item>>,
+    ) -> Result<bool> {
+        let writes = !self.run.options.dry_run && attempt.mode != Mode::Review;
+        for &step in steps {
+            if writes && !self.perform(attempt, step, versions).await? {
+                return Ok(false);
+            }
+            self.report(attempt, attempt.sides.effect(step), writes).await?;
+        }
+        Ok(true)
+    }
+
+    async fn perform(
+        &self,
+        attempt: &Attempt<'_>,
+        step: Step,
+        versions: &mut Option<Vec<Item>>,
+    ) -> Result<bool> {
+        let Attempt { key, sides, resumes, .. } = *attempt;
+        let name = (&*self.pair.to, key);
+        let store = &self.run.target;
+        self.progress.follow_config().await?;
+        self.progress.on_changing();
+        let from = match (step, versions.take()) {
+            (Step::Append { from } | Step::Replace { from, .. }, known) => {
+                let mut known = match known {
+                    Some(known) => known,
+                    None => store.versions(name).await.map_err(Error::at_target)?,
+                };
+                let place =
+                    Place { versions: &known, replaces: matches!(step, Step::Replace { .. }), resumes };
+                let Some(copy) = self.copy(key, &sides.source[from], place).await? else { return Ok(false) };
+                known.push(copy);
+                *versions = Some(known);
+                from
+            }
+            (Step::Edit { from, at }, _) => {
+                store.edit(name, &sides.target[at], &sides.source[from]).await.map_err(Error::at_target)?;
+                from
+            }
+            (Step::Remove { at, .. }, _) => {
+                return store.remove(name, &sides.target[at]).await.map(|()| true).map_err(Error::at_target);
+            }
+        };
+        if let Some(version) = sides.source[from].written {
+            self.progress.on_crossed(key, version);
+        }
+        Ok(true)
     }
 
     async fn copy(&self, key: &str, item: &Item, place: Place<'_>) -> Result<Option<Item>> {
@@ -190,56 +233,60 @@ impl Syncer {
         }
     }
 
-    /// How many versions these steps delete, if they must not. An undelete and a revocation are never held.
-    async fn hold(&self, key: &str, sides: &Sides, steps: &[Step], mode: Mode) -> Result<Option<u64>> {
-        let is_loss = |step: &&Step| matches!(step, Step::Remove { at, returns: false } if !sides.target[*at].is_marker());
-        let count = steps.iter().filter(is_loss).count() as u64;
-        // Each deploy of a website prunes a large share of its bucket.
-        let is_routine = Releases::has_key(key);
-        let is_allowed = count == 0
-            || key.starts_with(ROW)
-            || (is_routine || mode == Mode::CopyAndDelete)
-                && !(sides.source.is_empty() && self.is_source_empty().await?)
-                && (is_routine || self.deletes.lock().take(count, self.run.now_ms()));
-        Ok((!is_allowed).then_some(count))
-    }
-
-    /// Whether the source has no key at all, and the user does not expect that.
-    pub(crate) async fn is_source_empty(&self) -> Result<bool> {
-        Ok(!self.run.options.allow_empty_source
-            && self.run.source.is_empty(&self.pair.from).await.map_err(Error::at_source)?)
-    }
-
-    fn report(&self, key: &str, Sides { source, target, .. }: &Sides, step: Step, mode: Mode) {
-        let (action, item, bytes) = match step {
-            Step::Append { from } => (Action::Copy, &source[from], source[from].size),
-            Step::Replace { from, at } => (Action::Overwrite, &target[at], source[from].size),
-            Step::Edit { at, .. } => (Action::Edit, &target[at], 0),
-            Step::Remove { at, returns: false } => (Action::Delete, &target[at], 0),
-            Step::Remove { returns: true, .. } => return,
+    async fn report(&self, attempt: &Attempt<'_>, effect: Effect<'_>, done: bool) -> Result<()> {
+        let Attempt { key, sides, mode, trace, .. } = *attempt;
+        let (action, item, new) = match effect {
+            Effect::Adds { new } => (Action::Copy, new, Some(new)),
+            Effect::Overwrites { old, new } => (Action::Overwrite, old, Some(new)),
+            Effect::Edits { old, new } => (Action::Edit, old, Some(new).filter(|_| !old.is_public())),
+            Effect::Removes { old } => (Action::Delete, old, None),
+            Effect::Moves => return Ok(()),
         };
-        let (done, row) = (matches!(mode, Mode::Copy | Mode::CopyAndDelete), key.strip_prefix(ROW));
-        if mode != Mode::ShowLosses {
+        let mut change =
+            Change { done, held: mode == Mode::ShowHeld, ..Change::new(action, &self.pair.to, key, item) };
+        if let Some(takeover) = &self.takeover {
+            takeover.remark(&mut change, key, sides, effect, trace);
+        }
+        change.access = match new.filter(|_| !done) {
+            Some(new) if is_live(key, new) => Some(
+                Shared::read(&*self.run.source, (&self.pair.from, key), new)
+                    .await
+                    .map_err(Error::at_source)?
+                    .access,
+            ),
+            new => new.filter(|new| new.is_public()).map(|_| "its ACL lets anyone read it".to_owned()),
+        };
+        if !change.held {
             let counts = &mut *self.counts.lock();
-            counts.copied_bytes += if done { 0 } else { bytes };
-            *match action {
-                Action::Copy | Action::Overwrite => &mut counts.copied,
-                Action::Edit => &mut counts.edited,
-                Action::Delete => &mut counts.deleted,
-            } += 1;
+            match action {
+                Action::Copy | Action::Overwrite => {
+                    counts.copied += 1;
+                    counts.copied_bytes += new.filter(|_| !done).map_or(0, |new| new.size);
+                }
+                Action::Edit => counts.edited += 1,
+                Action::Delete | Action::Keep => counts.deleted += 1,
+            }
         }
-        if mode == Mode::ShowAll || action == Action::Delete || !done && action != Action::Copy {
-            self.run.observer.on_change(&Change {
-                action,
-                done,
-                bucket: &self.pair.to,
-                key: row.unwrap_or(key),
-                sharing: row.is_some(),
-                version_id: &item.handle,
-                delete_marker: item.is_marker(),
-                size: item.size,
-                modified_unix_ms: item.modified_unix_ms,
-            });
+        if mode != Mode::Review || change.never_crossed || change.returns || change.access.is_some() {
+            self.run.observer.on_change(&change);
         }
+        Ok(())
     }
+}
+
+/// Errors if a later step is certain to fail, and would leave the key worse than it is.
+fn check_possible(sides: &Sides, steps: &[Step]) -> Result<()> {
+    for step in steps {
+        let why = match *step {
+            Step::Append { from } if sides.source[from].is_lost => {
+                "only the target has a version that the source has lost: save it, then purge it at the source"
+            }
+            Step::Remove { at, .. } if !sides.target[at].lock().allows_retention(None, unix_ms(), true) => {
+                "a version at the target would have to go, and is under compliance retention: mirror into a new cluster"
+            }
+            _ => continue,
+        };
+        return Err(Kind::Invalid.because(why));
+    }
+    Ok(())
 }

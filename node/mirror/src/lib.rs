@@ -1,25 +1,39 @@
 //! Keeps buckets equal to those of another cluster or S3 store; `docs/disaster-recovery.md` has the behaviour.
 //!
-//! It keeps no state of its own. A watch or a merge of both listings names the keys that may differ, and each is then read on
-//! both sides and made equal as `holdfast_core::mirror` decides. So it can be killed at any point.
+//! A watch or a merge of both listings names the keys that may differ, and each is then read on both sides and made equal as
+//! `holdfast_core::mirror` decides. All state is at the target (`ledger`), so the process can be killed at any point.
 
-#![allow(missing_docs, reason = "the items are public only for the CLI and the simulator")]
+#![allow(missing_docs, reason = "the items are public only for the CLI, the restore and the simulator")]
 
+mod adoption;
 mod bucket;
 mod cluster;
 mod error;
+mod guard;
 mod item;
 mod key;
+mod ledger;
 mod mirror;
+mod progress;
+mod promotion;
 mod report;
 mod run;
 mod s3;
+mod settings;
+mod sharing;
+mod sides;
 mod store;
+mod takeover;
+mod writer;
 
 pub use cluster::Cluster;
 pub use error::{Error, Kind};
-pub use mirror::{Mirror, promote};
+pub use holdfast_proto::v1::mirror_change::Prefer;
+pub use item::Item;
+pub use mirror::{Mirror, Status};
+pub use promotion::{HeldDeletes, Promoted, Promotion};
 pub use report::{Action, Change, Counts, Observer};
 pub use run::{Options, Pair};
 pub use s3::S3;
-pub use store::Store;
+pub use store::{Place, Store};
+pub use writer::write_version;

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
+use holdfast::ImportedSetting;
 use serde::Serialize;
+
+use crate::item::Item;
+use crate::sharing::ROW;
 
 /// Of one bucket since the start, or of what a dry run would do.
 #[derive(Clone, Copy, Default, Debug)]
@@ -13,8 +17,10 @@ pub struct Counts {
     pub edited: u64,
     pub deleted: u64,
     pub failures: u64,
-    /// Deletes that the last comparison found, and did not make.
+    /// Losses that the last comparison found, and did not make.
     pub held_deletes: u64,
+    /// Links and grants of the source that stay revoked at the target.
+    pub kept: u64,
     /// The age of the oldest change that may not be at the target.
     pub lag: Duration,
 }
@@ -26,6 +32,8 @@ pub enum Action {
     Edit,
     Overwrite,
     Delete,
+    /// A link or grant stays revoked.
+    Keep,
 }
 
 /// One write to the target. The version is the source's for a copy, and otherwise the target's.
@@ -42,12 +50,44 @@ pub struct Change<'a> {
     pub delete_marker: bool,
     pub size: u64,
     pub modified_unix_ms: u64,
+    /// A guard keeps it from happening.
+    pub held: bool,
+    /// It discards a change that only the target has.
+    pub never_crossed: bool,
+    /// It brings back a file or version that was deleted.
+    pub returns: bool,
+    /// The access that it gives once the target is promoted.
+    pub access: Option<String>,
 }
 
 pub trait Observer: Send + Sync {
-    /// A planned change, or a delete that was made.
+    /// Every change, planned or made.
     fn on_change(&self, change: &Change<'_>);
+    /// An entry of the settings that has changed, would change, or differs.
+    fn on_setting(&self, setting: &ImportedSetting, done: bool);
     fn on_notice(&self, text: &str);
     /// The run goes on.
     fn on_failure(&self, text: &str);
+}
+
+impl<'a> Change<'a> {
+    /// A planned change without remarks.
+    pub(crate) fn new(action: Action, bucket: &'a str, key: &'a str, item: &'a Item) -> Self {
+        let row = key.strip_prefix(ROW);
+        Self {
+            action,
+            done: false,
+            bucket,
+            key: row.unwrap_or(key),
+            sharing: row.is_some(),
+            version_id: &item.handle,
+            delete_marker: item.is_marker(),
+            size: item.size,
+            modified_unix_ms: item.modified_unix_ms,
+            held: false,
+            never_crossed: false,
+            returns: false,
+            access: None,
+        }
+    }
 }

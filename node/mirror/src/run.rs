@@ -1,9 +1,12 @@
 //! What the buckets of one run share: both sides, the options, and the limits on memory and bandwidth.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use holdfast_proto::v1::ExportedSettings;
+use holdfast_proto::v1::mirror_change::Prefer;
+use holdfast_proto::v1::{ExportSettingsRequest, ExportedSettings, MarkRequest};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
@@ -30,13 +33,36 @@ pub struct Options {
     /// Empty: all.
     pub buckets: Vec<Pair>,
     pub dry_run: bool,
-    /// Take over buckets that hold objects and are no standbys of this source.
+    /// The run will follow the source, so it waits where a pass fails.
+    pub follows: bool,
+    /// Take over buckets that are no standbys of this source, and accept losses without evidence.
     pub overwrite: bool,
+    /// Who wins conflicts of the settings.
+    pub prefer: Prefer,
+    /// Undo the target's own changes of the source's settings, and its revocations of links and grants.
+    pub discard_target_changes: bool,
     pub max_deletes: Option<u64>,
     pub allow_empty_source: bool,
     pub bytes_per_s: Option<u64>,
     /// Between the passes over a source that cannot be watched.
     pub interval: Duration,
+}
+
+/// One version of the source's settings.
+#[derive(Default)]
+pub(crate) struct Survey {
+    pub(crate) settings: ExportedSettings,
+    /// The text of each bucket's settings.
+    configs: BTreeMap<String, String>,
+}
+
+/// What the source has answered to one request for a mark.
+pub(crate) struct Answer {
+    pub(crate) survey: Arc<Survey>,
+    /// 0: it was never raised, or the source keeps none.
+    pub(crate) mark: u64,
+    /// By the source's clock, if that tells.
+    pub(crate) unix_ms: u64,
 }
 
 pub(crate) struct Run {
@@ -45,8 +71,10 @@ pub(crate) struct Run {
     pub(crate) options: Options,
     pub(crate) observer: Box<dyn Observer>,
     pub(crate) comparisons: Semaphore,
-    /// The source's latest, and when the request for it began.
-    survey: tokio::sync::Mutex<(ExportedSettings, Instant)>,
+    /// Names the target in the source's marks.
+    target_id: OnceLock<String>,
+    /// The source's latest.
+    survey: Mutex<Arc<Survey>>,
     /// Apart, so that large objects hold no small one up.
     small: Semaphore,
     large: Semaphore,
@@ -55,51 +83,88 @@ pub(crate) struct Run {
     began: Instant,
 }
 
+impl Survey {
+    pub(crate) fn config(&self, bucket: &str) -> &str {
+        self.configs.get(bucket).map_or("", String::as_str)
+    }
+}
+
 impl Run {
-    pub(crate) async fn begin(
+    pub(crate) fn new(
         [source, target]: [Box<dyn Store>; 2],
         options: Options,
         observer: Box<dyn Observer>,
-    ) -> Result<Self> {
+    ) -> Self {
         let began = Instant::now();
-        let survey = source.survey(String::new()).await.map_err(Error::at_source)?;
-        Ok(Self {
+        Self {
             source,
             target,
             options,
             observer,
             comparisons: Semaphore::new(COMPARISONS_MAX),
-            survey: (survey, began).into(),
+            target_id: OnceLock::new(),
+            survey: Mutex::default(),
             small: Semaphore::new(SMALL_BYTES_MAX),
             large: Semaphore::new(LARGE_OBJECTS_MAX),
             paced_until: began.into(),
             began,
-        })
+        }
     }
 
     pub(crate) fn now_ms(&self) -> u64 {
         self.began.elapsed().as_millis() as u64
     }
 
-    /// Errors unless the source is still the same cluster, so that what was read before this call is of it. Concurrent calls
-    /// share a request.
-    pub(crate) async fn confirm_source<T>(&self, read: impl FnOnce(&ExportedSettings) -> T) -> Result<T> {
-        let called = Instant::now();
-        let (known, asked) = &mut *self.survey.lock().await;
-        if *asked <= called {
-            let began = Instant::now();
-            let survey = self.source.survey(known.version.clone()).await.map_err(Error::at_source)?;
-            if survey.cluster_id != known.cluster_id {
-                return Err(Kind::Conflict.because(
-                    "another cluster answers at the source's address now; nothing was taken from it",
-                ));
-            }
-            if survey.version != known.version {
-                *known = survey;
-            }
-            *asked = began;
+    /// The source's settings as they were last seen.
+    pub(crate) fn survey(&self) -> Arc<Survey> {
+        self.survey.lock().clone()
+    }
+
+    pub(crate) fn source_id(&self) -> String {
+        self.survey().settings.cluster_id.clone()
+    }
+
+    /// What the target records about a standby.
+    pub(crate) fn source_of(&self, Pair { from, to }: &Pair) -> String {
+        if from == to { self.source_id() } else { format!("{} {from}", self.source_id()) }
+    }
+
+    /// The target's settings. The first call precedes [`Self::ask_source`].
+    pub(crate) async fn ask_target(&self, known_version: String) -> Result<ExportedSettings> {
+        let own = survey_target(&*self.target, known_version).await?;
+        self.target_id.get_or_init(|| match self.target.is_cluster() {
+            true => own.cluster_id.clone(),
+            false => blake3::hash(own.cluster_id.as_bytes()).to_hex()[..16].to_owned(),
+        });
+        Ok(own)
+    }
+
+    /// Reads or raises a mark. Errors unless the source is still the same cluster, so that what was read before is of it.
+    pub(crate) async fn ask_source(&self, mark: MarkRequest) -> Result<Answer> {
+        let mut survey = self.survey();
+        let request = ExportSettingsRequest {
+            known_version: survey.settings.version.clone(),
+            mark: self.target_id.get().map(|id| MarkRequest { reader: id.clone(), ..mark }),
+            ..Default::default()
+        };
+        let settings = self.source.survey(request).await.map_err(Error::at_source)?;
+        let is_first = survey.settings.cluster_id.is_empty();
+        if !is_first && settings.cluster_id != survey.settings.cluster_id {
+            return Err(Kind::Conflict
+                .because("another cluster answers at the source's address now; nothing was taken from it"));
         }
-        Ok(read(known))
+        let mark = settings.mark.unwrap_or(0);
+        let unix_ms = if settings.now_unix_ms > 0 { settings.now_unix_ms } else { unix_ms() };
+        if is_first || settings.version != survey.settings.version {
+            let mut latest = self.survey.lock();
+            let was_overtaken =
+                !Arc::ptr_eq(&latest, &survey) && is_earlier(&settings.version, &latest.settings.version);
+            survey = Arc::new(Survey { configs: configs_in(&settings.json), settings });
+            if !was_overtaken {
+                *latest = survey.clone();
+            }
+        }
+        Ok(Answer { survey, mark, unix_ms })
     }
 
     /// Waits for the memory of a body, and the bandwidth of its first piece.
@@ -136,4 +201,38 @@ impl Run {
         };
         sleep_until(until).await;
     }
+}
+
+/// Errors if it is a cluster whose nodes would not merge the settings.
+pub(crate) async fn survey_target(target: &dyn Store, known_version: String) -> Result<ExportedSettings> {
+    let request = ExportSettingsRequest { known_version, ..Default::default() };
+    let own = target.survey(request).await.map_err(Error::at_target)?;
+    if target.is_cluster() && own.now_unix_ms == 0 {
+        return Err(Kind::Unavailable.because(
+            "the target needs feature level 5: upgrade all its nodes, and use the mirror of 0.3.0 until then",
+        ));
+    }
+    Ok(own)
+}
+
+/// The text of each bucket's settings in an export.
+pub(crate) fn configs_in(json: &str) -> BTreeMap<String, String> {
+    let export: serde_json::Value = serde_json::from_str(json).unwrap_or_default();
+    let buckets = export["buckets"].as_object().into_iter().flatten();
+    buckets.filter_map(|(name, bucket)| Some((name.clone(), bucket["config"].as_str()?.to_owned()))).collect()
+}
+
+/// This machine's time.
+pub(crate) fn unix_ms() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
+/// A version of the settings is `CONFIG-ROUND-SEQUENCE-WRITER`. Sequence numbers are comparable only for one writer.
+pub(crate) fn is_earlier(version: &str, other: &str) -> bool {
+    let is_same_writer = version.rsplit('-').next() == other.rsplit('-').next();
+    let numbers = |text: &str| {
+        let fields = text.split('-').take(if is_same_writer { 3 } else { 2 });
+        Vec::from_iter(fields.map_while(|field| u64::from_str_radix(field, 16).ok()))
+    };
+    numbers(version) < numbers(other)
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
-use holdfast::ImportedSettings;
-use holdfast_proto::v1::{ExportedSettings, MirrorChange};
+use holdfast::{Condition, ImportedSettings};
+use holdfast_core::mirror::Trace;
+use holdfast_proto::v1::{ExportSettingsRequest, ExportedSettings, ImportSettingsRequest};
 
 use crate::error::Result;
 use crate::item::Item;
@@ -23,11 +24,21 @@ pub(crate) type Name<'a> = (&'a str, &'a str);
 /// Where a version goes.
 pub struct Place<'a> {
     /// The key's versions, oldest first.
-    pub(crate) versions: &'a [Item],
-    /// It overwrites the last of them.
-    pub(crate) replaces: bool,
+    pub versions: &'a [Item],
+    /// It is an ordinary put on top of them, and does not bring its id.
+    pub replaces: bool,
     /// An interrupted upload of the same bytes may be continued.
-    pub(crate) resumes: bool,
+    pub resumes: bool,
+}
+
+/// A small record of the mirror's own.
+#[derive(Default)]
+pub struct Note {
+    pub(crate) body: Bytes,
+    /// Only a cluster keeps it.
+    pub(crate) metadata: BTreeMap<String, String>,
+    /// From a read: that it is unchanged. Only a cluster checks it.
+    pub(crate) condition: Condition,
 }
 
 #[async_trait::async_trait]
@@ -36,24 +47,23 @@ pub trait Store: Send + Sync {
     fn is_cluster(&self) -> bool;
 
     /// Its identity, and its settings unless they still have `known_version`.
-    async fn survey(&self, known_version: String) -> Result<ExportedSettings>;
+    async fn survey(&self, request: ExportSettingsRequest) -> Result<ExportedSettings>;
     async fn buckets(&self) -> Result<Vec<String>>;
     /// The sources of at least these buckets, as `ExportedSettings.mirrors`.
     async fn sources(&self, buckets: &[String]) -> Result<BTreeMap<String, String>>;
-    /// Makes standbys, or promotes them with the saved settings if there are no `settings`.
-    async fn mark(
-        &self,
-        change: MirrorChange,
-        settings: Option<&str>,
-        dry_run: bool,
-    ) -> Result<ImportedSettings>;
-    /// Keeps a source's settings for the promotion, and follows its revocations of keys.
-    async fn save_settings(&self, _source: &ExportedSettings) -> Result<()> {
-        Ok(())
+    /// Makes standbys or promotes them, and merges their source's settings.
+    async fn import(&self, request: ImportSettingsRequest) -> Result<ImportedSettings>;
+    /// A note's name is its bucket and its kind. In a cluster, the bucket may be empty.
+    async fn read_note(&self, name: Name<'_>) -> Result<Option<Note>>;
+    async fn write_note(&self, name: Name<'_>, note: Note) -> Result<()>;
+    async fn remove_note(&self, name: Name<'_>) -> Result<()>;
+    /// `None`: it keeps no evidence of its deletes.
+    async fn trace(&self, _name: Name<'_>) -> Result<Option<Trace>> {
+        Ok(None)
     }
-    /// Records whether a standby has been copied whole, which a promotion cannot ask the source.
-    async fn set_filled(&self, _bucket: &str, _is_filled: bool) -> Result<()> {
-        Ok(())
+    /// The creation date of an S3 bucket, if the credentials may see it.
+    async fn created(&self, _bucket: &str) -> Result<Option<String>> {
+        Ok(None)
     }
     /// The bucket settings that an S3 bucket's history needs.
     async fn config_of(&self, _bucket: &str) -> Result<&'static str> {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use holdfast::{Client, Error, GetOptions, VersionInfo};
-use node_mirror::{Change, Cluster, Kind, Mirror, Observer, Options, Pair, Store};
+use holdfast::{Client, Error, GetOptions, ImportedSetting, VersionInfo};
+use node_mirror::{Action, Change, Cluster, Kind, Mirror, Observer, Options, Pair, Store};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -29,9 +29,11 @@ pub(super) struct Mirrors {
 struct Traced;
 
 impl Observer for Traced {
-    fn on_change(&self, _: &Change<'_>) {
-        fire("mirror-deleted", 1);
+    fn on_change(&self, change: &Change<'_>) {
+        fire("mirror-deleted", (change.action == Action::Delete).into());
     }
+
+    fn on_setting(&self, _: &ImportedSetting, _: bool) {}
 
     fn on_notice(&self, _: &str) {}
 
@@ -95,6 +97,7 @@ async fn follow(client: &SimClient) -> String {
         buckets: buckets(),
         max_deletes: Some(10_000),
         allow_empty_source: true,
+        follows: true,
         ..Options::default()
     };
     loop {

@@ -7,20 +7,20 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use futures_util::future::OptionFuture;
 use holdfast_core::ids::BucketName;
 use indicatif::{ProgressBar, ProgressFinish};
-use node_mirror::{Mirror, Options, Pair};
+use node_mirror::{HeldDeletes, Kind, Mirror, Options, Pair, Prefer, Promotion};
 use node_objects::ByteCount;
 use serde_json::json;
 use tokio::net::TcpListener;
 
 use self::config::Config;
-use self::shown::{Shown, serve_metrics, summary, total};
+use self::shown::{Shown, serve_metrics, setting_text, summary, total};
 use crate::failure::Failure;
 use crate::moment::parse_duration;
-use crate::output::report;
+use crate::output::{printable, report};
 
 /// What `mirror` takes.
 #[derive(Args, Clone, Debug)]
@@ -39,7 +39,7 @@ pub struct MirrorCommand {
     #[arg(long, value_name = "NAME[=TARGET]")]
     bucket: Vec<String>,
     /// Keep running, and copy each change
-    #[arg(long, conflicts_with_all = ["dry_run", "overwrite"])]
+    #[arg(long, conflicts_with_all = ["dry_run", "overwrite", "prefer", "discard_target_changes"])]
     follow: bool,
     /// Time between the passes over an S3 source [default: 60s]
     #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "follow")]
@@ -50,9 +50,22 @@ pub struct MirrorCommand {
     /// Make the target primary, with the source's rules, keys, issuers and hooks. It does not contact the source
     #[arg(long, conflicts_with_all = ["follow", "overwrite", "max_deletes", "allow_empty_source", "compare_tags", "bandwidth"])]
     promote: bool,
-    /// Take over target buckets that have objects of their own, as in a failback. What the source lacks is lost
+    /// With --promote: what becomes of the deletes that the mirror has held
+    #[arg(long, value_name = "CHOICE", requires = "promote")]
+    held_deletes: Option<HeldChoice>,
+    /// With --promote: accept that a bucket's access was widened after its objects were last in sync
+    #[arg(long, requires = "promote")]
+    loosen_settings: bool,
+    /// Take over target buckets that have objects of their own, as in a failback, or follow a source that went back in time. What
+    /// the source lacks is lost
     #[arg(long)]
     overwrite: bool,
+    /// The side that wins where the settings conflict
+    #[arg(long, value_name = "SIDE")]
+    prefer: Option<Side>,
+    /// Undo the target's own changes to the source's settings, and its revocations of links and grants
+    #[arg(long, conflicts_with = "prefer")]
+    discard_target_changes: bool,
     /// Only print the changes
     #[arg(long)]
     dry_run: bool,
@@ -60,7 +73,7 @@ pub struct MirrorCommand {
     /// bucket, and at least 100]
     #[arg(long, value_name = "COUNT")]
     max_deletes: Option<u64>,
-    /// Also delete if the source's bucket is empty
+    /// Also delete if the source's bucket is empty or lacks most objects, and shows no evidence of the deletes
     #[arg(long)]
     allow_empty_source: bool,
     /// From S3 into a cluster: also find edited tags and locks, with a request for each version
@@ -74,6 +87,20 @@ pub struct MirrorCommand {
     json: bool,
 }
 
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Side {
+    Source,
+    Target,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum HeldChoice {
+    /// Delete those versions
+    Apply,
+    /// Keep and serve them
+    Drop,
+}
+
 impl MirrorCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let mut config = self.config.as_deref().map(Config::read).transpose()?.unwrap_or_default();
@@ -85,7 +112,7 @@ impl MirrorCommand {
             if config.to.url.is_empty() {
                 config.to.url = std::env::var("HOLDFAST_ENDPOINT").unwrap_or_default();
             }
-            return self.run_promotion(&config, options.buckets).await;
+            return self.run_promotion(&config, options).await;
         }
         let sides = [config.store(false, self.compare_tags)?, config.store(true, false)?];
         let listener = OptionFuture::from(self.metrics_listen.map(TcpListener::bind)).await.transpose();
@@ -95,14 +122,20 @@ impl MirrorCommand {
             as_json: self.json,
         };
         let mirror = Mirror::begin(sides, options, Box::new(shown.clone())).await?;
-        let is_equal = tokio::select! {
+        let is_done = tokio::select! {
             ended = mirror.follow(), if self.follow => match ended? {},
-            is_equal = mirror.pass(), if !self.follow => is_equal?,
+            is_done = mirror.pass(), if !self.follow => is_done?,
             never = shown.progress(&mirror, self.follow) => match never {},
             never = serve_metrics(listener, &mirror) => match never {},
         };
         shown.spinner.finish_and_clear();
-        let all = total(&mirror);
+        self.conclude(&mirror, is_done)
+    }
+
+    fn conclude(&self, mirror: &Mirror, is_done: bool) -> Result<(), Failure> {
+        let all = total(mirror);
+        let status = mirror.status();
+        let is_equal = is_done && status.kept == 0;
         let json = json!({
             "equal": is_equal,
             "copied": all.copied,
@@ -111,17 +144,23 @@ impl MirrorCommand {
             "deleted": all.deleted,
             "held_deletes": all.held_deletes,
             "failures": all.failures,
+            "kept": status.kept,
+            "conflicts": status.conflicts,
         });
         let verdict = if is_equal {
             "both sides are equal"
+        } else if is_done {
+            &format!("the target is up to date, and keeps {} changes of its own", status.kept)
         } else if self.dry_run {
             "dry run"
         } else {
             "incomplete"
         };
         report(&if self.json { format!("{json}\n") } else { format!("{verdict}: {}\n", summary(&all)) });
-        if is_equal || self.dry_run && all.failures == 0 {
+        if is_done || self.dry_run && all.failures == 0 {
             Ok(())
+        } else if status.conflicts > 0 {
+            Err(undecided("the settings have conflicts: make those entries equal, or add --prefer source or --prefer target".to_owned()))
         } else {
             Err(Failure::failed("the two sides are not equal".to_owned()))
         }
@@ -143,6 +182,11 @@ impl MirrorCommand {
         let (bytes_per_s, is_from_s3, is_to_s3) =
             (self.bandwidth.or(config.bandwidth).map(|it| it.0), config.from.is_s3(), config.to.is_s3());
         let mistakes = [
+            (
+                (self.prefer.is_some() || self.discard_target_changes || self.loosen_settings)
+                    && (is_from_s3 || is_to_s3),
+                "--prefer, --discard-target-changes and --loosen-settings are for two clusters: no settings cross with S3",
+            ),
             (
                 bytes_per_s.is_some_and(|rate| rate < 1000),
                 "the bandwidth is in bytes per second, and at least 1K: write 10M",
@@ -167,36 +211,71 @@ impl MirrorCommand {
             buckets,
             bytes_per_s,
             dry_run: self.dry_run,
+            follows: self.follow,
             overwrite: self.overwrite,
+            prefer: match self.prefer {
+                None => Prefer::Neither,
+                Some(Side::Source) => Prefer::Source,
+                Some(Side::Target) => Prefer::Target,
+            },
+            discard_target_changes: self.discard_target_changes,
             max_deletes: self.max_deletes.or(config.max_deletes),
             allow_empty_source: self.allow_empty_source,
             interval: self.interval.unwrap_or(Duration::from_secs(60)),
         })
     }
 
-    async fn run_promotion(&self, config: &Config, buckets: Vec<Pair>) -> Result<(), Failure> {
-        let buckets = Vec::from_iter(buckets.into_iter().map(|pair| pair.to));
-        let done = node_mirror::promote(&*config.store(true, false)?, &buckets, self.dry_run).await?;
-        if done.is_empty() {
+    async fn run_promotion(&self, config: &Config, options: Options) -> Result<(), Failure> {
+        let promotion = Promotion {
+            target: &*config.store(true, false)?,
+            observer: &Shown { spinner: ProgressBar::hidden(), as_json: self.json },
+            buckets: options.buckets.into_iter().map(|pair| pair.to).collect(),
+            dry_run: self.dry_run,
+            prefer: options.prefer,
+            discard_target_changes: self.discard_target_changes,
+            held_deletes: self.held_deletes.map(|choice| match choice {
+                HeldChoice::Apply => HeldDeletes::Apply,
+                HeldChoice::Drop => HeldDeletes::Drop,
+            }),
+            loosen_settings: self.loosen_settings,
+        };
+        let promoted = promotion.run().await?;
+        if promoted.sources.is_empty() {
             eprintln!("note: the buckets were promoted before");
         }
-        let (promoted, imported) =
-            if self.dry_run { ("would promote", "would import") } else { ("promoted", "imported") };
-        for (buckets, settings) in done {
-            settings.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+        let done = !self.dry_run && promoted.refusals.is_empty();
+        for (buckets, settings) in promoted.sources {
+            settings.warnings.iter().for_each(|warning| eprintln!("warning: {}", printable(warning)));
             let items = settings.items.iter().filter(|item| item.restored || item.skipped.is_some());
             report(&if self.json {
-                let items =
-                    Vec::from_iter(items.map(|item| json!({ "name": item.name, "skipped": item.skipped })));
-                format!("{}\n", json!({ "promoted": buckets, "dry_run": self.dry_run, "settings": items }))
+                let items = Vec::from_iter(items.map(|item| {
+                    json!({ "name": item.name, "skipped": item.skipped, "changes": item.changes, "conflict": item.conflict, "kept": item.kept })
+                }));
+                format!(
+                    "{}\n",
+                    json!({ "promoted": buckets, "dry_run": !done, "settings": items, "refusals": promoted.refusals })
+                )
             } else {
-                let lines = items.map(|item| match &item.skipped {
-                    Some(why) => format!("not imported: {}: {why}\n", item.name),
-                    None => format!("{imported} {}\n", item.name),
-                });
-                format!("{}{promoted} {}\n", String::from_iter(lines), buckets.join(", "))
+                let lines = String::from_iter(items.map(|item| setting_text(item, done)));
+                format!("{lines}{} {}\n", if done { "promoted" } else { "would promote" }, buckets.join(", "))
             });
+        }
+        if self.dry_run {
+            promoted
+                .refusals
+                .iter()
+                .for_each(|why| eprintln!("warning: the promotion will be refused, because {why}"));
+        } else if !done {
+            return Err(undecided(format!(
+                "nothing was promoted, because {}",
+                promoted.refusals.join("; and ")
+            )));
         }
         Ok(())
     }
+}
+
+/// The operator has yet to choose.
+fn undecided(message: String) -> Failure {
+    node_mirror::Error { kind: Kind::Conflict, message }.into()
 }

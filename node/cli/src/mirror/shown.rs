@@ -4,10 +4,11 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use holdfast::ImportedSetting;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use indicatif::{HumanBytes, ProgressBar};
-use node_mirror::{Change, Counts, Mirror, Observer};
+use node_mirror::{Action, Change, Counts, Mirror, Observer};
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
@@ -26,7 +27,19 @@ pub(super) struct Shown {
 impl Observer for Shown {
     fn on_change(&self, change: &Change<'_>) {
         let Change { action, done, bucket, key, version_id, size, modified_unix_ms, .. } = *change;
-        let verb = if done { "deleted".to_owned() } else { format!("would {action:?}").to_lowercase() };
+        let verb = match action {
+            Action::Delete if done => "deleted".to_owned(),
+            _ if done => return,
+            Action::Keep => "stays revoked at the target:".to_owned(),
+            _ if change.held => format!("would hold the {action:?} of").to_lowercase(),
+            _ => format!("would {action:?}").to_lowercase(),
+        };
+        let remarks = [
+            change.never_crossed.then_some("never crossed"),
+            change.returns.then_some("a deleted file returns"),
+            change.access.as_deref(),
+        ];
+        let remarks = String::from_iter(remarks.into_iter().flatten().map(|remark| format!("; {remark}")));
         let details = [
             Some(if change.delete_marker {
                 "delete marker".to_owned()
@@ -38,13 +51,26 @@ impl Observer for Shown {
         ];
         let line = match change.sharing {
             _ if self.as_json => json!(change).to_string(),
-            true => format!("{verb} the record {key}"),
+            true => printable(&format!("{verb} the record {key}{remarks}")),
             false => printable(&format!(
-                "{verb} {bucket}/{key} ({})",
+                "{verb} {bucket}/{key} ({}){remarks}",
                 Vec::from_iter(details.into_iter().flatten()).join(", ")
             )),
         };
         self.spinner.suspend(|| report(&(line + "\n")));
+    }
+
+    fn on_setting(&self, setting: &ImportedSetting, done: bool) {
+        let json = json!({
+            "setting": setting.name,
+            "done": done && setting.restored,
+            "skipped": setting.skipped,
+            "changes": setting.changes,
+            "conflict": setting.conflict,
+            "kept": setting.kept,
+        });
+        let text = if self.as_json { format!("{json}\n") } else { setting_text(setting, done) };
+        self.spinner.suspend(|| report(&text));
     }
 
     fn on_notice(&self, text: &str) {
@@ -74,6 +100,18 @@ impl Shown {
     }
 }
 
+/// One line, and an indented one for each change.
+pub(super) fn setting_text(setting: &ImportedSetting, done: bool) -> String {
+    let name = &setting.name;
+    let (head, indent) = match &setting.skipped {
+        Some(why) if setting.conflict => (format!("conflict: {name}: {why}"), "  with the source's: "),
+        Some(why) => (format!("not imported: {name}: {why}"), "  with the source's: "),
+        None => (format!("{} {name}", if done { "imported" } else { "would import" }), "  "),
+    };
+    let changes = setting.changes.iter().map(|change| format!("{indent}{change}"));
+    [head].into_iter().chain(changes).map(|line| printable(&line) + "\n").collect()
+}
+
 pub(super) fn total(mirror: &Mirror) -> Counts {
     mirror.counts().into_iter().fold(Counts::default(), |all, (_, one)| Counts {
         compared: all.compared + one.compared,
@@ -83,6 +121,7 @@ pub(super) fn total(mirror: &Mirror) -> Counts {
         deleted: all.deleted + one.deleted,
         failures: all.failures + one.failures,
         held_deletes: all.held_deletes + one.held_deletes,
+        kept: all.kept + one.kept,
         lag: all.lag.max(one.lag),
     })
 }
@@ -120,7 +159,18 @@ fn metrics(mirror: &Mirror) -> String {
             buckets.iter().map(|(bucket, counts)| format!("{name}{{bucket={bucket:?}}} {}\n", value(counts)));
         format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{}", String::from_iter(samples))
     };
+    let status = mirror.status();
+    let gauge = |name: &str, help: &str, value: u64| {
+        let name = format!("holdfast_mirror_{name}");
+        format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n")
+    };
     String::from_iter([
+        gauge(
+            "diverged",
+            "1 while the mirror is stopped because its source went back in time.",
+            status.is_diverged.into(),
+        ),
+        gauge("conflicts", "Entries of the settings that wait for --prefer.", status.conflicts),
         family("lag_seconds", "Age of the oldest change that may not be at the target.", |it| {
             it.lag.as_secs_f64()
         }),

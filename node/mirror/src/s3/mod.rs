@@ -12,7 +12,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use holdfast::{ImportedSettings, Trust};
 use holdfast_core::versions::VersionId;
-use holdfast_proto::v1::{ExportedSettings, MirrorChange};
+use holdfast_proto::v1::{ExportSettingsRequest, ExportedSettings, ImportSettingsRequest};
 use parking_lot::Mutex;
 use rusty_s3::Method;
 use serde::Deserialize;
@@ -21,10 +21,10 @@ use self::http::{Endpoint, header, if_supported, if_there};
 use self::read::Reader;
 use crate::error::{Kind, Result};
 use crate::item::{Item, ORIGIN};
-use crate::store::{Body, Listing, Name, Place, Store};
+use crate::store::{Body, Listing, Name, Note, Place, Store};
 
 const ORIGIN_HEADER: &str = "x-amz-meta-holdfast-source";
-/// In a standby bucket, this object names the source.
+/// In a standby bucket, this object names the source. The notes have this key, a dot and their kind.
 const STATE_KEY: &str = ".holdfast-mirror";
 const DEFAULT_REGION: &str = "us-east-1";
 const HEADS_MAX: usize = 32;
@@ -47,6 +47,7 @@ struct Answer {
     buckets: Vec<Answer>,
     bucket: Vec<Answer>,
     name: String,
+    creation_date: String,
 }
 
 impl S3 {
@@ -61,6 +62,11 @@ impl S3 {
             .map_err(|error| error.about(format_args!("cannot read the {name} setting of bucket {bucket}")))
     }
 
+    async fn listed_buckets(&self) -> Result<Vec<Answer>> {
+        let answer: Answer = self.endpoint.call(Method::Get, ("", "")).parsed().await?;
+        Ok(answer.buckets.into_iter().flat_map(|all| all.bucket).collect())
+    }
+
     /// Without the heads. A target's missing bucket is empty.
     fn keys<'a>(&'a self, bucket: &'a str, page_size: u32) -> Listing<'a> {
         let listing = async move {
@@ -70,7 +76,7 @@ impl S3 {
             Ok(list::list(&self.endpoint, (bucket, ""), has_versions, page_size))
         };
         let is_wanted = |next: &Result<(String, Item)>| match next {
-            Ok((key, _)) => key != STATE_KEY,
+            Ok((key, _)) => !is_reserved(key),
             Err(error) => !self.is_target || error.kind != Kind::Changed,
         };
         listing.try_flatten_stream().filter(move |next| ready(is_wanted(next))).boxed()
@@ -100,13 +106,33 @@ impl Store for S3 {
         false
     }
 
-    async fn survey(&self, _: String) -> Result<ExportedSettings> {
+    async fn survey(&self, _: ExportSettingsRequest) -> Result<ExportedSettings> {
         Ok(ExportedSettings { cluster_id: self.endpoint.url.clone(), ..Default::default() })
     }
 
     async fn buckets(&self) -> Result<Vec<String>> {
-        let answer: Answer = self.endpoint.call(Method::Get, ("", "")).parsed().await?;
-        Ok(answer.buckets.into_iter().flat_map(|all| all.bucket).map(|bucket| bucket.name).collect())
+        Ok(self.listed_buckets().await?.into_iter().map(|bucket| bucket.name).collect())
+    }
+
+    async fn created(&self, bucket: &str) -> Result<Option<String>> {
+        match self.listed_buckets().await {
+            Ok(all) => Ok(all.into_iter().find(|own| own.name == bucket).map(|own| own.creation_date)),
+            Err(error) if error.kind == Kind::Unavailable => Err(error),
+            Err(_) => Ok(None),
+        }
+    }
+
+    async fn read_note(&self, (bucket, kind): Name<'_>) -> Result<Option<Note>> {
+        let answer = if_there(self.endpoint.call(Method::Get, (bucket, &note_key(kind))).send().await)?;
+        Ok(answer.map(|answer| Note { body: answer.into_body(), ..Note::default() }))
+    }
+
+    async fn write_note(&self, (bucket, kind): Name<'_>, note: Note) -> Result<()> {
+        self.endpoint.call(Method::Put, (bucket, &note_key(kind))).body(note.body).send().await.map(drop)
+    }
+
+    async fn remove_note(&self, (bucket, kind): Name<'_>) -> Result<()> {
+        self.endpoint.call(Method::Delete, (bucket, &note_key(kind))).send().await.map(drop)
     }
 
     async fn sources(&self, buckets: &[String]) -> Result<BTreeMap<String, String>> {
@@ -120,11 +146,18 @@ impl Store for S3 {
         Ok(sources)
     }
 
-    async fn mark(&self, change: MirrorChange, _: Option<&str>, dry_run: bool) -> Result<ImportedSettings> {
+    async fn import(&self, request: ImportSettingsRequest) -> Result<ImportedSettings> {
+        let change = request.mirror.unwrap_or_default();
         let mut done = ImportedSettings::default();
-        for bucket in if dry_run { &[][..] } else { &change.buckets } {
+        for bucket in if request.dry_run { &[][..] } else { &change.buckets } {
             let call = |method| self.endpoint.call(method, (bucket, STATE_KEY));
             if change.promote {
+                let prefix = note_key("");
+                let notes: Vec<_> =
+                    list::list(&self.endpoint, (bucket, &prefix), false, 1000).try_collect().await?;
+                for (key, _) in notes.iter().filter(|(key, _)| is_reserved(key)) {
+                    self.endpoint.call(Method::Delete, (bucket, key)).send().await?;
+                }
                 call(Method::Delete).send().await?;
                 continue;
             }
@@ -217,9 +250,18 @@ impl Store for S3 {
 }
 
 fn not_reserved(name: Name<'_>) -> Result<Name<'_>> {
-    if name.1 == STATE_KEY {
+    if is_reserved(name.1) {
         Err(Kind::Invalid.because("the mirror keeps its state under this key"))
     } else {
         Ok(name)
     }
+}
+
+fn note_key(kind: &str) -> String {
+    format!("{STATE_KEY}.{kind}")
+}
+
+fn is_reserved(key: &str) -> bool {
+    key.strip_prefix(STATE_KEY)
+        .is_some_and(|rest| rest.is_empty() || rest.strip_prefix('.').is_some_and(crate::ledger::is_kind))
 }

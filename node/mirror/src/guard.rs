@@ -1,0 +1,325 @@
+//! Weighs each loss of one bucket against the source's evidence, and keeps the budget and the held deletes at the target.
+
+use std::sync::Arc;
+
+use futures_util::TryStreamExt as _;
+use holdfast_core::mirror::{
+    Circumstances, DeleteBudget, Doomed, Evidence, Hold, Likeness, Loss, Losses, Step,
+};
+use holdfast_core::record::BODY_BYTES_MAX;
+use holdfast_core::site::{CURRENT, FOLDER, Releases};
+use node_settings::bucket_config::parse_bucket_config;
+use parking_lot::Mutex;
+
+use crate::error::{Error, Result};
+use crate::item::Item;
+use crate::ledger::{Held, Holds, Ledger, PAGE_ENTRIES_MAX};
+use crate::progress::Progress;
+use crate::run::{Pair, Run, unix_ms};
+use crate::sharing::ROW;
+use crate::sides::{Effect, Sides};
+
+pub(crate) struct Guard {
+    run: Arc<Run>,
+    pair: Pair,
+    /// The operator accepts losses without evidence.
+    overwrites: bool,
+    state: Mutex<State>,
+    saving: tokio::sync::Mutex<()>,
+}
+
+#[derive(Default)]
+struct State {
+    stored: Holds,
+    /// Deletes that are allowed, and that the stored budget lacks.
+    spent: u64,
+    held: Vec<Held>,
+    /// The losses without evidence that the last verdict has allowed, and that are yet to be made.
+    allowed: Losses,
+    target_versions: u64,
+    /// The creation date of the source's bucket at the start of this comparison.
+    created: Option<String>,
+}
+
+/// What the steps for one key would cost.
+pub(crate) struct Weighed {
+    pub(crate) losses: Losses,
+    /// The steps before this index lose nothing.
+    pub(crate) guarded_from: usize,
+}
+
+impl Guard {
+    pub(crate) fn new(run: Arc<Run>, pair: Pair, stored: Holds, overwrites: bool) -> Self {
+        Self {
+            run,
+            pair,
+            overwrites,
+            state: State { stored, ..State::default() }.into(),
+            saving: Default::default(),
+        }
+    }
+
+    /// Errors with `Diverged` if the source contradicts a loss. Removing a link or a grant loses no data.
+    pub(crate) async fn weigh(
+        &self,
+        key: &str,
+        sides: &Sides,
+        steps: &[Step],
+        progress: &Progress,
+    ) -> Result<Weighed> {
+        let mut weighed = Weighed { losses: Losses::default(), guarded_from: steps.len() };
+        let found = steps
+            .iter()
+            .enumerate()
+            .filter_map(|(index, step)| Some((index, self.loss_of(sides.effect(*step))?)));
+        let found = Vec::from_iter(found);
+        if found.is_empty() || key.starts_with(ROW) {
+            return Ok(weighed);
+        }
+        let trace = self.run.source.trace((&self.pair.from, key)).await.map_err(Error::at_source)?;
+        let is_pruned = self.is_pruned(key).await.map_err(Error::at_source)?;
+        for (index, (loss, old)) in found {
+            let doomed = Doomed {
+                id: old.id.unwrap_or_default(),
+                modified_unix_ms: old.modified_unix_ms,
+                is_id_reused: sides
+                    .source
+                    .iter()
+                    .any(|item| item.id == old.id && item.likeness(old) == Likeness::Other),
+            };
+            let evidence =
+                trace.map_or(Evidence::Missing, |trace| trace.evidence(doomed, progress.synced(key, &trace)));
+            if evidence == Evidence::Contradicted && !self.overwrites {
+                // A rollback has the better message, and ends by itself if the right disk returns.
+                progress.confirm().await?;
+                let cause = format!(
+                    "the source went back in time or lost data: it knows nothing of a write to {}/{key} that the target has",
+                    self.pair.from
+                );
+                return Err(progress.stop(cause).await);
+            }
+            let loss = if is_pruned && loss == Loss::Removal { Loss::Pruning } else { loss };
+            let losses = Losses::of(loss, evidence == Evidence::Proven);
+            if losses.all > 0 {
+                weighed.losses.add(losses);
+                weighed.guarded_from = weighed.guarded_from.min(index);
+            }
+        }
+        if weighed.losses.all > 0 {
+            // A version that is removed only to be added again must not be missing while the rest is held.
+            let first_removal = steps.iter().position(|step| matches!(step, Step::Remove { .. }));
+            weighed.guarded_from = weighed.guarded_from.min(first_removal.unwrap_or(usize::MAX));
+        }
+        Ok(weighed)
+    }
+
+    /// The loss, with the version that suffers it. Removing a marker is an undelete.
+    fn loss_of<'a>(&self, effect: Effect<'a>) -> Option<(Loss, &'a Item)> {
+        let removal = |old: &Item| {
+            if old.lock().allows_removal(unix_ms(), false) { Loss::Removal } else { Loss::LockedRemoval }
+        };
+        let found = match effect {
+            Effect::Removes { old } => (removal(old), old),
+            Effect::Overwrites { old, new } if new.is_marker() => (removal(old), old),
+            Effect::Overwrites { old, new }
+                if new.modified_unix_ms < old.modified_unix_ms || self.state.lock().is_recreated() =>
+            {
+                (Loss::Reversal, old)
+            }
+            Effect::Edits { old, new } if weakens_lock(old, new) => (Loss::Reversal, old),
+            _ => return None,
+        };
+        Some(found).filter(|(_, old)| !old.is_marker())
+    }
+
+    /// Whether the source is a website that has a live release, and no longer names the one with this file.
+    async fn is_pruned(&self, key: &str) -> Result<bool> {
+        let Some((folder, _)) = key.strip_prefix(FOLDER).and_then(|rest| rest.split_once('/')) else {
+            return Ok(false);
+        };
+        let policy = parse_bucket_config(self.run.survey().config(&self.pair.from)).ok();
+        if policy.is_none_or(|policy| policy.website.is_none()) {
+            return Ok(false);
+        }
+        let name = (&*self.pair.from, CURRENT);
+        let current = self.run.source.versions(name).await?.pop();
+        let Some(current) = current.filter(|item| !item.is_marker() && item.size <= BODY_BYTES_MAX as u64)
+        else {
+            return Ok(false);
+        };
+        let pieces: Vec<_> = self.run.source.read(name, &current).await?.1.try_collect().await?;
+        let site: Releases = serde_json::from_slice(&pieces.concat()).unwrap_or_default();
+        Ok(!site.releases.is_empty() && site.is_garbage(folder))
+    }
+
+    /// Whether these losses may be made now. If so, the stored budget includes them.
+    pub(crate) async fn admit(&self, losses: Losses) -> Result<bool> {
+        {
+            let mut state = self.state.lock();
+            let fits = losses.budgeted <= self.budget(&state).left(state.target_versions);
+            let Some(allowed) = state.allowed.without(losses).filter(|_| fits) else { return Ok(false) };
+            state.allowed = allowed;
+            state.spent += losses.budgeted;
+        }
+        self.save().await.map(|()| true)
+    }
+
+    /// Records the deletes among these steps for a promotion.
+    pub(crate) async fn hold(&self, key: &str, sides: &Sides, steps: &[Step]) -> Result<()> {
+        let held = |old, leaves_marker| Held { key: key.to_owned(), copy: Held::copy_id(old), leaves_marker };
+        let deletes = Vec::from_iter(steps.iter().filter_map(|step| match sides.effect(*step) {
+            Effect::Removes { old } => Some(held(old, false)),
+            Effect::Overwrites { old, new } if new.is_marker() => Some(held(old, true)),
+            _ => None,
+        }));
+        self.state.lock().held.extend(deletes);
+        let is_page_full = self.state.lock().held.len() >= PAGE_ENTRIES_MAX;
+        if is_page_full { self.save().await } else { Ok(()) }
+    }
+
+    /// Stores the budget and the held deletes. Concurrent calls share a write.
+    pub(crate) async fn save(&self) -> Result<()> {
+        let _alone = self.saving.lock().await;
+        let spent = self.state.lock().spent;
+        let pages = Vec::from_iter(self.state.lock().held.chunks(PAGE_ENTRIES_MAX).map(<[Held]>::to_vec));
+        if spent == 0 && pages.is_empty() {
+            return Ok(());
+        }
+        let count = pages.len() as u64;
+        let change = |holds: &mut Holds| {
+            holds.budget = holds.budget.at(unix_ms(), self.run.options.max_deletes).after(spent);
+            holds.held.end += count;
+        };
+        let stored = self.ledger().update(change).await?;
+        let first = stored.held.end - count;
+        {
+            let mut state = self.state.lock();
+            state.stored = stored;
+            state.spent -= spent;
+        }
+        for (number, page) in (first..).zip(pages) {
+            self.ledger().write_page(number, &page).await?;
+            self.state.lock().held.drain(..page.len());
+        }
+        Ok(())
+    }
+
+    /// A comparison begins. Answers the first page of the deletes that it will hold.
+    pub(crate) async fn on_comparing(&self) -> Result<u64> {
+        let created = self.run.source.created(&self.pair.from).await.map_err(Error::at_source)?;
+        self.save().await?;
+        let mut state = self.state.lock();
+        if state.created != created {
+            state.allowed = Losses::default();
+            state.created = created;
+        }
+        Ok(state.stored.held.end)
+    }
+
+    /// Decides on the losses that a comparison has left. `None`: the next one may make them.
+    pub(crate) async fn verdict(&self, losses: Losses, target_versions: u64) -> Result<Option<Hold>> {
+        let source = &self.run.source;
+        let is_source_empty =
+            losses.unproven > 0 && source.is_empty(&self.pair.from).await.map_err(Error::at_source)?;
+        let mut state = self.state.lock();
+        let hold = losses.hold(Circumstances {
+            target_versions,
+            budget_left: self.budget(&state).left(target_versions),
+            is_source_empty,
+            is_source_recreated: state.is_recreated(),
+            was_doubted: state.stored.is_doubted,
+            overwrites: self.overwrites,
+            allows_empty_source: self.run.options.allow_empty_source,
+        });
+        state.target_versions = target_versions;
+        state.allowed = if hold.is_none() { losses } else { Losses::default() };
+        Ok(hold)
+    }
+
+    /// Stores a verdict. If the comparison has reached every key, its held deletes replace the pages before `first_page`.
+    pub(crate) async fn record(
+        &self,
+        losses: Losses,
+        hold: Option<Hold>,
+        first_page: Option<u64>,
+    ) -> Result<()> {
+        self.save().await?;
+        let _alone = self.saving.lock().await;
+        let before = self.state.lock().stored.clone();
+        let created = self.state.lock().created.clone();
+        let change = |holds: &mut Holds| {
+            holds.held.start = holds.held.start.max(first_page.unwrap_or(0));
+            let is_settled = first_page.is_some() && losses.unproven == 0;
+            holds.is_doubted =
+                hold.is_some_and(|hold| hold != Hold::Limit) || holds.is_doubted && !is_settled;
+            // AWS also changes the date when a bucket's policy is edited.
+            if created.is_some() && (is_settled || holds.created.is_none()) {
+                holds.created.clone_from(&created);
+            }
+        };
+        let mut after = before.clone();
+        change(&mut after);
+        if after != before {
+            let stored = self.ledger().update(change).await?;
+            self.state.lock().stored = stored;
+        }
+        self.ledger().remove_pages::<Vec<Held>>(before.held.start..after.held.start).await
+    }
+
+    /// Why losses are held, and what allows them.
+    pub(crate) fn explain(&self, hold: Hold, losses: Losses) -> String {
+        let state = self.state.lock();
+        let budget = self.budget(&state);
+        // The same limit again would continue its hour.
+        let needed = losses.budgeted + u64::from(self.run.options.max_deletes == Some(losses.budgeted));
+        let (cause, flag) = match hold {
+            Hold::Recreated => (
+                "the source's bucket has another creation date, and may have been replaced".to_owned(),
+                "--overwrite".to_owned(),
+            ),
+            Hold::Grave => (
+                format!(
+                    "{} of them are locked or newer than the source's, which may have been replaced or gone back in time",
+                    losses.grave
+                ),
+                "--overwrite".to_owned(),
+            ),
+            Hold::Emptied => (
+                "the source is empty or lacks most of the bucket, and shows no evidence of these deletes"
+                    .to_owned(),
+                "--allow-empty-source".to_owned(),
+            ),
+            Hold::Limit => (
+                format!(
+                    "the limit is {} an hour, and {} were deleted so far",
+                    budget.limit(state.target_versions),
+                    budget.used()
+                ),
+                format!("--max-deletes {needed}"),
+            ),
+        };
+        format!(
+            "bucket {}: {} versions are not deleted or replaced, because {cause}. Check them with --dry-run. If that is right, pass {flag}",
+            self.pair.to, losses.all
+        )
+    }
+
+    fn budget(&self, state: &State) -> DeleteBudget {
+        state.stored.budget.at(unix_ms(), self.run.options.max_deletes).after(state.spent)
+    }
+
+    fn ledger(&self) -> Ledger<'_> {
+        Ledger { store: &*self.run.target, bucket: &self.pair.to }
+    }
+}
+
+impl State {
+    fn is_recreated(&self) -> bool {
+        self.stored.created.as_ref().zip(self.created.as_ref()).is_some_and(|(before, now)| before != now)
+    }
+}
+
+fn weakens_lock(old: &Item, new: &Item) -> bool {
+    let until = |item: &Item| item.lock().retention.map_or(0, |retention| retention.until_unix_ms);
+    old.is_held() && !new.is_held() || until(old) > until(new).max(unix_ms())
+}

@@ -1,0 +1,239 @@
+//! What a mirror keeps at its target about one bucket, so that a restart, a promotion and a failback know of it.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
+
+use holdfast::{Condition, Version};
+use holdfast_core::mirror::{Crossed, DeleteBudget};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Kind, Result};
+use crate::item::Item;
+use crate::sharing::partition_of;
+use crate::store::{Note, Store};
+
+/// Entries of one page. With the longest keys, fully escaped, it stays below 1 MiB.
+pub(crate) const PAGE_ENTRIES_MAX: usize = 400;
+/// Only another mirror of the same bucket competes for a note.
+const ATTEMPTS_MAX: usize = 8;
+
+/// Stored as JSON under its kind. A page also has its number.
+pub(crate) trait Record: Serialize + DeserializeOwned + Default + Send + Sync {
+    const KIND: &'static str;
+}
+
+/// Whether the first copy has finished. Version 0.3.0 reads and writes it too.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Filled(pub(crate) Option<bool>);
+
+/// How the bucket relates to its source.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Standing {
+    /// The id of the source that the mark and the horizon are of.
+    pub(crate) source: String,
+    pub(crate) mark: u64,
+    /// The [`write_id`]s of the latest writes that have crossed, which the horizon may not cover yet.
+    pub(crate) recent: VecDeque<u64>,
+    /// Why nothing is mirrored until a pass with `--overwrite`.
+    pub(crate) stopped: Option<String>,
+    /// By the target's clock.
+    pub(crate) promoted_unix_ms: Option<u64>,
+    /// The pages of [`Revoked`].
+    pub(crate) revoked: Range<u64>,
+}
+
+/// The last moment at which the target had every change of the source.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Horizon {
+    /// By the source's clock. `None`: there was no such moment.
+    pub(crate) unix_ms: Option<u64>,
+    pub(crate) crossed: Crossed,
+    /// Settings of the source's bucket before which every delete has crossed or is recorded as held.
+    pub(crate) config: Option<String>,
+}
+
+/// The state of the guard against losses.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Holds {
+    pub(crate) budget: DeleteBudget,
+    /// The pages of [`Held`]. They may repeat entries, and name versions that have gone since.
+    pub(crate) held: Range<u64>,
+    /// The losses are held for lack of evidence.
+    pub(crate) is_doubted: bool,
+    /// The creation date of an S3 source's bucket.
+    pub(crate) created: Option<String>,
+}
+
+/// A version that the source no longer has.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Held {
+    pub(crate) key: String,
+    /// The target's version, by [`Held::copy_id`].
+    pub(crate) copy: String,
+    /// A delete marker has taken its place, as it does while versioning is suspended.
+    pub(crate) leaves_marker: bool,
+}
+
+/// The key of a link or grant that the source has, and the target has revoked.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Revoked(pub(crate) String);
+
+/// A bucket's standing and horizon together tell which writes have crossed.
+#[derive(Clone, Default)]
+pub(crate) struct Past {
+    pub(crate) standing: Standing,
+    pub(crate) horizon: Horizon,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Ledger<'a> {
+    pub(crate) store: &'a dyn Store,
+    pub(crate) bucket: &'a str,
+}
+
+impl Record for Filled {
+    const KIND: &'static str = "filled";
+}
+
+impl Record for Standing {
+    const KIND: &'static str = "standing";
+}
+
+impl Record for Horizon {
+    const KIND: &'static str = "horizon";
+}
+
+impl Record for Holds {
+    const KIND: &'static str = "holds";
+}
+
+impl Record for Vec<Held> {
+    const KIND: &'static str = "held-";
+}
+
+impl Record for Vec<Revoked> {
+    const KIND: &'static str = "revoked-";
+}
+
+impl Ledger<'_> {
+    /// The default if there is none.
+    pub(crate) async fn read<R: Record>(self) -> Result<R> {
+        Ok(self.load(R::KIND).await?.0)
+    }
+
+    pub(crate) async fn write<R: Record>(self, record: &R) -> Result<()> {
+        self.save(R::KIND, record, Condition::Always).await
+    }
+
+    /// Changes a record by compare-and-swap, and answers it.
+    pub(crate) async fn update<R: Record>(self, change: impl Fn(&mut R) + Send) -> Result<R> {
+        for _ in 0..ATTEMPTS_MAX {
+            let (mut record, unchanged) = self.load(R::KIND).await?;
+            change(&mut record);
+            match self.save(R::KIND, &record, unchanged).await {
+                Err(error) if error.kind == Kind::Changed => {}
+                saved => return saved.map(|()| record),
+            }
+        }
+        Err(self.about(Kind::Unavailable.because("another mirror keeps changing it")))
+    }
+
+    pub(crate) async fn read_page<R: Record>(self, number: u64) -> Result<R> {
+        Ok(self.load(&format!("{}{number}", R::KIND)).await?.0)
+    }
+
+    pub(crate) async fn write_page<R: Record>(self, number: u64, page: &R) -> Result<()> {
+        self.save(&format!("{}{number}", R::KIND), page, Condition::Always).await
+    }
+
+    pub(crate) async fn remove_pages<R: Record>(self, numbers: Range<u64>) -> Result<()> {
+        for number in numbers {
+            let kind = format!("{}{number}", R::KIND);
+            self.store.remove_note((self.bucket, &kind)).await.map_err(|error| self.about(error))?;
+        }
+        Ok(())
+    }
+
+    /// The links and grants that stay revoked, whichever source has them.
+    pub(crate) async fn revoked(self) -> Result<BTreeSet<String>> {
+        let mut keys = BTreeSet::new();
+        for number in self.read::<Standing>().await?.revoked {
+            keys.extend(self.read_page::<Vec<Revoked>>(number).await?.into_iter().map(|revoked| revoked.0));
+        }
+        Ok(keys)
+    }
+
+    /// Writes new pages before it drops the old ones, so that a crash forgets no revocation.
+    pub(crate) async fn set_revoked(self, keys: &BTreeSet<String>) -> Result<()> {
+        let old = self.read::<Standing>().await?.revoked;
+        let mut new = old.end..old.end;
+        for page in Vec::from_iter(keys.iter().cloned()).chunks(PAGE_ENTRIES_MAX) {
+            let page = Vec::from_iter(page.iter().cloned().map(Revoked));
+            self.write_page(new.end, &page).await?;
+            new.end += 1;
+        }
+        if new != old {
+            self.update(|standing: &mut Standing| standing.revoked = new.clone()).await?;
+        }
+        self.remove_pages::<Vec<Revoked>>(old).await
+    }
+
+    /// `None`: the bucket was never a standby of this source, or has been another's since.
+    pub(crate) async fn past(self, source: &str) -> Result<Option<Past>> {
+        let standing: Standing = self.read().await?;
+        if standing.source != source {
+            return Ok(None);
+        }
+        Ok(Some(Past { standing, horizon: self.read().await? }))
+    }
+
+    async fn load<R: Record>(self, kind: &str) -> Result<(R, Condition)> {
+        let note = self.store.read_note((self.bucket, kind)).await.map_err(|error| self.about(error))?;
+        let Some(note) = note else { return Ok((R::default(), Condition::IfAbsent)) };
+        let record = serde_json::from_slice(&note.body)
+            .map_err(|error| self.about(Kind::Invalid.because(format!("its {kind} is corrupt: {error}"))))?;
+        Ok((record, note.condition))
+    }
+
+    async fn save<R: Record>(self, kind: &str, record: &R, condition: Condition) -> Result<()> {
+        let body = serde_json::to_vec(record).expect("it is text and numbers").into();
+        let note = Note { body, condition, ..Note::default() };
+        self.store.write_note((self.bucket, kind), note).await.map_err(|error| self.about(error))
+    }
+
+    fn about(self, error: Error) -> Error {
+        error.about(format_args!("the mirror's state of bucket {}", self.bucket))
+    }
+}
+
+impl Held {
+    /// Tells a version from a later write with the same id.
+    pub(crate) fn copy_id(copy: &Item) -> String {
+        let origin = copy.head.headers.get(crate::item::ORIGIN);
+        let text = serde_json::json!([copy.handle, copy.blake3, copy.modified_unix_ms, origin]).to_string();
+        blake3::hash(text.as_bytes()).to_hex()[..16].to_owned()
+    }
+}
+
+impl Past {
+    /// Whether the source's write with this version has certainly reached the target.
+    pub(crate) fn has_crossed(&self, bucket: &str, key: &str, version: Version) -> bool {
+        self.horizon.crossed.covers(partition_of(bucket, key), version)
+            || self.standing.recent.contains(&write_id(key, version))
+    }
+}
+
+pub(crate) fn write_id(key: &str, version: Version) -> u64 {
+    let hash = blake3::hash(format!("{version} {key}").as_bytes());
+    u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash is longer"))
+}
+
+/// Whether a note can have this kind.
+pub(crate) fn is_kind(text: &str) -> bool {
+    [Filled::KIND, Standing::KIND, Horizon::KIND, Holds::KIND, <Vec<Held>>::KIND, <Vec<Revoked>>::KIND]
+        .contains(&text.trim_end_matches(|letter: char| letter.is_ascii_digit()))
+}

@@ -1,0 +1,266 @@
+//! How far one bucket has followed its source: the mark, which shows a source that went back in time, and the horizon.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use holdfast::Version;
+use holdfast_core::mirror::{Crossed, Synced, Trace};
+use holdfast_proto::v1::MarkRequest;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::error::{Error, Result};
+use crate::ledger::{Horizon, Ledger, Past, Standing, write_id};
+use crate::run::{Answer, Pair, Run};
+use crate::settings::{Settings, widens};
+use crate::sharing::partition_of;
+
+/// After an accepted rollback a mark jumps this far, so that it stays above the abandoned history's.
+pub(crate) const MARK_JUMP: u64 = 1 << 20;
+/// About 40 kB. A failback lists a write that neither these nor the horizon cover as if it had never crossed.
+const RECENT_MAX: usize = 2000;
+
+pub(crate) struct Progress {
+    run: Arc<Run>,
+    pair: Pair,
+    settings: Arc<Settings>,
+    state: Mutex<State>,
+    /// When the last check of the mark began.
+    confirmed_at: tokio::sync::Mutex<Instant>,
+    /// Held while the standing is written.
+    saving: tokio::sync::Mutex<()>,
+    /// Held while the horizon is written, and taken before `saving`.
+    moving: tokio::sync::Mutex<()>,
+}
+
+#[derive(Default)]
+struct State {
+    mark: u64,
+    horizon: Horizon,
+    /// Everything that was read from the source, whether it has crossed or not.
+    seen: Crossed,
+    /// The writes that have crossed since the last save.
+    recent: VecDeque<u64>,
+    /// Something was taken from the source since the mark last rose.
+    is_mark_due: bool,
+    /// The bucket's settings that have crossed, and how often they have changed in this run.
+    config: Option<String>,
+    config_changes: u64,
+}
+
+/// The horizon that holds once all changes up to some moment have crossed.
+pub(crate) struct Sample {
+    horizon: Horizon,
+    config_changes: u64,
+}
+
+/// What has crossed.
+#[derive(Clone, Copy)]
+pub(crate) enum Reached {
+    /// All deletes before the sample, unless they are recorded as held.
+    Deletes,
+    /// All changes before the sample.
+    Sample,
+    /// Also all that were seen since.
+    Everything,
+}
+
+impl Progress {
+    pub(crate) fn new(run: Arc<Run>, pair: Pair, settings: Arc<Settings>, past: Past) -> Self {
+        let state = State {
+            mark: past.standing.mark,
+            seen: past.horizon.crossed.clone(),
+            horizon: past.horizon,
+            is_mark_due: true,
+            ..State::default()
+        };
+        Self {
+            run,
+            pair,
+            settings,
+            state: state.into(),
+            confirmed_at: Instant::now().into(),
+            saving: Default::default(),
+            moving: Default::default(),
+        }
+    }
+
+    /// Errors unless the source still has all that it has shown, so that what was read before this call can be trusted.
+    /// Concurrent calls share a request.
+    pub(crate) async fn confirm(&self) -> Result<()> {
+        let called = Instant::now();
+        let mut confirmed_at = self.confirmed_at.lock().await;
+        if *confirmed_at <= called {
+            let began = Instant::now();
+            self.ask(0).await?;
+            *confirmed_at = began;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn on_seen(&self, key: &str, version: Version) {
+        self.state.lock().seen.raise(partition_of(&self.pair.from, key), version);
+    }
+
+    /// The target is about to be changed.
+    pub(crate) fn on_changing(&self) {
+        self.state.lock().is_mark_due = true;
+    }
+
+    pub(crate) fn on_crossed(&self, key: &str, version: Version) {
+        append_recent(&mut self.state.lock().recent, [write_id(key, version)]);
+    }
+
+    /// How a key's latest change relates to the horizon.
+    pub(crate) fn synced(&self, key: &str, trace: &Trace) -> Option<Synced> {
+        let horizon = &self.state.lock().horizon;
+        let partition = partition_of(&self.pair.from, key);
+        let has_latest = trace.latest.is_some_and(|latest| horizon.crossed.covers(partition, latest.version));
+        Some(Synced { unix_ms: horizon.unix_ms?, has_latest })
+    }
+
+    /// Whether a new horizon would differ in more than its time.
+    pub(crate) fn has_news(&self) -> bool {
+        let state = self.state.lock();
+        state.seen != state.horizon.crossed || state.horizon.config != Some(self.config())
+    }
+
+    /// Lets the bucket's settings cross before any object that was written under them. Otherwise a promotion could publish a file
+    /// that was stored after the bucket became private.
+    pub(crate) async fn follow_config(&self) -> Result<()> {
+        let is_known = || {
+            let survey = self.run.survey();
+            self.state.lock().config.as_deref() == Some(survey.config(&self.pair.from))
+        };
+        if self.run.options.dry_run || is_known() {
+            return Ok(());
+        }
+        let _alone = self.moving.lock().await;
+        if is_known() {
+            return Ok(());
+        }
+        let config = self.config();
+        self.settings.catch_up().await?;
+        let mut horizon = self.state.lock().horizon.clone();
+        if let Some(old) = horizon.config.take_if(|old| widens(&config, old)) {
+            // No settings are narrower than none.
+            horizon.config = Some(if widens(&old, &config) { String::new() } else { config.clone() });
+            self.ledger().write(&horizon).await?;
+        }
+        let mut state = self.state.lock();
+        state.horizon = horizon;
+        state.config = Some(config);
+        state.config_changes += 1;
+        Ok(())
+    }
+
+    pub(crate) async fn sample(&self) -> Result<Sample> {
+        let unix_ms = Some(self.ask(0).await?.unix_ms);
+        self.follow_config().await?;
+        let state = self.state.lock();
+        let horizon = Horizon { unix_ms, crossed: state.seen.clone(), config: state.config.clone() };
+        Ok(Sample { horizon, config_changes: state.config_changes })
+    }
+
+    /// Moves the horizon towards a sample.
+    pub(crate) async fn reach(&self, sample: Sample, reached: Reached) -> Result<()> {
+        let _alone = self.moving.lock().await;
+        let old = self.state.lock().horizon.clone();
+        let is_config_current = self.state.lock().config_changes == sample.config_changes;
+        let config = if is_config_current { sample.horizon.config } else { old.config.clone() };
+        let new = match reached {
+            Reached::Deletes if config == old.config => return Ok(()),
+            Reached::Deletes => Horizon { config, ..old.clone() },
+            Reached::Sample => Horizon { config, ..sample.horizon },
+            Reached::Everything => {
+                Horizon { config, crossed: self.state.lock().seen.clone(), ..sample.horizon }
+            }
+        };
+        // The versions of a horizon mean something only in the history that the mark belongs to.
+        if new.crossed != old.crossed {
+            self.on_changing();
+        }
+        self.save().await?;
+        self.ledger().write(&new).await?;
+        self.state.lock().horizon = new;
+        Ok(())
+    }
+
+    /// Raises the mark if that is due, and stores it with the latest writes. Those are stored even if the source is lost.
+    pub(crate) async fn save(&self) -> Result<()> {
+        let _alone = self.saving.lock().await;
+        let recent = std::mem::take(&mut self.state.lock().recent);
+        let is_due = std::mem::take(&mut self.state.lock().is_mark_due);
+        if !self.run.source.is_cluster() || !is_due && recent.is_empty() {
+            return Ok(());
+        }
+        let saved = self.raise(recent).await;
+        self.state.lock().is_mark_due |= saved.is_err();
+        saved
+    }
+
+    async fn raise(&self, recent: VecDeque<u64>) -> Result<()> {
+        let ledger = self.ledger();
+        let stored = match recent.is_empty() {
+            true => ledger.read::<Standing>().await?,
+            false => {
+                ledger
+                    .update(|it: &mut Standing| append_recent(&mut it.recent, recent.iter().copied()))
+                    .await?
+            }
+        };
+        // Another mirror of this bucket may have come further, or have found a reason to stop.
+        stored.stopped.map_or(Ok(()), |cause| Err(Error::diverged(cause)))?;
+        self.know(stored.mark);
+        let mark = self.ask(1).await?.mark;
+        self.know(mark);
+        ledger.update(|it: &mut Standing| it.mark = it.mark.max(mark)).await.map(drop)
+    }
+
+    /// Keeps every later run from continuing, also once the evidence has expired.
+    pub(crate) async fn stop(&self, cause: String) -> Error {
+        if !self.run.options.dry_run {
+            let _alone = self.saving.lock().await;
+            let stopped = self.ledger().update(|it: &mut Standing| it.stopped = Some(cause.clone())).await;
+            if let Err(error) = stopped {
+                self.run.observer.on_failure(&error.message);
+            }
+        }
+        Error::diverged(cause)
+    }
+
+    async fn ask(&self, raise_to: u64) -> Result<Answer> {
+        let known = self.state.lock().mark;
+        let request = MarkRequest { bucket: self.pair.to.clone(), known, raise_to, ..Default::default() };
+        let answer = self.run.ask_source(request).await?;
+        if answer.mark < known {
+            return Err(Error::diverged(went_back(&format!("bucket {}", self.pair.from))));
+        }
+        Ok(answer)
+    }
+
+    fn know(&self, mark: u64) {
+        let mut state = self.state.lock();
+        state.mark = state.mark.max(mark);
+    }
+
+    fn config(&self) -> String {
+        self.run.survey().config(&self.pair.from).to_owned()
+    }
+
+    fn ledger(&self) -> Ledger<'_> {
+        Ledger { store: &*self.run.target, bucket: &self.pair.to }
+    }
+}
+
+/// The cause for [`Error::diverged`] if the mark of `subject` has fallen.
+pub(crate) fn went_back(subject: &str) -> String {
+    format!(
+        "the source went back in time, as after a restart from an old snapshot: the target has a later state of {subject}"
+    )
+}
+
+fn append_recent(recent: &mut VecDeque<u64>, ids: impl IntoIterator<Item = u64>) {
+    recent.extend(ids);
+    recent.drain(..recent.len().saturating_sub(RECENT_MAX));
+}

@@ -1,0 +1,257 @@
+//! Makes standbys primary, from what their mirror has left at the target. It never contacts the source.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, UNIX_EPOCH};
+
+use futures_util::future::{BoxFuture, try_join_all};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast::ImportedSettings;
+use holdfast_core::head::Head;
+use holdfast_core::versions::{VersionId, marker};
+use holdfast_proto::v1::mirror_change::Prefer;
+use holdfast_proto::v1::{ImportSettingsRequest, MirrorChange};
+
+use crate::error::{Kind, Result};
+use crate::item::Item;
+use crate::ledger::{Filled, Held, Holds, Ledger, Standing};
+use crate::report::{Action, Change, Observer};
+use crate::run::{configs_in, survey_target, unix_ms};
+use crate::settings::{Saved, widens};
+use crate::sharing::{ROW, is_live};
+use crate::store::{Place, Store};
+
+const KEYS_AT_ONCE: usize = 32;
+
+/// What becomes of the deletes that the mirror has held.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum HeldDeletes {
+    Apply,
+    /// The files return.
+    Drop,
+}
+
+pub struct Promotion<'a> {
+    pub target: &'a dyn Store,
+    pub observer: &'a dyn Observer,
+    /// Empty: all standbys.
+    pub buckets: Vec<String>,
+    pub dry_run: bool,
+    pub prefer: Prefer,
+    pub discard_target_changes: bool,
+    pub held_deletes: Option<HeldDeletes>,
+    /// Also promote a bucket whose access was widened after its objects were last in sync.
+    pub loosen_settings: bool,
+}
+
+/// What a promotion has done, or would do.
+#[derive(Default)]
+pub struct Promoted {
+    /// Each source's buckets, and what became of its settings.
+    pub sources: Vec<(Vec<String>, ImportedSettings)>,
+    /// What the operator has yet to decide. If there is anything, nothing was changed.
+    pub refusals: Vec<String>,
+}
+
+impl Promotion<'_> {
+    pub fn run(&self) -> BoxFuture<'_, Result<Promoted>> {
+        Box::pin(async move {
+            survey_target(self.target, String::new()).await?;
+            let mut requests = Vec::new();
+            let mut planned = Promoted::default();
+            for (source, buckets) in self.standbys().await? {
+                requests.push(self.plan(source, buckets, &mut planned).await?);
+            }
+            if self.dry_run || !planned.refusals.is_empty() {
+                return Ok(planned);
+            }
+            for (request, (buckets, settings)) in requests.into_iter().zip(&mut planned.sources) {
+                settings.items = self.promote(request, buckets).await?.items;
+            }
+            Ok(planned)
+        })
+    }
+
+    /// By their source.
+    async fn standbys(&self) -> Result<BTreeMap<String, Vec<String>>> {
+        let names = if self.buckets.is_empty() { self.target.buckets().await? } else { self.buckets.clone() };
+        let sources = self.target.sources(&names).await?;
+        if let Some(name) = self.buckets.iter().find(|name| !sources.contains_key(*name)) {
+            return Err(Kind::Invalid.because(format!("bucket {name} is not a standby at the target")));
+        }
+        if sources.is_empty() {
+            return Err(Kind::Invalid.because("the target has no standby bucket"));
+        }
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for (name, source) in
+            sources.into_iter().filter(|(name, source)| names.contains(name) && !source.is_empty())
+        {
+            groups.entry(source).or_default().push(name);
+        }
+        Ok(groups)
+    }
+
+    /// Adds one source's buckets to `planned`, and answers the request that promotes them.
+    async fn plan(
+        &self,
+        source: String,
+        buckets: Vec<String>,
+        planned: &mut Promoted,
+    ) -> Result<ImportSettingsRequest> {
+        let saved = Saved::read(self.target, &source).await?;
+        if self.target.is_cluster() && !saved.exists() {
+            return Err(Kind::Changed.because("the target lacks the source's settings: run one pass first"));
+        }
+        let configs = configs_in(&saved.json);
+        let change = MirrorChange {
+            buckets: buckets.clone(),
+            source: source.clone(),
+            promote: true,
+            prefer: self.prefer.into(),
+            discards_own: self.discard_target_changes,
+            ..Default::default()
+        };
+        let request = ImportSettingsRequest { json: saved.json, mirror: Some(change), ..Default::default() };
+        let mut settings =
+            self.target.import(ImportSettingsRequest { dry_run: true, ..request.clone() }).await?;
+        if settings.items.iter().any(|item| item.conflict) {
+            planned.refusals.push(
+                "the settings have conflicts: pick a side with --prefer source or --prefer target".to_owned(),
+            );
+        }
+        for bucket in &buckets {
+            let ledger = self.ledger(bucket);
+            let past = ledger.past(&source).await?.unwrap_or_default();
+            if ledger.read::<Filled>().await?.0 == Some(false) {
+                settings.warnings.push(format!(
+                    "the first copy of bucket {bucket} never finished: it lacks objects of any age"
+                ));
+            }
+            settings
+                .warnings
+                .extend(past.standing.stopped.map(|cause| format!("the mirror had stopped: {cause}")));
+            self.describe(bucket, past.horizon.unix_ms).await?;
+            let is_opened =
+                past.horizon.config.zip(configs.get(bucket)).is_some_and(|(old, new)| widens(&old, new));
+            if is_opened && !self.loosen_settings {
+                planned.refusals.push(format!(
+                    "the source widened access to bucket {bucket} after its objects were last in sync, so files that were deleted \
+                     before that may still be here: check them, and pass --loosen-settings"
+                ));
+            }
+            planned.refusals.extend(self.check_held(bucket).await?);
+        }
+        planned.sources.push((buckets, settings));
+        Ok(request)
+    }
+
+    /// Says which writes may be lost, and how many links and grants begin to work.
+    async fn describe(&self, bucket: &str, synced_unix_ms: Option<u64>) -> Result<()> {
+        self.observer.on_notice(&match synced_unix_ms {
+            Some(unix_ms) => format!(
+                "bucket {bucket} has every change of the source up to {}; later writes, deletes and revocations may be lost",
+                humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms))
+            ),
+            None => format!("it is unknown up to when bucket {bucket} has the source's changes"),
+        });
+        let mut shared = 0;
+        let mut listing = self.target.list(bucket);
+        while let Some((key, item)) = listing.try_next().await?.filter(|(key, _)| key.starts_with(ROW)) {
+            shared += u64::from(is_live(&key, &item));
+        }
+        if shared > 0 {
+            self.observer.on_notice(&format!(
+                "{shared} share links and grants of bucket {bucket} work from its promotion: `holdfast share list` and `grant list` show them"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Lists the held deletes. Answers a refusal unless the operator has decided on them.
+    async fn check_held(&self, bucket: &str) -> Result<Option<String>> {
+        if self.held_deletes == Some(HeldDeletes::Apply) && !self.dry_run {
+            return Ok(None);
+        }
+        let count = self.visit_held(bucket, false).await?;
+        if count == 0 || self.held_deletes.is_some() {
+            return Ok(None);
+        }
+        let advice = match self.ledger(bucket).read::<Holds>().await?.is_doubted {
+            true => ". The source gave no evidence of them, so it may have lost these files",
+            false => "",
+        };
+        Ok(Some(format!(
+            "bucket {bucket} has {count} held deletes: pass --held-deletes apply to delete these versions, or --held-deletes drop to serve them{advice}"
+        )))
+    }
+
+    async fn promote(&self, request: ImportSettingsRequest, buckets: &[String]) -> Result<ImportedSettings> {
+        for bucket in buckets {
+            if self.held_deletes == Some(HeldDeletes::Apply) {
+                self.visit_held(bucket, true).await?;
+            }
+            let now_unix_ms = survey_target(self.target, String::new()).await?.now_unix_ms;
+            self.ledger(bucket)
+                .update(|standing: &mut Standing| standing.promoted_unix_ms = Some(now_unix_ms))
+                .await?;
+        }
+        self.target.import(request).await
+    }
+
+    /// Reports each held delete whose version is still there, and makes it if it `deletes`. Answers how many.
+    async fn visit_held(&self, bucket: &str, deletes: bool) -> Result<u64> {
+        let ledger = self.ledger(bucket);
+        let mut seen = BTreeSet::new();
+        let mut count = 0;
+        for number in ledger.read::<Holds>().await?.held {
+            let mut keys = BTreeMap::<_, Vec<_>>::new();
+            for held in ledger.read_page::<Vec<Held>>(number).await? {
+                if seen.insert(*blake3::hash([&*held.copy, &held.key].concat().as_bytes()).as_bytes()) {
+                    keys.entry(held.key.clone()).or_default().push(held);
+                }
+            }
+            for some in Vec::from_iter(keys).chunks(KEYS_AT_ONCE) {
+                let visits = Vec::from_iter(
+                    some.iter().map(|(key, held)| self.visit_key((bucket, key), held, deletes)),
+                );
+                count += try_join_all(visits).await?.iter().sum::<u64>();
+            }
+        }
+        Ok(count)
+    }
+
+    async fn visit_key(
+        &self,
+        name @ (bucket, key): (&str, &str),
+        held: &[Held],
+        deletes: bool,
+    ) -> Result<u64> {
+        let versions = self.target.versions(name).await?;
+        let mut count = 0;
+        // The oldest first, so that no step shows a version that is to go as well.
+        for copy in &versions {
+            let id = Held::copy_id(copy);
+            let Some(held) = held.iter().find(|held| held.copy == id) else { continue };
+            if deletes && held.leaves_marker {
+                let object = marker(unix_ms());
+                let item =
+                    Item::saved(VersionId::Null, Head::of(&object), 0, object.hash, object.modified_unix_ms);
+                let place = Place { versions: &versions, replaces: true, resumes: false };
+                self.target.write(name, item, stream::empty().boxed(), place).await?;
+            } else if deletes {
+                self.target.remove(name, copy).await?;
+            }
+            self.observer.on_change(&Change {
+                done: deletes,
+                held: self.held_deletes != Some(HeldDeletes::Apply),
+                returns: self.held_deletes == Some(HeldDeletes::Drop),
+                ..Change::new(Action::Delete, bucket, key, copy)
+            });
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    fn ledger<'b>(&'b self, bucket: &'b str) -> Ledger<'b> {
+        Ledger { store: self.target, bucket }
+    }
+}

@@ -1,0 +1,126 @@
+//! One key on both sides, and what each step towards equality takes from the target.
+
+use std::pin::Pin;
+
+use futures_util::stream::{self, BoxStream, Peekable};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use holdfast_core::mirror::{Likeness, Removals, Step, plan};
+use holdfast_core::versions::VersionId;
+
+use crate::error::{Error, Result};
+use crate::item::Item;
+use crate::run::{Pair, Run};
+use crate::store::Listing;
+
+/// A key's versions, oldest first.
+#[derive(PartialEq)]
+pub(crate) struct Sides {
+    pub(crate) source: Vec<Item>,
+    pub(crate) target: Vec<Item>,
+    /// Neither side has some version any more.
+    pub(crate) has_loss: bool,
+}
+
+/// What a step amounts to once the whole plan is done. `old` is the target's version, and `new` the source's.
+#[derive(Clone, Copy)]
+pub(crate) enum Effect<'a> {
+    Adds {
+        new: &'a Item,
+    },
+    Overwrites {
+        old: &'a Item,
+        new: &'a Item,
+    },
+    Edits {
+        old: &'a Item,
+        new: &'a Item,
+    },
+    Removes {
+        old: &'a Item,
+    },
+    /// It removes a version or adds it again, to change their order.
+    Moves,
+}
+
+impl Sides {
+    /// The target first: what it has and the source then lacks was removed there.
+    pub(crate) async fn read(run: &Run, pair: &Pair, key: &str) -> Result<Self> {
+        let target = run.target.versions((&pair.to, key)).await.map_err(Error::at_target)?;
+        let source = run.source.versions((&pair.from, key)).await.map_err(Error::at_source)?;
+        Ok(Self::new(run, source, target))
+    }
+
+    /// Every key of either side, in order. It ends after an error.
+    pub(crate) fn list<'a>(run: &'a Run, pair: &'a Pair) -> BoxStream<'a, Result<(String, Self)>> {
+        let source = run.source.list(&pair.from).map_err(Error::at_source).boxed().peekable();
+        let target = run.target.list(&pair.to).map_err(Error::at_target).boxed().peekable();
+        let keys = stream::try_unfold([source, target], move |mut listings| async move {
+            let next = next_key(&mut listings).await?;
+            Ok(next.map(|(key, [source, target])| ((key, Self::new(run, source, target)), listings)))
+        });
+        keys.boxed()
+    }
+
+    fn new(run: &Run, mut source: Vec<Item>, target: Vec<Item>) -> Self {
+        if !run.target.is_cluster() {
+            let current = source.pop().filter(|item| !item.is_marker());
+            source = Vec::from_iter(current.map(|item| Item { id: Some(VersionId::Null), ..item }));
+        }
+        let lost = source.extract_if(.., |item| item.is_lost && target.iter().all(|copy| copy.id != item.id));
+        Self { has_loss: lost.count() > 0, source, target }
+    }
+
+    pub(crate) fn differ(&self) -> bool {
+        self.has_loss || !self.steps(Removals::AsNeeded).is_empty()
+    }
+
+    /// Whether the listings suffice. If they are outdated, the read or the write of this one object fails.
+    pub(crate) fn is_new_object(&self) -> bool {
+        self.target.is_empty() && matches!(&self.source[..], [only] if !only.is_marker())
+    }
+
+    pub(crate) fn steps(&self, removals: Removals) -> Vec<Step> {
+        let source = Vec::from_iter(self.source.iter().map(|item| item.id));
+        let target = Vec::from_iter(self.target.iter().map(|item| item.id.unwrap_or_default()));
+        plan(&source, &target, |from, at| self.source[from].likeness(&self.target[at]), removals)
+    }
+
+    pub(crate) fn effect(&self, step: Step) -> Effect<'_> {
+        let Self { source, target, .. } = self;
+        match step {
+            Step::Append { from }
+                if target.iter().any(|copy| source[from].likeness(copy) != Likeness::Other) =>
+            {
+                Effect::Moves
+            }
+            Step::Append { from } => Effect::Adds { new: &source[from] },
+            Step::Replace { from, at } => Effect::Overwrites { old: &target[at], new: &source[from] },
+            Step::Edit { from, at } => Effect::Edits { old: &target[at], new: &source[from] },
+            Step::Remove { at, returns: false } => Effect::Removes { old: &target[at] },
+            Step::Remove { at, returns: true } => {
+                let edited = source.iter().find(|item| item.likeness(&target[at]) == Likeness::Edited);
+                edited.map_or(Effect::Moves, |new| Effect::Edits { old: &target[at], new })
+            }
+        }
+    }
+}
+
+/// The lowest key of two listings, with its versions in each, oldest first.
+async fn next_key(listings: &mut [Peekable<Listing<'_>>; 2]) -> Result<Option<(String, [Vec<Item>; 2])>> {
+    let mut keys = Vec::new();
+    for listing in &mut *listings {
+        if let Some(next) = Pin::new(listing).peek().await {
+            keys.push(next.as_ref().map_err(Error::clone)?.0.clone());
+        }
+    }
+    let (Some(key), mut sides) = (keys.into_iter().min(), [Vec::new(), Vec::new()]) else { return Ok(None) };
+    for (listing, versions) in listings.iter_mut().zip(&mut sides) {
+        while let Some(next) =
+            Pin::new(&mut *listing).next_if(|next| !next.as_ref().is_ok_and(|next| next.0 != key)).await
+        {
+            versions.push(next?.1);
+        }
+        versions.reverse();
+    }
+    Ok(Some((key, sides)))
+}

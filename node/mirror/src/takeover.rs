@@ -1,0 +1,162 @@
+//! A target bucket with a history of its own, as in a failback: which of its writes never crossed, and what it has withdrawn.
+//!
+//! Where the records do not tell, a write counts as never crossed, and so is listed.
+
+use std::collections::BTreeSet;
+use std::future::ready;
+use std::sync::Arc;
+
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use holdfast::Version;
+use holdfast_core::mirror::Trace;
+use holdfast_proto::v1::{ExportSettingsRequest, ExportedSettings, MarkRequest};
+
+use crate::error::{Error, Result};
+use crate::item::Item;
+use crate::ledger::{Ledger, Past};
+use crate::report::Change;
+use crate::run::{Pair, Run};
+use crate::sharing::{ROW, Shared, is_live};
+use crate::sides::{Effect, Sides};
+
+const ROWS_AT_ONCE: usize = 32;
+
+#[derive(Clone)]
+pub(crate) struct Takeover {
+    run: Arc<Run>,
+    pair: Pair,
+    /// The source was promoted from this target.
+    pub(crate) is_failback: bool,
+    /// What the source had received from the target by then.
+    sent: Option<Past>,
+    /// What the target has received from the source, before a drill or a rollback.
+    received: Option<Past>,
+}
+
+impl Takeover {
+    /// `own` is the target's survey.
+    pub(crate) async fn examine(
+        run: &Arc<Run>,
+        pair: &Pair,
+        own: &ExportedSettings,
+        received: Option<Past>,
+    ) -> Result<Self> {
+        let mut takeover =
+            Self { run: run.clone(), pair: pair.clone(), is_failback: false, sent: None, received };
+        if !(run.target.is_cluster() && run.survey().settings.mirrors.contains_key(&pair.from)) {
+            return Ok(takeover);
+        }
+        let at_source = Ledger { store: &*run.source, bucket: &pair.from };
+        let Some(sent) = at_source.past(&own.cluster_id).await.map_err(Error::at_source)? else {
+            return Ok(takeover);
+        };
+        let request = ExportSettingsRequest {
+            known_version: own.version.clone(),
+            mark: Some(MarkRequest {
+                reader: run.source_id(),
+                bucket: pair.from.clone(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let mark = run.target.survey(request).await.map_err(Error::at_target)?.mark;
+        takeover.is_failback = true;
+        // A target that went back in time has used its versions twice, and lacks what it never deleted.
+        takeover.sent = Some(sent).filter(|sent| mark >= Some(sent.standing.mark));
+        Ok(takeover)
+    }
+
+    /// The source's links and grants that the target has revoked. It has done so for all that are `known`.
+    pub(crate) async fn revoked(&self, known: &BTreeSet<String>) -> Result<BTreeSet<String>> {
+        let rows =
+            Sides::list(&self.run, &self.pair).try_take_while(|(key, _)| ready(Ok(key.starts_with(ROW))));
+        let checks = rows.boxed().map_ok(|(key, sides)| self.if_revoked(key, sides, known).boxed());
+        let revoked = checks.try_buffer_unordered(ROWS_AT_ONCE).try_filter_map(|key| ready(Ok(key))).boxed();
+        revoked.try_collect().await
+    }
+
+    async fn if_revoked(
+        &self,
+        key: String,
+        sides: Sides,
+        known: &BTreeSet<String>,
+    ) -> Result<Option<String>> {
+        let Some(item) = sides.source.last().filter(|item| is_live(&key, item)) else { return Ok(None) };
+        let is_revoked = match sides.target.last() {
+            Some(own) => !is_live(&key, own),
+            None if known.contains(&key) => true,
+            None => {
+                let name = (&*self.pair.from, &*key);
+                let created_unix_ms = Shared::read(&*self.run.source, name, item)
+                    .await
+                    .map_err(Error::at_source)?
+                    .created_unix_ms;
+                match self.trace(&key).await? {
+                    Some(trace) if trace.latest.is_some() => true,
+                    Some(trace) if trace.remembers_deletes_after(created_unix_ms) => false,
+                    _ => self.once_had(&key, item, created_unix_ms),
+                }
+            }
+        };
+        Ok(is_revoked.then_some(key))
+    }
+
+    /// What the target remembers of a key.
+    pub(crate) async fn trace(&self, key: &str) -> Result<Option<Trace>> {
+        self.run.target.trace((&self.pair.to, key)).await.map_err(Error::at_target)
+    }
+
+    /// Says whether a change discards a write that never crossed, or brings back a deleted file. `trace` is the target's.
+    pub(crate) fn remark(
+        &self,
+        change: &mut Change<'_>,
+        key: &str,
+        sides: &Sides,
+        effect: Effect<'_>,
+        trace: Option<Trace>,
+    ) {
+        let has_crossed = |version: Option<Version>| {
+            let known = self.sent.as_ref().zip(version);
+            known.is_some_and(|(sent, version)| sent.has_crossed(&self.pair.to, key, version))
+        };
+        let latest = trace.and_then(|trace| trace.latest);
+        let is_untouched = has_crossed(latest.map(|latest| latest.version));
+        change.never_crossed = match effect {
+            Effect::Removes { old } | Effect::Overwrites { old, .. } if change.sharing && old.size == 0 => {
+                false
+            }
+            // The lock of an old version changes without that version.
+            Effect::Removes { old } | Effect::Overwrites { old, .. } => {
+                !has_crossed(old.written) || old.lock().is_set() && !is_untouched
+            }
+            Effect::Edits { .. } => !is_untouched,
+            Effect::Adds { .. } | Effect::Moves => false,
+        };
+        let is_visible = sides.source.last().is_some_and(|item| !item.is_marker());
+        change.returns = match effect {
+            _ if change.sharing => false,
+            Effect::Removes { old } | Effect::Overwrites { old, .. } => {
+                old.is_marker() && change.never_crossed && is_visible
+            }
+            Effect::Adds { new } if new.is_marker() => false,
+            Effect::Adds { new } => match (latest, trace) {
+                (Some(latest), _) if sides.target.is_empty() && latest.unix_ms >= new.modified_unix_ms => {
+                    true
+                }
+                (None, Some(trace)) if trace.remembers_deletes_after(new.modified_unix_ms) => false,
+                _ => !is_untouched && self.once_had(key, new, new.modified_unix_ms),
+            },
+            Effect::Edits { .. } | Effect::Moves => false,
+        };
+    }
+
+    /// Whether the target has had this version of the source: it has received it, or the source had it before its promotion.
+    fn once_had(&self, key: &str, item: &Item, created_unix_ms: u64) -> bool {
+        let received = self.received.as_ref().zip(item.written);
+        // A copy has its date from the target's clock, which may be ahead of the source's.
+        let parted_unix_ms =
+            self.sent.as_ref().and_then(|sent| sent.standing.promoted_unix_ms.max(sent.horizon.unix_ms));
+        received.is_some_and(|(past, version)| past.has_crossed(&self.pair.from, key, version))
+            || Some(created_unix_ms) <= parted_unix_ms
+    }
+}
