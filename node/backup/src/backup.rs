@@ -112,7 +112,7 @@ pub async fn backup(
 }
 
 /// The newest readable generation that holds the scope. Without one, every body in the folder is hashed before its reuse.
-fn earlier(folder: &Folder, scope: &Scope, observer: &dyn Observer) -> Result<Earlier, Error> {
+fn earlier(folder: &Folder, scope: &Scope, observer: &dyn Observer) -> Result<Earlier<'static>, Error> {
     for name in folder.generations()?.iter().rev() {
         let entries = Generation::open(folder, name).and_then(|generation| {
             let holds_scope = generation.summary.scope.covers(scope);
@@ -120,7 +120,7 @@ fn earlier(folder: &Folder, scope: &Scope, observer: &dyn Observer) -> Result<Ea
         });
         match entries {
             Ok(None) => {}
-            Ok(entries) => return Ok(Earlier::new(entries)),
+            Ok(Some(entries)) => return Ok(Earlier::new(entries)),
             Err(error) => observer.on_warning(&error.to_string()),
         }
     }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use holdfast::{Client, ImportOptions, ImportedSettings};
 use holdfast_core::access::{BucketPolicy, loosens, review};
+use holdfast_core::versions::DefaultRetention;
 use serde_json::Value;
 
+use crate::archive::Archive;
 use crate::error::Error;
-use crate::generation::Generation;
 use crate::listing::Listing;
 use crate::manifest::{Earlier, Entry};
 
@@ -24,15 +25,15 @@ pub(crate) struct Imported {
     pub(crate) changes: BTreeMap<String, Vec<String>>,
     /// By bucket, afterwards.
     pub(crate) policies: BTreeMap<String, BucketPolicy>,
+    /// The default retentions that the import turns on or changes, by bucket.
+    pub(crate) new_retentions: BTreeMap<String, DefaultRetention>,
+    /// By the cluster's clock.
+    pub(crate) unix_ms: u64,
 }
 
 /// The buckets of a generation's settings that the cluster has without any, and with a body that the generation lacks.
-pub(crate) async fn reused(
-    client: &Client,
-    json: &str,
-    generation: &Generation,
-) -> Result<Vec<String>, Error> {
-    let mut manifest = Earlier::new(Some(generation.entries()?));
+pub(crate) async fn reused(client: &Client, json: &str, archive: &dyn Archive) -> Result<Vec<String>, Error> {
+    let mut manifest = Earlier::new(archive.entries()?);
     let (saved, mut reused) = (serde_json::from_str::<Value>(json).expect("it was JSON"), Vec::new());
     for bucket in client.buckets().await? {
         if bucket.created_unix_ms > 0 || !bucket.config.is_empty() || saved["buckets"][&bucket.name].is_null()
@@ -105,19 +106,29 @@ pub(crate) async fn import(
     }
     let (mut settings, mut changes) =
         (client.import_settings(&saved.to_string(), options).await?, BTreeMap::new());
+    let mut new_retentions = BTreeMap::new();
     for item in &mut settings.items {
         if held.contains(&item.name) {
             (item.restored, item.skipped) = (false, Some(LOOSER.to_owned()));
         }
         let Some((name, new)) = item.name.strip_prefix("bucket ").and_then(|name| new.remove_entry(name))
         else {
+            changes.extend((!item.changes.is_empty()).then(|| (item.name.clone(), item.changes.clone())));
             continue;
         };
-        let policy = policies.entry(name).or_default();
+        let policy = policies.entry(name.clone()).or_default();
         changes.insert(item.name.clone(), review(policy, &new, &[]).changes);
         if item.restored {
+            let retention = new.undo.keep.retention.filter(|it| policy.undo.keep.retention != Some(*it));
+            new_retentions.extend(retention.map(|it| (name, it)));
             *policy = new;
         }
     }
-    Ok(Imported { settings, changes, policies })
+    Ok(Imported {
+        settings,
+        changes,
+        policies,
+        new_retentions,
+        unix_ms: own["exported_unix_ms"].as_u64().unwrap_or_default(),
+    })
 }

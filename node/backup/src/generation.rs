@@ -1,7 +1,7 @@
 //! One generation: a folder with a summary, a manifest, the settings, any grants, and their checksums. It is written
 //! elsewhere and renamed into place, after everything that it references is durable.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufWriter, Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use crate::bodies::hash_of;
 use crate::error::{At as _, Error, if_there};
 use crate::folder::{Folder, unix_ms};
+use crate::later::Settings;
 use crate::manifest::{Entries, Entry};
-use crate::progress::Observer;
 use crate::scope::Scope;
 
 const SUMMARY: &str = "generation.json";
@@ -126,67 +126,8 @@ impl Generation {
 
     /// That of the cluster's original data key, which outlasts rotations. `None` if the settings are damaged.
     pub(crate) fn data_key_id(&self) -> Option<String> {
-        read_settings(&self.path).ok()?.data_key_id()
+        Some(Settings::parse(&self.settings().ok()?).ok()?.first_data_key_id().to_owned())
     }
-
-    /// Its settings, with the revocations and issuers of later generations: a new cluster knows of no leak.
-    pub(crate) fn settings_to_restore(
-        &self,
-        folder: &Folder,
-        observer: &dyn Observer,
-    ) -> Result<String, Error> {
-        let (mut settings, mut replaced) = (read_settings(&self.path)?, BTreeMap::new());
-        for name in folder.generations()?.iter().filter(|name| **name > self.name) {
-            match read_settings(&folder.generations_path().join(name)) {
-                Ok(mut later) => {
-                    settings.removed.append(&mut later.removed);
-                    if later.data_key_id() != settings.data_key_id() {
-                        later.issuers.clear();
-                    }
-                    for (issuer, old) in &mut settings.issuers {
-                        if let Some(new) = later.issuers.remove(issuer).filter(|new| new != old) {
-                            *old = new;
-                            replaced.insert(issuer.clone(), name.clone());
-                        }
-                    }
-                }
-                Err(error) => {
-                    observer.on_warning(&format!("{error}. Keys that it lists as revoked may return"));
-                }
-            }
-        }
-        for (issuer, name) in replaced {
-            observer.on_warning(&format!("issuer {issuer} is taken from the later generation {name}, in case its secret was replaced since"));
-        }
-        Ok(serde_json::to_string(&settings).expect("it was JSON"))
-    }
-}
-
-/// `settings.json`, which only nodes interpret in full.
-#[derive(Serialize, Deserialize)]
-struct Settings {
-    removed: BTreeMap<String, u64>,
-    issuers: BTreeMap<String, serde_json::Value>,
-    #[serde(flatten)]
-    rest: serde_json::Map<String, serde_json::Value>,
-}
-
-impl Settings {
-    fn data_key_id(&self) -> Option<String> {
-        Some(
-            self.rest
-                .get("former_data_key_ids")
-                .and_then(|ids| ids.get(0))
-                .or(self.rest.get("data_key_id"))?
-                .as_str()?
-                .to_owned(),
-        )
-    }
-}
-
-fn read_settings(generation: &Path) -> Result<Settings, Error> {
-    serde_json::from_str(&read_checked(generation, SETTINGS)?)
-        .map_err(|error| Error::damaged(&generation.join(SETTINGS), format!("is invalid: {error}")))
 }
 
 /// The one that is named, or all.

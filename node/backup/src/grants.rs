@@ -2,10 +2,11 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use holdfast::{Client, Grant};
 
+use crate::archive::GrantPage;
 use crate::error::{At as _, Error};
 use crate::scope::Scope;
 
@@ -30,24 +31,33 @@ pub(crate) async fn save(client: &Client, bucket: &str, prefix: &str, path: &Pat
     }
 }
 
+pub(crate) fn read(path: PathBuf) -> Result<impl Iterator<Item = Result<GrantPage, Error>>, Error> {
+    Ok(BufReader::new(File::open(&path).required(&path)?).lines().map(move |line| {
+        let line = line.at(&path)?;
+        let (bucket, records) = line.split_once(' ').unwrap_or_default();
+        let records: Result<_, _> =
+            records.split(' ').map(|text| hex::decode(text).map(Into::into)).collect();
+        Ok((
+            bucket.to_owned(),
+            records.map_err(|error| Error::damaged(&path, format!("is invalid: {error}")))?,
+        ))
+    }))
+}
+
 /// Answers those that the cluster lacked, with their buckets. The `reused` buckets hold somebody else's files now, and get none.
 pub(crate) async fn restore(
     client: &Client,
-    path: &Path,
+    pages: impl Iterator<Item = Result<GrantPage, Error>>,
     scope: &Scope,
     reused: &[String],
     dry_run: bool,
 ) -> Result<Vec<(String, Grant)>, Error> {
     let (mut restored, prefix) = (Vec::new(), scope.parts().1);
-    for line in BufReader::new(File::open(path).required(path)?).lines() {
-        let line = line.at(path)?;
-        let (bucket, records) = line.split_once(' ').unwrap_or_default();
-        if scope.contains(bucket, prefix) && !reused.iter().any(|name| name == bucket) {
-            let records: Result<_, _> =
-                records.split(' ').map(|text| hex::decode(text).map(Into::into)).collect();
-            let records = records.map_err(|error| Error::damaged(path, format!("is invalid: {error}")))?;
-            let grants = client.import_grants(bucket, prefix, records, dry_run).await?;
-            restored.extend(grants.into_iter().map(|grant| (bucket.to_owned(), grant)));
+    for page in pages {
+        let (bucket, records) = page?;
+        if scope.contains(&bucket, prefix) && !reused.contains(&bucket) {
+            let grants = client.import_grants(&bucket, prefix, records, dry_run).await?;
+            restored.extend(grants.into_iter().map(|grant| (bucket.clone(), grant)));
         }
     }
     Ok(restored)

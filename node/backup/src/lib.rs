@@ -1,9 +1,10 @@
 //! Backups of a cluster in a folder of plain files; `docs/backup.md` has the format. Like the CLI it serves, this crate uses
-//! only the client and the real file system.
+//! only the client and the real file system. A restore reads an [`Archive`], so that the simulator can run it too.
 //!
 //! Listings and manifests are both sorted by bucket and key, so every comparison is a merge of two streams, and memory does
 //! not grow with the number of objects.
 
+mod archive;
 mod backup;
 mod bodies;
 mod bucket_settings;
@@ -12,21 +13,24 @@ mod fetcher;
 mod folder;
 mod generation;
 mod grants;
+mod history;
+mod later;
 mod listing;
 mod manifest;
 mod progress;
 mod prune;
 mod restore;
 mod scope;
-mod uploader;
 mod verify;
 mod window;
 
+pub use archive::{Archive, GrantPage, Later, Stored};
 pub use backup::{BackedUp, backup};
 pub use bucket_settings::ParseConfig;
 pub use error::Error;
 pub use folder::Folder;
 pub use generation::{Generation, Summary};
+pub use manifest::Entry;
 pub use progress::{Observer, Progress};
 pub use prune::{Pruned, Retention, prune};
 pub use restore::{RestoreOptions, Restored, restore};

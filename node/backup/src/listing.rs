@@ -21,7 +21,7 @@ pub(crate) struct Listing {
 impl Listing {
     pub(crate) fn begin(client: &Client, bucket: &str, prefix: &str) -> Self {
         let (mut versions, (sender, listed)) = (client.versions_under(bucket, prefix), mpsc::channel(AHEAD));
-        let fetching = tokio::spawn(async move {
+        let fetching = holdfast::tasks::spawn(async move {
             while let Some(version) = versions.next().await {
                 if sender.send(version).await.is_err() {
                     return;

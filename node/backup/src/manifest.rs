@@ -20,7 +20,7 @@ pub(crate) const NULL: &str = "null";
 /// One object or version. An unknown field would not be restored, so it is refused.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Entry {
+pub struct Entry {
     pub(crate) bucket: String,
     pub(crate) key: String,
     /// Left out for a current object with the id `null`, as all are in a bucket without versions.
@@ -40,7 +40,8 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    pub(crate) fn of(bucket: &str, version: VersionInfo) -> Self {
+    /// The entry for a listed version.
+    pub fn of(bucket: &str, version: VersionInfo) -> Self {
         let is_plain = version.current && !version.delete_marker && version.version_id == NULL;
         Self::new(bucket, version.info, (!is_plain).then_some(version.version_id))
     }
@@ -63,6 +64,11 @@ impl Entry {
             headers,
             attributes,
         }
+    }
+
+    /// The BLAKE3 of its body.
+    pub fn hash(&self) -> Hash {
+        self.blake3
     }
 
     /// What entries are sorted by.
@@ -128,16 +134,16 @@ impl Iterator for Entries {
 
 /// An earlier manifest, for a run that passes its own entries in order. It only saves work, so damage just ends it.
 #[derive(Default)]
-pub(crate) struct Earlier {
-    entries: Option<Entries>,
+pub(crate) struct Earlier<'a> {
+    entries: Option<Box<dyn Iterator<Item = Result<Entry, Error>> + 'a>>,
     next: Option<Entry>,
     /// The key that was asked for last, and its bodies.
     seen: Option<(Entry, BTreeSet<[u8; 32]>)>,
 }
 
-impl Earlier {
-    pub(crate) fn new(entries: Option<Entries>) -> Self {
-        Self { entries, ..Self::default() }
+impl<'a> Earlier<'a> {
+    pub(crate) fn new(entries: impl Iterator<Item = Result<Entry, Error>> + 'a) -> Self {
+        Self { entries: Some(Box::new(entries)), ..Self::default() }
     }
 
     /// Whether it has the same body under the same key.

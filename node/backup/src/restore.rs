@@ -1,28 +1,28 @@
 //! Puts a generation's objects into a cluster, and then its settings: a bucket's limits may have been tightened since its
 //! objects were written.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::SystemTime;
 
 use futures_util::{TryStreamExt as _, stream};
-use holdfast::{Client, Code, Condition, ImportOptions, ImportedSetting, Version, VersionInfo};
+use holdfast::{Client, ImportOptions, ImportedSetting};
 use holdfast_core::access::BucketPolicy;
-use holdfast_core::attribute::Attribute;
 use holdfast_core::head::Head;
 use holdfast_core::record::Object;
 use holdfast_core::versions::SKEW_MS_MAX;
+use tokio::time::Instant;
 
-use crate::bodies::Bodies;
-use crate::bucket_settings::{self, ParseConfig};
+use crate::archive::Archive;
+use crate::bucket_settings::{self, Imported, ParseConfig};
 use crate::error::Error;
-use crate::folder::{Folder, unix_ms};
-use crate::generation::Generation;
+use crate::folder::unix_ms;
+use crate::history::{Histories, Outcome};
+use crate::later::Chosen;
 use crate::listing::Listing;
-use crate::manifest::{Entry, NULL};
+use crate::manifest::Entry;
 use crate::progress::{Meter, Observer};
 use crate::scope::Scope;
-use crate::uploader::Uploader;
 use crate::window::{OBJECTS_MAX, Window};
 
 /// What to restore, and how.
@@ -64,36 +64,20 @@ pub struct Restored {
     pub grants: Vec<(String, holdfast::Grant)>,
 }
 
-enum Outcome {
-    Restored,
-    Unchanged,
-    Newer,
-    Failed(String),
-}
-
-/// Restores a generation of `folder`. It turns on [`Client::use_attributes`].
+/// Restores a generation. It turns on [`Client::use_attributes`].
 pub async fn restore(
     client: &Client,
-    folder: &Folder,
-    generation: &Generation,
+    archive: &dyn Archive,
     options: &RestoreOptions,
     parse: ParseConfig,
     observer: &dyn Observer,
 ) -> Result<Restored, Error> {
-    let (summary, settings) = (&generation.summary, generation.settings_to_restore(folder, observer)?);
-    generation.check_manifest()?;
-    let grants = if options.grants { generation.grants()? } else { None };
+    let summary = archive.summary();
     let scope = if options.scope.covers(&summary.scope) { &summary.scope } else { &options.scope };
+    let grants = (options.grants && summary.grants > 0).then(|| archive.grants()).transpose()?;
     client.use_attributes();
-    let mut import = ImportOptions::default();
-    // The settings are the whole bucket's, so a restore of one folder replaces none.
-    (import.bucket, import.overwrite) =
-        (scope.parts().0.to_owned(), options.overwrite && scope.parts().1.is_empty());
-    import.dry_run = true;
-    let reused = bucket_settings::reused(client, &settings, generation).await?;
-    let mut imported =
-        bucket_settings::import(client, &settings, &import, options.loosen_settings, &reused, parse).await?;
-    imported.settings.warnings.iter().for_each(|warning| observer.on_warning(warning));
+    let mut settings = Importer::prepare(client, archive, options, scope, parse, observer).await?;
+    let mut imported = settings.rehearse(archive, observer).await?;
     if summary.failed > 0 {
         observer.on_warning(&format!(
             "the generation lacks {} objects that its backup could not read",
@@ -101,68 +85,140 @@ pub async fn restore(
         ));
     }
     let meter = Meter::new(observer, (*scope == summary.scope).then_some(summary.objects));
-    let uploader = Uploader { client, bodies: Bodies::of(folder), meter: &meter, window: Window::new() };
-    let dated_unix_ms_max = summary.finished_unix_ms.min(unix_ms(SystemTime::now())) + SKEW_MS_MAX;
-    let restorer = Restorer {
-        dated_unix_ms_max,
+    let histories = Histories {
         client,
-        uploader,
+        archive,
         options,
         meter: &meter,
-        policies: &imported.policies,
+        window: Window::new(),
+        dated_unix_ms_max: summary.finished_unix_ms.min(unix_ms(SystemTime::now())) + SKEW_MS_MAX,
+        settings: &imported,
+        began: Instant::now(),
     };
-    let mut done = restorer.restore_all(generation, scope).await?;
+    let restorer = Restorer { client, histories, options, meter: &meter, policies: &imported.policies };
+    let mut done = restorer.restore_all(archive, scope).await?;
     if done.restored + done.unchanged + done.newer + done.failed == 0 && !options.scope.as_str().is_empty() {
-        let hint = Generation::newest_with(folder, scope)
+        let hint = archive
+            .newest_with(scope)
             .map(|name| format!(": --generation {name} has some"))
             .unwrap_or_default();
         return Err(Error::Usage(format!(
             "generation {} has no objects under {}{hint}",
-            generation.name,
+            archive.name(),
             scope.as_str()
         )));
     }
     if !options.dry_run {
-        import.dry_run = false;
-        imported =
-            bucket_settings::import(client, &settings, &import, options.loosen_settings, &reused, parse)
-                .await?;
+        imported = settings.import(&settings.options).await?;
     }
-    if let Some(path) = grants {
-        let foreign = bucket_settings::recreated(client, &settings, &imported.settings.items).await?;
+    if let Some(pages) = grants {
+        let foreign = bucket_settings::recreated(client, &settings.json, &imported.settings.items).await?;
         for bucket in &foreign {
             observer.on_warning(&format!(
                 "bucket {bucket} was created anew with other settings, so it gets no grants"
             ));
         }
-        done.grants =
-            crate::grants::restore(client, &path, scope, &[reused, foreign].concat(), options.dry_run)
-                .await?;
+        settings.reused.extend(foreign);
+        done.grants = crate::grants::restore(client, pages, scope, &settings.reused, options.dry_run).await?;
     } else if summary.grants > 0 {
         observer.on_warning("the generation's grants are left out: --grants restores them, including any that were revoked since");
     }
     if done.expiring > 0 {
         observer.on_warning(&format!("{} of these objects are past an expiry rule, which deletes them at once: change the rule with `holdfast bucket set`, then restore them", done.expiring));
     }
-    (done.settings, done.changes) = (imported.settings.items, imported.changes);
-    Ok(done)
+    Ok(Restored { settings: imported.settings.items, changes: imported.changes, ..done })
+}
+
+/// The settings of one restore.
+struct Importer<'a> {
+    client: &'a Client,
+    json: String,
+    options: ImportOptions,
+    may_loosen: bool,
+    /// The buckets that hold somebody else's files now.
+    reused: Vec<String>,
+    credentials_from: Option<String>,
+    parse: ParseConfig,
+}
+
+impl<'a> Importer<'a> {
+    async fn prepare(
+        client: &'a Client,
+        archive: &dyn Archive,
+        asked: &RestoreOptions,
+        scope: &Scope,
+        parse: ParseConfig,
+        observer: &dyn Observer,
+    ) -> Result<Self, Error> {
+        let (bucket, prefix) = scope.parts();
+        let mut chosen = Chosen::read(archive)?;
+        if let Some(damage) = chosen.damage.as_ref().filter(|_| bucket.is_empty()) {
+            observer.on_warning(&format!(
+                "{damage}. No keys, users, policies or issuers are restored, because that generation may have withdrawn them. To \
+                 restore them anyway, remove it with `holdfast backup --prune --generation NAME`"
+            ));
+        }
+        if !asked.loosen_settings {
+            let own = client.buckets().await?;
+            let is_missing = |name: &str| {
+                own.iter().all(|it| it.name != name || it.created_unix_ms == 0 && it.config.is_empty())
+            };
+            for warning in
+                chosen.tighten(|name| (bucket.is_empty() || name == bucket) && is_missing(name), parse)
+            {
+                observer.on_warning(&warning);
+            }
+        }
+        let mut options = ImportOptions::default();
+        bucket.clone_into(&mut options.bucket);
+        // The settings are the whole bucket's, so a restore of one folder replaces none.
+        options.overwrite = asked.overwrite && prefix.is_empty();
+        let json = chosen.json();
+        let reused = bucket_settings::reused(client, &json, archive).await?;
+        let credentials_from = chosen.credentials_from.filter(|_| bucket.is_empty());
+        Ok(Self { client, json, options, may_loosen: asked.loosen_settings, reused, credentials_from, parse })
+    }
+
+    /// Tells what the import will do, and which credentials are not the chosen generation's.
+    async fn rehearse(&self, archive: &dyn Archive, observer: &dyn Observer) -> Result<Imported, Error> {
+        let mut options = self.options.clone();
+        options.dry_run = true;
+        if self.credentials_from.is_some() {
+            options.compared_json = archive.settings()?;
+        }
+        let imported = self.import(&options).await?;
+        imported.settings.warnings.iter().for_each(|warning| observer.on_warning(warning));
+        for item in &imported.settings.differing {
+            let later = self.credentials_from.as_deref().unwrap_or_default();
+            observer.on_warning(&format!(
+                "{} is taken from the later generation {later}: {}",
+                item.name,
+                item.changes.join("; ")
+            ));
+        }
+        Ok(imported)
+    }
+
+    async fn import(&self, options: &ImportOptions) -> Result<Imported, Error> {
+        bucket_settings::import(self.client, &self.json, options, self.may_loosen, &self.reused, self.parse)
+            .await
+    }
 }
 
 struct Restorer<'a> {
-    dated_unix_ms_max: u64,
     client: &'a Client,
-    uploader: Uploader<'a>,
+    histories: Histories<'a>,
     options: &'a RestoreOptions,
     meter: &'a Meter<'a>,
     policies: &'a BTreeMap<String, BucketPolicy>,
 }
 
 impl Restorer<'_> {
-    async fn restore_all(&self, generation: &Generation, scope: &Scope) -> Result<Restored, Error> {
+    async fn restore_all(&self, archive: &dyn Archive, scope: &Scope) -> Result<Restored, Error> {
         let is_wanted = |entry: &Result<Entry, Error>| {
             entry.as_ref().ok().is_none_or(|entry| scope.contains(&entry.bucket, &entry.key))
         };
-        let entries = generation.entries()?.filter(is_wanted).peekable();
+        let entries = archive.entries()?.filter(is_wanted).peekable();
         let paired = stream::try_unfold((entries, None::<Listing>), async |(mut entries, listing)| {
             let Some(entry) = entries.next().transpose()? else { return Ok(None) };
             let mut listing = match listing.filter(|listing| listing.bucket == entry.bucket) {
@@ -177,8 +233,9 @@ impl Restorer<'_> {
             }
             Ok::<_, Error>(Some(((saved, there), (entries, Some(listing)))))
         });
-        let keys =
-            paired.map_ok(|(saved, there)| self.restore_key(saved, there)).try_buffer_unordered(OBJECTS_MAX);
+        let keys = paired
+            .map_ok(|(saved, there)| self.histories.restore(saved, there))
+            .try_buffer_unordered(OBJECTS_MAX);
         let outcomes = keys.map_ok(|done| stream::iter(done.into_iter().map(Ok::<_, Error>))).try_flatten();
         let (mut outcomes, mut done) = (pin!(outcomes), Restored::default());
         let observer = self.meter.observer;
@@ -219,110 +276,4 @@ impl Restorer<'_> {
             self.policies.get(&entry.bucket).and_then(|policy| policy.undo.object_due(&entry.key, &object));
         !entry.is_marker() && due.is_some_and(|due| due.unix_ms <= unix_ms(SystemTime::now()))
     }
-
-    /// `saved` and `there` are the key's versions in the backup and in the cluster, the newest first. Versions can only be
-    /// added on top. So the history is restored as far as it continues the cluster's, and otherwise only its newest object.
-    async fn restore_key(
-        &self,
-        mut saved: Vec<Entry>,
-        there: Vec<VersionInfo>,
-    ) -> Result<Vec<(Outcome, Entry)>, Error> {
-        let (bucket, has_history) =
-            (saved[0].bucket.clone(), saved.len() > 1 || saved[0].version_id.is_some());
-        let ids: BTreeSet<_> = there.iter().map(|version| version.version_id.clone()).collect();
-        let current =
-            there.into_iter().next().map(|version| (version.info.version, Entry::of(&bucket, version)));
-        let missing = match &current {
-            _ if !has_history => 0,
-            None => saved.len(),
-            Some((_, current)) => saved.iter().position(|entry| is_same_version(current, entry)).unwrap_or(0),
-        };
-        let current = current.filter(|(_, current)| !current.is_marker());
-        let mut condition =
-            current.as_ref().map_or(Condition::IfAbsent, |(version, _)| Condition::IfVersion(*version));
-        let (mut done, mut continues) = (Vec::new(), missing > 0);
-        while let Some(entry) = saved.pop() {
-            let outcome = if continues && saved.len() < missing {
-                let (outcome, version) = self.put(&entry, true, condition).await?;
-                condition = version.map_or(condition, |version| {
-                    if entry.is_marker() { Condition::IfAbsent } else { Condition::IfVersion(version) }
-                });
-                continues = !matches!(outcome, Outcome::Newer);
-                outcome
-            } else {
-                Outcome::Newer
-            };
-            let outcome = match outcome {
-                Outcome::Newer if saved.is_empty() && !entry.is_marker() => {
-                    self.restore_newest(&entry, current.as_ref()).await?
-                }
-                Outcome::Newer if ids.contains(entry.id()) => Outcome::Unchanged,
-                outcome => outcome,
-            };
-            done.push((outcome, entry));
-        }
-        Ok(done)
-    }
-
-    async fn restore_newest(
-        &self,
-        entry: &Entry,
-        current: Option<&(Version, Entry)>,
-    ) -> Result<Outcome, Error> {
-        // A wrong clock has dated it, so nothing shows that it is the later one.
-        let is_undated = entry.modified_unix_ms > self.dated_unix_ms_max;
-        let condition = match current {
-            Some((_, current)) if is_same(current, entry) => return Ok(Outcome::Unchanged),
-            _ if self.options.overwrite => Condition::Always,
-            Some((_, current)) if is_undated || current.modified_unix_ms >= entry.modified_unix_ms => {
-                return Ok(Outcome::Newer);
-            }
-            // So that a write since the listing stays too.
-            Some((version, _)) => Condition::IfVersion(*version),
-            None => Condition::IfAbsent,
-        };
-        Ok(self.put(entry, false, condition).await?.0)
-    }
-
-    /// With the key's new version, if it has written one.
-    async fn put(
-        &self,
-        entry: &Entry,
-        keeps_id: bool,
-        condition: Condition,
-    ) -> Result<(Outcome, Option<Version>), Error> {
-        let stored = match self.uploader.bodies.check_size(entry) {
-            Ok(()) if !self.options.dry_run => {
-                Box::pin(self.uploader.put(entry, keeps_id, condition)).await.map(Some)
-            }
-            checked => checked.map(|()| None),
-        };
-        let outcome = match stored {
-            Ok(version) => return Ok((Outcome::Restored, version)),
-            Err(Error::Cluster(error)) => match error.code() {
-                Code::ConditionFailed(_) => Outcome::Newer,
-                Code::Invalid | Code::TooLarge(_) | Code::Forbidden | Code::QuotaExceeded => {
-                    Outcome::Failed(error.to_string())
-                }
-                _ => return Err(error.into()),
-            },
-            Err(error) => Outcome::Failed(error.to_string()),
-        };
-        Ok((outcome, None))
-    }
-}
-
-/// The id `null` passes from one write to another.
-fn is_same_version(current: &Entry, entry: &Entry) -> bool {
-    current.id() == entry.id()
-        && (entry.id() != NULL
-            || (current.blake3, current.modified_unix_ms) == (entry.blake3, entry.modified_unix_ms))
-}
-
-/// Whether only their times differ, or a default retention that an earlier restore has added.
-fn is_same(current: &Entry, entry: &Entry) -> bool {
-    let mut attributes = current.attributes.clone();
-    attributes.retain(|name, _| name != Attribute::RETENTION.name || entry.attributes.contains_key(name));
-    (current.blake3, &current.content_type, &current.metadata, &current.headers, &attributes)
-        == (entry.blake3, &entry.content_type, &entry.metadata, &entry.headers, &entry.attributes)
 }

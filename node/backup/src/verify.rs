@@ -85,7 +85,8 @@ impl Verifier<'_> {
         }
         let before =
             self.checked.iter().rfind(|before| before.summary.scope.covers(&generation.summary.scope));
-        let (mut earlier, mut is_intact) = (Earlier::new(before.map(Generation::entries).transpose()?), true);
+        let (mut earlier, mut is_intact) =
+            (before.map(Generation::entries).transpose()?.map(Earlier::new).unwrap_or_default(), true);
         for entry in generation.entries()? {
             let entry = entry?;
             if !self.scope.contains(&entry.bucket, &entry.key) {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use indicatif::HumanBytes;
-use node_backup::{Folder, Generation, RestoreOptions, Restored, Scope};
+use node_backup::{Folder, Generation, RestoreOptions, Restored, Scope, Stored};
 use serde_json::json;
 
 use super::Connection;
@@ -67,9 +67,14 @@ impl Restore {
         };
         let client = self.connection.client()?;
         let parse = |config: &str| node_objects::parse_bucket_config(config).ok();
-        let done =
-            node_backup::restore(&client, &folder, &generation, &options, parse, &Shown::new(self.json))
-                .await?;
+        let done = node_backup::restore(
+            &client,
+            &Stored { folder: &folder, generation: &generation },
+            &options,
+            parse,
+            &Shown::new(self.json),
+        )
+        .await?;
         report(&if self.json {
             self.json(&generation.name, &done)
         } else {
