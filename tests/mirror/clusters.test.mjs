@@ -139,12 +139,9 @@ test("a mirror deletes nothing by surprise", async (t) => {
     assert((await count()) >= 4);
   });
 
-  await t.test("an empty source needs --allow-empty-source", async () => {
-    const before = await count();
+  await t.test("a source may empty within the limit", async () => {
     await a.cli.run("rm", "docs/new");
-    assert.match(await mirror.exits(1), /--allow-empty-source/);
-    assert.equal(await count(), before);
-    await mirror.pass(0, "--allow-empty-source");
+    await mirror.pass();
     assert.equal(await count(), 0);
   });
 

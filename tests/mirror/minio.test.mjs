@@ -57,7 +57,8 @@ test("a mirror with MinIO", async (t) => {
     await minio.s3.createBucket({ Bucket: "refused" });
     for (const key of ["a//b", "fine"]) await site.put(`refused/${key}`, "x");
     assert.match(await new Mirror(operator.scope, site, minio, "--bucket=refused").exits(1), /a\/\/b/);
-    assert.deepEqual((await minio.s3.listObjectsV2({ Bucket: "refused" })).Contents.map(({ Key }) => Key), [".holdfast-mirror", "fine"]);
+    const keys = (await minio.s3.listObjectsV2({ Bucket: "refused" })).Contents.map(({ Key }) => Key);
+    assert.deepEqual(keys.filter((key) => !key.startsWith(".holdfast-mirror.")), [".holdfast-mirror", "fine"]);
     for (const key of ["file", "file/unlisted"]) await site.put(`nested/${key}`, "x");
     assert.match(await new Mirror(operator.scope, site, minio, "--bucket=nested").exits(1), /file\/unlisted/);
     await minio.s3.createBucket({ Bucket: "control" });

@@ -90,7 +90,7 @@ export async function mirrorsBothWays(t, store, site, moreKeys = []) {
       assert.equal((await mirror.pass()).copied, 1005);
       await mirror.exits(0, "--promote");
     }
-    const etags = async (bucket) => (await list(store, bucket)).filter(({ Key }) => Key !== ".holdfast-mirror").map(({ Key, ETag }) => Key + ETag);
+    const etags = async (bucket) => (await list(store, bucket)).filter(({ Key }) => !Key.startsWith(".holdfast-mirror")).map(({ Key, ETag }) => Key + ETag);
     assert.deepEqual(await etags("many-out"), await etags("many"));
   });
 }

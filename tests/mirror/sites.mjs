@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 
@@ -17,7 +17,7 @@ import { digest, REGION } from "../s3/harness/wire.mjs";
 isolateClients();
 const { S3 } = createRequire(FOLDER)("@aws-sdk/client-s3");
 
-export const UNCHANGED = { equal: true, copied: 0, copied_bytes: 0, edited: 0, deleted: 0, held_deletes: 0, failures: 0 };
+export const UNCHANGED = { equal: true, copied: 0, copied_bytes: 0, edited: 0, deleted: 0, held_deletes: 0, kept: 0, conflicts: 0, failures: 0 };
 export const ODD_KEYS = ["a b+c", "100%25", "q?x=1&y#z", "<'\">", " edges ", "é", "e\u0301", "\uff5e", "😺", "d-1", "d/1", "d0"];
 
 function file(scope, text) {
@@ -46,16 +46,34 @@ export async function createSite(scope, name) {
   return Object.assign(site, { s3: s3Client(scope, site.url, createKey), config: { url: site.url, token_file: `${name}/admin.key` } });
 }
 
-/** Two sites with one data key. The mirror has only the role `backup` at the first. */
-export async function startSites(scope) {
+/** Two sites with one data key. The mirror has only the role `backup` at the first. `executable` may be a released one. */
+export async function startSites(scope, executable = binary) {
   const [a, b] = [await createSite(scope, "a"), await createSite(scope, "b")];
   const [first, second] = ["a", "b"].map((name) => readFileSync(join(scope.folder, name, "secrets.toml"), "utf8"));
   writeFileSync(join(scope.folder, "b/secrets.toml"), second.replace(/^data-key.*/m, first.match(/^data-key.*/m)[0]));
-  await Promise.all([a.start(), b.start()]);
+  await Promise.all([a.start(executable), b.start(executable)]);
   a.config.token_file = file(scope, await a.cli.run("key", "create", "mirror", "--role=backup"));
   return [a, b];
 }
 
+/** Copies the data folder of a stopped site. The returned function restarts the site from that copy. */
+export async function snapshot(site) {
+  const copy = `${site.folder}-${randomUUID()}`;
+  await site.stop();
+  cpSync(site.folder, copy, { recursive: true });
+  await site.start();
+  return async () => {
+    await site.stop("SIGKILL");
+    rmSync(site.folder, { recursive: true });
+    renameSync(copy, site.folder);
+    await site.start();
+  };
+}
+
+/** The mirror of a failback between the sites of `startSites`. */
+export const reversed = (a, b) => new Mirror(a.scope, b, altered(a, { token_file: "a/admin.key" }));
+export const keysOf = async (site, bucket) => (await site.list(bucket)).map(({ key }) => key);
+export const anonymousStatus = async (site, name) => (await site.object("GET", name, { token: null })).status;
 export const altered = (side, config) => ({ ...side, config: { ...side.config, ...config } });
 export const setBucket = (site, bucket, settings) => site.cli.run("bucket", "set", bucket, file(site.scope, settings));
 export const fill = (site, prefix, count, body) => forEachNumber(count, (number) => site.put(prefix + number, body ?? `${number}`));
@@ -83,6 +101,8 @@ export async function history(side, Bucket) {
 }
 
 export class Mirror {
+  binary = binary;
+
   constructor(scope, from, to, ...flags) {
     const table = ({ config }) => Object.entries(config).map(([name, value]) => `${name} = ${JSON.stringify(value)}\n`).join("");
     this.scope = scope;
@@ -90,7 +110,7 @@ export class Mirror {
   }
 
   spawn(...flags) {
-    return this.scope.spawn(["mirror", ...this.flags.slice(1), ...flags].join(" "), binary, ["mirror", ...this.flags, ...flags]);
+    return this.scope.spawn(["mirror", ...this.flags.slice(1), ...flags].join(" "), this.binary, ["mirror", ...this.flags, ...flags]);
   }
 
   /** Resolves to the output of a run that must exit with `code`. */
@@ -100,9 +120,15 @@ export class Mirror {
     return program.stderr + program.stdout;
   }
 
+  /** Resolves to the JSON lines of a run that must exit with `code`. */
+  async lines(code, ...flags) {
+    const output = await this.exits(code, "--json", ...flags);
+    return (output.match(/^\{.*/gm) ?? []).map((line) => JSON.parse(line));
+  }
+
   /** Resolves to the summary of one pass. */
   async pass(code = 0, ...flags) {
-    return JSON.parse((await this.exits(code, "--json", ...flags)).trim().split("\n").at(-1));
+    return (await this.lines(code, ...flags)).at(-1);
   }
 
   async follow(...flags) {
@@ -116,7 +142,11 @@ export async function following(program, address) {
   const url = `http://${address}/metrics`;
   await untilServing(program, url);
   return Object.assign(program, {
-    metric: async (name, bucket) => Number((await (await fetch(url)).text()).match(`\nholdfast_mirror_${name}\\{bucket="${bucket}"\\} (.+)`)?.[1]),
+    async metric(name, bucket) {
+      const labels = bucket === undefined ? "" : `\\{bucket="${bucket}"\\}`;
+      const text = await (await fetch(url)).text();
+      return Number(text.match(`\nholdfast_mirror_${name}${labels} (.+)`)?.[1]);
+    },
     // Less than the two minutes after which a second comparison would hide a change that the watch has missed.
     until: (description, condition) => until(description, () => (program.status === undefined ? condition() : assert.fail(program.stderr)), 90_000),
     ended: () => within(90_000, program.name, program.exited),
