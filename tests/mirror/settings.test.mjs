@@ -18,7 +18,8 @@ test("no promotion or standby opens what was closed", async (t) => {
   const status = async (name, token) => (await b.object("GET", name, { token })).status;
   const [key] = await Promise.all([a.json("key", "create", "app"), issuer.register(a.cli), setBucket(a, "one", USER_RULES), setBucket(b, "two", "public_read = true\n[lock]")]);
   for (const name of ["one/users/ann/x", "two/x"]) await a.put(name, "private");
-  await mirror.pass();
+  assert.match(await mirror.exits(4), /conflict.*bucket two/);
+  await mirror.pass(0, "--prefer=source");
 
   await mirror.exits(0, "--promote", "--bucket=one");
   assert.equal(await status("one/users/ann/x", issuer.token("ann")), 200);
@@ -39,7 +40,9 @@ test("a standby warns of what it lacks", async (t) => {
   await setBucket(a, "big", "");
   await a.put("big/file", Buffer.alloc(1e6));
   const mirror = new Mirror(scope, a, b);
-  await (await mirror.follow("--bandwidth=1K")).stop();
+  const follower = await mirror.follow("--bandwidth=1K");
+  await follower.until("it has begun", async () => (await follower.metric("lag_seconds", "big")) >= 0);
+  await follower.stop();
   assert.match(await mirror.exits(0, "--promote", "--dry-run"), /bucket big never finished/);
   await mirror.pass();
   assert.doesNotMatch(await mirror.exits(0, "--promote", "--dry-run"), /never finished/);
@@ -58,7 +61,7 @@ test("a website's domain is checked early, and its pruned releases are never hel
     return a.cli.run("site", "deploy", folder, "www", "--keep=2");
   };
   await Promise.all([deploy("1"), setBucket(b, "other", "[website]\ndomains = ['www.localhost']")]);
-  assert.match(await mirror.exits(2), /belongs to the website of bucket other/);
+  assert.match(await mirror.exits(4), /belongs to the website of bucket other/);
   await b.cli.run("bucket", "delete", "other");
   await mirror.pass();
   for (const page of ["2", "3"]) await deploy(page);
