@@ -108,14 +108,16 @@ test("objects and settings return, as far as the secrets allow", async (t) => {
     await standby.cli.run("restore", "backup");
     await source.cli.run("key", "revoke", key.id);
     const assertStaysRevoked = async (target) => {
-      const told = await target.cli.run("restore", "backup", `--generation=${generation}`, "--overwrite");
-      assert.match(told, /not restored: access key .* revoked/);
+      const { status, stdout, stderr } = await target.cli.attempt("restore", "backup", `--generation=${generation}`, "--overwrite");
+      assert.equal(status, 0, stderr);
+      assert.match(stdout + stderr, new RegExp(`access key ${key.id} .*revoked`));
       assert.equal((await target.object("GET", "b/tagged", { token: key.token })).status, 401);
     };
     await assertStaysRevoked(source);
     await source.cli.run("backup", "backup");
     await assertStaysRevoked(await Server.start(scope, "new", { secrets }));
-    assert.match((await standby.cli.attempt("restore", "backup")).stderr, new RegExp(`still works here: .*key revoke ${key.id}`));
+    assert.match(await standby.cli.run("restore", "backup"), new RegExp(`removed access key ${key.id}`));
+    assert.equal((await standby.object("GET", "b/tagged", { token: key.token })).status, 401);
   });
 
   await t.test("an issuer that was deleted and set again returns", async () => {
