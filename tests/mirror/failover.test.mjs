@@ -8,21 +8,20 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { snippets } from "../docs/markdown.mjs";
 import { Issuer } from "../harness/issuer.mjs";
 import { freePort } from "../harness/ports.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber, USER_RULES } from "../harness/server.mjs";
 import { until } from "../harness/wait.mjs";
 import { Operator } from "../machines/lab.mjs";
+import { guideFor } from "./guide.mjs";
 import { createSite, following, history, Mirror, setBucket, startSites, versions } from "./sites.mjs";
 
 test("the guide fails over with users, keys, links, grants and hooks, and fails back", async (t) => {
   const operator = new Operator(t);
   const [a, b] = [await createSite(operator.scope, "a"), await createSite(operator.scope, "b")];
   const metrics = `127.0.0.1:${await freePort()}`;
-  const localize = (block) => block.replace(/^ +/gm, "").replace(/https:\/\/(\w+)\.example:7070/g, (_, name) => ({ a, b })[name].url).replace("127.0.0.1:7072", metrics);
-  const steps = (heading, ...languages) => snippets("docs/disaster-recovery.md", heading, languages).map(localize);
+  const steps = guideFor({ a: a.url, b: b.url }, metrics);
   const [shareKey, createKey, config, follow] = steps("Set up the second site", "sh", "sh", "toml", "sh");
   await operator.run(shareKey);
   await Promise.all([a.start(), b.start()]);
@@ -60,8 +59,10 @@ test("the guide fails over with users, keys, links, grants and hooks, and fails 
   assert.equal((await b.object("GET", "public/cat", { token: null })).status, 401);
   await follower.stop();
   await operator.run(steps("Held deletes", "sh")[0]);
+  await new Issuer().register(b.cli);
+  await operator.run(steps("Conflicts", "sh")[0]);
 
-  const [lastPass, promote] = steps("Fail over", "sh", "sh");
+  const [lastPass, promote] = steps("Fail over", "sh", "sh", "text");
   await eve.revokeAt(a);
   await operator.run(lastPass);
   for (const name of [cat, "photos/stranded"]) await a.put(name, "lost");
