@@ -106,6 +106,7 @@ impl Promotion<'_> {
             buckets: buckets.clone(),
             source: source.clone(),
             promote: true,
+            mark: Some(saved.mark),
             prefer: self.prefer.into(),
             discards_own: self.discard_target_changes,
             ..Default::default()

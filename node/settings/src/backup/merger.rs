@@ -204,8 +204,19 @@ impl Merger<'_> {
     /// An outdated entry that stays in force is a conflict, since it may give access that its sender has withdrawn.
     fn leave_out<K: Kind>(&mut self, entry: &Entry<K>, skipped: String) -> Item {
         let Some(old) = &entry.here else { return Item { skipped, ..entry.item() } };
-        K::table(self.document).insert(entry.name.clone(), old.clone());
-        match (self.terms.prefers)(K::NAME, &entry.name) {
+        let preferred = (self.terms.prefers)(K::NAME, &entry.name);
+        if preferred == Winner::There && K::IS_REMEMBERED {
+            // No removal is recorded, so the sender's entry can follow once its obstacle is gone.
+            self.base.on_crossed(entry.id.clone(), Side::Unknown, None);
+            let skipped = format!("{skipped}. The cluster's outdated one is removed");
+            return Item { restored: true, skipped, ..entry.item() };
+        }
+        let mut old = old.clone();
+        if matches!(entry.there_side, Side::Present { is_disabled: true, .. }) {
+            disable(&mut old);
+        }
+        K::table(self.document).insert(entry.name.clone(), old);
+        match preferred {
             Winner::Here => self.keep(entry),
             _ => Item { conflict: true, skipped, ..entry.item() },
         }

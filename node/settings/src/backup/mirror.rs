@@ -50,6 +50,8 @@ impl Export {
             ));
         }
         let was_primary = document.mirrors.values().any(String::is_empty);
+        let created =
+            Vec::from_iter(change.buckets.iter().filter(|name| !document.buckets.contains_key(*name)));
         set_roles(document, change, target.now_unix_ms)?;
         let is_other_cluster = self.exported_unix_ms > 0 && !change.source.starts_with(&asked.own_id);
         if !is_other_cluster {
@@ -64,7 +66,8 @@ impl Export {
         };
         let mut base = asked.base(document, target.data_key)?;
         for name in &buckets {
-            self.add_bucket(name, document, &mut base, asked);
+            let is_created = created.contains(&name) && !asked.used.contains(name);
+            self.add_bucket(name, is_created, document, &mut base, asked);
         }
         let terms = Terms {
             covers: &|bucket| bucket.is_none_or(|name| buckets.contains(name)),
@@ -87,11 +90,18 @@ impl Export {
 
     /// A bucket without stored settings has the default ones. Those are no choice of the target's unless they have protected
     /// objects, so they are the base of a new standby.
-    fn add_bucket(&mut self, name: &str, document: &Document, base: &mut Base, asked: &Mirroring<'_>) {
+    fn add_bucket(
+        &mut self,
+        name: &str,
+        is_created: bool,
+        document: &Document,
+        base: &mut Base,
+        asked: &Mirroring<'_>,
+    ) {
         let created_unix_ms = document.buckets.get(name).map_or(0, |own| own.created_unix_ms);
         let default = StoredBucket { created_unix_ms, ..StoredBucket::default() };
         let id = default.label(name);
-        if !base.entries.contains_key(&id) {
+        if is_created || !base.entries.contains_key(&id) {
             let is_new = match asked.change.buckets.iter().any(|named| named == name) && !asked.change.promote
             {
                 true => !asked.used.contains(name),
@@ -123,9 +133,11 @@ impl Mirroring<'_> {
         let text =
             data_key.map_or(Some(change.base.clone()), |key| key.derived(BASE_KEY).unseal_text(&change.base));
         let other: Base = text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
-        let has_gone_back = other.epoch >= base.epoch && self.own_mark < other.mark;
+        // Without a mark, nothing shows that this cluster still has what it has sent.
+        let is_unconfirmed = self.own_mark < other.mark || other.mark == 0 && !other.entries.is_empty();
+        let has_gone_back = other.epoch >= base.epoch && is_unconfirmed;
         base.learn(other);
-        let has_source_gone_back = change.mark.is_some_and(|mark| mark < base.mark);
+        let has_source_gone_back = !change.promote && change.mark.is_some_and(|mark| mark < base.mark);
         if has_source_gone_back && !change.accepts_rollback {
             return Err(Error::new(
                 Code::ConditionFailed(None),
@@ -138,11 +150,12 @@ impl Mirroring<'_> {
         Ok(base)
     }
 
-    /// The mark alone is no reason to write. Two sites that mirror each other would never come to rest.
+    /// A higher mark alone is no reason to write. Two sites that mirror each other would never come to rest.
     fn store(&self, mut base: Base, document: &mut Document) {
         let name = base_name(&self.own_id, &self.change.source);
-        if self.keeps_base && document.bases.get(&name) != Some(&base) {
-            base.mark = self.change.mark.unwrap_or(base.mark);
+        let is_due = self.change.promote || base.mark == 0 || document.bases.get(&name) != Some(&base);
+        if self.keeps_base && is_due {
+            base.mark = base.mark.max(self.change.mark.unwrap_or(0));
             document.bases.retain(|name, _| name.starts_with(&self.own_id));
             document.bases.insert(name, base);
         }
@@ -200,7 +213,15 @@ fn describe_opening(items: &mut Vec<Item>, promoted: &BTreeSet<String>, document
         };
         match items.iter_mut().find(|item| item.name == opened.name) {
             Some(item) if item.conflict => {}
-            Some(item) => *item = Item { kept: item.kept, ..opened },
+            Some(item) if item.kept => {
+                let own = format!(
+                    "these are the target's own settings; with the source's: {}",
+                    item.changes.join("; ")
+                );
+                *item = Item { kept: true, ..opened };
+                item.changes.push(own);
+            }
+            Some(item) => *item = opened,
             None => items.push(opened),
         }
     }
