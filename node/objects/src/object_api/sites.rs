@@ -41,15 +41,12 @@ impl ObjectApi {
         loop {
             let is_known = self.learn_sites().await;
             if is_known {
-                report(
-                    self.settings
-                        .last_known()
-                        .sites
-                        .keys()
-                        .filter(|host| self.site(host).is_some())
-                        .cloned()
-                        .collect(),
-                );
+                // A standby's domains lead to its primary, so no certificate can be had for them yet.
+                let settings = self.settings.last_known();
+                let is_served = |host: &&String| {
+                    self.site(host).is_some_and(|site| !settings.document.is_standby(&site.bucket))
+                };
+                report(settings.sites.keys().filter(is_served).cloned().collect());
             }
             drop(
                 timeout(if is_known { DOMAINS_EVERY } else { Duration::from_millis(50) }, changes.changed())
@@ -65,6 +62,12 @@ impl ObjectApi {
         site: &Site,
         request: Request<'_>,
     ) -> Result<Option<(Opened, Answer)>, Error> {
+        if self.settings.last_known().document.is_standby(&site.bucket) {
+            return Err(Error::new(
+                Code::Unauthenticated,
+                "this website is a mirror's standby until its promotion",
+            ));
+        }
         // The bucket's `cors_origins` need not list the site itself.
         let context = &self.authorizer.for_any_page(context);
         let cached = site
