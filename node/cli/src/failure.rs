@@ -151,7 +151,9 @@ impl From<node_mirror::Error> for Failure {
             node_mirror::Kind::Denied => DENIED,
             node_mirror::Kind::Invalid => USAGE,
             node_mirror::Kind::Conflict | node_mirror::Kind::Diverged => CONDITION,
-            node_mirror::Kind::Changed | node_mirror::Kind::Unavailable => FAILED,
+            node_mirror::Kind::Changed | node_mirror::Kind::Outdated | node_mirror::Kind::Unavailable => {
+                FAILED
+            }
         };
         Self { message: super::output::printable(&error.message), exit_code }
     }

@@ -12,10 +12,10 @@ use clap::Args;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast::{Client, Entry, GetOptions, ListOptions, ObjectInfo, Range, Reading, Version};
 use parking_lot::Mutex;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::Connection;
 use super::failure::Failure;
+use super::interruption::{end_by, interruption};
 use super::local_names::{Local, local, warn_of_scope};
 use super::progress::{self, Progress};
 use super::target::{Scope, Target};
@@ -83,22 +83,16 @@ impl Get {
         if self.resume {
             return work.await;
         }
-        let listen = |kind| {
-            signal(kind).map_err(|error| Failure::failed(format!("cannot install signal handlers: {error}")))
-        };
-        let (mut interrupt, mut terminate) =
-            (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+        let interrupted = interruption()?;
         let kind = tokio::select! {
             done = work => return done,
-            _ = interrupt.recv() => SignalKind::interrupt(),
-            _ = terminate.recv() => SignalKind::terminate(),
+            kind = interrupted => kind,
         };
         let failure = Failure::failed(
             "interrupted; with --resume, partial downloads are kept for the next attempt".to_owned(),
         );
         eprintln!("{failure}");
-        // By the signal itself: only then a shell ends the loop that this command is in.
-        drop(signal_hook::low_level::emulate_default_handler(kind.as_raw_value()));
+        end_by(kind);
         Err(failure)
     }
 

@@ -30,6 +30,7 @@ mod get;
 mod grant;
 mod hook;
 mod hook_deliveries;
+mod interruption;
 mod issuer;
 mod key;
 mod layout;

@@ -113,8 +113,14 @@ impl Adoption<'_> {
         let past = self.ledger(pair).past(&source).await?;
         let mut obstacle = match (recorded, &past) {
             (_, Some(past)) if is_standby => {
-                let mark =
-                    run.ask_source(MarkRequest { bucket: pair.to.clone(), ..Default::default() }).await?.mark;
+                let mark = run
+                    .ask_source(MarkRequest {
+                        bucket: pair.to.clone(),
+                        reader: past.standing.reader.clone(),
+                        ..Default::default()
+                    })
+                    .await?
+                    .mark;
                 let fallen = (mark < past.standing.mark).then(|| went_back(&format!("bucket {}", pair.from)));
                 past.standing.stopped.clone().or(fallen).map(Obstacle::Diverged)
             }
@@ -161,7 +167,9 @@ impl Adoption<'_> {
         }
         let mut rehearsed = ImportedSettings::default();
         for change in changes {
-            rehearsed = self.settings.rehearse(change.clone()).await?;
+            let former =
+                change.buckets.iter().filter_map(|name| self.sources.get(name)).find(|id| !id.is_empty());
+            rehearsed = self.settings.rehearse(change.clone(), former.map(String::as_str)).await?;
         }
         for item in &rehearsed.differing {
             observer.on_notice(&format!(
@@ -228,6 +236,8 @@ impl Adoption<'_> {
                 self.restart(candidate).await?;
             }
             if candidate.takeover.is_some() {
+                let config = self.settled_config(candidate);
+                ledger.update(|horizon: &mut Horizon| horizon.config.clone_from(&config)).await?;
                 let cause = format!("the takeover of bucket {} was interrupted", pair.to);
                 ledger.update(|standing: &mut Standing| standing.stopped = Some(cause.clone())).await?;
             }
@@ -288,13 +298,11 @@ impl Adoption<'_> {
     async fn restart(&self, candidate: &Candidate) -> Result<()> {
         let Candidate { pair, past, .. } = candidate;
         let ledger = self.ledger(pair);
-        // The settings under which the objects that it has now were meant to be seen.
-        let config = match (candidate.is_standby, &candidate.obstacle) {
-            (true, _) => past.as_ref().and_then(|past| past.horizon.config.clone()),
-            (false, Some(_)) => Some(configs_in(&self.own.json).remove(&pair.to).unwrap_or_default()),
-            (false, None) => Some(self.run.survey().config(&pair.from).to_owned()),
-        };
-        ledger.write(&Horizon { config, ..Horizon::default() }).await?;
+        let former_unix_ms = ledger.synced_unix_ms().await?.filter(|_| candidate.takeover.is_some());
+        if former_unix_ms.is_some() {
+            ledger.update(|standing: &mut Standing| standing.former_unix_ms = former_unix_ms).await?;
+        }
+        ledger.write(&Horizon { config: self.settled_config(candidate), ..Horizon::default() }).await?;
         let old: Holds = ledger.read().await?;
         // A standby's held deletes stay until a comparison has replaced them.
         let first_page = if candidate.is_standby { old.held.start } else { old.held.end };
@@ -312,11 +320,22 @@ impl Adoption<'_> {
             *standing = Standing {
                 source: self.run.source_of(pair),
                 mark,
+                reader: self.run.target_id(),
+                former_unix_ms,
                 revoked: standing.revoked.clone(),
                 ..Standing::default()
             };
         };
         ledger.update(change).await.map(drop)
+    }
+
+    /// The settings under which the objects that the bucket has now were meant to be seen.
+    fn settled_config(&self, candidate @ Candidate { pair, past, .. }: &Candidate) -> Option<String> {
+        match (candidate.is_standby, &candidate.obstacle) {
+            (true, _) => past.as_ref().and_then(|past| past.horizon.config.clone()),
+            (false, Some(_)) => Some(configs_in(&self.own.json).remove(&pair.to).unwrap_or_default()),
+            (false, None) => Some(self.run.survey().config(&pair.from).to_owned()),
+        }
     }
 
     fn bucket(

@@ -35,6 +35,8 @@ const SAVE_EVERY: Duration = Duration::from_secs(1);
 const SAVE_TO_S3_EVERY: Duration = Duration::from_secs(10);
 /// The horizon of an idle bucket moves after so many such periods.
 const IDLE_PERIODS: u32 = 60;
+/// An idle bucket's standing is read after so many.
+const CHECK_PERIODS: u32 = 5;
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
@@ -167,6 +169,7 @@ impl Bucket {
     /// A follower's comparison leaves busy keys to the watch, so only its lag tells that all have crossed.
     async fn save_horizon(&self, tally: &Tally, sample: Sample) -> Result<()> {
         let Syncer { run, progress, .. } = &self.syncer;
+        progress.save_recent().await?;
         progress.save().await?;
         let reached = if tally.failed > 0 {
             return Ok(());
@@ -222,11 +225,38 @@ impl Bucket {
         Ok(Tally { target_versions, ..tally })
     }
 
+    pub(crate) async fn flush(&self) -> Result<()> {
+        self.syncer.guard.save().await?;
+        self.syncer.progress.save_recent().await
+    }
+
+    /// In two loops, so that a lost source does not hold up what a promotion needs.
     async fn save_regularly(&self) -> Result<Infallible> {
-        loop {
-            sleep(self.save_period()).await;
-            self.tolerate(self.syncer.guard.save().await)?;
-            self.tolerate(self.syncer.progress.save().await)?;
+        let Syncer { run, progress, .. } = &self.syncer;
+        let flushes = async {
+            loop {
+                sleep(self.save_period()).await;
+                self.tolerate(self.flush().await)?;
+            }
+        };
+        let marks = async {
+            loop {
+                for _ in 0..CHECK_PERIODS {
+                    sleep(self.save_period()).await;
+                    let saved = progress.save().await;
+                    // The target may return without the writes that its standing does not cover yet.
+                    if saved.is_err() {
+                        self.pending.lock().on_missed(run.now_ms());
+                    }
+                    self.tolerate(saved)?;
+                }
+                self.tolerate(progress.check_standing().await)?;
+            }
+        };
+        tokio::select! {
+            biased;
+            ended = flushes => ended,
+            ended = marks => ended,
         }
     }
 

@@ -24,12 +24,14 @@ pub enum Kind {
     Conflict,
     /// The source lacks writes that it has shown. Nothing more is taken from it until the operator has chosen a side.
     Diverged,
+    /// The target's state is no longer what this run has stored, so the run must begin again.
+    Outdated,
 }
 
 impl Kind {
     /// Whether no other key may be worked on either.
     pub(crate) fn stops_run(self) -> bool {
-        matches!(self, Self::Conflict | Self::Diverged)
+        matches!(self, Self::Conflict | Self::Diverged | Self::Outdated)
     }
 
     pub(crate) fn because(self, message: impl fmt::Display) -> Error {

@@ -168,8 +168,11 @@ impl Syncer {
     ) -> Result<bool> {
         let writes = !self.run.options.dry_run && attempt.mode != Mode::Review;
         for &step in steps {
-            if writes && !self.perform(attempt, step, versions).await? {
-                return Ok(false);
+            if writes {
+                if !self.perform(attempt, step, versions).await? {
+                    return Ok(false);
+                }
+                self.progress.on_changing();
             }
             self.report(attempt, attempt.sides.effect(step), writes).await?;
         }

@@ -34,6 +34,12 @@ pub(crate) struct Standing {
     /// The id of the source that the mark and the horizon are of.
     pub(crate) source: String,
     pub(crate) mark: u64,
+    /// The name of the target in that mark. It outlasts a new address or cluster id.
+    pub(crate) reader: String,
+    /// Rises after the bucket has changed, so that a running mirror notices a target that went back in time.
+    pub(crate) saves: u64,
+    /// The time of the latest horizon before the last takeover, of any source.
+    pub(crate) former_unix_ms: Option<u64>,
     /// The [`write_id`]s of the latest writes that have crossed, which the horizon may not cover yet.
     pub(crate) recent: VecDeque<u64>,
     /// Why nothing is mirrored until a pass with `--overwrite`.
@@ -189,6 +195,11 @@ impl Ledger<'_> {
             return Ok(None);
         }
         Ok(Some(Past { standing, horizon: self.read().await? }))
+    }
+
+    /// When the bucket last had every change of any source.
+    pub(crate) async fn synced_unix_ms(self) -> Result<Option<u64>> {
+        Ok(self.read::<Horizon>().await?.unix_ms.max(self.read::<Standing>().await?.former_unix_ms))
     }
 
     async fn load<R: Record>(self, kind: &str) -> Result<(R, Condition)> {

@@ -43,6 +43,8 @@ pub struct Status {
     pub conflicts: u64,
     /// Settings, links and grants in which the target's own change has won.
     pub kept: u64,
+    /// Entries of the source's settings that the target cannot use, as with another data key.
+    pub skipped: u64,
 }
 
 impl Mirror {
@@ -90,11 +92,12 @@ impl Mirror {
         Status {
             is_diverged: self.halt.lock().as_ref().is_some_and(|error| error.kind == Kind::Diverged),
             conflicts: self.settings.count(|item| item.conflict),
+            skipped: self.settings.count(|item| item.skipped.is_some() && !item.kept && !item.conflict),
             kept: revoked + self.settings.count(|item| item.kept),
         }
     }
 
-    /// Whether the target was found up to date. Both sides are then equal, except in what [`Status::kept`] counts.
+    /// Whether the target was found up to date. Both sides are then equal, except in what [`Status`] counts as kept or skipped.
     pub fn pass(&self) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
             let buckets = self.buckets.lock().clone();
@@ -127,6 +130,12 @@ impl Mirror {
         })
     }
 
+    /// Stores what an interrupted run has not stored yet. It needs only the target.
+    pub async fn flush(&self) -> Result<()> {
+        let buckets = self.buckets.lock().clone();
+        try_join_all(buckets.iter().map(|bucket| bucket.flush())).await.map(drop)
+    }
+
     /// Adopts all buckets anew.
     async fn start(&self) -> Result<()> {
         match self.adopt(Vec::new()).await {
@@ -143,7 +152,9 @@ impl Mirror {
 
     /// Errors unless this is a follower, and the cause may pass.
     fn wait_for(&self, error: Error) -> Result<()> {
-        if !(self.run.options.follows && matches!(error.kind, Kind::Diverged | Kind::Unavailable)) {
+        if !(self.run.options.follows
+            && matches!(error.kind, Kind::Diverged | Kind::Outdated | Kind::Unavailable))
+        {
             return Err(error);
         }
         let mut halt = self.halt.lock();

@@ -9,7 +9,7 @@ use holdfast_proto::v1::MarkRequest;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::ledger::{Horizon, Ledger, Past, Standing, write_id};
 use crate::run::{Answer, Pair, Run};
 use crate::settings::{Settings, widens};
@@ -24,6 +24,7 @@ pub(crate) struct Progress {
     run: Arc<Run>,
     pair: Pair,
     settings: Arc<Settings>,
+    reader: String,
     state: Mutex<State>,
     /// When the last check of the mark began.
     confirmed_at: tokio::sync::Mutex<Instant>,
@@ -36,6 +37,8 @@ pub(crate) struct Progress {
 #[derive(Default)]
 struct State {
     mark: u64,
+    /// As this run has last stored it.
+    saves: u64,
     horizon: Horizon,
     /// Everything that was read from the source, whether it has crossed or not.
     seen: Crossed,
@@ -69,6 +72,7 @@ impl Progress {
     pub(crate) fn new(run: Arc<Run>, pair: Pair, settings: Arc<Settings>, past: Past) -> Self {
         let state = State {
             mark: past.standing.mark,
+            saves: past.standing.saves,
             seen: past.horizon.crossed.clone(),
             horizon: past.horizon,
             is_mark_due: true,
@@ -78,6 +82,7 @@ impl Progress {
             run,
             pair,
             settings,
+            reader: past.standing.reader,
             state: state.into(),
             confirmed_at: Instant::now().into(),
             saving: Default::default(),
@@ -102,13 +107,15 @@ impl Progress {
         self.state.lock().seen.raise(partition_of(&self.pair.from, key), version);
     }
 
-    /// The target is about to be changed.
+    /// The target is about to be changed, or has just been.
     pub(crate) fn on_changing(&self) {
         self.state.lock().is_mark_due = true;
     }
 
     pub(crate) fn on_crossed(&self, key: &str, version: Version) {
-        append_recent(&mut self.state.lock().recent, [write_id(key, version)]);
+        if self.run.target.is_cluster() {
+            append_recent(&mut self.state.lock().recent, [write_id(key, version)]);
+        }
     }
 
     /// How a key's latest change relates to the horizon.
@@ -145,6 +152,7 @@ impl Progress {
         if let Some(old) = horizon.config.take_if(|old| widens(&config, old)) {
             // No settings are narrower than none.
             horizon.config = Some(if widens(&old, &config) { String::new() } else { config.clone() });
+            self.check_standing().await?;
             self.ledger().write(&horizon).await?;
         }
         let mut state = self.state.lock();
@@ -181,40 +189,65 @@ impl Progress {
             self.on_changing();
         }
         self.save().await?;
+        self.check_standing().await?;
         self.ledger().write(&new).await?;
         self.state.lock().horizon = new;
         Ok(())
     }
 
-    /// Raises the mark if that is due, and stores it with the latest writes. Those are stored even if the source is lost.
+    /// Raises the mark if that is due, and stores it.
     pub(crate) async fn save(&self) -> Result<()> {
         let _alone = self.saving.lock().await;
-        let recent = std::mem::take(&mut self.state.lock().recent);
-        let is_due = std::mem::take(&mut self.state.lock().is_mark_due);
-        if !self.run.source.is_cluster() || !is_due && recent.is_empty() {
+        if !std::mem::take(&mut self.state.lock().is_mark_due) {
             return Ok(());
         }
-        let saved = self.raise(recent).await;
+        let saved = self.raise().await;
         self.state.lock().is_mark_due |= saved.is_err();
         saved
     }
 
-    async fn raise(&self, recent: VecDeque<u64>) -> Result<()> {
-        let ledger = self.ledger();
-        let stored = match recent.is_empty() {
-            true => ledger.read::<Standing>().await?,
-            false => {
-                ledger
-                    .update(|it: &mut Standing| append_recent(&mut it.recent, recent.iter().copied()))
-                    .await?
-            }
-        };
-        // Another mirror of this bucket may have come further, or have found a reason to stop.
-        stored.stopped.map_or(Ok(()), |cause| Err(Error::diverged(cause)))?;
-        self.know(stored.mark);
+    async fn raise(&self) -> Result<()> {
+        self.check_standing().await?;
         let mark = self.ask(1).await?.mark;
         self.know(mark);
-        ledger.update(|it: &mut Standing| it.mark = it.mark.max(mark)).await.map(drop)
+        let saves = self.state.lock().saves;
+        let change = |standing: &mut Standing| {
+            standing.mark = standing.mark.max(mark);
+            standing.saves += u64::from(standing.saves >= saves);
+        };
+        let stored = self.ledger().update(change).await?;
+        self.state.lock().saves = saves.max(stored.saves);
+        Ok(())
+    }
+
+    /// Stores the latest writes that have crossed. It needs only the target.
+    pub(crate) async fn save_recent(&self) -> Result<()> {
+        let recent = self.state.lock().recent.clone();
+        let Some(last) = recent.back() else { return Ok(()) };
+        let saves = self.state.lock().saves;
+        let change = |standing: &mut Standing| {
+            if standing.saves >= saves {
+                append_recent(&mut standing.recent, recent.iter().copied());
+            }
+        };
+        self.ledger().update(change).await?;
+        let unsaved = &mut self.state.lock().recent;
+        unsaved.drain(..unsaved.iter().position(|id| id == last).map_or(0, |at| at + 1));
+        Ok(())
+    }
+
+    /// Errors if the target has lost what this run has stored, or another mirror of the bucket has found a reason to stop.
+    pub(crate) async fn check_standing(&self) -> Result<()> {
+        let saves = self.state.lock().saves;
+        let stored: Standing = self.ledger().read().await?;
+        if stored.saves < saves {
+            return Err(Kind::Outdated.because(format!(
+                "bucket {} went back in time at the target, or another run has taken it over: it must be compared again",
+                self.pair.to
+            )));
+        }
+        self.know(stored.mark);
+        stored.stopped.map_or(Ok(()), |cause| Err(Error::diverged(cause)))
     }
 
     /// Keeps every later run from continuing, also once the evidence has expired.
@@ -231,7 +264,8 @@ impl Progress {
 
     async fn ask(&self, raise_to: u64) -> Result<Answer> {
         let known = self.state.lock().mark;
-        let request = MarkRequest { bucket: self.pair.to.clone(), known, raise_to, ..Default::default() };
+        let request =
+            MarkRequest { bucket: self.pair.to.clone(), reader: self.reader.clone(), known, raise_to };
         let answer = self.run.ask_source(request).await?;
         if answer.mark < known {
             return Err(Error::diverged(went_back(&format!("bucket {}", self.pair.from))));

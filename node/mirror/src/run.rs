@@ -124,6 +124,10 @@ impl Run {
         self.survey().settings.cluster_id.clone()
     }
 
+    pub(crate) fn target_id(&self) -> String {
+        self.target_id.get().cloned().unwrap_or_default()
+    }
+
     /// What the target records about a standby.
     pub(crate) fn source_of(&self, Pair { from, to }: &Pair) -> String {
         if from == to { self.source_id() } else { format!("{} {from}", self.source_id()) }
@@ -144,7 +148,11 @@ impl Run {
         let mut survey = self.survey();
         let request = ExportSettingsRequest {
             known_version: survey.settings.version.clone(),
-            mark: self.target_id.get().map(|id| MarkRequest { reader: id.clone(), ..mark }),
+            mark: Some(if mark.reader.is_empty() {
+                MarkRequest { reader: self.target_id(), ..mark }
+            } else {
+                mark
+            }),
             ..Default::default()
         };
         let settings = self.source.survey(request).await.map_err(Error::at_source)?;

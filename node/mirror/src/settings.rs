@@ -33,7 +33,9 @@ pub(crate) struct Settings {
 pub(crate) struct Saved {
     pub(crate) json: String,
     version: String,
-    mark: u64,
+    pub(crate) mark: u64,
+    /// The target's id at that time.
+    reader: String,
     unchanged: Condition,
 }
 
@@ -86,12 +88,24 @@ impl Settings {
         Ok(())
     }
 
-    /// What [`Self::merge`] would do. After a rollback it also names the credentials that the source has reverted.
-    pub(crate) async fn rehearse(&self, change: MirrorChange) -> Result<ImportedSettings> {
+    /// What [`Self::merge`] would do. After a rollback it also names the credentials that the source has reverted. Restored data
+    /// folders have a new id, so it also compares with the settings of a `former` source.
+    pub(crate) async fn rehearse(
+        &self,
+        change: MirrorChange,
+        former: Option<&str>,
+    ) -> Result<ImportedSettings> {
         let (saved, answer) = self.read().await?;
+        let compared_json = match former {
+            _ if saved.is_later_than(&answer) => saved.json,
+            Some(former) if self.run.source.is_cluster() => {
+                Saved::read(&*self.run.target, former).await?.json
+            }
+            _ => String::new(),
+        };
         let request = ImportSettingsRequest {
             dry_run: true,
-            compared_json: if saved.is_later_than(&answer) { saved.json } else { String::new() },
+            compared_json,
             ..self.request(MirrorChange { accepts_rollback: true, ..change }, &answer)
         };
         self.import(request).await
@@ -154,7 +168,11 @@ impl Settings {
 
     /// The target first, so that the source's answer is the later one.
     async fn read(&self) -> Result<(Saved, Answer)> {
-        let saved = Saved::read(&*self.run.target, &self.run.source_id()).await?;
+        let mut saved = Saved::read(&*self.run.target, &self.run.source_id()).await?;
+        // Restored data folders have a new id, and so a new mark and no base.
+        if saved.reader != self.run.target_id() {
+            saved.mark = 0;
+        }
         Ok((saved, self.run.ask_source(MarkRequest::default()).await?))
     }
 
@@ -162,6 +180,7 @@ impl Settings {
         let settings = &answer.survey.settings;
         let metadata = BTreeMap::from([
             ("version".to_owned(), settings.version.clone()),
+            ("reader".to_owned(), self.run.target_id()),
             ("mark".to_owned(), answer.mark.to_string()),
         ]);
         let note = Note { body: settings.json.clone().into(), metadata, condition: old.unchanged };
@@ -204,6 +223,7 @@ impl Saved {
             json: String::from_utf8_lossy(&note.body).into_owned(),
             version: note.metadata.remove("version").unwrap_or_default(),
             mark: note.metadata.get("mark").and_then(|text| text.parse().ok()).unwrap_or(0),
+            reader: note.metadata.remove("reader").unwrap_or_default(),
             unchanged: note.condition,
         })
     }

@@ -31,6 +31,8 @@ pub(crate) struct Takeover {
     sent: Option<Past>,
     /// What the target has received from the source, before a drill or a rollback.
     received: Option<Past>,
+    /// When the target last had all of a source, which may be this one under an earlier id.
+    synced_unix_ms: Option<u64>,
 }
 
 impl Takeover {
@@ -41,8 +43,15 @@ impl Takeover {
         own: &ExportedSettings,
         received: Option<Past>,
     ) -> Result<Self> {
-        let mut takeover =
-            Self { run: run.clone(), pair: pair.clone(), is_failback: false, sent: None, received };
+        let synced_unix_ms = Ledger { store: &*run.target, bucket: &pair.to }.synced_unix_ms().await?;
+        let mut takeover = Self {
+            run: run.clone(),
+            pair: pair.clone(),
+            is_failback: false,
+            sent: None,
+            received,
+            synced_unix_ms,
+        };
         if !(run.target.is_cluster() && run.survey().settings.mirrors.contains_key(&pair.from)) {
             return Ok(takeover);
         }
@@ -53,7 +62,7 @@ impl Takeover {
         let request = ExportSettingsRequest {
             known_version: own.version.clone(),
             mark: Some(MarkRequest {
-                reader: run.source_id(),
+                reader: sent.standing.reader.clone(),
                 bucket: pair.from.clone(),
                 ..Default::default()
             }),
@@ -157,6 +166,6 @@ impl Takeover {
         let parted_unix_ms =
             self.sent.as_ref().and_then(|sent| sent.standing.promoted_unix_ms.max(sent.horizon.unix_ms));
         received.is_some_and(|(past, version)| past.has_crossed(&self.pair.from, key, version))
-            || Some(created_unix_ms) <= parted_unix_ms
+            || Some(created_unix_ms) <= parted_unix_ms.max(self.synced_unix_ms)
     }
 }

@@ -19,8 +19,12 @@ use tokio::net::TcpListener;
 use self::config::Config;
 use self::shown::{Shown, serve_metrics, setting_text, summary, total};
 use crate::failure::Failure;
+use crate::interruption::{end_by, interruption};
 use crate::moment::parse_duration;
 use crate::output::{printable, report};
+
+/// An interrupted mirror waits this long for the target to store its progress.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What `mirror` takes.
 #[derive(Args, Clone, Debug)]
@@ -122,20 +126,30 @@ impl MirrorCommand {
             as_json: self.json,
         };
         let mirror = Mirror::begin(sides, options, Box::new(shown.clone())).await?;
-        let is_done = tokio::select! {
+        let interrupted = interruption()?;
+        let ended = tokio::select! {
+            signal = interrupted => Err(signal),
             ended = mirror.follow(), if self.follow => match ended? {},
-            is_done = mirror.pass(), if !self.follow => is_done?,
+            is_done = mirror.pass(), if !self.follow => Ok(is_done?),
             never = shown.progress(&mirror, self.follow) => match never {},
             never = serve_metrics(listener, &mirror) => match never {},
         };
         shown.spinner.finish_and_clear();
-        self.conclude(&mirror, is_done)
+        let signal = match ended {
+            Ok(is_done) => return self.conclude(&mirror, is_done),
+            Err(signal) => signal,
+        };
+        if let Ok(Err(error)) = tokio::time::timeout(FLUSH_TIMEOUT, mirror.flush()).await {
+            eprintln!("error: {}", printable(&error.message));
+        }
+        end_by(signal);
+        Err(Failure::failed("interrupted".to_owned()))
     }
 
     fn conclude(&self, mirror: &Mirror, is_done: bool) -> Result<(), Failure> {
         let all = total(mirror);
         let status = mirror.status();
-        let is_equal = is_done && status.kept == 0;
+        let is_equal = is_done && status.kept + status.skipped == 0;
         let json = json!({
             "equal": is_equal,
             "copied": all.copied,
@@ -145,10 +159,16 @@ impl MirrorCommand {
             "held_deletes": all.held_deletes,
             "failures": all.failures,
             "kept": status.kept,
+            "skipped_settings": status.skipped,
             "conflicts": status.conflicts,
         });
         let verdict = if is_equal {
             "both sides are equal"
+        } else if is_done && status.skipped > 0 {
+            &format!(
+                "the objects are up to date, but the target cannot use {} of the source's settings",
+                status.skipped
+            )
         } else if is_done {
             &format!("the target is up to date, and keeps {} changes of its own", status.kept)
         } else if self.dry_run {

@@ -29,7 +29,9 @@ impl Observer for Shown {
         let Change { action, done, bucket, key, version_id, size, modified_unix_ms, .. } = *change;
         let verb = match action {
             Action::Delete if done => "deleted".to_owned(),
+            Action::Overwrite if done && change.never_crossed => "overwrote".to_owned(),
             _ if done => return,
+            Action::Delete if change.held && change.returns => "not deleted:".to_owned(),
             Action::Keep => "stays revoked at the target:".to_owned(),
             _ if change.held => format!("would hold the {action:?} of").to_lowercase(),
             _ => format!("would {action:?}").to_lowercase(),
@@ -169,6 +171,11 @@ fn metrics(mirror: &Mirror) -> String {
             "diverged",
             "1 while the mirror is stopped because its source went back in time.",
             status.is_diverged.into(),
+        ),
+        gauge(
+            "skipped_settings",
+            "Entries of the source's settings that the target cannot use.",
+            status.skipped,
         ),
         gauge("conflicts", "Entries of the settings that wait for --prefer.", status.conflicts),
         family("lag_seconds", "Age of the oldest change that may not be at the target.", |it| {
