@@ -15,6 +15,9 @@ use crate::error::Error;
 /// The removals that a cluster remembers.
 const REMOVED_MAX: usize = 1000;
 
+/// The settings of a bucket that say how long its objects are kept.
+const KEEPING: [&str; 4] = ["versioning", "trash", "lock", "expire"];
+
 type Table = Map<String, Value>;
 
 /// `settings.json`, which only nodes interpret in full.
@@ -40,8 +43,14 @@ pub(crate) struct Chosen {
     pub(crate) credentials_from: Option<String>,
     /// Why there are no credentials.
     pub(crate) damage: Option<Error>,
-    /// Each bucket's newest settings, with the name of their generation.
-    newest: BTreeMap<String, (String, Value)>,
+    /// By the bucket's name, and by whether the generation has another data key.
+    newest: BTreeMap<(String, bool), Newest>,
+}
+
+/// A bucket's settings in the newest generation that has some.
+struct Newest {
+    generation: String,
+    bucket: Value,
 }
 
 impl Chosen {
@@ -50,17 +59,24 @@ impl Chosen {
         let mut chosen = Self { settings, credentials_from: None, damage: None, newest: BTreeMap::new() };
         for later in archive.later()? {
             match later.settings.and_then(|json| Settings::parse(&json)) {
-                Ok(mut settings) if settings.first_data_key_id() == chosen.settings.first_data_key_id() => {
-                    let buckets = std::mem::take(&mut settings.buckets).into_iter();
-                    chosen.newest.extend(buckets.map(|(name, bucket)| (name, (later.name.clone(), bucket))));
-                    if later.is_whole {
+                Ok(mut settings) => {
+                    let is_foreign = settings.first_data_key_id() != chosen.settings.first_data_key_id();
+                    for (name, bucket) in std::mem::take(&mut settings.buckets) {
+                        let newest = Newest { generation: later.name.clone(), bucket };
+                        chosen.newest.insert((name, is_foreign), newest);
+                    }
+                    if is_foreign {
+                        chosen.settings.take_removals(&settings);
+                    } else if later.is_whole {
                         chosen.settings.take_credentials(settings);
-                        chosen.credentials_from = Some(later.name);
                         chosen.damage = None;
+                    }
+                    if later.is_whole {
+                        chosen.credentials_from = Some(later.name);
                     }
                 }
                 Err(error) if later.is_whole => chosen.damage = Some(error),
-                Ok(_) | Err(_) => {}
+                Err(_) => {}
             }
         }
         if chosen.damage.is_some() {
@@ -75,23 +91,30 @@ impl Chosen {
     /// Gives the wanted buckets their newest settings where the chosen ones are looser. Answers a warning for each.
     pub(crate) fn tighten(&mut self, is_wanted: impl Fn(&str) -> bool, parse: ParseConfig) -> Vec<String> {
         let mut warnings = Vec::new();
-        for (name, bucket) in self.settings.buckets.iter_mut().filter(|(name, _)| is_wanted(name)) {
-            let Some((generation, newest)) = self.newest.get(name).filter(|(_, newest)| newest != bucket)
-            else {
+        for ((name, is_foreign), Newest { generation, bucket: newest }) in &self.newest {
+            let Some(bucket) = self.settings.buckets.get_mut(name).filter(|_| is_wanted(name)) else {
                 continue;
             };
-            let [old, new] = [&*bucket, newest].map(|bucket| parse(bucket["config"].as_str()?));
-            let Some((old, mut new)) = old.zip(new) else { continue };
-            // Only access counts. A later rule that deletes may be the reason for this restore.
-            new.undo = old.undo.clone();
-            if !loosens(&new, &old) {
+            let texts =
+                [&*bucket, newest].map(|bucket| bucket["config"].as_str().unwrap_or_default().to_owned());
+            let [Some(old), Some(mut new)] = texts.each_ref().map(|text| parse(text)) else { continue };
+            // Only access is taken over. A later rule that deletes may be the reason for this restore.
+            let keeps_alike = std::mem::replace(&mut new.undo, old.undo.clone()) == old.undo;
+            if !loosens(&new, &old) || *is_foreign && loosens(&old, &new) {
                 continue;
             }
             warnings.push(format!(
-                "bucket {name} gets its settings from the later generation {generation}, which has withdrawn access: --overwrite \
-                 --loosen-settings restores the chosen ones"
+                "bucket {name} gets its access settings from the later generation {generation}, which has withdrawn access: \
+                 --overwrite --loosen-settings restores the chosen ones"
             ));
             bucket.clone_from(newest);
+            if !keeps_alike {
+                let [mut kept, mut config] = texts.map(|text| table_of(&text));
+                kept.retain(|name, _| KEEPING.contains(&name));
+                config.retain(|name, _| !KEEPING.contains(&name));
+                config.extend(kept);
+                bucket["config"] = config.to_string().into();
+            }
         }
         warnings
     }
@@ -121,23 +144,55 @@ impl Settings {
         }
         later.keys.retain(|id, _| !self.removed.contains_key(&format!("key {id}")));
         later.hooks.retain(|name, _| self.hooks.contains_key(name));
-        let tables = [
-            ("key", &mut self.keys, later.keys),
-            ("issuer", &mut self.issuers, later.issuers),
-            ("policy", &mut self.policies, later.policies),
-            ("hook", &mut self.hooks, later.hooks),
-        ];
-        // The cluster forgets its oldest removals, and then an absence is all that is left of them.
+        self.take_removals(&later);
+        // A cluster forgets its oldest removals, and then an absence is all that is left of them.
         let has_forgotten = later.removed.len() >= REMOVED_MAX;
-        self.removed.extend(later.removed.clone());
-        for (kind, own, newer) in tables {
-            own.retain(|name, _| !has_forgotten && !later.removed.contains_key(&format!("{kind} {name}")));
-            for (name, entry) in newer {
-                self.removed.remove(&format!("{kind} {name}"));
-                own.insert(name, entry);
-            }
+        let mut taken = Vec::new();
+        for ((kind, own), (_, newer)) in self.tables().into_iter().zip(later.tables()) {
+            own.retain(|_, _| !has_forgotten);
+            taken.extend(newer.keys().map(|name| format!("{kind} {name}")));
+            own.append(newer);
         }
+        self.removed.retain(|id, _| !taken.contains(id));
         self.data_key_id = later.data_key_id;
         self.rest = later.rest;
+    }
+
+    fn take_removals(&mut self, later: &Self) {
+        self.removed.extend(later.removed.clone());
+        for (kind, own) in self.tables() {
+            own.retain(|name, _| !later.removed.contains_key(&format!("{kind} {name}")));
+        }
+    }
+
+    fn tables(&mut self) -> [(&'static str, &mut Table); 4] {
+        [
+            ("key", &mut self.keys),
+            ("issuer", &mut self.issuers),
+            ("policy", &mut self.policies),
+            ("hook", &mut self.hooks),
+        ]
+    }
+}
+
+/// A bucket's valid settings, from TOML or JSON.
+fn table_of(config: &str) -> toml::Table {
+    let config = config.trim_start_matches('\u{feff}');
+    match serde_json::from_str(config) {
+        Ok(json) => serde_json::from_value(without_nulls(json)).unwrap_or_default(),
+        Err(_) => config.parse().unwrap_or_default(),
+    }
+}
+
+/// TOML has no null.
+fn without_nulls(value: Value) -> Value {
+    match value {
+        Value::Object(fields) => fields
+            .into_iter()
+            .filter(|(_, value)| !value.is_null())
+            .map(|(name, value)| (name, without_nulls(value)))
+            .collect(),
+        Value::Array(values) => values.into_iter().map(without_nulls).collect(),
+        value => value,
     }
 }
