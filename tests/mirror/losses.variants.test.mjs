@@ -83,6 +83,16 @@ test("deletes whose tombstones have expired are followed, unless they take most 
   assert.deepEqual(await mirror.pass(0, "--allow-empty-source"), { ...UNCHANGED, deleted: 8 });
 });
 
+test("another address of an S3 target is not taken for a rollback of the source", async (t) => {
+  const scope = Scope.of(t);
+  const [a, b] = await startSites(scope);
+  const { accessKeyId, secretAccessKey } = await b.s3.config.credentials();
+  const mirrorTo = (url) => new Mirror(scope, a, s3Side(scope, url, accessKeyId, secretAccessKey));
+  await a.put("docs/file", "x");
+  await mirrorTo(b.url).pass();
+  assert.deepEqual(await mirrorTo(b.url.replace("127.0.0.1", "localhost")).pass(), UNCHANGED);
+});
+
 test("with MinIO, which gives no evidence", async (t) => {
   const scope = Scope.of(t);
   const minio = s3Side(scope, (await Store.startMinio(t)).url, "owner", secretOf("owner"));

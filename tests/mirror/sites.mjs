@@ -17,7 +17,7 @@ import { digest, REGION } from "../s3/harness/wire.mjs";
 isolateClients();
 const { S3 } = createRequire(FOLDER)("@aws-sdk/client-s3");
 
-export const UNCHANGED = { equal: true, copied: 0, copied_bytes: 0, edited: 0, deleted: 0, held_deletes: 0, kept: 0, conflicts: 0, failures: 0 };
+export const UNCHANGED = { equal: true, copied: 0, copied_bytes: 0, edited: 0, deleted: 0, held_deletes: 0, kept: 0, skipped_settings: 0, conflicts: 0, failures: 0 };
 export const ODD_KEYS = ["a b+c", "100%25", "q?x=1&y#z", "<'\">", " edges ", "é", "e\u0301", "\uff5e", "😺", "d-1", "d/1", "d0"];
 
 function file(scope, text) {
