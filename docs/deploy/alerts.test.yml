@@ -298,13 +298,15 @@ tests:
           - { labels: '{alertname="HoldfastMirrorHoldsDeletes",bucket="emptied"}', value: 1 }
           - { labels: '{alertname="HoldfastMirrorDown",instance="down"}', value: 1 }
           - { labels: '{alertname="HoldfastMirrorDown",instance="vanished"}', value: 1 }
-  - name: a mirror pages at once when its source went back in time, and alerts on a lasting conflict or wait
+  - name: a mirror pages at once when its source went back in time, and alerts on a lasting conflict, skipped setting or wait
     interval: 1m
     input_series:
       - { series: 'holdfast_mirror_diverged{instance="rolled-back"}', values: '0x19 1' }
       - { series: 'holdfast_mirror_diverged{instance="resolved"}', values: '1x10 0x10' }
       - { series: 'holdfast_mirror_conflicts{instance="lasting"}', values: '0x10 2x10' }
       - { series: 'holdfast_mirror_conflicts{instance="brief"}', values: '0x17 1x2' }
+      - { series: 'holdfast_mirror_skipped_settings{instance="other-key"}', values: '0x10 2x10' }
+      - { series: 'holdfast_mirror_skipped_settings{instance="brief"}', values: '0x17 1x2' }
       - { series: 'holdfast_mirror_lag_seconds{instance="waiting"}', values: '0+60x20' }
     promql_expr_test:
       - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing",alertname=~"HoldfastMirror.*"})
@@ -312,4 +314,5 @@ tests:
         exp_samples:
           - { labels: '{alertname="HoldfastMirrorDiverged",instance="rolled-back",severity="page"}', value: 1 }
           - { labels: '{alertname="HoldfastMirrorHasConflicts",instance="lasting",severity="ticket"}', value: 1 }
+          - { labels: '{alertname="HoldfastMirrorSkipsSettings",instance="other-key",severity="ticket"}', value: 1 }
           - { labels: '{alertname="HoldfastMirrorBehind",instance="waiting",severity="ticket"}', value: 1 }

@@ -218,6 +218,13 @@ groups:
         annotations:
           summary: The mirror {{ $labels.instance }} cannot merge some settings, so a promotion would be refused
           do: Follow "Conflicts" in docs/disaster-recovery.md.
+      - alert: HoldfastMirrorSkipsSettings
+        expr: max by (instance) (holdfast_mirror_skipped_settings) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: The target of the mirror {{ $labels.instance }} cannot use some settings, so a promotion would leave them out
+          do: Follow "Skipped settings" in docs/disaster-recovery.md.
       - alert: HoldfastMirrorDown
         # A pod that cannot be scheduled has no `up`, so a target that has vanished also counts, for a day.
         expr: count by (instance) (last_over_time(up{job="holdfast-mirror"}[1d])) unless on (instance) up{job="holdfast-mirror"} == 1
