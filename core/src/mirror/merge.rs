@@ -67,7 +67,7 @@ pub enum Winner {
 pub struct Merged {
     /// Whose entry counts.
     pub winner: Winner,
-    /// The winner's entry is also disabled, as it is on the other side.
+    /// The entry ends up disabled, whoever wins.
     pub disables: bool,
 }
 
@@ -88,17 +88,17 @@ pub fn merge(base: Option<&Agreed>, here: Side, there: Side) -> Merged {
     Merged { winner, disables: false }
 }
 
-/// Both sides have changed the entry. Withdrawn access wins. A user that was only disabled also takes the other side's change,
-/// so that enabling it revives no replaced secret.
+/// Both sides have changed the entry. A removal wins, and a disabled user stays disabled. That settles nothing else about the user:
+/// enabling it must not revive a replaced secret.
 fn merge_changed(base: &Agreed, here: Side, there: Side) -> Merged {
     let winner = match (here.digest(), there.digest()) {
         (None, _) => Winner::Here,
         (_, None) => Winner::There,
         (Some(own), _) if base.digests.contains(&own) => Winner::There,
         (_, Some(other)) if base.digests.contains(&other) => Winner::Here,
-        _ if here.is_disabled() == there.is_disabled() => Winner::Conflict,
-        _ if here.is_disabled() => Winner::Here,
-        _ => Winner::There,
+        (own, other) if own == other && here.is_disabled() => Winner::Here,
+        (own, other) if own == other => Winner::There,
+        _ => Winner::Conflict,
     };
     Merged { winner, disables: here.is_disabled() || there.is_disabled() }
 }
@@ -186,7 +186,8 @@ mod tests {
             (Some(Removed), on(1), Removed, Here, false),
             (Some(on(1)), Removed, on(2), Here, false),
             (Some(on(1)), on(2), off(1), Here, true),
-            (Some(on(1)), off(2), on(3), Here, true),
+            (Some(on(1)), off(2), on(2), Here, true),
+            (Some(on(1)), off(2), on(3), Conflict, true),
             (Some(on(1)), on(2), on(3), Conflict, false),
             (None, on(1), Unknown, Here, false),
             (None, Revoked, on(1), Here, false),

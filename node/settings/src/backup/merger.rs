@@ -155,7 +155,9 @@ impl Merger<'_> {
             (Winner::Here, _) if entry.there_side == Side::Unknown => None,
             (Winner::Here, _) => Some(self.keep(entry)),
             (Winner::Conflict, _) => {
-                Some(Item { conflict: true, skipped: self.why_kept(entry), ..entry.item() })
+                let own = K::table(self.document).get_mut(&entry.name);
+                let restored = entry.disables && own.is_some_and(disable);
+                Some(Item { conflict: true, restored, skipped: self.why_kept(entry), ..entry.item() })
             }
         }
     }

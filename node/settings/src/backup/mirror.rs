@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_core::access::{BucketPolicy, loosens};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
 use holdfast_core::mirror::merge::{Base, Side, Winner};
@@ -16,6 +17,7 @@ use node_env::Ambient;
 use super::kinds::Kind as _;
 use super::merger::{Merger, Terms, side_of};
 use super::{Export, Target};
+use crate::bucket_config::parse_bucket_config;
 use crate::data_key::DataKey;
 use crate::document::{Document, StoredBucket};
 
@@ -55,7 +57,11 @@ impl Export {
         set_roles(document, change, target.now_unix_ms)?;
         let is_other_cluster = self.exported_unix_ms > 0 && !change.source.starts_with(&asked.own_id);
         if !is_other_cluster {
-            return Ok(v1::ImportSettingsResponse::default());
+            let mut done = v1::ImportSettingsResponse::default();
+            if change.promote {
+                describe_opening(&mut done.items, &change.buckets, document);
+            }
+            return Ok(done);
         }
         let buckets = if change.promote {
             self.adopt_former_keys(document, target.data_key, was_primary);
@@ -82,7 +88,7 @@ impl Export {
         let mut items = Merger { document, base: &mut base, export: &self, target, terms }.run();
         asked.store(base, document);
         if change.promote {
-            describe_opening(&mut items, &buckets, document);
+            describe_opening(&mut items, &change.buckets, document);
         }
         let warnings = Vec::from_iter(self.key_warning(target, "source"));
         Ok(v1::ImportSettingsResponse { items, warnings, differing: Vec::new() })
@@ -107,7 +113,10 @@ impl Export {
                 true => !asked.used.contains(name),
                 false => base.epoch == 0,
             };
-            let is_unset = is_new && document.buckets.get(name) == Some(&default);
+            // Deleting the bucket here has withdrawn whatever access it gave, so only the operator may bring that back.
+            let is_withdrawn =
+                base.entries.contains_key(&id) && self.buckets.get(name).is_some_and(gives_access);
+            let is_unset = is_new && !is_withdrawn && document.buckets.get(name) == Some(&default);
             base.on_crossed(id, if is_unset { side_of(&default) } else { Side::Unknown }, None);
         }
         self.buckets.entry(name.to_owned()).or_insert(default);
@@ -180,6 +189,11 @@ impl Document {
     }
 }
 
+fn gives_access(bucket: &StoredBucket) -> bool {
+    let policy = parse_bucket_config(&bucket.config).unwrap_or_default();
+    loosens(&BucketPolicy { undo: policy.undo.clone(), ..BucketPolicy::default() }, &policy)
+}
+
 /// Restored data folders get a new cluster id, and so lose their outdated bases.
 fn base_name(own_id: &str, other_id: &str) -> String {
     format!("{own_id} {other_id}")
@@ -203,7 +217,7 @@ fn set_roles(document: &mut Document, change: &v1::MirrorChange, now_unix_ms: u6
 }
 
 /// A standby's settings are off, so a promotion turns all of them on, whenever they have crossed.
-fn describe_opening(items: &mut Vec<Item>, promoted: &BTreeSet<String>, document: &Document) {
+fn describe_opening(items: &mut Vec<Item>, promoted: &[String], document: &Document) {
     for (name, bucket) in document.buckets.iter().filter(|(name, _)| promoted.contains(*name)) {
         let opened = Item {
             name: bucket.label(name),
