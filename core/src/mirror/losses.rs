@@ -5,8 +5,8 @@
 pub enum Loss {
     /// Removes a version.
     Removal,
-    /// Removes a version that is under retention or a legal hold.
-    LockedRemoval,
+    /// Removes a version that is locked, or whose removal makes an older write current.
+    GraveRemoval,
     /// Removes a file of a release that its website no longer names.
     Pruning,
     /// Overwrites an object with an older write, or weakens a lock.
@@ -64,9 +64,9 @@ impl Losses {
         let [all, budgeted, unproven, grave] = match (loss, is_proven) {
             (Loss::Reversal, true) => [0, 0, 0, 0],
             (Loss::Pruning, true) => [1, 0, 0, 0],
-            (Loss::Removal | Loss::LockedRemoval, true) => [1, 1, 0, 0],
+            (Loss::Removal | Loss::GraveRemoval, true) => [1, 1, 0, 0],
             (Loss::Removal | Loss::Pruning, false) => [1, 1, 1, 0],
-            (Loss::LockedRemoval, false) => [1, 1, 1, 1],
+            (Loss::GraveRemoval, false) => [1, 1, 1, 1],
             (Loss::Reversal, false) => [1, 0, 1, 1],
         };
         Self { all, budgeted, unproven, grave }
@@ -118,7 +118,7 @@ mod tests {
         let unproven = |loss| Losses::of(loss, false);
         let removal = unproven(Loss::Removal);
         for (losses, given, expected) in [
-            (proven(Loss::LockedRemoval), emptied, None),
+            (proven(Loss::GraveRemoval), emptied, None),
             (proven(Loss::Removal), spent, Some(Hold::Limit)),
             (proven(Loss::Pruning), spent, None),
             (unproven(Loss::Pruning), spent, Some(Hold::Limit)),
@@ -129,7 +129,7 @@ mod tests {
             (removal, Circumstances { allows_empty_source: true, ..emptied }, None),
             (removal, Circumstances { is_source_recreated: true, ..usual }, Some(Hold::Recreated)),
             (
-                unproven(Loss::LockedRemoval),
+                unproven(Loss::GraveRemoval),
                 Circumstances { allows_empty_source: true, ..usual },
                 Some(Hold::Grave),
             ),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use holdfast::ImportedSettings;
+use holdfast_proto::v1::mirror_change::Prefer;
 use holdfast_proto::v1::{ExportedSettings, MarkRequest, MirrorChange};
 use parking_lot::Mutex;
 
@@ -13,7 +14,8 @@ use crate::error::{Error, Kind, Result};
 use crate::guard::Guard;
 use crate::key::{Mode, Syncer};
 use crate::ledger::{Filled, Held, Holds, Horizon, Ledger, Past, Standing};
-use crate::progress::{MARK_JUMP, Progress, went_back};
+use crate::mark::{continues, next_history};
+use crate::progress::{Progress, went_back};
 use crate::run::{Pair, Run, configs_in};
 use crate::settings::Settings;
 use crate::takeover::Takeover;
@@ -67,7 +69,7 @@ impl Adoption<'_> {
         let left_out = Vec::from_iter(candidates.extract_if(.., is_left_out).map(|candidate| candidate.pair));
         for Pair { to, .. } in &left_out {
             observer.on_failure(&format!(
-                "bucket {to} has objects of its own at the target, and is left out: --bucket {to} shows them"
+                "bucket {to} has objects of its own at the target, and is left out: --bucket {to} shows them, and --overwrite discards them"
             ));
         }
         let changes = self.changes(&candidates);
@@ -121,7 +123,8 @@ impl Adoption<'_> {
                     })
                     .await?
                     .mark;
-                let fallen = (mark < past.standing.mark).then(|| went_back(&format!("bucket {}", pair.from)));
+                let fallen = (!continues(mark, past.standing.mark))
+                    .then(|| went_back(&format!("bucket {}", pair.from)));
                 past.standing.stopped.clone().or(fallen).map(Obstacle::Diverged)
             }
             _ if is_standby => None,
@@ -131,8 +134,10 @@ impl Adoption<'_> {
             (None, _) if run.target.is_empty(&pair.to).await.map_err(Error::at_target)? => None,
             (None, _) => Some(Obstacle::Taken("has objects of its own")),
         };
-        // A former primary may have deleted all its objects.
-        let may_fail_back = !is_standby && run.survey().settings.mirrors.contains_key(&pair.from);
+        // A former primary may have deleted all its objects, or the bucket.
+        let was_promoted = past.as_ref().is_some_and(|past| past.standing.promoted_unix_ms.is_some());
+        let may_fail_back =
+            !is_standby && (was_promoted || run.survey().settings.mirrors.contains_key(&pair.from));
         let mut takeover = None;
         if obstacle.is_some() || may_fail_back {
             let examined = takeover.insert(Takeover::examine(run, pair, &self.own, past.clone()).await?);
@@ -167,9 +172,8 @@ impl Adoption<'_> {
         }
         let mut rehearsed = ImportedSettings::default();
         for change in changes {
-            let former =
-                change.buckets.iter().filter_map(|name| self.sources.get(name)).find(|id| !id.is_empty());
-            rehearsed = self.settings.rehearse(change.clone(), former.map(String::as_str)).await?;
+            rehearsed =
+                self.settings.rehearse(change.clone(), self.former_sources(change).pop_first()).await?;
         }
         for item in &rehearsed.differing {
             observer.on_notice(&format!(
@@ -178,17 +182,15 @@ impl Adoption<'_> {
                 item.changes.join("; ")
             ));
         }
+        let mut failed = 0;
         for candidate in candidates {
             if candidate.obstacle.is_some() && !options.dry_run {
-                self.preview(candidate).await?.compare(Mode::Review).await?;
+                failed += self.preview(candidate).await?.compare(Mode::Review).await?.failed;
             }
         }
         let refusal = match obstacle {
-            Some(error) if !options.overwrite => Some(error),
-            Some(_) if rehearsed.items.iter().any(|item| item.conflict) => Some(Kind::Conflict.because(
-                "the settings have conflicts. Nothing was changed. Make those entries equal, or add --prefer source or --prefer target",
-            )),
-            _ => None,
+            Some(_) if options.overwrite => self.undecided(&rehearsed, failed),
+            obstacle => obstacle,
         };
         if options.dry_run || refusal.is_some() {
             self.settings.report(rehearsed.items, false);
@@ -199,6 +201,35 @@ impl Adoption<'_> {
             None => {}
         }
         Ok(())
+    }
+
+    /// Why `--overwrite` is not enough. `failed` keys could not be reviewed, or cannot be made equal.
+    fn undecided(&self, rehearsed: &ImportedSettings, failed: u64) -> Option<Error> {
+        let options = &self.run.options;
+        // The merge does not see a credential that waits for the promotion, and the target cannot keep its own.
+        let reverts_waiting =
+            rehearsed.differing.iter().any(|it| rehearsed.items.iter().all(|item| item.name != it.name));
+        let why = if failed > 0 {
+            "the takeover could not finish, because of the keys that have failed. Nothing was changed"
+        } else if reverts_waiting && options.prefer != Prefer::Source && !options.discard_target_changes {
+            "the source has reverted credentials, which concern all buckets. Nothing was changed. Correct them at the source, or \
+             accept them with --prefer source"
+        } else if rehearsed.items.iter().any(|item| item.conflict) {
+            "the settings have conflicts. Nothing was changed. Make those entries equal, or add --prefer source or --prefer target"
+        } else {
+            return None;
+        };
+        Some(Kind::Conflict.because(why))
+    }
+
+    /// The sources that the new standbys have followed so far.
+    fn former_sources(&self, change: &MirrorChange) -> BTreeSet<&str> {
+        change
+            .buckets
+            .iter()
+            .filter_map(|name| Some(self.sources.get(name)?.as_str()))
+            .filter(|id| !id.is_empty())
+            .collect()
     }
 
     /// The error for a run without `--overwrite`.
@@ -244,7 +275,10 @@ impl Adoption<'_> {
         }
         for change in changes {
             let names = change.buckets.join(", ");
-            let done = self.settings.merge(change).await?;
+            let done = self.settings.merge(change.clone()).await?;
+            for former in self.former_sources(&change) {
+                self.settings.succeed(former).await?;
+            }
             self.settings.report(done.items, true);
             if !names.is_empty() {
                 done.warnings
@@ -310,12 +344,15 @@ impl Adoption<'_> {
             ledger.write(&Holds { held: first_page..old.held.end, ..Holds::default() }).await?;
             ledger.remove_pages::<Vec<Held>>(old.held.start..first_page).await?;
         }
-        let raise_to = past.as_ref().map_or(0, |past| past.standing.mark.saturating_add(MARK_JUMP));
-        let mark = self
-            .run
-            .ask_source(MarkRequest { bucket: pair.to.clone(), raise_to, ..Default::default() })
-            .await?
-            .mark;
+        let request = MarkRequest { bucket: pair.to.clone(), ..Default::default() };
+        let mut mark = self.run.ask_source(request.clone()).await?.mark;
+        if let Some(past) = past {
+            mark = self
+                .run
+                .ask_source(MarkRequest { raise_to: next_history(mark, past.standing.mark), ..request })
+                .await?
+                .mark;
+        }
         let change = |standing: &mut Standing| {
             *standing = Standing {
                 source: self.run.source_of(pair),

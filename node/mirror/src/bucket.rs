@@ -58,7 +58,7 @@ pub(crate) struct Bucket {
 pub(crate) struct Tally {
     differed: u64,
     kept: u64,
-    failed: u64,
+    pub(crate) failed: u64,
     /// Some key has failed because a side did not answer.
     has_gaps: bool,
     /// The losses that it has not made.

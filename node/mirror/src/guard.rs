@@ -98,7 +98,11 @@ impl Guard {
                 );
                 return Err(progress.stop(cause).await);
             }
-            let loss = if is_pruned && loss == Loss::Removal { Loss::Pruning } else { loss };
+            let loss = match loss {
+                Loss::Removal if is_pruned => Loss::Pruning,
+                Loss::Removal if sides.goes_back_from(old) => Loss::GraveRemoval,
+                loss => loss,
+            };
             let losses = Losses::of(loss, evidence == Evidence::Proven);
             if losses.all > 0 {
                 weighed.losses.add(losses);
@@ -116,7 +120,7 @@ impl Guard {
     /// The loss, with the version that suffers it. Removing a marker is an undelete.
     fn loss_of<'a>(&self, effect: Effect<'a>) -> Option<(Loss, &'a Item)> {
         let removal = |old: &Item| {
-            if old.lock().allows_removal(unix_ms(), false) { Loss::Removal } else { Loss::LockedRemoval }
+            if old.lock().allows_removal(unix_ms(), false) { Loss::Removal } else { Loss::GraveRemoval }
         };
         let found = match effect {
             Effect::Removes { old } => (removal(old), old),
@@ -319,7 +323,7 @@ impl State {
     }
 }
 
-fn weakens_lock(old: &Item, new: &Item) -> bool {
+pub(crate) fn weakens_lock(old: &Item, new: &Item) -> bool {
     let until = |item: &Item| item.lock().retention.map_or(0, |retention| retention.until_unix_ms);
     old.is_held() && !new.is_held() || until(old) > until(new).max(unix_ms())
 }

@@ -4,6 +4,7 @@ use holdfast::{ObjectInfo, Version, VersionInfo};
 use holdfast_core::attribute::Attribute;
 use holdfast_core::head::{HasHead as _, Head};
 use holdfast_core::mirror::Likeness;
+use holdfast_core::record::CONTENT_TYPE_DEFAULT;
 use holdfast_core::versions::{Lock, VersionId};
 
 /// With S3 on a side, ids and hashes cannot be compared. A copy then has its original's fingerprint in this attribute.
@@ -115,7 +116,7 @@ impl Item {
             _ if self.is_lost => return if self.id == copy.id { Likeness::Same } else { Likeness::Other },
             (Some(own), Some(other)) => {
                 (self.id, own, &self.head.metadata) == (copy.id, other, &copy.head.metadata)
-                    && ["", &copy.head.content_type].contains(&&*self.head.content_type)
+                    && self.content_type() == copy.content_type()
                     && self.fixed_headers().eq(copy.fixed_headers())
                     && self.modified_unix_ms <= copy.modified_unix_ms
             }
@@ -132,6 +133,11 @@ impl Item {
             true => Likeness::Same,
             false => Likeness::Other,
         }
+    }
+
+    /// The record of a link or grant has none, and its copy gets the default.
+    fn content_type(&self) -> &str {
+        if self.head.content_type.is_empty() { CONTENT_TYPE_DEFAULT } else { &self.head.content_type }
     }
 
     fn fixed_headers(&self) -> impl Iterator<Item = (&String, &String)> {

@@ -9,7 +9,7 @@ use node_settings::store::FRESH_FOR;
 use parking_lot::Mutex;
 
 use crate::error::{Error, Kind, Result};
-use crate::guard::Guard;
+use crate::guard::{Guard, weakens_lock};
 use crate::item::Item;
 use crate::progress::Progress;
 use crate::report::{Action, Change, Counts};
@@ -249,7 +249,14 @@ impl Syncer {
             Change { done, held: mode == Mode::ShowHeld, ..Change::new(action, &self.pair.to, key, item) };
         if let Some(takeover) = &self.takeover {
             takeover.remark(&mut change, key, sides, effect, trace);
+            change.never_crossed |=
+                sides.source.is_empty() && !change.sharing && takeover.was_lost(key).await?;
         }
+        change.unlocks = match effect {
+            Effect::Edits { old, new } => weakens_lock(old, new),
+            Effect::Removes { old } => weakens_lock(old, &Item::default()),
+            _ => false,
+        };
         change.access = match new.filter(|_| !done) {
             Some(new) if is_live(key, new) => Some(
                 Shared::read(&*self.run.source, (&self.pair.from, key), new)
@@ -286,6 +293,15 @@ fn check_possible(sides: &Sides, steps: &[Step]) -> Result<()> {
             }
             Step::Remove { at, .. } if !sides.target[at].lock().allows_retention(None, unix_ms(), true) => {
                 "a version at the target would have to go, and is under compliance retention: mirror into a new cluster"
+            }
+            Step::Edit { from, at }
+                if !sides.target[at].lock().allows_retention(
+                    sides.source[from].lock().retention,
+                    unix_ms(),
+                    true,
+                ) =>
+            {
+                "a version's compliance retention at the target cannot be undone: give it the same at the source"
             }
             _ => continue,
         };

@@ -1,6 +1,5 @@
-//! One run over all its buckets: which they are, and what ends or stops the run.
+//! One run over all its buckets, and what ends or stops the run.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +15,10 @@ use crate::bucket::{Bucket, UNNOTICED_MS_MAX};
 use crate::error::{Error, Kind, Result};
 use crate::report::{Counts, Observer};
 use crate::run::{Options, Pair, Run};
+use crate::scope::{sources, wanted_pairs};
 use crate::settings::Settings;
 use crate::store::Store;
 
-/// Each takes a stream of one connection.
-const BUCKETS_MAX: usize = 200;
 const SETTINGS_EVERY: Duration = Duration::from_secs(1);
 const BUCKETS_EVERY: Duration = Duration::from_secs(5);
 
@@ -212,14 +210,9 @@ impl Mirror {
         self.buckets.lock().iter().map(|bucket| bucket.syncer.pair.clone()).collect()
     }
 
-    async fn sources(&self, pairs: &[Pair]) -> Result<BTreeMap<String, String>> {
-        let names = Vec::from_iter(pairs.iter().map(|pair| pair.to.clone()));
-        self.run.target.sources(&names).await.map_err(Error::at_target)
-    }
-
     async fn check_standbys(&self) -> Result<()> {
         let pairs = self.pairs();
-        let sources = self.sources(&pairs).await?;
+        let sources = sources(&self.run, &pairs).await?;
         match pairs.iter().find(|pair| sources.get(&pair.to) != Some(&self.run.source_of(pair))) {
             Some(pair) => Err(Kind::Conflict.because(format!(
                 "bucket {} was promoted or deleted at the target, so the mirror ends",
@@ -227,40 +220,6 @@ impl Mirror {
             ))),
             None => Ok(()),
         }
-    }
-
-    /// The buckets that are to be mirrored.
-    async fn wanted_pairs(&self) -> Result<Vec<Pair>> {
-        let Run { source, options, .. } = &*self.run;
-        let mut pairs = options.buckets.clone();
-        // An S3 key may lack the right to list buckets.
-        if pairs.is_empty() || source.is_cluster() {
-            let mut names = source.buckets().await.map_err(Error::at_source)?;
-            let sources = self.sources(&pairs).await?;
-            if let Some(pair) =
-                pairs.iter().find(|pair| !names.contains(&pair.from) && !sources.contains_key(&pair.to))
-            {
-                return Err(Kind::Invalid.because(format!("the source has no bucket {}", pair.from)));
-            }
-            // Also those that it has deleted.
-            names.extend(
-                sources
-                    .into_iter()
-                    .filter(|(_, id)| *id == self.run.source_id() && source.is_cluster())
-                    .map(|(name, _)| name),
-            );
-            names.sort();
-            names.dedup();
-            if pairs.is_empty() {
-                pairs.extend(names.into_iter().map(|name| Pair { from: name.clone(), to: name }));
-            }
-        }
-        if pairs.len() > BUCKETS_MAX {
-            return Err(
-                Kind::Invalid.because("one mirror takes at most 200 buckets: run several, with --bucket")
-            );
-        }
-        Ok(pairs)
     }
 
     async fn add_buckets(&self) -> Result<()> {
@@ -273,12 +232,12 @@ impl Mirror {
     async fn adopt(&self, known: Vec<Pair>) -> Result<(Vec<Bucket>, Vec<Pair>)> {
         let own = self.run.ask_target(String::new()).await?;
         self.run.ask_source(Default::default()).await?;
-        let mut pairs = self.wanted_pairs().await?;
+        let mut pairs = wanted_pairs(&self.run, known.is_empty()).await?;
         pairs.retain(|pair| !known.contains(pair));
         if pairs.is_empty() {
             return Ok(Default::default());
         }
-        let sources = self.sources(&pairs).await?;
+        let sources = sources(&self.run, &pairs).await?;
         Adoption { run: &self.run, settings: &self.settings, own, sources }.adopt(&pairs).boxed().await
     }
 

@@ -11,12 +11,11 @@ use tokio::time::Instant;
 
 use crate::error::{Error, Kind, Result};
 use crate::ledger::{Horizon, Ledger, Past, Standing, write_id};
+use crate::mark::continues;
 use crate::run::{Answer, Pair, Run};
 use crate::settings::{Settings, widens};
 use crate::sharing::partition_of;
 
-/// After an accepted rollback a mark jumps this far, so that it stays above the abandoned history's.
-pub(crate) const MARK_JUMP: u64 = 1 << 20;
 /// About 40 kB. A failback lists a write that neither these nor the horizon cover as if it had never crossed.
 const RECENT_MAX: usize = 2000;
 
@@ -239,8 +238,9 @@ impl Progress {
     /// Errors if the target has lost what this run has stored, or another mirror of the bucket has found a reason to stop.
     pub(crate) async fn check_standing(&self) -> Result<()> {
         let saves = self.state.lock().saves;
+        let mark = self.state.lock().mark;
         let stored: Standing = self.ledger().read().await?;
-        if stored.saves < saves {
+        if stored.saves < saves || stored.mark > mark && !continues(stored.mark, mark) {
             return Err(Kind::Outdated.because(format!(
                 "bucket {} went back in time at the target, or another run has taken it over: it must be compared again",
                 self.pair.to
@@ -267,7 +267,7 @@ impl Progress {
         let request =
             MarkRequest { bucket: self.pair.to.clone(), reader: self.reader.clone(), known, raise_to };
         let answer = self.run.ask_source(request).await?;
-        if answer.mark < known {
+        if !continues(answer.mark, known) {
             return Err(Error::diverged(went_back(&format!("bucket {}", self.pair.from))));
         }
         Ok(answer)

@@ -17,7 +17,7 @@ use crate::ledger::{Filled, Held, Holds, Ledger, Standing};
 use crate::report::{Action, Change, Observer};
 use crate::run::{configs_in, survey_target, unix_ms};
 use crate::settings::{Saved, widens};
-use crate::sharing::{ROW, is_live};
+use crate::sharing::{ROW, Shared, is_live};
 use crate::store::{Place, Store};
 
 const KEYS_AT_ONCE: usize = 32;
@@ -111,7 +111,8 @@ impl Promotion<'_> {
             discards_own: self.discard_target_changes,
             ..Default::default()
         };
-        let request = ImportSettingsRequest { json: saved.json, mirror: Some(change), ..Default::default() };
+        let json = if saved.successor.is_none() { saved.json } else { String::new() };
+        let request = ImportSettingsRequest { json, mirror: Some(change), ..Default::default() };
         let mut settings =
             self.target.import(ImportSettingsRequest { dry_run: true, ..request.clone() }).await?;
         if settings.items.iter().any(|item| item.conflict) {
@@ -119,6 +120,17 @@ impl Promotion<'_> {
                 "the settings have conflicts: pick a side with --prefer source or --prefer target".to_owned(),
             );
         }
+        // Each source was rehearsed alone, so the second might fail after the first is done.
+        let mut earlier = planned.sources.iter().flat_map(|(_, settings)| &settings.items);
+        if let Some(item) =
+            earlier.find(|it| it.restored && settings.items.iter().any(|item| item.name == it.name))
+        {
+            planned.refusals.push(format!(
+                "two sources have {}: promote the buckets of each in turn, with --bucket",
+                item.name
+            ));
+        }
+        settings.warnings.extend(self.outdated_drills(&source, &configs).await?);
         for bucket in &buckets {
             let ledger = self.ledger(bucket);
             let past = ledger.past(&source).await?.unwrap_or_default();
@@ -131,12 +143,13 @@ impl Promotion<'_> {
                 .warnings
                 .extend(past.standing.stopped.map(|cause| format!("the mirror had stopped: {cause}")));
             self.describe(bucket, past.horizon.unix_ms).await?;
-            let is_opened =
-                past.horizon.config.zip(configs.get(bucket)).is_some_and(|(old, new)| widens(&old, new));
+            let settled = past.horizon.config.as_deref();
+            let is_opened = configs.get(bucket).is_some_and(|new| widens(settled.unwrap_or_default(), new));
             if is_opened && !self.loosen_settings {
                 planned.refusals.push(format!(
-                    "the source widened access to bucket {bucket} after its objects were last in sync, so files that were deleted \
-                     before that may still be here: check them, and pass --loosen-settings"
+                    "the source {} widened access to bucket {bucket} after its objects were last in sync, so files that were \
+                     deleted before that may still be here: check them, and pass --loosen-settings",
+                    if settled.is_some() { "has" } else { "may have" }
                 ));
             }
             planned.refusals.extend(self.check_held(bucket).await?);
@@ -145,7 +158,28 @@ impl Promotion<'_> {
         Ok(request)
     }
 
-    /// Says which writes may be lost, and how many links and grants begin to work.
+    /// Warns of each bucket of this source that was promoted before, and so has not followed it.
+    async fn outdated_drills(&self, source: &str, configs: &BTreeMap<String, String>) -> Result<Vec<String>> {
+        let own = survey_target(self.target, String::new()).await?;
+        let own_configs = configs_in(&own.json);
+        let mut warnings = Vec::new();
+        for (bucket, id) in &own.mirrors {
+            if !id.is_empty() || self.ledger(bucket).read::<Standing>().await?.source != source {
+                continue;
+            }
+            let [theirs, ours] =
+                [configs, &own_configs].map(|all| all.get(bucket).map_or("", String::as_str));
+            let advice = if widens(theirs, ours) {
+                ". It gives more access here than at the source: check `holdfast bucket show`"
+            } else {
+                ""
+            };
+            warnings.push(format!("bucket {bucket} was promoted before, and lacks the source's later writes and revocations{advice}"));
+        }
+        Ok(warnings)
+    }
+
+    /// Says which writes may be lost, and counts the links and grants. A preview also names them.
     async fn describe(&self, bucket: &str, synced_unix_ms: Option<u64>) -> Result<()> {
         self.observer.on_notice(&match synced_unix_ms {
             Some(unix_ms) => format!(
@@ -158,10 +192,14 @@ impl Promotion<'_> {
         let mut listing = self.target.list(bucket);
         while let Some((key, item)) = listing.try_next().await?.filter(|(key, _)| key.starts_with(ROW)) {
             shared += u64::from(is_live(&key, &item));
+            if self.dry_run && is_live(&key, &item) {
+                let access = Shared::read(self.target, (bucket, &key), &item).await?.access;
+                self.observer.on_notice(&format!("{}: {access}", key.trim_start_matches(ROW)));
+            }
         }
         if shared > 0 {
             self.observer.on_notice(&format!(
-                "{shared} share links and grants of bucket {bucket} work from its promotion: `holdfast share list` and `grant list` show them"
+                "{shared} share links and grants of bucket {bucket} are turned on by its promotion"
             ));
         }
         Ok(())

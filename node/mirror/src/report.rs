@@ -56,6 +56,8 @@ pub struct Change<'a> {
     pub never_crossed: bool,
     /// It brings back a file or version that was deleted.
     pub returns: bool,
+    /// It lifts or shortens a lock.
+    pub unlocks: bool,
     /// The access that it gives once the target is promoted.
     pub access: Option<String>,
 }
@@ -87,6 +89,7 @@ impl<'a> Change<'a> {
             held: false,
             never_crossed: false,
             returns: false,
+            unlocks: false,
             access: None,
         }
     }

@@ -32,6 +32,8 @@ pub struct Pair {
 pub struct Options {
     /// Empty: all.
     pub buckets: Vec<Pair>,
+    /// Tells a cluster that has replaced the source from another source of the same target. Empty: unknown.
+    pub source_address: String,
     pub dry_run: bool,
     /// The run will follow the source, so it waits where a pass fails.
     pub follows: bool,

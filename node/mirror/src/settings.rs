@@ -10,7 +10,8 @@ use node_settings::bucket_config::parse_bucket_config;
 use parking_lot::Mutex;
 
 use crate::error::{Error, Kind, Result};
-use crate::progress::{MARK_JUMP, went_back};
+use crate::mark::{continues, next_history};
+use crate::progress::went_back;
 use crate::run::{Answer, Run, is_earlier};
 use crate::store::{Note, Store};
 
@@ -36,6 +37,10 @@ pub(crate) struct Saved {
     pub(crate) mark: u64,
     /// The target's id at that time.
     reader: String,
+    /// A hash of the source's address.
+    address: String,
+    /// The id of a source that has taken over from this one, whose credentials are outdated since.
+    pub(crate) successor: Option<String>,
     unchanged: Condition,
 }
 
@@ -129,13 +134,19 @@ impl Settings {
             if !change.accepts_rollback {
                 return Err(Error::diverged(went_back("its settings")));
             }
-            // Here the merge comes first. Only the low mark tells the target to give up its base.
+            // Here the merge comes first. Only a low mark tells the target to give up its base.
+            let raise_to = next_history(answer.mark, saved.mark);
+            if answer.mark > saved.mark {
+                answer.mark = 0;
+            }
             let done = self.import(self.request(change, &answer)).await?;
-            let jump = MarkRequest { raise_to: saved.mark.saturating_add(MARK_JUMP), ..Default::default() };
+            let jump = MarkRequest { raise_to, ..Default::default() };
             self.save(&saved, &self.run.ask_source(jump).await?).await?;
             return Ok(done);
         }
-        let is_saved = saved.exists() && saved.version == answer.survey.settings.version;
+        let is_saved = saved.successor.is_none()
+            && saved.address == address_of(&self.run)
+            && saved.version == answer.survey.settings.version;
         if is_saved && saved.mark > 0 {
             answer.mark = saved.mark;
         } else if self.run.target.is_cluster() {
@@ -151,6 +162,20 @@ impl Settings {
         let done = self.import(self.request(change, &answer)).await?;
         self.crossed.lock().clone_from(&answer.survey.settings.version);
         Ok(done)
+    }
+
+    /// Keeps a promotion from merging the credentials of a source that this one has taken buckets from.
+    pub(crate) async fn succeed(&self, former: &str) -> Result<()> {
+        let name = ("", &*note_kind(former));
+        let target = &self.run.target;
+        if target.is_cluster()
+            && self.run.source.is_cluster()
+            && let Some(mut note) = target.read_note(name).await.map_err(Error::at_target)?
+        {
+            note.metadata.insert("successor".to_owned(), self.run.source_id());
+            target.write_note(name, note).await.map_err(Error::at_target)?;
+        }
+        Ok(())
     }
 
     /// Tells of each change, and once of each entry that stays different.
@@ -181,6 +206,7 @@ impl Settings {
         let metadata = BTreeMap::from([
             ("version".to_owned(), settings.version.clone()),
             ("reader".to_owned(), self.run.target_id()),
+            ("address".to_owned(), address_of(&self.run)),
             ("mark".to_owned(), answer.mark.to_string()),
         ]);
         let note = Note { body: settings.json.clone().into(), metadata, condition: old.unchanged };
@@ -224,8 +250,16 @@ impl Saved {
             version: note.metadata.remove("version").unwrap_or_default(),
             mark: note.metadata.get("mark").and_then(|text| text.parse().ok()).unwrap_or(0),
             reader: note.metadata.remove("reader").unwrap_or_default(),
+            address: note.metadata.remove("address").unwrap_or_default(),
+            successor: note.metadata.remove("successor"),
             unchanged: note.condition,
         })
+    }
+
+    /// Whether this run's source stands in the place of the one that these settings are from.
+    pub(crate) fn is_replaced_in(&self, run: &Run) -> bool {
+        self.successor == Some(run.source_id())
+            || !run.options.source_address.is_empty() && self.address == address_of(run)
     }
 
     pub(crate) fn exists(&self) -> bool {
@@ -234,7 +268,7 @@ impl Saved {
 
     /// A source below feature level 5 has no mark. Its version shows a rollback until it is written to again.
     fn is_later_than(&self, answer: &Answer) -> bool {
-        answer.mark < self.mark || is_earlier(&answer.survey.settings.version, &self.version)
+        !continues(answer.mark, self.mark) || is_earlier(&answer.survey.settings.version, &self.version)
     }
 }
 
@@ -242,6 +276,10 @@ impl Saved {
 pub(crate) fn widens(old: &str, new: &str) -> bool {
     let [old, new] = [old, new].map(|text| parse_bucket_config(text).unwrap_or_default());
     loosens(&old, &BucketPolicy { undo: old.undo.clone(), ..new })
+}
+
+fn address_of(run: &Run) -> String {
+    blake3::hash(run.options.source_address.as_bytes()).to_hex()[..16].to_owned()
 }
 
 /// `source` may have a bucket's name behind a space.

@@ -79,6 +79,11 @@ impl Sides {
         self.target.is_empty() && matches!(&self.source[..], [only] if !only.is_marker())
     }
 
+    /// Whether the source's current object is an older write than this version of the target.
+    pub(crate) fn goes_back_from(&self, copy: &Item) -> bool {
+        self.source.last().is_some_and(|top| !top.is_marker() && top.modified_unix_ms < copy.modified_unix_ms)
+    }
+
     pub(crate) fn steps(&self, removals: Removals) -> Vec<Step> {
         let source = Vec::from_iter(self.source.iter().map(|item| item.id));
         let target = Vec::from_iter(self.target.iter().map(|item| item.id.unwrap_or_default()));

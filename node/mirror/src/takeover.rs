@@ -14,6 +14,7 @@ use holdfast_proto::v1::{ExportSettingsRequest, ExportedSettings, MarkRequest};
 use crate::error::{Error, Result};
 use crate::item::Item;
 use crate::ledger::{Ledger, Past};
+use crate::mark::continues;
 use crate::report::Change;
 use crate::run::{Pair, Run};
 use crate::sharing::{ROW, Shared, is_live};
@@ -52,7 +53,7 @@ impl Takeover {
             received,
             synced_unix_ms,
         };
-        if !(run.target.is_cluster() && run.survey().settings.mirrors.contains_key(&pair.from)) {
+        if !(run.target.is_cluster() && run.source.is_cluster()) {
             return Ok(takeover);
         }
         let at_source = Ledger { store: &*run.source, bucket: &pair.from };
@@ -71,7 +72,8 @@ impl Takeover {
         let mark = run.target.survey(request).await.map_err(Error::at_target)?.mark;
         takeover.is_failback = true;
         // A target that went back in time has used its versions twice, and lacks what it never deleted.
-        takeover.sent = Some(sent).filter(|sent| mark >= Some(sent.standing.mark));
+        takeover.sent =
+            Some(sent).filter(|sent| mark.is_some_and(|mark| continues(mark, sent.standing.mark)));
         Ok(takeover)
     }
 
@@ -108,6 +110,15 @@ impl Takeover {
             }
         };
         Ok(is_revoked.then_some(key))
+    }
+
+    /// Whether the source has lost a key since its promotion, without deleting it. The target then has the only copy.
+    pub(crate) async fn was_lost(&self, key: &str) -> Result<bool> {
+        let Some(since_unix_ms) = self.sent.as_ref().and_then(|sent| sent.standing.promoted_unix_ms) else {
+            return Ok(false);
+        };
+        let trace = self.run.source.trace((&self.pair.from, key)).await.map_err(Error::at_source)?;
+        Ok(trace.is_some_and(|trace| trace.latest.is_none() && trace.remembers_deletes_after(since_unix_ms)))
     }
 
     /// What the target remembers of a key.

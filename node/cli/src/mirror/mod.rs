@@ -67,7 +67,7 @@ pub struct MirrorCommand {
     /// The side that wins where the settings conflict
     #[arg(long, value_name = "SIDE")]
     prefer: Option<Side>,
-    /// Undo the target's own changes to the source's settings, and its revocations of links and grants
+    /// Undo the target's own changes to the source's settings, and in a pass its revocations of links and grants
     #[arg(long, conflicts_with = "prefer")]
     discard_target_changes: bool,
     /// Only print the changes
@@ -231,6 +231,7 @@ impl MirrorCommand {
             buckets,
             bytes_per_s,
             dry_run: self.dry_run,
+            source_address: config.from.url.clone(),
             follows: self.follow,
             overwrite: self.overwrite,
             prefer: match self.prefer {

@@ -39,6 +39,7 @@ impl Observer for Shown {
         let remarks = [
             change.never_crossed.then_some("never crossed"),
             change.returns.then_some("a deleted file returns"),
+            change.unlocks.then_some("a lock is lifted or shortened"),
             change.access.as_deref(),
         ];
         let remarks = String::from_iter(remarks.into_iter().flatten().map(|remark| format!("; {remark}")));
