@@ -45,6 +45,8 @@ pub struct Later {
     pub name: String,
     /// Whether it may be of the whole cluster, and so hold credentials.
     pub is_whole: bool,
+    /// Its [`crate::Lineage::era`], if it has one.
+    pub era: Option<u64>,
     /// Its exported settings.
     pub settings: Result<String, Error>,
 }
@@ -75,7 +77,8 @@ impl Archive for Stored<'_> {
         Ok(Box::new(names.map(|name| {
             let generation = Generation::open(self.folder, &name);
             let is_whole = generation.as_ref().ok().is_none_or(|it| it.summary.scope.as_str().is_empty());
-            Later { name, is_whole, settings: generation.and_then(|it| it.settings()) }
+            let era = generation.as_ref().ok().and_then(|it| Some(it.summary.lineage.as_ref()?.era));
+            Later { name, is_whole, era, settings: generation.and_then(|it| it.settings()) }
         })))
     }
 

@@ -12,6 +12,8 @@ use crate::error::Error;
 use crate::fetcher::{Fetched, Fetcher};
 use crate::folder::Folder;
 use crate::generation::{Draft, Generation};
+use crate::later::Settings;
+use crate::lineage::Lineage;
 use crate::listing::Listing;
 use crate::manifest::{Earlier, Entry};
 use crate::progress::{Meter, Observer};
@@ -58,6 +60,9 @@ pub async fn backup(
         observer.on_warning(&format!("bucket {name} is a mirror's standby: only a backup of the primary has its settings, keys and hooks"));
     }
     let (mut draft, mut earlier) = (Draft::begin(folder, scope)?, earlier(folder, scope, observer)?);
+    if bucket.is_empty() {
+        draft.summary.lineage = lineage(client, folder, &settings, observer).await?;
+    }
     let (meter, bodies) = (Meter::new(observer, None), Bodies::of(folder));
     let fetcher = Fetcher::new(client, folder, &meter);
     for bucket in &buckets {
@@ -109,6 +114,30 @@ pub async fn backup(
         transferred: fetcher.transferred.get(),
         transferred_bytes: meter.moved_bytes(),
     })
+}
+
+/// Continues that of the newest generation with the same data key. A cluster that cannot write is still backed up.
+async fn lineage(
+    client: &Client,
+    folder: &Folder,
+    settings: &str,
+    observer: &dyn Observer,
+) -> Result<Option<Lineage>, Error> {
+    let data_key_id = Some(Settings::parse(settings)?.first_data_key_id().to_owned());
+    let generations =
+        folder.generations()?.into_iter().rev().filter_map(|name| Generation::open(folder, &name).ok());
+    let mut marked = generations.filter(|generation| generation.summary.lineage.is_some());
+    let previous = marked.find(|it| it.data_key_id() == data_key_id).and_then(|it| it.summary.lineage);
+    let next = Lineage::next(client, previous.as_ref(), settings).await.unwrap_or_else(|error| {
+        observer.on_warning(&format!(
+            "it is unknown whether the cluster went back in time since the last backup: {error}"
+        ));
+        None
+    });
+    if previous.zip(next.as_ref()).is_some_and(|(old, new)| old.era != new.era) {
+        observer.on_warning("the cluster went back in time or was replaced since the last backup: keep the earlier generations until you know why");
+    }
+    Ok(next)
 }
 
 /// The newest readable generation that holds the scope. Without one, every body in the folder is hashed before its reuse.

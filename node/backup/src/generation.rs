@@ -13,6 +13,7 @@ use crate::bodies::hash_of;
 use crate::error::{At as _, Error, if_there};
 use crate::folder::{Folder, unix_ms};
 use crate::later::Settings;
+use crate::lineage::Lineage;
 use crate::manifest::{Entries, Entry};
 use crate::scope::Scope;
 
@@ -44,6 +45,9 @@ pub struct Summary {
     /// The grants in its scope.
     #[serde(default)]
     pub grants: u64,
+    /// Only a generation of a whole cluster at feature level 5 has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<Lineage>,
 }
 
 /// A finished generation, whose summary is intact.

@@ -42,9 +42,19 @@ pub(crate) struct Chosen {
     /// The generation that the credentials are from, unless it is the chosen one.
     pub(crate) credentials_from: Option<String>,
     /// Why there are no credentials.
-    pub(crate) damage: Option<Error>,
-    /// By the bucket's name, and by whether the generation has another data key.
-    newest: BTreeMap<(String, bool), Newest>,
+    pub(crate) doubt: Option<String>,
+    /// By the bucket's name, and by the history that the generation is of.
+    newest: BTreeMap<(String, History), Newest>,
+}
+
+/// How a later generation relates to the chosen one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum History {
+    Same,
+    /// The cluster went back in time or was replaced, and this era began.
+    Forked(u64),
+    /// It has another data key.
+    Foreign,
 }
 
 /// A bucket's settings in the newest generation that has some.
@@ -54,32 +64,54 @@ struct Newest {
 }
 
 impl Chosen {
-    pub(crate) fn read(archive: &dyn Archive) -> Result<Self, Error> {
+    /// `trusted`: the generation whose credentials the operator has asked for. Those after it give only their removals.
+    pub(crate) fn read(archive: &dyn Archive, trusted: Option<&str>) -> Result<Self, Error> {
         let settings = Settings::parse(&archive.settings()?)?;
-        let mut chosen = Self { settings, credentials_from: None, damage: None, newest: BTreeMap::new() };
+        let mut chosen = Self { settings, credentials_from: None, doubt: None, newest: BTreeMap::new() };
+        let own_era = archive.summary().lineage.as_ref().map_or(0, |lineage| lineage.era);
+        let mut era = own_era;
+        let mut is_settled = trusted == Some(archive.name());
         for later in archive.later()? {
-            match later.settings.and_then(|json| Settings::parse(&json)) {
-                Ok(mut settings) => {
-                    let is_foreign = settings.first_data_key_id() != chosen.settings.first_data_key_id();
-                    for (name, bucket) in std::mem::take(&mut settings.buckets) {
-                        let newest = Newest { generation: later.name.clone(), bucket };
-                        chosen.newest.insert((name, is_foreign), newest);
-                    }
-                    if is_foreign {
-                        chosen.settings.take_removals(&settings);
-                    } else if later.is_whole {
-                        chosen.settings.take_credentials(settings);
-                        chosen.damage = None;
-                    }
-                    if later.is_whole {
-                        chosen.credentials_from = Some(later.name);
-                    }
+            let mut settings = match later.settings.and_then(|json| Settings::parse(&json)) {
+                Ok(settings) => settings,
+                Err(error) => {
+                    chosen.doubt = later.is_whole.then(|| error.to_string()).or(chosen.doubt);
+                    continue;
                 }
-                Err(error) if later.is_whole => chosen.damage = Some(error),
-                Err(_) => {}
+            };
+            let history = if settings.first_data_key_id() == chosen.settings.first_data_key_id() {
+                era = later.era.unwrap_or(era);
+                if era == own_era { History::Same } else { History::Forked(era) }
+            } else {
+                History::Foreign
+            };
+            for (name, bucket) in std::mem::take(&mut settings.buckets) {
+                chosen.newest.insert((name, history), Newest { generation: later.name.clone(), bucket });
             }
+            if !later.is_whole {
+                continue;
+            }
+            if history == History::Foreign || is_settled {
+                chosen.settings.take_removals(&settings);
+            } else {
+                if history == History::Same {
+                    chosen.doubt = None;
+                } else if !(settings.keys.is_empty() && settings.issuers.is_empty()) {
+                    chosen.doubt.get_or_insert(format!(
+                        "the cluster went back in time or was replaced before generation {}",
+                        later.name
+                    ));
+                }
+                chosen.settings.take_credentials(settings);
+                is_settled = trusted == Some(&later.name);
+            }
+            chosen.credentials_from = Some(later.name);
         }
-        if chosen.damage.is_some() {
+        if trusted.is_some() && !is_settled {
+            return Err(Error::Usage("--credentials-from takes the restored generation, or a later, intact one of the whole cluster".to_owned()));
+        }
+        chosen.doubt.take_if(|_| is_settled);
+        if chosen.doubt.is_some() {
             chosen.credentials_from = None;
             chosen.settings.keys.clear();
             chosen.settings.issuers.clear();
@@ -91,7 +123,7 @@ impl Chosen {
     /// Gives the wanted buckets their newest settings where the chosen ones are looser. Answers a warning for each.
     pub(crate) fn tighten(&mut self, is_wanted: impl Fn(&str) -> bool, parse: ParseConfig) -> Vec<String> {
         let mut warnings = Vec::new();
-        for ((name, is_foreign), Newest { generation, bucket: newest }) in &self.newest {
+        for ((name, history), Newest { generation, bucket: newest }) in &self.newest {
             let Some(bucket) = self.settings.buckets.get_mut(name).filter(|_| is_wanted(name)) else {
                 continue;
             };
@@ -100,18 +132,22 @@ impl Chosen {
             let [Some(old), Some(mut new)] = texts.each_ref().map(|text| parse(text)) else { continue };
             // Only access is taken over. A later rule that deletes may be the reason for this restore.
             let keeps_alike = std::mem::replace(&mut new.undo, old.undo.clone()) == old.undo;
-            if !loosens(&new, &old) || *is_foreign && loosens(&old, &new) {
+            // Each history has withdrawn something that the other allows.
+            let is_disputed = *history != History::Same && loosens(&old, &new);
+            if !loosens(&new, &old) || is_disputed && *history == History::Foreign {
                 continue;
             }
+            let gets =
+                if is_disputed { "no access settings, because of" } else { "its access settings from" };
             warnings.push(format!(
-                "bucket {name} gets its access settings from the later generation {generation}, which has withdrawn access: \
+                "bucket {name} gets {gets} the later generation {generation}, which has withdrawn access: \
                  --overwrite --loosen-settings restores the chosen ones"
             ));
             bucket.clone_from(newest);
-            if !keeps_alike {
+            if is_disputed || !keeps_alike {
                 let [mut kept, mut config] = texts.map(|text| table_of(&text));
                 kept.retain(|name, _| KEEPING.contains(&name));
-                config.retain(|name, _| !KEEPING.contains(&name));
+                config.retain(|name, _| !is_disputed && !KEEPING.contains(&name));
                 config.extend(kept);
                 bucket["config"] = config.to_string().into();
             }

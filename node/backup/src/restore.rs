@@ -36,6 +36,8 @@ pub struct RestoreOptions {
     pub loosen_settings: bool,
     /// Also its grants, including those that were revoked since.
     pub grants: bool,
+    /// The generation whose keys, users, policies and issuers count. `None`: the newest, if that is certainly the latest.
+    pub credentials_from: Option<String>,
     /// Change nothing.
     pub dry_run: bool,
 }
@@ -151,11 +153,14 @@ impl<'a> Importer<'a> {
         observer: &dyn Observer,
     ) -> Result<Self, Error> {
         let (bucket, prefix) = scope.parts();
-        let mut chosen = Chosen::read(archive)?;
-        if let Some(damage) = chosen.damage.as_ref().filter(|_| bucket.is_empty()) {
+        if asked.credentials_from.is_some() && !bucket.is_empty() {
+            return Err(Error::Usage("--credentials-from is for a restore of the whole cluster".to_owned()));
+        }
+        let mut chosen = Chosen::read(archive, asked.credentials_from.as_deref())?;
+        if let Some(doubt) = chosen.doubt.as_ref().filter(|_| bucket.is_empty()) {
             observer.on_warning(&format!(
-                "{damage}. No keys, users, policies or issuers are restored, because that generation may have withdrawn them. To \
-                 restore them anyway, remove it with `holdfast backup --prune --generation NAME`"
+                "{doubt}. No keys, users, policies or issuers are restored, because it is unknown which were withdrawn. Name the \
+                 generation that has the right ones with --credentials-from"
             ));
         }
         if !asked.loosen_settings {

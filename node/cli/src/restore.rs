@@ -32,6 +32,9 @@ pub struct Restore {
     /// Also restore grants, including any that were revoked since the backup
     #[arg(long)]
     grants: bool,
+    /// Take keys, users, policies and issuers from this generation, even if later ones have changed them [default: the newest]
+    #[arg(long, value_name = "NAME", conflicts_with = "verify")]
+    credentials_from: Option<String>,
     /// Only print what would be restored
     #[arg(long)]
     dry_run: bool,
@@ -63,6 +66,7 @@ impl Restore {
             overwrite: self.overwrite,
             loosen_settings: self.loosen_settings,
             grants: self.grants,
+            credentials_from: self.credentials_from.clone(),
             dry_run: self.dry_run,
         };
         let client = self.connection.client()?;
