@@ -59,6 +59,7 @@ pub mod run;
 pub mod shrink;
 pub mod sum;
 pub mod trace;
+mod two_sites;
 pub mod workload;
 pub mod world;
 

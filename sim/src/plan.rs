@@ -377,6 +377,7 @@ impl Plan {
             let (calls, bytes_max) = match op.verb {
                 Verb::Api => (Vec::from_iter(crate::audit::calls().map(|call| call.0)), 0),
                 Verb::Store => (crate::lone_store::CALLS.map(|call| call.0).into(), 1 << 20),
+                Verb::TwoSites => (crate::two_sites::CALLS.map(|call| call.0).into(), 0),
                 _ => (Vec::new(), 1 << 30),
             };
             if !op.call.as_deref().map_or(calls.is_empty(), |call| calls.contains(&call)) {
@@ -400,6 +401,9 @@ impl Plan {
             && !(self.faults.is_empty() && self.ops.iter().all(|op| op.verb == Verb::Store))
         {
             "the verb store runs without a cluster, so it takes no faults or other verbs".to_owned()
+        } else if self.has_verb(Verb::TwoSites) && !crate::two_sites::suits(self) {
+            "the verb two-sites needs `enforced` and the direct mode, and takes no faults or other verbs"
+                .to_owned()
         } else {
             return Ok(());
         };
@@ -478,7 +482,7 @@ impl Plan {
         WorldOptions {
             zones: None,
             mode: self.mode,
-            nodes: if self.has_verb(Verb::Store) { 0 } else { self.nodes },
+            nodes: if self.has_verb(Verb::Store) || self.has_verb(Verb::TwoSites) { 0 } else { self.nodes },
             clients: self.clients,
             link: LinkOptions { latency: ms(self.latency_ms), jitter: ms(self.jitter_ms) },
             lease_ttl: ms(self.lease_ttl_ms),

@@ -164,6 +164,9 @@ impl<'p> Run<'p> {
             self.safety();
             return self.actors.finish_calls(&mut self.world);
         }
+        if self.plan.has_verb(Verb::TwoSites) {
+            return crate::two_sites::play(&mut self.world, self.plan);
+        }
         self.first_start()?;
         self.actors.prepare(&mut self.world)?;
         self.safety();

@@ -50,7 +50,7 @@ pub struct PlannedOp {
     /// Of its own choices, such as which node it asks and how patiently; `None`: `at_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
-    /// Which call, of the verbs `api` and `store`.
+    /// Which call, of the verbs `api`, `store` and `two-sites`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call: Option<String>,
 }
@@ -76,6 +76,7 @@ impl PlannedOp {
                 | Verb::Site
                 | Verb::Api
                 | Verb::Store
+                | Verb::TwoSites
         )
     }
 
@@ -147,6 +148,8 @@ pub enum Verb {
     Api,
     /// Do something to a store without a cluster.
     Store,
+    /// Take one step in the history of two clusters, their mirror and a backup.
+    TwoSites,
 }
 
 /// On what condition.
@@ -491,7 +494,8 @@ impl Program {
             | Verb::Mirror
             | Verb::Site
             | Verb::Api
-            | Verb::Store => {
+            | Verb::Store
+            | Verb::TwoSites => {
                 self.actors.iter().for_each(|actors| actors.begin(client, op, key, random("actor")));
                 None
             }

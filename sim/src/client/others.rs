@@ -31,6 +31,15 @@ impl SimClient {
         self.another("streaming", self.endpoints.to_vec(), Arc::new(Streaming(self.net.clone())))
     }
 
+    /// The same program, talking to another cluster. Its plain HTTP requests have no token.
+    pub(crate) fn at(&self, nodes: &[String]) -> Self {
+        Self {
+            endpoints: Arc::new(nodes.iter().map(|node| address(node)).collect()),
+            web: self.web.clone().with_token(None),
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn oracles(&self) -> &crate::oracles::Oracles {
         &self.oracles
     }

@@ -7,7 +7,7 @@ use crate::faults::Fault;
 use crate::random::Random;
 use crate::workload::{PlannedOp, Verb, When, random_ops};
 use crate::world::Mode;
-use crate::{audit, lone_store};
+use crate::{audit, lone_store, two_sites};
 
 /// What a seed's plan is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -39,13 +39,19 @@ pub enum Family {
     Store,
     /// Many workloads and kinds of fault at once, and a final phase
     Mixed,
+    /// Two clusters with a mirror, failovers, rollbacks and restores
+    TwoSites,
 }
 
 impl Family {
-    /// A quarter of all seeds are mixed, and the other families have equal shares.
+    /// Of 16 seeds, three are mixed and one has two sites. The other families share the rest equally.
     pub fn of(seed: u64) -> Self {
         let all = <Self as clap::ValueEnum>::value_variants();
-        if seed % 4 == 3 { Self::Mixed } else { all[((seed - seed / 4) % (all.len() as u64 - 1)) as usize] }
+        match seed % 16 {
+            15 => Self::TwoSites,
+            3 | 7 | 11 => Self::Mixed,
+            _ => all[((seed - seed / 4) % (all.len() as u64 - 2)) as usize],
+        }
     }
 }
 
@@ -185,6 +191,19 @@ fn add_workload(plan: &mut Plan, family: Family, mut random: Random) {
                 random,
             );
         }
+        Family::TwoSites => {
+            plan.mode = Mode::Direct;
+            plan.nodes = random.pick(&[1, 1, 1, 1, 1, 3]);
+            plan.clients = 1;
+            plan.keys = random.pick(&[2, 4]);
+            plan.enforced = true;
+            plan.limits = 0;
+            plan.reserve = 0;
+            plan.without = Phase::ALL.into();
+            // It is also the tombstones' expiry.
+            plan.upload_expiry_ms = random.pick(&[2_000, 86_400_000, 86_400_000]);
+            add_calls(plan, Verb::TwoSites, two_sites::CALLS, 30, &[0], random);
+        }
         Family::Store => {
             (plan.keys, plan.clients, plan.time_ms) = (random.pick(&[4, 30, 120]), 1, 1_000);
             (plan.nodes, plan.released, plan.without) = (3, random.one_in(8).then_some(5), Phase::ALL.into());
@@ -248,7 +267,7 @@ fn add_calls(
 }
 
 fn add_faults(plan: &mut Plan, family: Family, mut random: Random) {
-    if family == Family::Store {
+    if matches!(family, Family::Store | Family::TwoSites) {
         return;
     }
     if family == Family::Api || !random.one_in(3) {

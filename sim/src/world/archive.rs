@@ -15,7 +15,7 @@ use crate::released::Released;
 const MARK: &str = "accept-stale";
 
 /// All folders at one moment.
-pub(super) struct Archive {
+pub(crate) struct Archive {
     folders: BTreeMap<String, BTreeMap<String, Vec<u8>>>,
     oracles: Oracles,
     at: Duration,
@@ -30,11 +30,17 @@ impl World {
     }
 
     pub(crate) fn archive(&mut self) {
-        self.nodes().iter().for_each(|node| self.kill(node));
-        let folders =
-            self.nodes().into_iter().map(|node| (node.clone(), self.disk(&node).contents())).collect();
-        self.archive = Some(Archive { folders, oracles: self.oracles.copy(), at: self.history.moment() });
-        self.nodes().iter().for_each(|node| self.restart(node));
+        self.archive = Some(self.archive_of(&self.nodes()));
+    }
+
+    /// Stops all nodes of one cluster, copies their folders, and starts them again.
+    pub(crate) fn archive_of(&mut self, nodes: &[String]) -> Archive {
+        nodes.iter().for_each(|node| self.kill(node));
+        let folders = nodes.iter().map(|node| (node.clone(), self.disk(node).contents())).collect();
+        let archive =
+            Archive { folders, oracles: self.place(&nodes[0]).oracles.copy(), at: self.history.moment() };
+        nodes.iter().for_each(|node| self.restart(node));
+        archive
     }
 
     /// Ends all faults, and all clients' programs. The operator first forgets to empty the registry, which the nodes must
@@ -79,7 +85,7 @@ impl World {
         }
     }
 
-    fn unpack(&mut self, archive: &Archive) {
+    pub(super) fn unpack(&mut self, archive: &Archive) {
         self.restarts.clear();
         for (node, files) in &archive.folders {
             self.power_loss(node);
@@ -89,7 +95,8 @@ impl World {
             disk.power_on();
             fill(&disk, files.iter().map(|(path, bytes)| (&**path, &**bytes)).chain([(MARK, &[][..])]));
         }
-        self.oracles.roll_back(&archive.oracles);
+        let any = archive.folders.keys().next().expect("a cluster has a node");
+        self.place(any).oracles.roll_back(&archive.oracles);
     }
 }
 

@@ -4,11 +4,12 @@
 //! Everything runs on one tokio runtime whose clock is paused: when nothing can run, it jumps to whatever is next.
 
 mod archive;
+mod clusters;
 mod harm;
 mod health;
 mod nodes;
 
-pub(crate) use archive::fill;
+pub(crate) use archive::{Archive, fill};
 pub(crate) use harm::Reflex;
 
 use std::collections::BTreeMap;
@@ -191,7 +192,7 @@ pub struct World {
     /// The first node that ended with an error though nothing was ever wrong with its disk, and the error.
     ended_for_nothing: Option<String>,
     disk_latency: Option<Latency>,
-    archive: Option<archive::Archive>,
+    archive: Option<Archive>,
     random: Random,
 }
 

@@ -17,6 +17,10 @@ impl World {
     /// Starts a node on a new machine with an empty disk, and answers its name. Clients hear of it from the others. In
     /// the wire mode only as the world is made: its network has room for the machines of that moment.
     pub fn add_node(&mut self, options: &WorldOptions) -> String {
+        self.add_node_of(crate::released::CLUSTER, self.oracles.clone(), options)
+    }
+
+    pub(super) fn add_node_of(&mut self, cluster: &str, oracles: Oracles, options: &WorldOptions) -> String {
         let name = format!("n{}", self.nodes.len());
         let host = self.fabric.add_machine(&name, options.link);
         let mut random = self.random.fork(&name);
@@ -24,7 +28,7 @@ impl World {
             .zones
             .map_or_else(|| zone_of(&name), |zones| format!("zone-{}", self.nodes.len() % zones));
         let mut settings = settings(options.nodes, &zone, options.lease_ttl);
-        crate::released::CLUSTER.clone_into(&mut settings.cluster);
+        cluster.clone_into(&mut settings.cluster);
         settings.fsync = options.fsync;
         settings.checkpoint_log = options.checkpoint_log;
         settings.reserve = Some(options.reserve);
@@ -46,7 +50,7 @@ impl World {
             trace: self.trace.clone(),
             end: Arc::new(Mutex::new(ProcessEnd::default())),
             fabric: self.fabric.clone(),
-            oracles: self.oracles.clone(),
+            oracles,
             next_version: Arc::default(),
             tap: Arc::default(),
             apis: Arc::default(),

@@ -1,0 +1,208 @@
+//! Generations in memory, and the real restore of one into the primary or into a new cluster.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use node_backup::{
+    Archive, Entry, Error, GrantPage, Later, Lineage, Observer, Progress, RestoreOptions, Restored, Scope,
+    Summary,
+};
+
+use super::record::Known;
+use super::site::{Site, Stored, bodies};
+use super::{BUCKETS, Checked, History, ensure, unexpected};
+use crate::fired::fire;
+use crate::random::Random;
+
+#[derive(Default)]
+pub(super) struct Backups(Vec<Generation>);
+
+struct Generation {
+    summary: Summary,
+    settings: String,
+    entries: Vec<Entry>,
+    bodies: BTreeMap<[u8; 32], Bytes>,
+    grants: Vec<GrantPage>,
+    objects: Vec<Stored>,
+    deleted: Vec<&'static str>,
+    known: Known,
+}
+
+/// The chosen generation, and those after it.
+struct Chosen<'a>(&'a [Generation]);
+
+/// The objects that a dry run has named.
+#[derive(Default)]
+struct Planned(RefCell<Vec<String>>);
+
+impl Backups {
+    /// A standby lacks the credentials, so only a primary is backed up.
+    pub(super) async fn add(&mut self, site: &Site) -> Checked {
+        if !site.standbys().await?.is_empty() {
+            return Ok(());
+        }
+        let client = site.web.streaming();
+        client.use_attributes();
+        let mut generation = Generation {
+            summary: Summary::default(),
+            settings: client.export_settings("").await.map_err(unexpected)?,
+            entries: Vec::new(),
+            bodies: BTreeMap::new(),
+            grants: Vec::new(),
+            objects: site.objects().await?,
+            deleted: site.deleted_buckets().await?,
+            known: site.known.clone(),
+        };
+        let previous = self.0.last().and_then(|it| it.summary.lineage.as_ref());
+        generation.summary.lineage =
+            Lineage::next(&client, previous, &generation.settings).await.map_err(unexpected)?;
+        generation.summary.finished_unix_ms = u64::MAX;
+        for bucket in std::collections::BTreeSet::from(BUCKETS) {
+            for version in
+                client.versions_under(bucket, "").try_collect::<Vec<_>>().await.map_err(unexpected)?
+            {
+                if !version.delete_marker {
+                    let object = client
+                        .get_version(bucket, &version.info.key, &version.version_id, Default::default())
+                        .await;
+                    generation.bodies.insert(version.info.hash, object.map_err(unexpected)?.body);
+                }
+                generation.entries.push(Entry::of(bucket, version));
+            }
+            let (records, _) = client.export_grants(bucket, "", String::new()).await.map_err(unexpected)?;
+            generation.summary.grants += records.len() as u64;
+            generation.grants.push((bucket.to_owned(), records));
+        }
+        self.0.push(generation);
+        Ok(())
+    }
+}
+
+impl History {
+    /// Restores any generation into a `new` cluster, or else into the primary.
+    pub(super) async fn restore(&mut self, mut new: Option<Site>, random: &mut Random) -> Checked {
+        let chosen = Chosen(&self.backups.0[random.index(self.backups.0.len())..]);
+        let is_new = new.is_some();
+        let site = new.as_mut().unwrap_or(&mut self.sites[0]);
+        if !site.standbys().await?.is_empty() {
+            return Ok(());
+        }
+        let options =
+            RestoreOptions { overwrite: random.one_in(2), grants: random.one_in(4), ..Default::default() };
+        let before = site.objects().await?;
+        // Restoring a deleted bucket asks for its settings.
+        let mut deleted = Vec::from_iter(chosen.0.iter().flat_map(|generation| generation.deleted.clone()));
+        if !is_new {
+            deleted = site.deleted_buckets().await?;
+        }
+        let planned = Planned::default();
+        let preview =
+            run(site, &chosen, RestoreOptions { dry_run: true, ..options.clone() }, &planned).await?;
+        ensure(site.objects().await? == before, "preview", || {
+            "the dry run of a restore has changed objects".to_owned()
+        })?;
+        let done = run(site, &chosen, options.clone(), &planned).await?;
+        let [shown, made] =
+            [&preview, &done].map(|it| (it.restored, it.failed, &it.settings, &it.changes, it.grants.len()));
+        ensure(shown == made, "preview", || format!("a restore announced {preview:?}, and did {done:?}"))?;
+        fire("sites-restored", done.restored);
+        let after = site.objects().await?;
+        let left = bodies(&after);
+        for stored in before.iter().filter(|stored| stored.body.is_some_and(|body| !left.contains(&body))) {
+            let is_listed = planned.0.borrow().contains(&format!("{}/{}", stored.bucket, stored.key));
+            ensure(is_listed, "lost", || format!("a restore has removed {stored:?}"))?;
+            site.released.extend(stored.body);
+        }
+        site.released.retain(|body| !left.contains(body));
+        if is_new {
+            ensure(after == chosen.0[0].objects, "equal", || {
+                format!("{after:?} were restored of {:?}", chosen.0[0].objects)
+            })?;
+            site.known.extend(chosen.0.iter().flat_map(|generation| &generation.known));
+        } else {
+            self.record.public.extend(bodies(&site.published().await?));
+        }
+        for item in done
+            .settings
+            .iter()
+            .filter(|item| item.restored && deleted.iter().any(|name| item.name.ends_with(name)))
+        {
+            self.record.accept(&mut site.known, &item.name);
+        }
+        for (_, grant) in &done.grants {
+            self.record.accept(&mut site.known, &grant.id);
+        }
+        self.record.check_withdrawals(site).await
+    }
+}
+
+async fn run(
+    site: &Site,
+    chosen: &Chosen<'_>,
+    options: RestoreOptions,
+    planned: &Planned,
+) -> Checked<Restored> {
+    let parse = |config: &str| node::objects::parse_bucket_config(config).ok();
+    let done = Box::pin(node_backup::restore(&site.web.streaming(), chosen, &options, parse, planned)).await;
+    tracing::info!(%site, later = chosen.0.len() - 1, ?options, ?done, "a restore");
+    done.map_err(unexpected)
+}
+
+impl Archive for Chosen<'_> {
+    fn name(&self) -> &str {
+        "chosen"
+    }
+
+    fn summary(&self) -> &Summary {
+        &self.0[0].summary
+    }
+
+    fn settings(&self) -> Result<String, Error> {
+        Ok(self.0[0].settings.clone())
+    }
+
+    fn later(&self) -> Result<Box<dyn Iterator<Item = Later> + '_>, Error> {
+        let later = |it: &Generation| Later {
+            name: "later".to_owned(),
+            is_whole: true,
+            era: it.summary.lineage.as_ref().map(|lineage| lineage.era),
+            settings: Ok(it.settings.clone()),
+        };
+        Ok(Box::new(self.0[1..].iter().map(later)))
+    }
+
+    fn entries(&self) -> Result<Box<dyn Iterator<Item = Result<Entry, Error>> + '_>, Error> {
+        Ok(Box::new(self.0[0].entries.iter().cloned().map(Ok)))
+    }
+
+    fn grants(&self) -> Result<Box<dyn Iterator<Item = Result<GrantPage, Error>> + '_>, Error> {
+        Ok(Box::new(self.0[0].grants.iter().cloned().map(Ok)))
+    }
+
+    fn body(&self, entry: &Entry) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
+        Ok(stream::iter(self.0[0].bodies.get(entry.hash().as_bytes()).cloned().map(Ok)).boxed())
+    }
+
+    fn newest_with(&self, _: &Scope) -> Option<String> {
+        None
+    }
+}
+
+impl Observer for Planned {
+    fn on_progress(&self, _: Progress) {}
+
+    fn on_warning(&self, text: &str) {
+        tracing::info!(text, "a restore warns");
+    }
+
+    fn on_failure(&self, text: &str) {
+        tracing::info!(text, "a restore fails");
+    }
+
+    fn on_planned(&self, name: &str) {
+        self.0.borrow_mut().push(name.to_owned());
+    }
+}
