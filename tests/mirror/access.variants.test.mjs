@@ -6,8 +6,8 @@ import { test } from "node:test";
 import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { USER_RULES } from "../harness/server.mjs";
-import { addUser, mcAdmin, reads, share } from "./accounts.mjs";
-import { anonymousStatus, keysOf, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
+import { addUser, issuerReads, mcAdmin, reads, share } from "./accounts.mjs";
+import { anonymousStatus, keysOf, Mirror, reversed, setBucket, snapshot, startSites } from "./sites.mjs";
 
 const FILE = "docs/users/ann/file";
 
@@ -133,4 +133,59 @@ test("settings that widen access ahead of a bucket's deletes need --loosen-setti
   assert.equal(await anonymousStatus(b, FILE), 401);
   await mirror.exits(0, "--promote", "--loosen-settings");
   assert.equal(await anonymousStatus(b, FILE), 200);
+});
+
+test("a user that both sides have edited and one has disabled is disabled, and is a conflict", async (t) => {
+  const { a, b, mirror } = await start(t);
+  await addUser(a, "ann");
+  await mirror.pass();
+  await mirror.exits(0, "--promote");
+  await mirror.pass(0, "--overwrite");
+  await b.put("own/file", "x");
+  await mcAdmin(a, "policy attach s readwrite --user ann", "user disable s ann");
+  await mcAdmin(b, "user add s ann new-password");
+  assert.equal(await reads(b, "own/file", "ann", "new-password"), true);
+
+  assert.match(await mirror.exits(4), /conflict.*\(ann\)/);
+  assert.equal(await reads(b, "own/file", "ann", "new-password"), false);
+  await mirror.pass(4);
+  await mirror.pass(0, "--prefer=target");
+  assert.equal(await reads(b, "own/file", "ann", "new-password"), false);
+  await mcAdmin(b, "user enable s ann");
+  assert.equal(await reads(b, "own/file", "ann", "new-password"), true);
+  assert.equal(await reads(b, "own/file", "ann"), false);
+});
+
+test("reverted credentials that wait for the promotion need --prefer source", async (t) => {
+  const { a, b, issuer, mirror } = await start(t);
+  await a.put("idle/file", "x");
+  await mirror.pass();
+  const rollBack = await snapshot(a);
+  const rotated = new Issuer();
+  await rotated.register(a.cli);
+  await mirror.pass();
+  await rollBack();
+
+  for (const flag of ["--bucket=idle", "--prefer=target"]) assert.match(await mirror.exits(4, "--overwrite", flag), /reverted credentials.*--prefer source/);
+  await mirror.pass(0, "--overwrite", "--prefer=source");
+  await mirror.exits(0, "--promote");
+  assert.deepEqual(await issuerReads(b, FILE, [issuer, rotated]), [true, false]);
+});
+
+test("links and grants that have crossed", async (t) => {
+  const { a, issuer, mirror, back } = await start(t);
+  await share(a, FILE, issuer);
+  await mirror.pass();
+
+  await t.test("are named in a promotion's dry run", async () => {
+    const preview = await mirror.exits(0, "--promote", "--dry-run");
+    assert.equal(preview.match(/anyone with the link .*docs\/users\/ann\//g)?.length, 2, preview);
+    assert.match(preview, /user guest is viewer of docs\/users\/ann\/file/);
+  });
+
+  await t.test("are not listed in a failback", async () => {
+    await mirror.exits(0, "--promote");
+    assert.doesNotMatch(await back.exits(4), /the record/);
+    assert.equal((await back.pass(0, "--overwrite")).copied, 0);
+  });
 });

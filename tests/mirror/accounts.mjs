@@ -43,6 +43,13 @@ export async function userReads(site, name) {
   };
 }
 
+/** For each of `issuers`, whether its user `ann` reads the object `name`. */
+export async function issuerReads(site, name, issuers) {
+  const answers = await Promise.all(issuers.map((issuer) => site.object("GET", name, { token: issuer.token("ann") })));
+  for (const { status, text } of answers) assert([200, 401].includes(status), text);
+  return answers.map(({ status }) => status === 200);
+}
+
 /** A link to the object `name`, a link to its folder, and a grant of it. */
 export async function share(origin, name, issuer) {
   const [bucket] = name.split("/");

@@ -7,7 +7,7 @@ import { Scope } from "../harness/scope.mjs";
 import { forEachNumber } from "../harness/server.mjs";
 import { until } from "../harness/wait.mjs";
 import { Store, secretOf } from "../s3/minio/stores.mjs";
-import { anonymousStatus, createSite, fill, keysOf, Mirror, s3Side, setBucket, snapshot, startSites, UNCHANGED, versions } from "./sites.mjs";
+import { anonymousStatus, createSite, fill, keysOf, Mirror, reversed, s3Side, setBucket, snapshot, startSites, UNCHANGED, versions } from "./sites.mjs";
 
 test("an undelete, a rewind and a restore at the source are followed, although they bring older dates", async (t) => {
   const scope = Scope.of(t);
@@ -83,6 +83,34 @@ test("deletes whose tombstones have expired are followed, unless they take most 
   assert.deepEqual(await mirror.pass(0, "--allow-empty-source"), { ...UNCHANGED, deleted: 8 });
 });
 
+test("a failback over locks that never crossed", async (t) => {
+  const scope = Scope.of(t);
+  const [a, b] = await startSites(scope);
+  const mirror = new Mirror(scope, a, b);
+  const back = reversed(a, b);
+  for (const bucket of ["held", "retained", "rewritten"]) {
+    await setBucket(a, bucket, "[lock]");
+    await a.put(`${bucket}/file`, "x");
+  }
+  await mirror.pass();
+  await mirror.exits(0, "--promote");
+  for (const site of [a, b]) await site.put("rewritten/file", site.name);
+
+  await t.test("says that it lifts a legal hold", async () => {
+    await a.cli.run("versions", "lock", "held/file", "--hold");
+    assert.match(await back.exits(4), /held\/file.*a lock is lifted or shortened/);
+    assert.deepEqual((await back.lines(4)).filter(({ unlocks }) => unlocks).map(({ bucket }) => bucket), ["held"]);
+  });
+
+  for (const bucket of ["retained", "rewritten"]) {
+    await t.test(`changes nothing if a ${bucket} file is under compliance retention`, async () => {
+      await a.cli.run("versions", "lock", `${bucket}/file`, "--mode=compliance", "--for=1d");
+      assert.match(await back.exits(4, "--overwrite", "--bucket=held", `--bucket=${bucket}`), /compliance retention/);
+      assert.deepEqual((await a.json("bucket", "list")).filter(({ standby }) => standby), []);
+    });
+  }
+});
+
 test("another address of an S3 target is not taken for a rollback of the source", async (t) => {
   const scope = Scope.of(t);
   const [a, b] = await startSites(scope);
@@ -133,6 +161,20 @@ test("with MinIO, which gives no evidence", async (t) => {
     assert.match(await mirror.exits(1, "--allow-empty-source"), /--overwrite/);
     assert.deepEqual(await versions(site, "locked"), locked);
     assert.match(JSON.stringify(locked), /hold":true/);
+    assert.equal((await mirror.pass(0, "--overwrite")).deleted, 1);
+  });
+
+  await t.test("a loss that makes an older version current needs --overwrite", async () => {
+    const mirror = await createMirrored("versioned", { ObjectLockEnabledForBucket: true });
+    const object = { Bucket: "versioned", Key: "0" };
+    const middle = await s3.putObject({ ...object, Body: "middle" });
+    const newest = await s3.putObject({ ...object, Body: "newest" });
+    await mirror.pass();
+    await s3.deleteObject({ ...object, VersionId: middle.VersionId });
+    assert.equal((await mirror.pass()).deleted, 1);
+    await s3.deleteObject({ ...object, VersionId: newest.VersionId });
+    assert.match(await mirror.exits(1), /--overwrite/);
+    assert.equal((await site.object("GET", "versioned/0")).text, "newest");
     assert.equal((await mirror.pass(0, "--overwrite")).deleted, 1);
   });
 

@@ -58,11 +58,16 @@ test("a standby of 0.3.0 continues through the upgrade of both sites", async (t)
   assert.equal(await shared.countWorkingAt(b), 3);
 });
 
-test("a standby of 0.3.0 is promoted without a pass of the new mirror", async (t) => {
-  const { a, b, shared, mirror } = await startReleased(t);
+test("a standby of 0.3.0 that gives access needs --loosen-settings without a pass of the new mirror", async (t) => {
+  const { a, b, shared, released, mirror } = await startReleased(t);
+  await a.put("private/file", "x");
+  await released.pass();
   await a.stop();
   await upgrade(b);
-  await mirror.exits(0, "--promote");
+  assert.match(await mirror.exits(4, "--promote"), /bucket docs.*--loosen-settings/);
+  await mirror.exits(0, "--promote", "--bucket=private");
+  assert.equal(await anonymousStatus(b, FILE), 401);
+  await mirror.exits(0, "--promote", "--loosen-settings");
   assert.equal(await anonymousStatus(b, FILE), 200);
   assert.equal(await shared.countWorkingAt(b), 3);
 });

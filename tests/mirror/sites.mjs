@@ -56,16 +56,20 @@ export async function startSites(scope, executable = binary) {
   return [a, b];
 }
 
-/** Copies the data folder of a stopped site. The returned function restarts the site from that copy. */
+/** Copies the data folder of a stopped site. The returned function restarts the site from that copy, `withNewId` as a new cluster. */
 export async function snapshot(site) {
   const copy = `${site.folder}-${randomUUID()}`;
   await site.stop();
   cpSync(site.folder, copy, { recursive: true });
   await site.start();
-  return async () => {
+  return async ({ withNewId = false } = {}) => {
     await site.stop("SIGKILL");
     rmSync(site.folder, { recursive: true });
     renameSync(copy, site.folder);
+    if (withNewId) {
+      rmSync(join(site.folder, "registry"), { recursive: true });
+      writeFileSync(join(site.folder, "accept-stale"), "");
+    }
     await site.start();
   };
 }

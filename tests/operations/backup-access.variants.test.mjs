@@ -1,12 +1,17 @@
 // A restore takes withdrawals of access from later generations, also under another data key, but no rule that deletes.
+// After a rollback of the cluster, the operator names the generation whose credentials count.
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
+import { appendFileSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 
+import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
-import { Server } from "../harness/server.mjs";
-import { anonymousStatus, createSite, setBucket, startSites } from "../mirror/sites.mjs";
+import { assertFails, Server, USER_RULES } from "../harness/server.mjs";
+import { issuerReads } from "../mirror/accounts.mjs";
+import { anonymousStatus, createSite, setBucket, snapshot, startSites } from "../mirror/sites.mjs";
 
 test("a restored bucket is as private as in a later generation, without that one's expiry rule", async (t) => {
   const [source, target] = await startSites(Scope.of(t));
@@ -42,4 +47,59 @@ test("an issuer that a cluster with another data key has deleted is not restored
   const target = await Server.start(scope, "target", { secrets: successor.secrets });
   await target.cli.run("restore", "backup", `--generation=${generation}`);
   assert.deepEqual((await target.json("issuer", "list")).map(({ name }) => name), ["kept"]);
+});
+
+test("with a backup from after a rollback", async (t) => {
+  const scope = Scope.of(t);
+  const source = await createSite(scope, "source");
+  await source.start();
+  const file = "docs/users/ann/file";
+  const issuers = [new Issuer(), new Issuer()];
+  await Promise.all([setBucket(source, "docs", USER_RULES), setBucket(source, "disputed", USER_RULES), issuers[0].register(source.cli)]);
+  await source.put(file, "x");
+  const key = await source.json("key", "create", "app");
+  const first = (await source.json("backup", "backup")).generation;
+  const rollBack = await snapshot(source);
+  await Promise.all([issuers[1].register(source.cli), setBucket(source, "disputed", "public_read = true")]);
+  const good = (await source.json("backup", "backup")).generation;
+  await rollBack();
+  await source.cli.run("key", "revoke", key.id);
+  const backup = await source.cli.attempt("backup", "backup", "--json");
+  const reverted = JSON.parse(backup.stdout).generation;
+  const pathOf = (generation, name) => join(scope.folder, "backup/generations", generation, name);
+  const startNew = (name) => Server.start(scope, name, { secrets: source.secrets });
+  const target = await startNew("target");
+  const restore = ["restore", "backup", `--generation=${good}`];
+  const restored = await target.cli.attempt(...restore);
+
+  await t.test("that backup warns, and begins a new era", () => {
+    assert.match(backup.stderr, /went back in time or was replaced/);
+    assert.deepEqual([first, good, reverted].map((name) => JSON.parse(readFileSync(pathOf(name, "generation.json"))).lineage.era), [0, 0, 1]);
+  });
+
+  await t.test("an earlier generation restores objects, but no credentials", async () => {
+    assert.equal(restored.status, 0, restored.stderr);
+    assert.deepEqual(await issuerReads(target, file, issuers), [false, false]);
+    assert.match(restored.stderr, new RegExp(`${reverted}.*--credentials-from`));
+    assert.equal((await target.object("GET", file)).text, "x");
+  });
+
+  await t.test("a bucket from which both histories have withdrawn access gets none", async () => {
+    assert.doesNotMatch(await target.cli.run("bucket", "show", "disputed"), /public_read|allow/);
+    assert.match(restored.stderr, /bucket disputed gets no access settings/);
+  });
+
+  await t.test("--credentials-from restores them, with later removals", async () => {
+    assertFails(await target.cli.attempt(...restore, `--credentials-from=${first}`), /the restored generation, or a later/, 2);
+    await target.cli.run(...restore, `--credentials-from=${good}`);
+    assert.deepEqual(await issuerReads(target, file, issuers), [false, true]);
+    assert.equal((await target.object("GET", file, { token: key.token })).status, 401);
+  });
+
+  await t.test("--credentials-from takes a later generation, although the newest is damaged", async () => {
+    appendFileSync(pathOf(reverted, "settings.json"), "damage");
+    const site = await startNew("last");
+    await site.cli.run("restore", "backup", `--generation=${first}`, `--credentials-from=${good}`);
+    assert.deepEqual(await issuerReads(site, file, issuers), [false, true]);
+  });
 });
