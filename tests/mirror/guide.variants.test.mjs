@@ -113,6 +113,15 @@ for (const choice of ["newer", "older"]) {
   });
 }
 
+test("the first site's data key reaches the secrets file of each machine", async (t) => {
+  const operator = new Operator(t);
+  for (const site of ["a", "b"]) await operator.run(`holdfast init ${site} --host 127.0.0.1,127.0.0.2,127.0.0.3`);
+  const [shareKey] = guideFor({})("Set up the second site", "sh", "sh", "toml", "sh");
+  await operator.run(shareKey);
+  const dataKey = await operator.run("grep ^data-key a/secrets.toml");
+  assert.equal(await operator.run("grep -rh ^data-key b"), dataKey.repeat(4));
+});
+
 /** Follows "Set up the second site", up to the start of the service. */
 async function setUp(t, nodeCount) {
   const operator = new Operator(t);
