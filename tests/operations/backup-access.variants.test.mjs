@@ -27,6 +27,25 @@ test("a restored bucket is as private as in a later generation, without that one
   assert.equal((await target.object("GET", "docs/file")).text, "x");
 });
 
+for (const loosens of [false, true]) {
+  test(`a public bucket that a later generation has deleted returns ${loosens ? "public with --loosen-settings" : "private, with a warning"}`, async (t) => {
+    const [source, target] = await startSites(Scope.of(t));
+    await setBucket(source, "pub", "public_read = true");
+    for (const name of ["docs/file", "pub/file"]) await source.put(name, "x");
+    const { generation } = await source.json("backup", "backup");
+    await source.cli.run("rm", "pub/file");
+    await source.cli.run("bucket", "delete", "pub");
+    await source.cli.run("backup", "backup");
+
+    const flags = loosens ? ["--overwrite", "--loosen-settings"] : [];
+    const { status, stderr } = await target.cli.attempt("restore", "backup", `--generation=${generation}`, ...flags);
+    assert.equal(status, 0, stderr);
+    assert.equal(await anonymousStatus(target, "pub/file"), loosens ? 200 : 401);
+    assert.equal(/warning: .*bucket pub/.test(stderr), !loosens, stderr);
+    assert.equal((await target.object("GET", "pub/file")).text, "x");
+  });
+}
+
 test("an issuer that a cluster with another data key has deleted is not restored", async (t) => {
   const scope = Scope.of(t);
   const source = await createSite(scope, "source");
@@ -89,9 +108,11 @@ test("with a backup from after a rollback", async (t) => {
     assert.match(restored.stderr, /bucket disputed gets no access settings/);
   });
 
-  await t.test("--credentials-from restores them, with later removals", async () => {
+  await t.test("--credentials-from restores them, with later removals and a warning", async () => {
     assertFails(await target.cli.attempt(...restore, `--credentials-from=${first}`), /the restored generation, or a later/, 2);
-    await target.cli.run(...restore, `--credentials-from=${good}`);
+    const { status, stderr } = await target.cli.attempt(...restore, `--credentials-from=${good}`);
+    assert.equal(status, 0, stderr);
+    assert.match(stderr, new RegExp(`replaced after generation ${good} work again`));
     assert.deepEqual(await issuerReads(target, file, issuers), [false, true]);
     assert.equal((await target.object("GET", file, { token: key.token })).status, 401);
   });

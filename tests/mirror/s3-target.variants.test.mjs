@@ -1,0 +1,47 @@
+// An S3 target keeps no writer out, so the mirror itself must spare the objects of others.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { Scope } from "../harness/scope.mjs";
+import { Store, secretOf } from "../s3/minio/stores.mjs";
+import { createSite, fill, Mirror, s3Side } from "./sites.mjs";
+
+test("with MinIO as the target", async (t) => {
+  const scope = Scope.of(t);
+  const minio = s3Side(scope, (await Store.startMinio(t)).url, "owner", secretOf("owner"));
+  const site = await createSite(scope, "source");
+  await site.start();
+  const read = (Bucket, Key) => minio.s3.getObject({ Bucket, Key }).then(({ Body }) => Body.transformToString(), ({ name }) => name);
+
+  await t.test("a follower neither overwrites nor deletes after a promotion", async () => {
+    const mirror = new Mirror(scope, site, minio, "--bucket=moved");
+    await fill(site, "moved/", 4);
+    await mirror.pass();
+    const follower = await mirror.follow();
+    await site.put("moved/last", "x");
+    await follower.until("it has caught up", async () => (await read("moved", "last")) === "x" && (await follower.metric("lag_seconds", "moved")) === 0);
+
+    await mirror.exits(0, "--promote");
+    for (const Key of ["1", "2"]) await minio.s3.putObject({ Bucket: "moved", Key, Body: "own" });
+    await Promise.all([site.put("moved/1", "stale"), site.object("DELETE", "moved/2")]);
+    assert.equal(await follower.ended(), 4, follower.stderr);
+    assert.deepEqual([await read("moved", "1"), await read("moved", "2")], ["own", "own"]);
+    assert.match(follower.stderr, /bucket moved was promoted/);
+  });
+
+  await t.test("another writer's object is held until --overwrite, and copying goes on", async () => {
+    const buckets = ["shared", "other"];
+    const mirror = new Mirror(scope, site, minio, ...buckets.map((bucket) => `--bucket=${bucket}`));
+    for (const bucket of buckets) await fill(site, `${bucket}/`, 4);
+    await mirror.pass();
+    await minio.s3.putObject({ Bucket: "shared", Key: "stray", Body: "own" });
+    for (const bucket of buckets) await site.put(`${bucket}/1`, "new");
+
+    assert.match(await mirror.exits(1), /not the mirror's copies.*--overwrite/);
+    assert.equal(await read("shared", "stray"), "own");
+    for (const bucket of buckets) assert.equal(await read(bucket, "1"), "new");
+    await mirror.pass(0, "--overwrite");
+    assert.equal(await read("shared", "stray"), "NoSuchKey");
+  });
+});
