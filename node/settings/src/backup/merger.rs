@@ -144,6 +144,10 @@ impl Merger<'_> {
                 self.record_absence(entry);
                 entry.here.as_ref().map(|_| Item { restored: true, ..entry.item() })
             }
+            (Winner::Both, Some(_)) if entry.here_side != entry.there_side => {
+                let skipped = "one site has versioning or Object Lock, which cannot be turned off".to_owned();
+                Some(Item { kept: true, skipped, ..entry.item() })
+            }
             (Winner::Both, Some(_)) => {
                 self.base.on_crossed(entry.id.clone(), entry.there_side, None);
                 Some(Item { changes: Vec::new(), ..entry.item() })
@@ -197,7 +201,10 @@ impl Merger<'_> {
             self.base.on_crossed(entry.id.clone(), entry.there_side, stored_as);
             self.document.removed.remove(&entry.id);
         }
-        let kept = entry.disables && disable(&mut new);
+        if entry.disables {
+            disable(&mut new);
+        }
+        let kept = side_of(&new) != entry.there_side;
         let changes = K::changes(entry.here.as_ref(), &new);
         K::table(self.document).insert(entry.name.clone(), new);
         Ok(Item { restored: true, kept, changes, ..entry.item() })

@@ -114,8 +114,11 @@ impl Export {
                 false => base.epoch == 0,
             };
             // Deleting the bucket here has withdrawn whatever access it gave, so only the operator may bring that back.
-            let is_withdrawn =
-                base.entries.contains_key(&id) && self.buckets.get(name).is_some_and(gives_access);
+            let was_set = base
+                .entries
+                .get(&id)
+                .is_some_and(|agreed| agreed.digests.first().copied() != side_of(&default).digest());
+            let is_withdrawn = was_set && self.buckets.get(name).is_some_and(gives_access);
             let is_unset = is_new && !is_withdrawn && document.buckets.get(name) == Some(&default);
             base.on_crossed(id, if is_unset { side_of(&default) } else { Side::Unknown }, None);
         }
