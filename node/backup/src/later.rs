@@ -69,6 +69,7 @@ impl Chosen {
         let settings = Settings::parse(&archive.settings()?)?;
         let mut chosen = Self { settings, credentials_from: None, doubt: None, newest: BTreeMap::new() };
         let own_era = archive.summary().lineage.as_ref().map_or(0, |lineage| lineage.era);
+        let has_era = archive.summary().lineage.is_some();
         let mut era = own_era;
         let mut is_settled = trusted == Some(archive.name());
         for later in archive.later()? {
@@ -85,18 +86,35 @@ impl Chosen {
             } else {
                 History::Foreign
             };
+            let has_credentials = !(settings.keys.is_empty() && settings.issuers.is_empty());
+            // Deleting a bucket withdraws all access to it. Without an era, an empty generation may be of a new cluster.
+            if later.is_whole
+                && history == History::Same
+                && (has_credentials || later.era.is_some() && has_era)
+            {
+                for (name, own) in &chosen.settings.buckets {
+                    let deleted =
+                        serde_json::json!({ "config": "", "created_unix_ms": own["created_unix_ms"] });
+                    settings.buckets.entry(name).or_insert(deleted);
+                }
+            }
             for (name, bucket) in std::mem::take(&mut settings.buckets) {
                 chosen.newest.insert((name, history), Newest { generation: later.name.clone(), bucket });
             }
             if !later.is_whole {
                 continue;
             }
+            if chosen.credentials_from.is_none()
+                || has_credentials && history != History::Foreign && !is_settled
+            {
+                chosen.credentials_from = Some(later.name.clone());
+            }
             if history == History::Foreign || is_settled {
                 chosen.settings.take_removals(&settings);
             } else {
                 if history == History::Same {
                     chosen.doubt = None;
-                } else if !(settings.keys.is_empty() && settings.issuers.is_empty()) {
+                } else if has_credentials {
                     chosen.doubt.get_or_insert(format!(
                         "the cluster went back in time or was replaced before generation {}",
                         later.name
@@ -105,7 +123,6 @@ impl Chosen {
                 chosen.settings.take_credentials(settings);
                 is_settled = trusted == Some(&later.name);
             }
-            chosen.credentials_from = Some(later.name);
         }
         if trusted.is_some() && !is_settled {
             return Err(Error::Usage("--credentials-from takes the restored generation, or a later, intact one of the whole cluster".to_owned()));

@@ -163,6 +163,11 @@ impl<'a> Importer<'a> {
                  generation that has the right ones with --credentials-from"
             ));
         }
+        if let Some(name) = &asked.credentials_from {
+            observer.on_warning(&format!(
+                "users that were disabled and secrets that were replaced after generation {name} work again"
+            ));
+        }
         if !asked.loosen_settings {
             let own = client.buckets().await?;
             let is_missing = |name: &str| {
