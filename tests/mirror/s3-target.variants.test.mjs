@@ -35,13 +35,14 @@ test("with MinIO as the target", async (t) => {
     const mirror = new Mirror(scope, site, minio, ...buckets.map((bucket) => `--bucket=${bucket}`));
     for (const bucket of buckets) await fill(site, `${bucket}/`, 4);
     await mirror.pass();
-    await minio.s3.putObject({ Bucket: "shared", Key: "stray", Body: "own" });
+    for (const Key of ["stray", "2"]) await minio.s3.putObject({ Bucket: "shared", Key, Body: "own" });
     for (const bucket of buckets) await site.put(`${bucket}/1`, "new");
 
     assert.match(await mirror.exits(1), /not the mirror's copies.*--overwrite/);
-    assert.equal(await read("shared", "stray"), "own");
+    for (const key of ["stray", "2"]) assert.equal(await read("shared", key), "own");
     for (const bucket of buckets) assert.equal(await read(bucket, "1"), "new");
     await mirror.pass(0, "--overwrite");
     assert.equal(await read("shared", "stray"), "NoSuchKey");
+    assert.equal(await read("shared", "2"), await (await site.object("GET", "shared/2")).text());
   });
 });

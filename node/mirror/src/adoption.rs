@@ -17,7 +17,7 @@ use crate::ledger::{Filled, Held, Holds, Horizon, Ledger, Past, Standing};
 use crate::mark::{continues, next_history};
 use crate::progress::{Progress, went_back};
 use crate::run::{Pair, Run, configs_in};
-use crate::settings::Settings;
+use crate::settings::{Saved, Settings};
 use crate::takeover::Takeover;
 
 const BUCKETS_AT_ONCE: usize = 16;
@@ -36,6 +36,8 @@ pub(crate) struct Adoption<'a> {
 struct Candidate {
     pair: Pair,
     is_standby: bool,
+    /// The bucket is the target's own, or the standby of a source that this one has not replaced.
+    is_unrelated: bool,
     obstacle: Option<Obstacle>,
     /// What the target has recorded about this source.
     past: Option<Past>,
@@ -60,17 +62,20 @@ impl Adoption<'_> {
         let examined = Vec::from_iter(pairs.iter().map(|pair| self.examine(pair).boxed()));
         let mut candidates: Vec<_> =
             stream::iter(examined).buffered(BUCKETS_AT_ONCE).boxed().try_collect().await?;
-        let is_established =
-            options.buckets.is_empty() && self.sources.values().any(|id| *id == self.run.source_id());
-        let is_left_out = |candidate: &mut Candidate| {
-            let is_new = !self.sources.contains_key(&candidate.pair.to);
-            is_established && is_new && candidate.obstacle.is_some() && !options.overwrite
-        };
-        let left_out = Vec::from_iter(candidates.extract_if(.., is_left_out).map(|candidate| candidate.pair));
-        for Pair { to, .. } in &left_out {
+        let leaves_out = options.buckets.is_empty() && self.is_established() && !options.overwrite;
+        let is_left_out =
+            |candidate: &mut Candidate| leaves_out && candidate.is_unrelated && candidate.obstacle.is_some();
+        let mut left_out = Vec::new();
+        for candidate in Vec::from_iter(candidates.extract_if(.., is_left_out)) {
+            // The next run may have --overwrite for another bucket's sake, and takes this one too.
+            if !(options.follows || options.dry_run) {
+                self.preview(&candidate).await?.compare(Mode::Review).await?;
+            }
+            let to = &candidate.pair.to;
             observer.on_failure(&format!(
                 "bucket {to} has objects of its own at the target, and is left out: --bucket {to} shows them, and --overwrite discards them"
             ));
+            left_out.push(candidate.pair);
         }
         let changes = self.changes(&candidates);
         self.review(&candidates, &changes).await?;
@@ -143,7 +148,13 @@ impl Adoption<'_> {
             let examined = takeover.insert(Takeover::examine(run, pair, &self.own, past.clone()).await?);
             obstacle = obstacle.or(examined.is_failback.then_some(Obstacle::Taken("was the primary")));
         }
-        Ok(Candidate { pair: pair.clone(), is_standby, obstacle, past, takeover })
+        let is_unrelated = match recorded {
+            Some(id) => {
+                !is_standby && !id.is_empty() && !Saved::read(&*run.target, id).await?.is_replaced_in(run)
+            }
+            None => true,
+        };
+        Ok(Candidate { pair: pair.clone(), is_standby, is_unrelated, obstacle, past, takeover })
     }
 
     /// The requests that make the new standbys. There is at least one, which also merges the settings.
@@ -222,13 +233,18 @@ impl Adoption<'_> {
         Some(Kind::Conflict.because(why))
     }
 
-    /// The sources that the new standbys have followed so far.
+    /// Whether the target has standbys of this source already.
+    fn is_established(&self) -> bool {
+        self.sources.values().any(|id| *id == self.run.source_id())
+    }
+
+    /// The sources that this one replaces. One that is established only takes single buckets from others.
     fn former_sources(&self, change: &MirrorChange) -> BTreeSet<&str> {
         change
             .buckets
             .iter()
             .filter_map(|name| Some(self.sources.get(name)?.as_str()))
-            .filter(|id| !id.is_empty())
+            .filter(|id| !id.is_empty() && !self.is_established())
             .collect()
     }
 
@@ -336,7 +352,10 @@ impl Adoption<'_> {
         if former_unix_ms.is_some() {
             ledger.update(|standing: &mut Standing| standing.former_unix_ms = former_unix_ms).await?;
         }
-        ledger.write(&Horizon { config: self.settled_config(candidate), ..Horizon::default() }).await?;
+        let began_empty = !candidate.is_standby && candidate.obstacle.is_none();
+        ledger
+            .write(&Horizon { began_empty, config: self.settled_config(candidate), ..Horizon::default() })
+            .await?;
         let old: Holds = ledger.read().await?;
         // A standby's held deletes stay until a comparison has replaced them.
         let first_page = if candidate.is_standby { old.held.start } else { old.held.end };

@@ -47,6 +47,11 @@ impl Error {
         ))
     }
 
+    pub(crate) fn promoted(bucket: &str) -> Self {
+        Kind::Conflict
+            .because(format!("bucket {bucket} was promoted or deleted at the target, so the mirror ends"))
+    }
+
     pub(crate) fn about(self, what: impl fmt::Display) -> Self {
         self.kind.because(format!("{what}: {}", self.message))
     }

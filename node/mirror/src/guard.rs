@@ -12,7 +12,7 @@ use node_settings::bucket_config::parse_bucket_config;
 use parking_lot::Mutex;
 
 use crate::error::{Error, Result};
-use crate::item::Item;
+use crate::item::{Item, ORIGIN};
 use crate::ledger::{Held, Holds, Ledger, PAGE_ENTRIES_MAX};
 use crate::progress::Progress;
 use crate::run::{Pair, Run, unix_ms};
@@ -87,6 +87,7 @@ impl Guard {
                     .iter()
                     .any(|item| item.id == old.id && item.likeness(old) == Likeness::Other),
             };
+            let trace = trace.filter(|_| !is_stray(old));
             let evidence =
                 trace.map_or(Evidence::Missing, |trace| trace.evidence(doomed, progress.synced(key, &trace)));
             if evidence == Evidence::Contradicted && !self.overwrites {
@@ -100,7 +101,7 @@ impl Guard {
             }
             let loss = match loss {
                 Loss::Removal if is_pruned => Loss::Pruning,
-                Loss::Removal if sides.goes_back_from(old) => Loss::GraveRemoval,
+                Loss::Removal if is_stray(old) || sides.goes_back_from(old) => Loss::GraveRemoval,
                 loss => loss,
             };
             let losses = Losses::of(loss, evidence == Evidence::Proven);
@@ -126,7 +127,9 @@ impl Guard {
             Effect::Removes { old } => (removal(old), old),
             Effect::Overwrites { old, new } if new.is_marker() => (removal(old), old),
             Effect::Overwrites { old, new }
-                if new.modified_unix_ms < old.modified_unix_ms || self.state.lock().is_recreated() =>
+                if new.modified_unix_ms < old.modified_unix_ms
+                    || is_stray(old)
+                    || self.state.lock().is_recreated() =>
             {
                 (Loss::Reversal, old)
             }
@@ -283,7 +286,7 @@ impl Guard {
             ),
             Hold::Grave => (
                 format!(
-                    "{} of them are locked or newer than the source's, which may have been replaced or gone back in time",
+                    "{} of them are locked, are not the mirror's copies, or are newer than the source's, which may have been replaced or gone back in time",
                     losses.grave
                 ),
                 "--overwrite".to_owned(),
@@ -321,6 +324,11 @@ impl State {
     fn is_recreated(&self) -> bool {
         self.stored.created.as_ref().zip(self.created.as_ref()).is_some_and(|(before, now)| before != now)
     }
+}
+
+/// Nothing keeps other writers out of an S3 target, and the source knows nothing of their objects.
+fn is_stray(item: &Item) -> bool {
+    item.head.headers.get(ORIGIN).is_some_and(String::is_empty)
 }
 
 pub(crate) fn weakens_lock(old: &Item, new: &Item) -> bool {

@@ -141,9 +141,12 @@ impl Syncer {
         if mode == Mode::Review {
             return Ok(self.take(attempt, steps, versions).await?.then_some(done));
         }
+        let is_dry_run = self.run.options.dry_run;
+        if !is_dry_run {
+            self.progress.check_fence().await?;
+        }
         let weighed = self.guard.weigh(key, sides, steps, &self.progress).await?;
         let (harmless, guarded) = steps.split_at(weighed.guarded_from);
-        let is_dry_run = self.run.options.dry_run;
         // The second comparison of a dry run meets them again.
         let were_shown = is_dry_run && mode != Mode::Copy;
         if !were_shown && !self.take(attempt, harmless, versions).await? {
@@ -219,6 +222,8 @@ impl Syncer {
 
     async fn copy(&self, key: &str, item: &Item, place: Place<'_>) -> Result<Option<Item>> {
         let _memory = self.run.admit(item.size).await;
+        // That wait may have been long.
+        self.progress.check_fence().await?;
         let (item, body) = match item.is_marker() {
             true => (item.clone(), stream::empty().boxed()),
             false => self.run.source.read((&self.pair.from, key), item).await.map_err(Error::at_source)?,

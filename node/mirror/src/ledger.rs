@@ -57,6 +57,8 @@ pub(crate) struct Horizon {
     /// By the source's clock. `None`: there was no such moment.
     pub(crate) unix_ms: Option<u64>,
     pub(crate) crossed: Crossed,
+    /// The bucket was empty when it became a standby, so the mark has covered every copy in it.
+    pub(crate) began_empty: bool,
     /// Settings of the source's bucket before which every delete has crossed or is recorded as held.
     pub(crate) config: Option<String>,
 }

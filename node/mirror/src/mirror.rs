@@ -15,7 +15,7 @@ use crate::bucket::{Bucket, UNNOTICED_MS_MAX};
 use crate::error::{Error, Kind, Result};
 use crate::report::{Counts, Observer};
 use crate::run::{Options, Pair, Run};
-use crate::scope::{sources, wanted_pairs};
+use crate::scope::{BUCKETS_MAX, sources, wanted_pairs};
 use crate::settings::Settings;
 use crate::store::Store;
 
@@ -213,13 +213,20 @@ impl Mirror {
     async fn check_standbys(&self) -> Result<()> {
         let pairs = self.pairs();
         let sources = sources(&self.run, &pairs).await?;
-        match pairs.iter().find(|pair| sources.get(&pair.to) != Some(&self.run.source_of(pair))) {
-            Some(pair) => Err(Kind::Conflict.because(format!(
-                "bucket {} was promoted or deleted at the target, so the mirror ends",
+        let Some(pair) = pairs.iter().find(|pair| sources.get(&pair.to) != Some(&self.run.source_of(pair)))
+        else {
+            return Ok(());
+        };
+        if !sources.contains_key(&pair.to)
+            && self.run.options.buckets.is_empty()
+            && !wanted_pairs(&self.run, false).await?.contains(pair)
+        {
+            return Err(Kind::Outdated.because(format!(
+                "bucket {} was deleted at both sites, so the mirror begins again without it",
                 pair.to
-            ))),
-            None => Ok(()),
+            )));
         }
+        Err(Error::promoted(&pair.to))
     }
 
     async fn add_buckets(&self) -> Result<()> {
@@ -236,6 +243,11 @@ impl Mirror {
         pairs.retain(|pair| !known.contains(pair));
         if pairs.is_empty() {
             return Ok(Default::default());
+        }
+        if known.len() + pairs.len() > BUCKETS_MAX {
+            return Err(
+                Kind::Outdated.because("the mirror begins again, without the buckets that were deleted")
+            );
         }
         let sources = sources(&self.run, &pairs).await?;
         Adoption { run: &self.run, settings: &self.settings, own, sources }.adopt(&pairs).boxed().await

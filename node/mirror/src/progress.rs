@@ -13,6 +13,7 @@ use crate::error::{Error, Kind, Result};
 use crate::ledger::{Horizon, Ledger, Past, Standing, write_id};
 use crate::mark::continues;
 use crate::run::{Answer, Pair, Run};
+use crate::scope::sources;
 use crate::settings::{Settings, widens};
 use crate::sharing::partition_of;
 
@@ -27,6 +28,8 @@ pub(crate) struct Progress {
     state: Mutex<State>,
     /// When the last check of the mark began.
     confirmed_at: tokio::sync::Mutex<Instant>,
+    /// When the last check of an S3 target's marker began.
+    fenced_at: tokio::sync::Mutex<Instant>,
     /// Held while the standing is written.
     saving: tokio::sync::Mutex<()>,
     /// Held while the horizon is written, and taken before `saving`.
@@ -84,6 +87,7 @@ impl Progress {
             reader: past.standing.reader,
             state: state.into(),
             confirmed_at: Instant::now().into(),
+            fenced_at: Instant::now().into(),
             saving: Default::default(),
             moving: Default::default(),
         }
@@ -98,6 +102,24 @@ impl Progress {
             let began = Instant::now();
             self.ask(0).await?;
             *confirmed_at = began;
+        }
+        Ok(())
+    }
+
+    /// Errors if an S3 target was promoted. A cluster refuses a mirror's writes by itself. Concurrent calls share a request.
+    pub(crate) async fn check_fence(&self) -> Result<()> {
+        if self.run.target.is_cluster() {
+            return Ok(());
+        }
+        let called = Instant::now();
+        let mut fenced_at = self.fenced_at.lock().await;
+        if *fenced_at <= called {
+            let began = Instant::now();
+            let sources = sources(&self.run, std::slice::from_ref(&self.pair)).await?;
+            if sources.get(&self.pair.to) != Some(&self.run.source_of(&self.pair)) {
+                return Err(Error::promoted(&self.pair.to));
+            }
+            *fenced_at = began;
         }
         Ok(())
     }
@@ -119,10 +141,11 @@ impl Progress {
 
     /// How a key's latest change relates to the horizon.
     pub(crate) fn synced(&self, key: &str, trace: &Trace) -> Option<Synced> {
-        let horizon = &self.state.lock().horizon;
+        let State { horizon, mark, .. } = &*self.state.lock();
         let partition = partition_of(&self.pair.from, key);
         let has_latest = trace.latest.is_some_and(|latest| horizon.crossed.covers(partition, latest.version));
-        Some(Synced { unix_ms: horizon.unix_ms?, has_latest })
+        let unix_ms = horizon.unix_ms.or((horizon.began_empty && *mark > 0).then_some(0))?;
+        Some(Synced { unix_ms, has_latest })
     }
 
     /// Whether a new horizon would differ in more than its time.
@@ -165,7 +188,12 @@ impl Progress {
         let unix_ms = Some(self.ask(0).await?.unix_ms);
         self.follow_config().await?;
         let state = self.state.lock();
-        let horizon = Horizon { unix_ms, crossed: state.seen.clone(), config: state.config.clone() };
+        let horizon = Horizon {
+            unix_ms,
+            crossed: state.seen.clone(),
+            config: state.config.clone(),
+            began_empty: state.horizon.began_empty,
+        };
         Ok(Sample { horizon, config_changes: state.config_changes })
     }
 
@@ -237,6 +265,7 @@ impl Progress {
 
     /// Errors if the target has lost what this run has stored, or another mirror of the bucket has found a reason to stop.
     pub(crate) async fn check_standing(&self) -> Result<()> {
+        self.check_fence().await?;
         let saves = self.state.lock().saves;
         let mark = self.state.lock().mark;
         let stored: Standing = self.ledger().read().await?;

@@ -33,8 +33,9 @@ pub enum HeldDeletes {
 pub struct Promotion<'a> {
     pub target: &'a dyn Store,
     pub observer: &'a dyn Observer,
-    /// Empty: all standbys.
+    /// Empty: all standbys of the source at `source_address`, or of every source if none has that address.
     pub buckets: Vec<String>,
+    pub source_address: &'a str,
     pub dry_run: bool,
     pub prefer: Prefer,
     pub discard_target_changes: bool,
@@ -81,13 +82,40 @@ impl Promotion<'_> {
         if sources.is_empty() {
             return Err(Kind::Invalid.because("the target has no standby bucket"));
         }
+        let meant =
+            if self.buckets.is_empty() { self.meant_sources(&sources).await? } else { BTreeSet::new() };
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (name, source) in
             sources.into_iter().filter(|(name, source)| names.contains(name) && !source.is_empty())
         {
-            groups.entry(source).or_default().push(name);
+            if meant.is_empty() || meant.contains(&source) {
+                groups.entry(source).or_default().push(name);
+            } else {
+                self.observer.on_notice(&format!(
+                    "bucket {name} mirrors another source, and stays a standby: --bucket {name} promotes it"
+                ));
+            }
         }
         Ok(groups)
+    }
+
+    /// The sources at the given address. Those of promoted buckets count too, so that repeating the command promotes no other.
+    async fn meant_sources(&self, sources: &BTreeMap<String, String>) -> Result<BTreeSet<String>> {
+        let mut all = BTreeSet::new();
+        for (bucket, id) in sources {
+            all.insert(if id.is_empty() {
+                self.ledger(bucket).read::<Standing>().await?.source
+            } else {
+                id.clone()
+            });
+        }
+        let mut meant = BTreeSet::new();
+        for id in all {
+            if Saved::read(self.target, &id).await?.is_from(self.source_address) {
+                meant.insert(id);
+            }
+        }
+        Ok(meant)
     }
 
     /// Adds one source's buckets to `planned`, and answers the request that promotes them.
@@ -130,6 +158,9 @@ impl Promotion<'_> {
                 item.name
             ));
         }
+        settings.warnings.extend(saved.successor.map(|_| {
+            format!("another cluster has replaced the source of {}, so no keys, users or issuers are taken from it", buckets.join(", "))
+        }));
         settings.warnings.extend(self.outdated_drills(&source, &configs).await?);
         for bucket in &buckets {
             let ledger = self.ledger(bucket);

@@ -3,13 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::TryStreamExt as _;
+
 use crate::error::{Error, Kind, Result};
 use crate::ledger::{Filled, Ledger, Standing};
 use crate::run::{Pair, Run};
 use crate::settings::Saved;
 
 /// Each takes a stream of one connection.
-const BUCKETS_MAX: usize = 200;
+pub(crate) const BUCKETS_MAX: usize = 200;
 
 /// `is_start`: also search the target, which a running mirror need not repeat.
 pub(crate) async fn wanted_pairs(run: &Run, is_start: bool) -> Result<Vec<Pair>> {
@@ -24,7 +26,16 @@ pub(crate) async fn wanted_pairs(run: &Run, is_start: bool) -> Result<Vec<Pair>>
         let searches = is_start && (pairs.is_empty() || pairs.iter().any(|pair| is_missing(pair, &names)));
         if searches && run.source.is_cluster() && run.target.is_cluster() {
             let gone = gone_at_source(run, &names, &sources).await?;
-            names.extend(gone);
+            let is_crowded = names.len() + gone.len() > BUCKETS_MAX;
+            for bucket in gone {
+                // The emptied standby of a deleted bucket has nothing left to follow.
+                let may_be_spent = is_crowded && sources.get(&bucket) == Some(&run.source_id());
+                if !may_be_spent
+                    || run.target.list(&bucket).try_next().await.map_err(Error::at_target)?.is_some()
+                {
+                    names.insert(bucket);
+                }
+            }
         }
         if let Some(pair) = pairs.iter().find(|pair| is_missing(pair, &names)) {
             return Err(Kind::Invalid.because(format!("the source has no bucket {}", pair.from)));
@@ -55,11 +66,7 @@ async fn gone_at_source(
     for id in BTreeSet::from_iter(sources.values()) {
         // Restored data folders have a new id.
         let is_cluster = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let shares_bucket = names.iter().any(|name| sources.get(name) == Some(id));
-        if is_cluster
-            && !own_ids.contains(id)
-            && (shares_bucket || Saved::read(&*run.target, id).await?.is_replaced_in(run))
-        {
+        if is_cluster && !own_ids.contains(id) && Saved::read(&*run.target, id).await?.is_replaced_in(run) {
             own_ids.insert(id.clone());
         }
     }

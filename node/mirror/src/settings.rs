@@ -102,7 +102,7 @@ impl Settings {
     ) -> Result<ImportedSettings> {
         let (saved, answer) = self.read().await?;
         let compared_json = match former {
-            _ if saved.is_later_than(&answer) => saved.json,
+            _ if saved.is_later_than(&answer) => saved.json.clone(),
             Some(former) if self.run.source.is_cluster() => {
                 Saved::read(&*self.run.target, former).await?.json
             }
@@ -111,7 +111,7 @@ impl Settings {
         let request = ImportSettingsRequest {
             dry_run: true,
             compared_json,
-            ..self.request(MirrorChange { accepts_rollback: true, ..change }, &answer)
+            ..self.request(MirrorChange { accepts_rollback: true, ..change }, &saved, &answer)
         };
         self.import(request).await
     }
@@ -136,16 +136,13 @@ impl Settings {
             }
             // Here the merge comes first. Only a low mark tells the target to give up its base.
             let raise_to = next_history(answer.mark, saved.mark);
-            if answer.mark > saved.mark {
-                answer.mark = 0;
-            }
-            let done = self.import(self.request(change, &answer)).await?;
+            let done = self.import(self.request(change, &saved, &answer)).await?;
             let jump = MarkRequest { raise_to, ..Default::default() };
             self.save(&saved, &self.run.ask_source(jump).await?).await?;
             return Ok(done);
         }
         let is_saved = saved.successor.is_none()
-            && saved.address == address_of(&self.run)
+            && saved.address == hash_of(&self.run.options.source_address)
             && saved.version == answer.survey.settings.version;
         if is_saved && saved.mark > 0 {
             answer.mark = saved.mark;
@@ -159,7 +156,7 @@ impl Settings {
             }
             self.save(&saved, &answer).await?;
         }
-        let done = self.import(self.request(change, &answer)).await?;
+        let done = self.import(self.request(change, &saved, &answer)).await?;
         self.crossed.lock().clone_from(&answer.survey.settings.version);
         Ok(done)
     }
@@ -206,7 +203,7 @@ impl Settings {
         let metadata = BTreeMap::from([
             ("version".to_owned(), settings.version.clone()),
             ("reader".to_owned(), self.run.target_id()),
-            ("address".to_owned(), address_of(&self.run)),
+            ("address".to_owned(), hash_of(&self.run.options.source_address)),
             ("mark".to_owned(), answer.mark.to_string()),
         ]);
         let note = Note { body: settings.json.clone().into(), metadata, condition: old.unchanged };
@@ -217,12 +214,14 @@ impl Settings {
             .map_err(Error::at_target)
     }
 
-    fn request(&self, change: MirrorChange, answer: &Answer) -> ImportSettingsRequest {
+    fn request(&self, change: MirrorChange, saved: &Saved, answer: &Answer) -> ImportSettingsRequest {
+        // Nodes compare marks only by size, and the mark of another history may be the higher one.
+        let is_other_history = answer.mark > saved.mark && saved.is_later_than(answer);
         let change = MirrorChange {
             prefer: self.run.options.prefer.into(),
             discards_own: self.run.options.discard_target_changes,
             base: answer.survey.settings.base.clone(),
-            mark: Some(answer.mark),
+            mark: Some(if is_other_history { 0 } else { answer.mark }),
             ..change
         };
         ImportSettingsRequest {
@@ -258,8 +257,11 @@ impl Saved {
 
     /// Whether this run's source stands in the place of the one that these settings are from.
     pub(crate) fn is_replaced_in(&self, run: &Run) -> bool {
-        self.successor == Some(run.source_id())
-            || !run.options.source_address.is_empty() && self.address == address_of(run)
+        self.successor == Some(run.source_id()) || self.is_from(&run.options.source_address)
+    }
+
+    pub(crate) fn is_from(&self, address: &str) -> bool {
+        !address.is_empty() && self.address == hash_of(address)
     }
 
     pub(crate) fn exists(&self) -> bool {
@@ -278,8 +280,8 @@ pub(crate) fn widens(old: &str, new: &str) -> bool {
     loosens(&old, &BucketPolicy { undo: old.undo.clone(), ..new })
 }
 
-fn address_of(run: &Run) -> String {
-    blake3::hash(run.options.source_address.as_bytes()).to_hex()[..16].to_owned()
+fn hash_of(address: &str) -> String {
+    blake3::hash(address.as_bytes()).to_hex()[..16].to_owned()
 }
 
 /// `source` may have a bucket's name behind a space.

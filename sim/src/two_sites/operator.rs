@@ -279,6 +279,7 @@ impl History {
             target: &*store(&self.sites[1]),
             observer: &Printer::default(),
             buckets,
+            source_address: "",
             dry_run: false,
             prefer: Prefer::Neither,
             discard_target_changes: false,

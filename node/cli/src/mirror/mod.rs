@@ -250,6 +250,7 @@ impl MirrorCommand {
         let promotion = Promotion {
             target: &*config.store(true, false)?,
             observer: &Shown { spinner: ProgressBar::hidden(), as_json: self.json },
+            source_address: &options.source_address,
             buckets: options.buckets.into_iter().map(|pair| pair.to).collect(),
             dry_run: self.dry_run,
             prefer: options.prefer,

@@ -152,13 +152,14 @@ impl Store for S3 {
         for bucket in if request.dry_run { &[][..] } else { &change.buckets } {
             let call = |method| self.endpoint.call(method, (bucket, STATE_KEY));
             if change.promote {
+                // First, since it is what stops a running mirror.
+                call(Method::Delete).send().await?;
                 let prefix = note_key("");
                 let notes: Vec<_> =
                     list::list(&self.endpoint, (bucket, &prefix), false, 1000).try_collect().await?;
                 for (key, _) in notes.iter().filter(|(key, _)| is_reserved(key)) {
                     self.endpoint.call(Method::Delete, (bucket, key)).send().await?;
                 }
-                call(Method::Delete).send().await?;
                 continue;
             }
             call(Method::Put).body(change.source.clone()).send().await?;
