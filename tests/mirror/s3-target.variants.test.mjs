@@ -43,6 +43,6 @@ test("with MinIO as the target", async (t) => {
     for (const bucket of buckets) assert.equal(await read(bucket, "1"), "new");
     await mirror.pass(0, "--overwrite");
     assert.equal(await read("shared", "stray"), "NoSuchKey");
-    assert.equal(await read("shared", "2"), await (await site.object("GET", "shared/2")).text());
+    assert.equal(await read("shared", "2"), "2");
   });
 });
