@@ -14,6 +14,7 @@ export const [OK, FORBIDDEN, UNAUTHENTICATED] = ["grpc 0", "grpc 7", "grpc 16"];
 const IF_VERSION = 3;
 /** What an RPC needs beyond the common fields. */
 const FIELDS = {
+  "Access/ExportSettings": { reader: "0".repeat(16) },
   "Access/Sign": { verbs: "read", expires_in_s: 3600 },
   "Chunks/Begin": { size: 2 * MIB },
   "Chunks/Write": { body: "x" },
