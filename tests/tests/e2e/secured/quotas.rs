@@ -159,7 +159,14 @@ fn unfinished_uploads_count_over_restarts_until_an_operator_aborts_them() {
         cli(&bed, &["upload", "abort", "b", "--id", listed[0]["id"].as_str().unwrap()]);
         assert_eq!(alice.usage("b", FOLDER).await.unwrap().upload_bytes, 3 << 20);
         cli(&bed, &["upload", "abort", "b", "--all"]);
-        until("the files are gone", PATIENCE, || async { upload_files(&bed) == 0 }).await;
+        // An abort needs a quorum. A replica that is still reconnecting keeps its chunks until they expire.
+        for upload in listed.as_array().unwrap() {
+            let file = format!("uploads/{}", upload["id"].as_str().unwrap());
+            until("a majority has removed the file", PATIENCE, || async {
+                bed.cluster.nodes.iter().filter(|node| node.options().data.join(&file).exists()).count() <= 1
+            })
+            .await;
+        }
         put(&alice, "large", 4 * MIB).await.unwrap();
     });
 }
