@@ -31,7 +31,7 @@ impl SimClient {
         self.another("streaming", self.endpoints.to_vec(), Arc::new(Streaming(self.net.clone())))
     }
 
-    /// The same program, talking to another cluster. Its plain HTTP requests have no token.
+    /// A copy of this client for the cluster of `nodes`. Its plain HTTP requests have no token.
     pub(crate) fn at(&self, nodes: &[String]) -> Self {
         Self {
             endpoints: Arc::new(nodes.iter().map(|node| address(node)).collect()),

@@ -200,7 +200,7 @@ fn add_workload(plan: &mut Plan, family: Family, mut random: Random) {
             plan.limits = 0;
             plan.reserve = 0;
             plan.without = Phase::ALL.into();
-            // It is also the tombstones' expiry.
+            // Tombstones expire after the same time as uploads.
             plan.upload_expiry_ms = random.pick(&[2_000, 86_400_000, 86_400_000]);
             add_calls(plan, Verb::TwoSites, two_sites::CALLS, 30, &[0], random);
         }
