@@ -108,3 +108,23 @@ test("a bucket whose deletion never crossed gets its settings again in the failb
   await mirror.pass(0, "--overwrite");
   for (const site of [a, b]) assert.equal(await site.cli.run("bucket", "show", "docs"), VERSIONED);
 });
+
+test("a snapshot from just before the last change that has crossed is noticed", async (t) => {
+  const { a, b, mirror } = await start(t);
+  await a.put(FILE, "x");
+  const link = await a.json("share", "create", FILE);
+  await mirror.pass();
+  const follower = await mirror.follow();
+  const caughtUp = () => follower.until("it has caught up", async () => (await follower.metric("lag_seconds", "docs")) === 0);
+  await caughtUp();
+  const rollBack = await snapshot(a);
+  await caughtUp();
+  await a.cli.run("share", "revoke", "docs", link.id);
+  await follower.until("the revocation has crossed", async () => (await follower.metric("deleted_total", "docs")) > 0);
+  follower.kill("SIGKILL");
+  await rollBack();
+
+  assert.match(await mirror.exits(4), /went back in time/);
+  await mirror.exits(0, "--promote");
+  assert.notEqual((await b.request("GET", link.url.replace(a.url, ""), { token: null })).status, 200);
+});

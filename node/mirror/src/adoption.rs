@@ -13,7 +13,7 @@ use crate::bucket::Bucket;
 use crate::error::{Error, Kind, Result};
 use crate::guard::Guard;
 use crate::key::{Mode, Syncer};
-use crate::ledger::{Filled, Held, Holds, Horizon, Ledger, Past, Standing};
+use crate::ledger::{Filled, Held, Holds, Horizon, Ledger, Past, Recent, Standing};
 use crate::mark::{continues, next_history};
 use crate::progress::{Progress, went_back};
 use crate::run::{Pair, Run, configs_in};
@@ -356,6 +356,9 @@ impl Adoption<'_> {
         ledger
             .write(&Horizon { began_empty, config: self.settled_config(candidate), ..Horizon::default() })
             .await?;
+        if !ledger.read::<Recent>().await?.0.is_empty() {
+            ledger.write(&Recent::default()).await?;
+        }
         let old: Holds = ledger.read().await?;
         // A standby's held deletes stay until a comparison has replaced them.
         let first_page = if candidate.is_standby { old.held.start } else { old.held.end };

@@ -30,7 +30,7 @@ pub(crate) const UNNOTICED_MS_MAX: u64 = 3000;
 /// By then, the requests of a killed predecessor have ended, and so have the own ones that timed out.
 const SETTLED_AFTER: Duration = Duration::from_secs(120);
 const COMPARE_EVERY: Duration = Duration::from_secs(86_400);
-/// Between saves of the mark and the held deletes, while there are new ones. S3 charges for each write, and may keep its versions.
+/// Between saves of the progress and the held deletes, while there are new ones. S3 charges for each write, and may keep its versions.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 const SAVE_TO_S3_EVERY: Duration = Duration::from_secs(10);
 /// The horizon of an idle bucket moves after so many such periods.
@@ -292,7 +292,7 @@ impl Bucket {
         if self.syncer.run.target.is_cluster() { SAVE_EVERY } else { SAVE_TO_S3_EVERY }
     }
 
-    /// A source that can no longer write its mark is the one whose objects are needed most.
+    /// Reports a failed save, which the next one makes up for.
     fn tolerate(&self, saved: Result<()>) -> Result<()> {
         match saved {
             Err(error) if error.kind.stops_run() => return Err(error),

@@ -78,7 +78,11 @@ impl Syncer {
                 Some(sides) => sides,
                 None => Sides::read(&self.run, &self.pair, key).await?,
             };
-            self.progress.confirm().await?;
+            if self.writes(mode) && sides.differ() {
+                self.progress.cover().await?;
+            } else {
+                self.progress.confirm().await?;
+            }
             self.on_seen(key, &sides);
             if self.stays_revoked(key, &sides) {
                 return Ok(Outcome::Kept);
@@ -122,6 +126,10 @@ impl Syncer {
         }
     }
 
+    fn writes(&self, mode: Mode) -> bool {
+        !self.run.options.dry_run && mode != Mode::Review
+    }
+
     fn stays_revoked(&self, key: &str, sides: &Sides) -> bool {
         let live = sides.source.last().filter(|item| is_live(key, item) && self.revoked.contains(key));
         if let Some(item) = live
@@ -142,9 +150,6 @@ impl Syncer {
             return Ok(self.take(attempt, steps, versions).await?.then_some(done));
         }
         let is_dry_run = self.run.options.dry_run;
-        if !is_dry_run {
-            self.progress.check_fence().await?;
-        }
         let weighed = self.guard.weigh(key, sides, steps, &self.progress).await?;
         let (harmless, guarded) = steps.split_at(weighed.guarded_from);
         // The second comparison of a dry run meets them again.
@@ -169,7 +174,7 @@ impl Syncer {
         steps: &[Step],
         versions: &mut Option<Vec<Item>>,
     ) -> Result<bool> {
-        let writes = !self.run.options.dry_run && attempt.mode != Mode::Review;
+        let writes = self.writes(attempt.mode);
         for &step in steps {
             if writes {
                 if !self.perform(attempt, step, versions).await? {
@@ -222,12 +227,16 @@ impl Syncer {
 
     async fn copy(&self, key: &str, item: &Item, place: Place<'_>) -> Result<Option<Item>> {
         let _memory = self.run.admit(item.size).await;
-        // That wait may have been long.
-        self.progress.check_fence().await?;
+        let covered = item.written;
         let (item, body) = match item.is_marker() {
             true => (item.clone(), stream::empty().boxed()),
             false => self.run.source.read((&self.pair.from, key), item).await.map_err(Error::at_source)?,
         };
+        if item.written != covered {
+            // The key was written again, and perhaps under other settings.
+            self.progress.cover().await?;
+            self.progress.follow_config().await?;
+        }
         let mut is_source_at_fault = false;
         let body = self
             .run

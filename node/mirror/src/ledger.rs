@@ -40,8 +40,6 @@ pub(crate) struct Standing {
     pub(crate) saves: u64,
     /// The time of the latest horizon before the last takeover, of any source.
     pub(crate) former_unix_ms: Option<u64>,
-    /// The [`write_id`]s of the latest writes that have crossed, which the horizon may not cover yet.
-    pub(crate) recent: VecDeque<u64>,
     /// Why nothing is mirrored until a pass with `--overwrite`.
     pub(crate) stopped: Option<String>,
     /// By the target's clock.
@@ -49,6 +47,11 @@ pub(crate) struct Standing {
     /// The pages of [`Revoked`].
     pub(crate) revoked: Range<u64>,
 }
+
+/// The [`write_id`]s of the latest writes that have crossed, which the horizon may not cover yet. They are kept apart from the
+/// standing, which is written far more often.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Recent(pub(crate) VecDeque<u64>);
 
 /// The last moment at which the target had every change of the source.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -90,11 +93,12 @@ pub(crate) struct Held {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Revoked(pub(crate) String);
 
-/// A bucket's standing and horizon together tell which writes have crossed.
+/// These records of a bucket together tell which writes have crossed.
 #[derive(Clone, Default)]
 pub(crate) struct Past {
     pub(crate) standing: Standing,
     pub(crate) horizon: Horizon,
+    recent: Recent,
 }
 
 #[derive(Clone, Copy)]
@@ -113,6 +117,10 @@ impl Record for Standing {
 
 impl Record for Horizon {
     const KIND: &'static str = "horizon";
+}
+
+impl Record for Recent {
+    const KIND: &'static str = "recent";
 }
 
 impl Record for Holds {
@@ -196,7 +204,7 @@ impl Ledger<'_> {
         if standing.source != source {
             return Ok(None);
         }
-        Ok(Some(Past { standing, horizon: self.read().await? }))
+        Ok(Some(Past { standing, horizon: self.read().await?, recent: self.read().await? }))
     }
 
     /// When the bucket last had every change of any source.
@@ -236,7 +244,7 @@ impl Past {
     /// Whether the source's write with this version has certainly reached the target.
     pub(crate) fn has_crossed(&self, bucket: &str, key: &str, version: Version) -> bool {
         self.horizon.crossed.covers(partition_of(bucket, key), version)
-            || self.standing.recent.contains(&write_id(key, version))
+            || self.recent.0.contains(&write_id(key, version))
     }
 }
 
@@ -247,6 +255,14 @@ pub(crate) fn write_id(key: &str, version: Version) -> u64 {
 
 /// Whether a note can have this kind.
 pub(crate) fn is_kind(text: &str) -> bool {
-    [Filled::KIND, Standing::KIND, Horizon::KIND, Holds::KIND, <Vec<Held>>::KIND, <Vec<Revoked>>::KIND]
-        .contains(&text.trim_end_matches(|letter: char| letter.is_ascii_digit()))
+    [
+        Filled::KIND,
+        Standing::KIND,
+        Horizon::KIND,
+        Recent::KIND,
+        Holds::KIND,
+        <Vec<Held>>::KIND,
+        <Vec<Revoked>>::KIND,
+    ]
+    .contains(&text.trim_end_matches(|letter: char| letter.is_ascii_digit()))
 }

@@ -6,6 +6,7 @@
 #![allow(missing_docs, reason = "the items are public only for the CLI, the restore and the simulator")]
 
 mod adoption;
+mod batch;
 mod bucket;
 mod cluster;
 mod error;

@@ -3,14 +3,15 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use holdfast::Version;
 use holdfast_core::mirror::{Crossed, Synced, Trace};
 use holdfast_proto::v1::MarkRequest;
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
+use crate::batch::Batch;
 use crate::error::{Error, Kind, Result};
-use crate::ledger::{Horizon, Ledger, Past, Standing, write_id};
+use crate::ledger::{Horizon, Ledger, Past, Recent, Standing, write_id};
 use crate::mark::continues;
 use crate::run::{Answer, Pair, Run};
 use crate::scope::sources;
@@ -26,10 +27,8 @@ pub(crate) struct Progress {
     settings: Arc<Settings>,
     reader: String,
     state: Mutex<State>,
-    /// When the last check of the mark began.
-    confirmed_at: tokio::sync::Mutex<Instant>,
-    /// When the last check of an S3 target's marker began.
-    fenced_at: tokio::sync::Mutex<Instant>,
+    confirmations: Batch,
+    raises: Batch,
     /// Held while the standing is written.
     saving: tokio::sync::Mutex<()>,
     /// Held while the horizon is written, and taken before `saving`.
@@ -46,7 +45,7 @@ struct State {
     seen: Crossed,
     /// The writes that have crossed since the last save.
     recent: VecDeque<u64>,
-    /// Something was taken from the source since the mark last rose.
+    /// The target or the horizon has changed since the last [`Progress::save`].
     is_mark_due: bool,
     /// The bucket's settings that have crossed, and how often they have changed in this run.
     config: Option<String>,
@@ -86,8 +85,8 @@ impl Progress {
             settings,
             reader: past.standing.reader,
             state: state.into(),
-            confirmed_at: Instant::now().into(),
-            fenced_at: Instant::now().into(),
+            confirmations: Batch::default(),
+            raises: Batch::default(),
             saving: Default::default(),
             moving: Default::default(),
         }
@@ -96,32 +95,30 @@ impl Progress {
     /// Errors unless the source still has all that it has shown, so that what was read before this call can be trusted.
     /// Concurrent calls share a request.
     pub(crate) async fn confirm(&self) -> Result<()> {
-        let called = Instant::now();
-        let mut confirmed_at = self.confirmed_at.lock().await;
-        if *confirmed_at <= called {
-            let began = Instant::now();
-            self.ask(0).await?;
-            *confirmed_at = began;
-        }
-        Ok(())
+        self.confirmations.join(async { self.ask(0).await.map(drop) }).await
     }
 
-    /// Errors if an S3 target was promoted. A cluster refuses a mirror's writes by itself. Concurrent calls share a request.
-    pub(crate) async fn check_fence(&self) -> Result<()> {
+    /// Confirms, and stores a mark that no earlier snapshot of the source has. Only then may the target get what was read before
+    /// this call. Concurrent calls share their requests.
+    pub(crate) async fn cover(&self) -> Result<()> {
+        let request = async {
+            if !self.run.source.is_cluster() {
+                return self.check_fence().await;
+            }
+            let _alone = self.saving.lock().await;
+            self.raise().boxed().await
+        };
+        self.raises.join(request).await
+    }
+
+    /// Errors if an S3 target was promoted. A cluster refuses a mirror's writes by itself.
+    async fn check_fence(&self) -> Result<()> {
         if self.run.target.is_cluster() {
             return Ok(());
         }
-        let called = Instant::now();
-        let mut fenced_at = self.fenced_at.lock().await;
-        if *fenced_at <= called {
-            let began = Instant::now();
-            let sources = sources(&self.run, std::slice::from_ref(&self.pair)).await?;
-            if sources.get(&self.pair.to) != Some(&self.run.source_of(&self.pair)) {
-                return Err(Error::promoted(&self.pair.to));
-            }
-            *fenced_at = began;
-        }
-        Ok(())
+        let sources = sources(&self.run, std::slice::from_ref(&self.pair)).await?;
+        let is_standby = sources.get(&self.pair.to) == Some(&self.run.source_of(&self.pair));
+        if is_standby { Ok(()) } else { Err(Error::promoted(&self.pair.to)) }
     }
 
     pub(crate) fn on_seen(&self, key: &str, version: Version) {
@@ -235,7 +232,13 @@ impl Progress {
 
     async fn raise(&self) -> Result<()> {
         self.check_standing().await?;
-        let mark = self.ask(1).await?.mark;
+        let mark = match self.ask(1).await {
+            Ok(answer) => answer.mark,
+            Err(error) if error.kind.stops_run() => return Err(error),
+            Err(error) => {
+                return Err(error.about("nothing is copied until the source can store the mirror's mark"));
+            }
+        };
         self.know(mark);
         let saves = self.state.lock().saves;
         let change = |standing: &mut Standing| {
@@ -252,12 +255,12 @@ impl Progress {
         let recent = self.state.lock().recent.clone();
         let Some(last) = recent.back() else { return Ok(()) };
         let saves = self.state.lock().saves;
-        let change = |standing: &mut Standing| {
-            if standing.saves >= saves {
-                append_recent(&mut standing.recent, recent.iter().copied());
-            }
-        };
-        self.ledger().update(change).await?;
+        // A target that went back in time has lost these writes.
+        if self.ledger().read::<Standing>().await?.saves >= saves {
+            self.ledger()
+                .update(|stored: &mut Recent| append_recent(&mut stored.0, recent.iter().copied()))
+                .await?;
+        }
         let unsaved = &mut self.state.lock().recent;
         unsaved.drain(..unsaved.iter().position(|id| id == last).map_or(0, |at| at + 1));
         Ok(())

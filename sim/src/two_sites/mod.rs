@@ -13,6 +13,7 @@
 mod backups;
 mod commands;
 mod edits;
+mod follower;
 mod operator;
 mod record;
 mod site;
@@ -20,6 +21,7 @@ mod site;
 use send_wrapper::SendWrapper;
 
 use self::backups::Backups;
+use self::follower::{Follower, IDLE_AFTER};
 use self::record::Record;
 use self::site::Site;
 use crate::plan::Plan;
@@ -29,10 +31,11 @@ use crate::workload::{PlannedOp, Verb};
 use crate::world::{Mode, World, WorldOptions};
 
 /// The names of its calls in plans, with their weights.
-pub(crate) const CALLS: [(&str, usize); 24] = [
+pub(crate) const CALLS: [(&str, usize); 25] = [
     ("put", 6),
     ("pass", 6),
     ("bad_snapshot", 2),
+    ("followed_snapshot", 2),
     ("sudden_loss", 2),
     ("delete", 5),
     ("purge", 2),
@@ -66,6 +69,7 @@ struct History {
     sites: [Site; 2],
     record: Record,
     backups: Backups,
+    follower: Option<Follower>,
     keys: usize,
     /// The tombstones outlast the history, so every delete has its evidence.
     keeps_tombstones: bool,
@@ -85,6 +89,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan) -> Checked {
         sites: [Site::start(world, &options), Site::start(world, &options)],
         record: Record::default(),
         backups: Backups::default(),
+        follower: None,
         keys: plan.keys,
         keeps_tombstones: plan.upload_expiry_ms >= 86_400_000,
         may_diverge: false,
@@ -116,7 +121,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan) -> Checked {
     step(world, history, async move |history| history.finish(&mut random).await).map(drop)
 }
 
-/// Faults of a second site need several steps in a row, so three calls stand for such sequences.
+/// Faults of a second site need several steps in a row, so some calls stand for such sequences.
 fn steps_of(op: &PlannedOp) -> Vec<(String, Random)> {
     let mut random = Random::new(op.seed.unwrap_or(op.at_ms), "two sites");
     let [first, second] =
@@ -124,6 +129,9 @@ fn steps_of(op: &PlannedOp) -> Vec<(String, Random)> {
     let choice = random.pick(&["pass", "fail_over"]);
     let calls = match op.call.as_deref().unwrap_or_default() {
         "bad_snapshot" => vec!["snapshot", "put", first, second, "pass", "roll_back", "put", choice, "pass"],
+        "followed_snapshot" => {
+            vec!["start_follower", "idle", "snapshot", "idle", "end_follower", "roll_back", "put", "pass"]
+        }
         "old_backup" => vec!["back_up", first, second, "back_up", "restore"],
         "sudden_loss" => vec!["put", "share", first, "fail_over", second, "pass", "fail_over"],
         call => vec![call],
@@ -152,7 +160,16 @@ impl History {
                 let cut = random.log_ms(10, 1500);
                 self.mirror(random, Some(cut)).await.map(drop)
             }
-            "follow" => self.follow(random).await,
+            "follow" => {
+                self.start_follower(random).await?;
+                self.end_follower(15_000, random).await
+            }
+            "start_follower" => self.start_follower(random).await,
+            "end_follower" => self.end_follower(500, random).await,
+            "idle" => {
+                tokio::time::sleep(IDLE_AFTER).await;
+                Ok(())
+            }
             "drill" => self.promote(vec![random.pick(&BUCKETS).to_owned()], random).await.map(drop),
             "fail_over" => self.fail_over(random).await,
             "back_up" => self.backups.add(&self.sites[0]).await,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node_mirror::{Action, HeldDeletes, Kind, Mirror, Observer as _, Options, Pair, Prefer, Promotion};
+use node_mirror::{Action, HeldDeletes, Kind, Observer as _, Options, Pair, Prefer, Promotion};
 use tokio::time::{sleep, timeout};
 
 use super::commands::{Output, Printer, Verdict, pass, store};
@@ -12,7 +12,7 @@ use crate::fired::fire;
 use crate::random::Random;
 
 /// By then, the requests of a command that was cut have ended.
-const SETTLED_AFTER: Duration = Duration::from_millis(1500);
+pub(super) const SETTLED_AFTER: Duration = Duration::from_millis(1500);
 /// Each may learn of one more flag that it needs.
 const ATTEMPTS_MAX: usize = 5;
 
@@ -186,7 +186,12 @@ impl History {
         Ok(())
     }
 
-    async fn check_losses(&mut self, before: &[Stored], after: &[Stored], listed: &Output) -> Checked {
+    pub(super) async fn check_losses(
+        &mut self,
+        before: &[Stored],
+        after: &[Stored],
+        listed: &Output,
+    ) -> Checked {
         let [source, target] = &mut self.sites;
         // The mirror may hold them, and remove them in a later run.
         let accepted = before
@@ -203,41 +208,6 @@ impl History {
         let copied = &bodies(after) - &bodies(before);
         target.released.retain(|body| !copied.contains(body));
         Ok(())
-    }
-
-    /// A follower runs beside the primary's users, and is killed at some point.
-    pub(super) async fn follow(&mut self, random: &mut Random) -> Checked {
-        let before = self.sites[1].objects().await?;
-        let printer = Printer::default();
-        let options =
-            Options { follows: true, max_deletes: random.pick(&[None, Some(0)]), ..Options::default() };
-        let mirror = match Mirror::begin(self.sites.each_ref().map(store), options, Box::new(printer)).await {
-            Err(error) => return ensure(error.kind == Kind::Conflict, "stuck", || error.message),
-            Ok(mirror) => mirror,
-        };
-        let work = async {
-            for _ in 0..=random.below(6) {
-                self.edit(
-                    0,
-                    random.pick(&["put", "put", "delete", "purge", "undelete", "bucket", "share", "user"]),
-                    random,
-                )
-                .await?;
-            }
-            sleep(random.log_ms(1, 15_000)).await;
-            Ok(())
-        };
-        tokio::select! {
-            biased;
-            Err(error) = mirror.follow() => Err(unexpected(error.message)),
-            done = work => done,
-        }?;
-        ensure(self.may_diverge || !mirror.status().is_diverged, "stuck", || {
-            "a follower has stopped without cause".to_owned()
-        })?;
-        sleep(SETTLED_AFTER).await;
-        self.check_losses(&before, &self.sites[1].objects().await?, &Output::default()).await?;
-        self.record.check_withdrawals(&self.sites[1]).await
     }
 
     /// In most failovers, the first site is lost before a last pass.
