@@ -114,12 +114,15 @@ async function putParts({ s3 }, object, sizes) {
   await s3.completeMultipartUpload({ ...object, UploadId, MultipartUpload: { Parts: await Promise.all(sizes.map(upload)) } });
 }
 
-/** `store` behind a proxy. `choose(method, key, query)` may name a fault for each request. */
-async function startProxy(scope, store, choose) {
+/** `store` behind a proxy. `choose(method, key, query, incoming)` may delay each request, and name a fault for it. */
+export async function startProxy(scope, store, choose) {
   const forward = async (incoming, outgoing) => {
     const { method, url: path, headers } = incoming;
     const [, key, query] = path.match(/^\/[^/?]*\/?([^?]*)(.*)/);
-    const [fault, sent] = [choose(method, key, query), await buffer(incoming)];
+    const sent = await buffer(incoming);
+    const fault = await choose(method, key, query, incoming);
+    if (fault === "drop") return outgoing.destroy();
+    if (fault === "unsupported") return outgoing.writeHead(501).end("<Error><Code>NotImplemented</Code></Error>");
     if (fault === "throttle") return outgoing.writeHead(503).end("<Error><Code>SlowDown</Code></Error>");
     if (fault === "corrupt" && method === "PUT") sent[0] ^= 1;
     const [answer] = await once(request(store.url, { method, path, headers }).end(sent), "response");

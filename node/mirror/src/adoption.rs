@@ -18,6 +18,7 @@ use crate::mark::{continues, next_history};
 use crate::progress::{Progress, went_back};
 use crate::run::{Pair, Run, configs_in};
 use crate::settings::{Saved, Settings};
+use crate::store::PROMOTING;
 use crate::takeover::Takeover;
 
 const BUCKETS_AT_ONCE: usize = 16;
@@ -116,6 +117,12 @@ impl Adoption<'_> {
         let run = self.run;
         let source = run.source_of(pair);
         let recorded = self.sources.get(&pair.to);
+        if recorded.is_some_and(|id| id.starts_with(PROMOTING)) {
+            return Err(Kind::Conflict.because(format!(
+                "bucket {} is being promoted at the target: if that was interrupted, repeat --promote",
+                pair.to
+            )));
+        }
         let is_standby = recorded == Some(&source);
         let past = self.ledger(pair).past(&source).await?;
         let mut obstacle = match (recorded, &past) {

@@ -94,6 +94,7 @@ impl Store for Cluster {
             body: row.body,
             metadata: row.info.metadata,
             condition: Condition::IfVersion(row.info.version),
+            etag: None,
         }))
     }
 

@@ -142,7 +142,7 @@ impl Ledger<'_> {
     }
 
     pub(crate) async fn write<R: Record>(self, record: &R) -> Result<()> {
-        self.save(R::KIND, record, Condition::Always).await
+        self.save(R::KIND, record, Note::default()).await
     }
 
     /// Changes a record by compare-and-swap, and answers it.
@@ -163,7 +163,7 @@ impl Ledger<'_> {
     }
 
     pub(crate) async fn write_page<R: Record>(self, number: u64, page: &R) -> Result<()> {
-        self.save(&format!("{}{number}", R::KIND), page, Condition::Always).await
+        self.save(&format!("{}{number}", R::KIND), page, Note::default()).await
     }
 
     pub(crate) async fn remove_pages<R: Record>(self, numbers: Range<u64>) -> Result<()> {
@@ -212,17 +212,20 @@ impl Ledger<'_> {
         Ok(self.read::<Horizon>().await?.unix_ms.max(self.read::<Standing>().await?.former_unix_ms))
     }
 
-    async fn load<R: Record>(self, kind: &str) -> Result<(R, Condition)> {
+    async fn load<R: Record>(self, kind: &str) -> Result<(R, Note)> {
         let note = self.store.read_note((self.bucket, kind)).await.map_err(|error| self.about(error))?;
-        let Some(note) = note else { return Ok((R::default(), Condition::IfAbsent)) };
+        let Some(note) = note else {
+            return Ok((R::default(), Note { condition: Condition::IfAbsent, ..Note::default() }));
+        };
         let record = serde_json::from_slice(&note.body)
             .map_err(|error| self.about(Kind::Invalid.because(format!("its {kind} is corrupt: {error}"))))?;
-        Ok((record, note.condition))
+        Ok((record, note))
     }
 
-    async fn save<R: Record>(self, kind: &str, record: &R, condition: Condition) -> Result<()> {
+    /// The write is conditional if `replaced` is from [`Self::load`].
+    async fn save<R: Record>(self, kind: &str, record: &R, replaced: Note) -> Result<()> {
         let body = serde_json::to_vec(record).expect("it is text and numbers").into();
-        let note = Note { body, condition, ..Note::default() };
+        let note = Note { body, ..replaced };
         self.store.write_note((self.bucket, kind), note).await.map_err(|error| self.about(error))
     }
 

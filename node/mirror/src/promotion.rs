@@ -18,7 +18,7 @@ use crate::report::{Action, Change, Observer};
 use crate::run::{configs_in, survey_target, unix_ms};
 use crate::settings::{Saved, widens};
 use crate::sharing::{ROW, Shared, is_live};
-use crate::store::{Place, Store};
+use crate::store::{PROMOTING, Place, Store};
 
 const KEYS_AT_ONCE: usize = 32;
 
@@ -75,7 +75,10 @@ impl Promotion<'_> {
     /// By their source.
     async fn standbys(&self) -> Result<BTreeMap<String, Vec<String>>> {
         let names = if self.buckets.is_empty() { self.target.buckets().await? } else { self.buckets.clone() };
-        let sources = self.target.sources(&names).await?;
+        let mut sources = self.target.sources(&names).await?;
+        for source in sources.values_mut() {
+            *source = source.trim_start_matches(PROMOTING).to_owned();
+        }
         if let Some(name) = self.buckets.iter().find(|name| !sources.contains_key(*name)) {
             return Err(Kind::Invalid.because(format!("bucket {name} is not a standby at the target")));
         }
@@ -263,6 +266,9 @@ impl Promotion<'_> {
             self.ledger(bucket)
                 .update(|standing: &mut Standing| standing.promoted_unix_ms = Some(now_unix_ms))
                 .await?;
+        }
+        if !self.target.is_cluster() {
+            self.observer.on_notice("waiting until no write of a mirror can be under way");
         }
         self.target.import(request).await
     }

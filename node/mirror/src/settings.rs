@@ -206,7 +206,8 @@ impl Settings {
             ("address".to_owned(), hash_of(&self.run.options.source_address)),
             ("mark".to_owned(), answer.mark.to_string()),
         ]);
-        let note = Note { body: settings.json.clone().into(), metadata, condition: old.unchanged };
+        let note =
+            Note { body: settings.json.clone().into(), metadata, condition: old.unchanged, etag: None };
         self.run
             .target
             .write_note(("", &note_kind(&settings.cluster_id)), note)

@@ -11,6 +11,9 @@ use holdfast_proto::v1::{ExportSettingsRequest, ExportedSettings, ImportSettings
 use crate::error::Result;
 use crate::item::Item;
 
+/// Precedes the source of an S3 bucket whose promotion has begun.
+pub(crate) const PROMOTING: &str = "promoting ";
+
 /// It ends without an error only if all its bytes were verified.
 pub(crate) type Body<'a> = BoxStream<'a, Result<Bytes>>;
 /// By key, and the newest first.
@@ -37,8 +40,10 @@ pub struct Note {
     pub(crate) body: Bytes,
     /// Only a cluster keeps it.
     pub(crate) metadata: BTreeMap<String, String>,
-    /// From a read: that it is unchanged. Only a cluster checks it.
+    /// From a read: that it is unchanged.
     pub(crate) condition: Condition,
+    /// From a read in S3, where it takes the place of a version.
+    pub(crate) etag: Option<String>,
 }
 
 #[async_trait::async_trait]

@@ -22,6 +22,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::fence::{Fence, LEASE};
 use crate::error::{Kind, Result};
 use crate::store::Name;
 
@@ -52,16 +53,25 @@ pub(super) struct Endpoint {
 struct Idle {
     address: String,
     since: Instant,
-    sender: SendRequest<Full<Bytes>>,
+    connection: Connection,
 }
 
+/// Dropping it resets the socket, so that the rest of an aborted write is never sent.
+struct Connection {
+    sender: SendRequest<Full<Bytes>>,
+    _task: AbortOnDropHandle<hyper::Result<()>>,
+}
+
+#[derive(Clone)]
 pub(super) struct Call {
     endpoint: Arc<Endpoint>,
-    method: Method,
+    pub(super) method: Method,
     name: [String; 2],
     query: BTreeMap<&'static str, String>,
     pub(super) headers: BTreeMap<String, String>,
     body: Bytes,
+    is_urgent: bool,
+    fence: Option<Arc<Fence>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -99,27 +109,40 @@ impl Endpoint {
     /// Without a key it is about the bucket.
     pub(super) fn call(self: &Arc<Self>, method: Method, (bucket, key): Name<'_>) -> Call {
         let (query, headers, body) = Default::default();
-        Call { endpoint: self.clone(), method, name: [bucket, key].map(str::to_owned), query, headers, body }
+        Call {
+            endpoint: self.clone(),
+            method,
+            name: [bucket, key].map(str::to_owned),
+            query,
+            headers,
+            body,
+            is_urgent: false,
+            fence: None,
+        }
     }
 
     async fn exchange(&self, mut request: Request<Bytes>) -> Result<Response<Bytes>, BoxError> {
         let uri = request.uri().clone();
         let (host, is_tls) = (uri.authority().ok_or("no host")?, uri.scheme_str() == Some("https"));
         let address = format!("{}:{}", host.host(), host.port_u16().unwrap_or(if is_tls { 443 } else { 80 }));
-        self.idle.lock().retain(|idle| idle.since.elapsed() < IDLE_MAX && !idle.sender.is_closed());
+        self.idle
+            .lock()
+            .retain(|idle| idle.since.elapsed() < IDLE_MAX && !idle.connection.sender.is_closed());
         let idle = self.idle.lock().extract_if(.., |idle| idle.address == address).next();
-        let mut sender = match idle {
-            Some(idle) => idle.sender,
+        let mut connection = match idle {
+            Some(idle) => idle.connection,
             None => {
-                let mut io: BoxIo = Box::new(timeout(STALL_MAX, Tcp::open(&address)).await??);
+                let socket = timeout(STALL_MAX, Tcp::open(&address)).await??;
+                socket.set_zero_linger()?;
+                let mut io: BoxIo = Box::new(socket);
                 if is_tls {
                     io = timeout(STALL_MAX, self.trust.handshake(io, host.host(), b"http/1.1")).await??;
                 }
                 let (sender, connection) = handshake(hyper_util::rt::TokioIo::new(io)).await?;
-                tokio::spawn(connection);
-                sender
+                Connection { sender, _task: AbortOnDropHandle::new(tokio::spawn(connection)) }
             }
         };
+        let sender = &mut connection.sender;
         request.headers_mut().insert("host", host.as_str().parse()?);
         *request.uri_mut() = uri.path_and_query().ok_or("no path")?.clone().into();
         let limit = STALL_MAX + Duration::from_secs((request.body().len() / UPLOAD_BYTES_PER_S_MIN) as u64);
@@ -129,7 +152,7 @@ impl Endpoint {
         while let Some(frame) = timeout(STALL_MAX, body.frame()).await? {
             all.extend_from_slice(&frame?.into_data().unwrap_or_default());
         }
-        self.idle.lock().push(Idle { address, since: Instant::now(), sender });
+        self.idle.lock().push(Idle { address, since: Instant::now(), connection });
         Ok(Response::from_parts(parts, all.freeze()))
     }
 }
@@ -148,6 +171,16 @@ impl Call {
     pub(super) fn header(mut self, name: &str, value: String) -> Self {
         self.headers.insert(name.to_owned(), value);
         self
+    }
+
+    /// Lets the request pass the limit on concurrent ones, which slow uploads may have reached.
+    pub(super) fn urgent(self) -> Self {
+        Self { is_urgent: true, ..self }
+    }
+
+    /// Lets the signature expire with the lease, so that the store refuses the request if it arrives late.
+    pub(super) fn expiring_with(self, fence: Arc<Fence>) -> Self {
+        Self { fence: Some(fence), ..self }
     }
 
     /// The store checks it against its MD5.
@@ -173,7 +206,7 @@ impl Call {
 
     async fn repeat(self) -> Result<Response<Bytes>> {
         // It is held during the pauses, so a store that throttles gets fewer requests.
-        let _turn = self.endpoint.turns.acquire().await;
+        let _turn = if self.is_urgent { None } else { Some(self.endpoint.turns.acquire().await) };
         let mut attempt = 0;
         loop {
             let mut pause = Duration::from_millis(100 << attempt);
@@ -197,7 +230,10 @@ impl Call {
                         (401 | 403, _) => Kind::Denied,
                         // A completion reports its failure with 200.
                         (200 | 408 | 429 | 500 | 502.., _)
-                        | (_, "BadDigest" | "InvalidDigest" | "RequestTimeout") => Kind::Unavailable,
+                        | (
+                            _,
+                            "BadDigest" | "InvalidDigest" | "RequestTimeout" | "ConditionalRequestConflict",
+                        ) => Kind::Unavailable,
                         _ => Kind::Invalid,
                     };
                     kind.because(
@@ -232,15 +268,16 @@ impl Call {
                 .filter(|(name, _)| name.starts_with("x-amz-") || *name == "content-type")
                 .map(|(name, value)| (name, canonical(value))),
         );
+        let leased_date = self.fence.as_ref().and_then(|fence| fence.leased_date());
         let url = rusty_s3::signing::sign(
-            &SystemTime::now().try_into()?,
+            &leased_date.unwrap_or_else(SystemTime::now).try_into()?,
             self.method,
             url.parse()?,
             &credentials[0],
             &credentials[1],
             credentials.get(2).map(|token| &**token),
             region,
-            900,
+            leased_date.map_or(900, |_| LEASE.as_secs()),
             self.query.iter().map(|(name, value)| (*name, &**value)),
             signed.iter().map(|(name, value)| (&***name, &**value)),
         );

@@ -1,27 +1,32 @@
 //! Any S3 store as either side of a mirror. As a target it holds current objects, each with its original's fingerprint.
 
+mod commit;
+mod fence;
 mod http;
 mod list;
 mod read;
 mod write;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
-use holdfast::{ImportedSettings, Trust};
+use holdfast::{Condition, ImportedSettings, Trust};
+use holdfast_core::attribute::Attribute;
 use holdfast_core::versions::VersionId;
 use holdfast_proto::v1::{ExportSettingsRequest, ExportedSettings, ImportSettingsRequest};
 use parking_lot::Mutex;
 use rusty_s3::Method;
 use serde::Deserialize;
 
+use self::commit::{Commit, Expected};
+use self::fence::{Fence, LANDING, LEASE};
 use self::http::{Endpoint, header, if_supported, if_there};
 use self::read::Reader;
 use crate::error::{Kind, Result};
 use crate::item::{Item, ORIGIN};
-use crate::store::{Body, Listing, Name, Note, Place, Store};
+use crate::store::{Body, Listing, Name, Note, PROMOTING, Place, Store};
 
 const ORIGIN_HEADER: &str = "x-amz-meta-holdfast-source";
 /// In a standby bucket, this object names the source. The notes have this key, a dot and their kind.
@@ -36,6 +41,14 @@ pub struct S3 {
     pub compares_tags: bool,
     /// By bucket, as of its last listing.
     has_versions: Mutex<BTreeMap<String, bool>>,
+    /// By bucket, whether a target has versioning.
+    keeps_versions: Mutex<BTreeMap<String, bool>>,
+    /// By bucket.
+    fences: Mutex<BTreeMap<String, Arc<Fence>>>,
+    /// The conditions that the store refuses, by method and header.
+    unsupported: Mutex<BTreeSet<(&'static str, &'static str)>>,
+    /// The id of the version that this run has last written of each note, by bucket and key.
+    note_versions: Mutex<BTreeMap<[String; 2], String>>,
 }
 
 /// The fields of several small answers.
@@ -54,7 +67,61 @@ impl S3 {
     /// `token` is `ID:SECRET[:SESSION]`.
     pub fn new(url: &str, region: Option<String>, token: &str, trust: Trust) -> Result<Self> {
         let endpoint = Endpoint::new(url, region.unwrap_or(DEFAULT_REGION.to_owned()), token, trust)?;
-        Ok(Self { endpoint, is_target: false, compares_tags: false, has_versions: Mutex::default() })
+        Ok(Self {
+            fences: Mutex::default(),
+            keeps_versions: Mutex::default(),
+            endpoint,
+            is_target: false,
+            compares_tags: false,
+            has_versions: Mutex::default(),
+            unsupported: Mutex::default(),
+            note_versions: Mutex::default(),
+        })
+    }
+
+    fn fence(&self, bucket: &str) -> Arc<Fence> {
+        self.fences
+            .lock()
+            .entry(bucket.to_owned())
+            .or_insert_with(|| Fence::new(self.endpoint.clone(), bucket))
+            .clone()
+    }
+
+    /// A version id does not show this: Garage gives one, and deletes the current object whichever is named.
+    async fn keeps_versions(&self, bucket: &str) -> bool {
+        if let Some(known) = self.keeps_versions.lock().get(bucket) {
+            return *known;
+        }
+        let is_enabled = self.setting(bucket, "versioning").await.is_ok_and(|it| it.status == "Enabled");
+        self.keeps_versions.lock().insert(bucket.to_owned(), is_enabled);
+        is_enabled
+    }
+
+    /// The markers go last, so that an interrupted promotion can be repeated.
+    async fn promote(&self, source: &str, buckets: &[String]) -> Result<()> {
+        let closed = format!("{PROMOTING}{source}");
+        for bucket in buckets {
+            self.fence(bucket).write(closed.clone()).await?;
+        }
+        tokio::time::sleep(LEASE + LANDING).await;
+        if let Some((bucket, _)) = self.sources(buckets).await?.iter().find(|(_, marker)| **marker != closed)
+        {
+            return Err(Kind::Conflict.because(format!(
+                "a mirror has taken bucket {bucket} over during its promotion: stop it, and promote again"
+            )));
+        }
+        let prefix = note_key("");
+        for bucket in buckets {
+            let notes: Vec<_> =
+                list::list(&self.endpoint, (bucket, &prefix), false, 1000).try_collect().await?;
+            for (key, _) in notes.iter().filter(|(key, _)| is_reserved(key)) {
+                self.endpoint.call(Method::Delete, (bucket, key)).send().await?;
+            }
+        }
+        for bucket in buckets {
+            self.endpoint.call(Method::Delete, (bucket, STATE_KEY)).send().await?;
+        }
+        Ok(())
     }
 
     async fn setting(&self, bucket: &str, name: &'static str) -> Result<Answer> {
@@ -86,7 +153,10 @@ impl S3 {
         Ok(if_there(self.endpoint.call(Method::Head, name).send().await)?.map(|answer| {
             let size = header(&answer, "content-length").parse().unwrap_or(0);
             let mut item = Item { id: Some(VersionId::Null), size, ..Item::default() };
-            item.head.headers.insert(ORIGIN.to_owned(), header(&answer, ORIGIN_HEADER).to_owned());
+            item.head
+                .headers
+                .insert(ORIGIN.to_owned(), fingerprint_in(header(&answer, ORIGIN_HEADER), name.1).to_owned());
+            Attribute::ETAG.set(&mut item.head.headers, Some(header(&answer, "etag")));
             item
         }))
     }
@@ -123,12 +193,34 @@ impl Store for S3 {
     }
 
     async fn read_note(&self, (bucket, kind): Name<'_>) -> Result<Option<Note>> {
-        let answer = if_there(self.endpoint.call(Method::Get, (bucket, &note_key(kind))).send().await)?;
-        Ok(answer.map(|answer| Note { body: answer.into_body(), ..Note::default() }))
+        let answer =
+            if_there(self.endpoint.call(Method::Get, (bucket, &note_key(kind))).urgent().send().await)?;
+        Ok(answer.map(|answer| Note {
+            etag: Some(header(&answer, "etag").to_owned()),
+            body: answer.into_body(),
+            ..Note::default()
+        }))
     }
 
     async fn write_note(&self, (bucket, kind): Name<'_>, note: Note) -> Result<()> {
-        self.endpoint.call(Method::Put, (bucket, &note_key(kind))).body(note.body).send().await.map(drop)
+        let key = note_key(kind);
+        let call = |method| self.endpoint.call(method, (bucket, &key)).urgent();
+        let expected = match (&note.etag, note.condition) {
+            (Some(etag), _) => Expected::Etag(etag),
+            (None, Condition::IfAbsent) => Expected::Nothing,
+            (None, _) => Expected::Anything,
+        };
+        let commit = Commit { store: self, name: (bucket, &key), expected };
+        let answer = commit.send(call(Method::Put).body(note.body)).await?;
+        let version = header(&answer, "x-amz-version-id");
+        let replaced = self.note_versions.lock().insert([bucket.to_owned(), key.clone()], version.to_owned());
+        // A bucket with versions would keep every mark. A lock or a missing right may still keep them, which costs only space.
+        if let Some(replaced) = replaced.filter(|id| !["", "null", version].contains(&id.as_str()))
+            && self.keeps_versions(bucket).await
+        {
+            drop(call(Method::Delete).query("versionId", replaced).send().await);
+        }
+        Ok(())
     }
 
     async fn remove_note(&self, (bucket, kind): Name<'_>) -> Result<()> {
@@ -138,10 +230,7 @@ impl Store for S3 {
     async fn sources(&self, buckets: &[String]) -> Result<BTreeMap<String, String>> {
         let mut sources = BTreeMap::new();
         for bucket in buckets {
-            let state = if_there(self.endpoint.call(Method::Get, (bucket, STATE_KEY)).send().await)?;
-            sources.extend(
-                state.map(|state| (bucket.clone(), String::from_utf8_lossy(state.body()).into_owned())),
-            );
+            sources.extend(self.fence(bucket).read().await?.map(|source| (bucket.clone(), source)));
         }
         Ok(sources)
     }
@@ -149,23 +238,23 @@ impl Store for S3 {
     async fn import(&self, request: ImportSettingsRequest) -> Result<ImportedSettings> {
         let change = request.mirror.unwrap_or_default();
         let mut done = ImportedSettings::default();
-        for bucket in if request.dry_run { &[][..] } else { &change.buckets } {
-            let call = |method| self.endpoint.call(method, (bucket, STATE_KEY));
-            if change.promote {
-                // First, since it is what stops a running mirror.
-                call(Method::Delete).send().await?;
-                let prefix = note_key("");
-                let notes: Vec<_> =
-                    list::list(&self.endpoint, (bucket, &prefix), false, 1000).try_collect().await?;
-                for (key, _) in notes.iter().filter(|(key, _)| is_reserved(key)) {
-                    self.endpoint.call(Method::Delete, (bucket, key)).send().await?;
-                }
-                continue;
-            }
-            call(Method::Put).body(change.source.clone()).send().await?;
-            if let Err(error) = call(Method::Get).query("tagging", "").send().await {
+        if request.dry_run {
+            return Ok(done);
+        }
+        if change.promote {
+            return self.promote(&change.source, &change.buckets).await.map(|()| done);
+        }
+        let is_taken_over = self.sources(&change.buckets).await?.values().any(|id| *id != change.source);
+        for bucket in &change.buckets {
+            self.fence(bucket).write(change.source.clone()).await?;
+            if let Err(error) =
+                self.endpoint.call(Method::Get, (bucket, STATE_KEY)).query("tagging", "").send().await
+            {
                 done.warnings.push(error.about(format_args!("bucket {bucket} may drop tags")).message);
             }
+        }
+        if is_taken_over {
+            tokio::time::sleep(LEASE + LANDING).await;
         }
         Ok(done)
     }
@@ -237,16 +326,19 @@ impl Store for S3 {
         Reader { endpoint: &self.endpoint, name, item: item.clone() }.read().await
     }
 
-    async fn write(&self, name: Name<'_>, item: Item, body: Body<'_>, _: Place<'_>) -> Result<Item> {
-        write::write(&self.endpoint, not_reserved(name)?, &item, body).await.map(|()| item)
+    async fn write(&self, name: Name<'_>, item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item> {
+        let commit =
+            Commit { store: self, name: not_reserved(name)?, expected: Expected::of(place.versions.last()) };
+        write::write(commit, &item, body).await.map(|()| item)
     }
 
     async fn edit(&self, _: Name<'_>, _: &Item, _: &Item) -> Result<()> {
         unreachable!("a copy in S3 is never described, so it is the same or is replaced")
     }
 
-    async fn remove(&self, name: Name<'_>, _: &Item) -> Result<()> {
-        self.endpoint.call(Method::Delete, not_reserved(name)?).send().await.map(drop)
+    async fn remove(&self, name: Name<'_>, copy: &Item) -> Result<()> {
+        let commit = Commit { store: self, name: not_reserved(name)?, expected: Expected::of(Some(copy)) };
+        commit.send(self.endpoint.call(Method::Delete, name)).await.map(drop)
     }
 }
 
@@ -256,6 +348,19 @@ fn not_reserved(name: Name<'_>) -> Result<Name<'_>> {
     } else {
         Ok(name)
     }
+}
+
+/// Empty for another writer's object. CopyObject keeps the header, so that also names its key, except from version 0.3.0.
+fn fingerprint_in<'a>(origin: &'a str, key: &str) -> &'a str {
+    match origin.split_once('.') {
+        Some((fingerprint, hash)) if hash == key_hash(key) => fingerprint,
+        Some(_) => "",
+        None => origin,
+    }
+}
+
+fn key_hash(key: &str) -> String {
+    blake3::hash(key.as_bytes()).to_hex()[..8].to_owned()
 }
 
 fn note_key(kind: &str) -> String {

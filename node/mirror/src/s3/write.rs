@@ -1,7 +1,5 @@
 //! Writes one object to S3: whole, or as a multipart upload.
 
-use std::sync::Arc;
-
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::BytesMut;
@@ -12,12 +10,13 @@ use percent_encoding::utf8_percent_encode;
 use rusty_s3::Method;
 use serde::Deserialize;
 
-use super::ORIGIN_HEADER;
-use super::http::{Call, ESCAPED, Endpoint, header};
+use super::commit::Commit;
+use super::http::{Call, ESCAPED, header};
+use super::{ORIGIN_HEADER, key_hash};
 use crate::error::{Error, Result};
 use crate::item::Item;
 use crate::run::PIECE_BYTES;
-use crate::store::{Body, Name};
+use crate::store::Body;
 
 /// S3's limit.
 const PARTS_MAX: u64 = 10_000;
@@ -31,18 +30,18 @@ struct Upload {
     upload: Vec<Upload>,
 }
 
-pub(super) async fn write(
-    endpoint: &Arc<Endpoint>,
-    name: Name<'_>,
-    item: &Item,
-    body: Body<'_>,
-) -> Result<()> {
+pub(super) async fn write(commit: Commit<'_>, item: &Item, body: Body<'_>) -> Result<()> {
+    let endpoint = &commit.store.endpoint;
+    let name = commit.name;
     if item.size <= PIECE_BYTES {
         let body = body.try_collect::<Vec<_>>().await?.concat();
-        return with_head(endpoint.call(Method::Put, name), item).body(body).send().await.map(drop);
+        return commit
+            .send(with_head(endpoint.call(Method::Put, name), name.1, item).body(body))
+            .await
+            .map(drop);
     }
     let call = |method, id: &str| endpoint.call(method, name).query("uploadId", id);
-    // A killed run's parts would be billed for ever. The key may lack the right to list them.
+    // A killed run's parts would be billed for ever. The key may lack the right to list them. After a promotion, they are the app's.
     let left = endpoint
         .call(Method::Get, (name.0, ""))
         .query("uploads", "")
@@ -51,10 +50,11 @@ pub(super) async fn write(
         .await;
     for upload in left.unwrap_or_default().upload {
         if upload.key == name.1 {
-            drop(call(Method::Delete, &upload.upload_id).send().await);
+            let abort = call(Method::Delete, &upload.upload_id).send();
+            drop(commit.store.fence(name.0).within_lease(abort).await);
         }
     }
-    let id = &with_head(endpoint.call(Method::Post, name), item)
+    let id = &with_head(endpoint.call(Method::Post, name), name.1, item)
         .query("uploads", "")
         .parsed::<Upload>()
         .await?
@@ -67,11 +67,10 @@ pub(super) async fn write(
             Ok::<_, Error>(format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"))
         });
     let completed = match parts.buffered(2).boxed().try_collect::<String>().await {
-        Ok(parts) => call(Method::Post, id)
-            .body(format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>"))
-            .send()
-            .await
-            .map(drop),
+        Ok(parts) => {
+            let list = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
+            commit.send(call(Method::Post, id).body(list)).await.map(drop)
+        }
         Err(error) => Err(error),
     };
     if completed.is_err() {
@@ -93,7 +92,7 @@ fn parts_of(body: Body<'_>, part_bytes: usize) -> Body<'_> {
     parts.boxed()
 }
 
-fn with_head(mut call: Call, item: &Item) -> Call {
+fn with_head(mut call: Call, key: &str, item: &Item) -> Call {
     let escaped = |text| utf8_percent_encode(text, ESCAPED);
     let tags = item.attribute(Attribute::TAGS).lines().filter_map(|line| line.split_once('\t'));
     let tags =
@@ -109,5 +108,5 @@ fn with_head(mut call: Call, item: &Item) -> Call {
         };
         call = call.header(&format!("x-amz-meta-{name}"), value);
     }
-    call.header(ORIGIN_HEADER, item.fingerprint())
+    call.header(ORIGIN_HEADER, format!("{}.{}", item.fingerprint(), key_hash(key)))
 }
