@@ -45,4 +45,27 @@ test("with MinIO as the target", async (t) => {
     assert.equal(await read("shared", "stray"), "NoSuchKey");
     assert.equal(await read("shared", "2"), "2");
   });
+
+  await t.test("another writer's copy of a mirrored object is held too", async () => {
+    const mirror = new Mirror(scope, site, minio, "--bucket=copied");
+    await fill(site, "copied/", 5);
+    await site.cli.run("rm", "copied/4");
+    await mirror.pass();
+    for (const Key of ["4", "own"]) await minio.s3.copyObject({ Bucket: "copied", Key, CopySource: "copied/0" });
+    assert.equal((await mirror.pass(1)).held_deletes, 2);
+    for (const key of ["4", "own"]) assert.equal(await read("copied", key), "0");
+  });
+
+  await t.test("a follower that waits for its source does not refill a bucket that was promoted and emptied", async () => {
+    const mirror = new Mirror(scope, site, minio, "--bucket=queue");
+    await site.put("queue/job", "x");
+    await mirror.pass();
+    await site.stop();
+    const follower = await mirror.follow();
+    await mirror.exits(0, "--promote");
+    await minio.s3.deleteObject({ Bucket: "queue", Key: "job" });
+    await site.start();
+    assert.equal(await follower.ended(), 4, follower.stderr);
+    assert.equal(await read("queue", "job"), "NoSuchKey");
+  });
 });

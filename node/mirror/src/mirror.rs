@@ -1,5 +1,6 @@
 //! One run over all its buckets, and what ends or stops the run.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +29,8 @@ pub struct Mirror {
     buckets: Mutex<Vec<Arc<Bucket>>>,
     /// The buckets that are taken at the target, and since when.
     left_out: Mutex<Vec<(Pair, u64)>>,
+    /// The buckets of an S3 target that this follower has seen as standbys.
+    s3_standbys: Mutex<BTreeSet<String>>,
     /// Why a follower waits.
     halt: Mutex<Option<Error>>,
 }
@@ -58,6 +61,7 @@ impl Mirror {
             run,
             buckets: Mutex::default(),
             left_out: Mutex::default(),
+            s3_standbys: Mutex::default(),
             halt: Mutex::default(),
         };
         async move { mirror.start().await.map(|()| mirror) }.boxed()
@@ -238,6 +242,9 @@ impl Mirror {
     /// Adopts the wanted buckets that are not `known`.
     async fn adopt(&self, known: Vec<Pair>) -> Result<(Vec<Bucket>, Vec<Pair>)> {
         let own = self.run.ask_target(String::new()).await?;
+        if known.is_empty() {
+            self.note_s3_standbys().await?;
+        }
         self.run.ask_source(Default::default()).await?;
         let mut pairs = wanted_pairs(&self.run, known.is_empty()).await?;
         pairs.retain(|pair| !known.contains(pair));
@@ -250,7 +257,30 @@ impl Mirror {
             );
         }
         let sources = sources(&self.run, &pairs).await?;
+        let was_promoted =
+            |pair: &&Pair| self.s3_standbys.lock().contains(&pair.to) && !sources.contains_key(&pair.to);
+        if let Some(pair) = pairs.iter().find(was_promoted) {
+            return Err(Error::promoted(&pair.to));
+        }
         Adoption { run: &self.run, settings: &self.settings, own, sources }.adopt(&pairs).boxed().await
+    }
+
+    /// A promotion leaves no trace in S3. A follower that waits for its source meanwhile must not take the bucket for a new one.
+    async fn note_s3_standbys(&self) -> Result<()> {
+        let Run { options, target, .. } = &*self.run;
+        if !options.follows || target.is_cluster() {
+            return Ok(());
+        }
+        let mut standbys = Vec::from_iter(self.pairs().into_iter().map(|pair| pair.to));
+        standbys.extend(sources(&self.run, &options.buckets).await?.into_keys());
+        if options.buckets.is_empty() && self.s3_standbys.lock().is_empty() {
+            // The key may lack the right to list buckets, or to read those that the source lacks.
+            for bucket in target.buckets().await.unwrap_or_default() {
+                standbys.extend(target.sources(&[bucket]).await.unwrap_or_default().into_keys());
+            }
+        }
+        self.s3_standbys.lock().extend(standbys);
+        Ok(())
     }
 
     fn add(&self, buckets: Vec<Bucket>, left_out: Vec<Pair>) {
