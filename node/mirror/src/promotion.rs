@@ -144,8 +144,7 @@ impl Promotion<'_> {
         };
         let json = if saved.successor.is_none() { saved.json } else { String::new() };
         let request = ImportSettingsRequest { json, mirror: Some(change), ..Default::default() };
-        let mut settings =
-            self.target.import(ImportSettingsRequest { dry_run: true, ..request.clone() }).await?;
+        let mut settings = self.import(ImportSettingsRequest { dry_run: true, ..request.clone() }).await?;
         if settings.items.iter().any(|item| item.conflict) {
             planned.refusals.push(
                 "the settings have conflicts: pick a side with --prefer source or --prefer target".to_owned(),
@@ -267,10 +266,26 @@ impl Promotion<'_> {
                 .update(|standing: &mut Standing| standing.promoted_unix_ms = Some(now_unix_ms))
                 .await?;
         }
+        // The nodes repeat this check within their write, by the mark.
+        let source = request.mirror.as_ref().map_or("", |change| &change.source);
+        if !request.json.is_empty() && Saved::read(self.target, source).await?.json != request.json {
+            return Err(Kind::Conflict.because(format!(
+                "a running mirror has brought later settings, so {} was not promoted: stop the mirror, and promote again",
+                buckets.join(", ")
+            )));
+        }
         if !self.target.is_cluster() {
             self.observer.on_notice("waiting until no write of a mirror can be under way");
         }
-        self.target.import(request).await
+        self.import(request).await
+    }
+
+    /// The nodes refuse an export that a running mirror has overtaken.
+    async fn import(&self, request: ImportSettingsRequest) -> Result<ImportedSettings> {
+        match self.target.import(request).await {
+            Err(error) if error.kind == Kind::Changed => Err(Kind::Conflict.because(error.message)),
+            imported => imported,
+        }
     }
 
     /// Reports each held delete whose version is still there, and makes it if it `deletes`. Answers how many.

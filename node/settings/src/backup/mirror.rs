@@ -149,6 +149,13 @@ impl Mirroring<'_> {
         let is_unconfirmed = self.own_mark < other.mark || other.mark == 0 && !other.entries.is_empty();
         let has_gone_back = other.epoch >= base.epoch && is_unconfirmed;
         base.learn(other);
+        // The older export would count as a change, and undo the later one. A mirror of version 0.3.0 saves no mark.
+        if change.promote && change.mark.is_some_and(|mark| (1..base.mark).contains(&mark)) {
+            return Err(Error::new(
+                Code::ConditionFailed(None),
+                "a running mirror has brought later settings: stop it, and promote again",
+            ));
+        }
         let has_source_gone_back = !change.promote && change.mark.is_some_and(|mark| mark < base.mark);
         if has_source_gone_back && !change.accepts_rollback {
             return Err(Error::new(
