@@ -149,6 +149,17 @@ test("with MinIO, which gives no evidence", async (t) => {
     });
   }
 
+  await t.test("a doubted source's new write does not replace a held object", async () => {
+    const mirror = await createMirrored("doubted");
+    await deleteMany("doubted", 4);
+    await mirror.pass(1);
+    await s3.putObject({ Bucket: "doubted", Key: "0", Body: "later" });
+    assert.match(await mirror.exits(1), /--overwrite/);
+    assert.equal((await site.object("GET", "doubted/0")).text, "x");
+    await mirror.pass(0, "--overwrite");
+    assert.equal((await site.object("GET", "doubted/0")).text, "later");
+  });
+
   await t.test("a lifted lock and the loss of a locked version need --overwrite", async () => {
     const mirror = await createMirrored("locked", { ObjectLockEnabledForBucket: true });
     const object = { Bucket: "locked", Key: "held" };

@@ -129,7 +129,7 @@ impl Guard {
             Effect::Overwrites { old, new }
                 if new.modified_unix_ms < old.modified_unix_ms
                     || is_stray(old)
-                    || self.state.lock().is_recreated() =>
+                    || self.state.lock().is_source_doubted() =>
             {
                 (Loss::Reversal, old)
             }
@@ -286,7 +286,7 @@ impl Guard {
             ),
             Hold::Grave => (
                 format!(
-                    "{} of them are locked, are not the mirror's copies, or are newer than the source's, which may have been replaced or gone back in time",
+                    "{} of them are locked, are not the mirror's copies, or may be unknown to the source, which may have been replaced or gone back in time",
                     losses.grave
                 ),
                 "--overwrite".to_owned(),
@@ -321,6 +321,11 @@ impl Guard {
 }
 
 impl State {
+    /// Whether even a newer write may be from another history, and would replace the only copy of this one.
+    fn is_source_doubted(&self) -> bool {
+        self.stored.is_doubted || self.is_recreated()
+    }
+
     fn is_recreated(&self) -> bool {
         self.stored.created.as_ref().zip(self.created.as_ref()).is_some_and(|(before, now)| before != now)
     }
