@@ -30,6 +30,8 @@ pub(crate) struct Takeover {
     pub(crate) is_failback: bool,
     /// What the source had received from the target by then.
     sent: Option<Past>,
+    /// When that was. It also counts if the target went back in time, since it may have revoked a link afterwards.
+    parted_unix_ms: Option<u64>,
     /// What the target has received from the source, before a drill or a rollback.
     received: Option<Past>,
     /// When the target last had all of a source, which may be this one under an earlier id.
@@ -50,6 +52,7 @@ impl Takeover {
             pair: pair.clone(),
             is_failback: false,
             sent: None,
+            parted_unix_ms: None,
             received,
             synced_unix_ms,
         };
@@ -71,6 +74,8 @@ impl Takeover {
         };
         let mark = run.target.survey(request).await.map_err(Error::at_target)?.mark;
         takeover.is_failback = true;
+        // A copy has its date from the target's clock, which may be ahead of the source's.
+        takeover.parted_unix_ms = sent.standing.promoted_unix_ms.max(sent.horizon.unix_ms);
         // A target that went back in time has used its versions twice, and lacks what it never deleted.
         takeover.sent =
             Some(sent).filter(|sent| mark.is_some_and(|mark| continues(mark, sent.standing.mark)));
@@ -173,10 +178,7 @@ impl Takeover {
     /// Whether the target has had this version of the source: it has received it, or the source had it before its promotion.
     fn once_had(&self, key: &str, item: &Item, created_unix_ms: u64) -> bool {
         let received = self.received.as_ref().zip(item.written);
-        // A copy has its date from the target's clock, which may be ahead of the source's.
-        let parted_unix_ms =
-            self.sent.as_ref().and_then(|sent| sent.standing.promoted_unix_ms.max(sent.horizon.unix_ms));
         received.is_some_and(|(past, version)| past.has_crossed(&self.pair.from, key, version))
-            || Some(created_unix_ms) <= parted_unix_ms.max(self.synced_unix_ms)
+            || Some(created_unix_ms) <= self.parted_unix_ms.max(self.synced_unix_ms)
     }
 }
