@@ -70,7 +70,7 @@ impl Adoption<'_> {
         for candidate in Vec::from_iter(candidates.extract_if(.., is_left_out)) {
             // The next run may have --overwrite for another bucket's sake, and takes this one too.
             if !(options.follows || options.dry_run) {
-                self.preview(&candidate).await?.compare(Mode::Review).await?;
+                self.review_left_out(&candidate).await?;
             }
             let to = &candidate.pair.to;
             observer.on_failure(&format!(
@@ -88,6 +88,19 @@ impl Adoption<'_> {
             false => self.open(candidate).boxed(),
         }));
         Ok((stream::iter(opened).buffered(BUCKETS_AT_ONCE).boxed().try_collect().await?, left_out))
+    }
+
+    /// Shows what a takeover would cost this bucket: its losses, and a conflict of its settings.
+    async fn review_left_out(&self, candidate: &Candidate) -> Result<()> {
+        self.preview(candidate).await?.compare(Mode::Review).await?;
+        let name = format!("bucket {}", candidate.pair.to);
+        for change in self.changes(std::slice::from_ref(candidate)) {
+            let items = self.settings.rehearse(change, None).await?.items;
+            if let Some(item) = items.iter().find(|item| item.name == name && item.conflict) {
+                self.run.observer.on_setting(item, false);
+            }
+        }
+        Ok(())
     }
 
     fn check_sides(&self, pairs: &[Pair]) -> Result<()> {
