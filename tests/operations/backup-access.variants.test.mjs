@@ -124,3 +124,30 @@ test("with a backup from after a rollback", async (t) => {
     assert.deepEqual(await issuerReads(site, file, issuers), [false, true]);
   });
 });
+
+test("a backup from after a rollback revives nothing that an earlier one shows as withdrawn", async (t) => {
+  const [source, target] = await startSites(Scope.of(t));
+  const file = "docs/users/ann/file";
+  const issuers = [new Issuer(), new Issuer(), new Issuer()];
+  await Promise.all([setBucket(source, "docs", `public_read = true\n${USER_RULES}`), issuers[0].register(source.cli)]);
+  await source.put(file, "x");
+  const revoked = await source.json("key", "create", "revoked");
+  const valid = await source.json("key", "create", "valid");
+  const statusWith = async ({ token }) => (await target.object("GET", file, { token })).status;
+  const rollBack = await snapshot(source);
+  await Promise.all([setBucket(source, "docs", USER_RULES), issuers[1].register(source.cli), source.cli.run("key", "revoke", revoked.id)]);
+  await source.cli.run("backup", "backup");
+  await rollBack();
+  await source.cli.run("backup", "backup");
+
+  const { status, stderr } = await target.cli.attempt("restore", "backup");
+  assert.equal(status, 0, stderr);
+  assert.match(stderr, /issuer default differs.*--credentials-from/);
+  assert.deepEqual([await anonymousStatus(target, file), await statusWith(revoked), await statusWith(valid)], [401, 401, 200]);
+  assert.deepEqual(await issuerReads(target, file, issuers), [false, false, false]);
+
+  await issuers[2].register(source.cli);
+  await source.cli.run("backup", "backup");
+  await target.cli.run("restore", "backup");
+  assert.deepEqual(await issuerReads(target, file, issuers), [false, false, true]);
+});

@@ -29,6 +29,8 @@ pub trait Archive {
     fn settings(&self) -> Result<String, Error>;
     /// The later generations, the oldest first.
     fn later(&self) -> Result<Box<dyn Iterator<Item = Later> + '_>, Error>;
+    /// The rollbacks and replacements of its cluster that the generations up to this one show.
+    fn breaks(&self) -> Result<Vec<Break>, Error>;
     /// Its verified manifest: by bucket and key, and the newest version first.
     fn entries(&self) -> Result<Box<dyn Iterator<Item = Result<Entry, Error>> + '_>, Error>;
     /// Its verified grants.
@@ -49,6 +51,18 @@ pub struct Later {
     pub era: Option<u64>,
     /// Its exported settings.
     pub settings: Result<String, Error>,
+}
+
+/// Two consecutive generations of a whole cluster, between which it went back in time or was replaced.
+pub struct Break {
+    /// The name of the earlier one.
+    pub name: String,
+    /// The [`crate::Lineage::era`] that ended.
+    pub era: u64,
+    /// The exported settings of the earlier one.
+    pub before: String,
+    /// The exported settings of the later one.
+    pub after: String,
 }
 
 /// A generation in a backup folder.
@@ -85,6 +99,27 @@ impl Archive for Stored<'_> {
     fn entries(&self) -> Result<Box<dyn Iterator<Item = Result<Entry, Error>> + '_>, Error> {
         self.generation.check_manifest()?;
         Ok(Box::new(self.generation.entries()?))
+    }
+
+    fn breaks(&self) -> Result<Vec<Break>, Error> {
+        let data_key_id = self.generation.data_key_id();
+        let names = self.folder.generations()?.into_iter().filter(|name| *name <= self.generation.name);
+        let intact = names.filter_map(|name| Generation::open(self.folder, &name).ok());
+        let mut previous: Option<(u64, Generation)> = None;
+        let mut breaks = Vec::new();
+        for next in intact.filter(|it| it.data_key_id() == data_key_id) {
+            let Some(lineage) = &next.summary.lineage else { continue };
+            if let Some((era, last)) = previous.filter(|(era, _)| *era != lineage.era) {
+                breaks.push(Break {
+                    era,
+                    before: last.settings()?,
+                    after: next.settings()?,
+                    name: last.name,
+                });
+            }
+            previous = Some((lineage.era, next));
+        }
+        Ok(breaks)
     }
 
     fn grants(&self) -> Result<Box<dyn Iterator<Item = Result<GrantPage, Error>> + '_>, Error> {

@@ -8,7 +8,7 @@ use holdfast_core::access::loosens;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::archive::Archive;
+use crate::archive::{Archive, Break};
 use crate::bucket_settings::ParseConfig;
 use crate::error::Error;
 
@@ -38,7 +38,7 @@ pub(crate) struct Settings {
 
 /// The settings to import.
 pub(crate) struct Chosen {
-    settings: Settings,
+    pub(crate) settings: Settings,
     /// The generation that the credentials are from, unless it is the chosen one.
     pub(crate) credentials_from: Option<String>,
     /// Why there are no credentials.
@@ -51,7 +51,7 @@ pub(crate) struct Chosen {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum History {
     Same,
-    /// The cluster went back in time or was replaced, and this era began.
+    /// The cluster went back in time or was replaced, and this is the era on the other side of that break.
     Forked(u64),
     /// It has another data key.
     Foreign,
@@ -137,6 +137,18 @@ impl Chosen {
         Ok(chosen)
     }
 
+    /// Lets [`Self::tighten`] heed the history that ended at an earlier break, for the buckets that nobody has changed since.
+    pub(crate) fn heed(&mut self, at: &Break) -> Result<(), Error> {
+        let after = Settings::parse(&at.after)?;
+        for (name, bucket) in Settings::parse(&at.before)?.buckets {
+            if after.buckets.get(&name) == self.settings.buckets.get(&name) {
+                self.newest
+                    .insert((name, History::Forked(at.era)), Newest { generation: at.name.clone(), bucket });
+            }
+        }
+        Ok(())
+    }
+
     /// Gives the wanted buckets their newest settings where the chosen ones are looser. Answers a warning for each.
     pub(crate) fn tighten(&mut self, is_wanted: impl Fn(&str) -> bool, parse: ParseConfig) -> Vec<String> {
         let mut warnings = Vec::new();
@@ -157,7 +169,7 @@ impl Chosen {
             let gets =
                 if is_disputed { "no access settings, because of" } else { "its access settings from" };
             warnings.push(format!(
-                "bucket {name} gets {gets} the later generation {generation}, which has withdrawn access: \
+                "bucket {name} gets {gets} generation {generation}, which has withdrawn access: \
                  --overwrite --loosen-settings restores the chosen ones"
             ));
             bucket.clone_from(newest);
@@ -218,7 +230,27 @@ impl Settings {
         }
     }
 
-    fn tables(&mut self) -> [(&'static str, &mut Table); 4] {
+    pub(crate) fn has(&self, kind: &str, name: &str) -> bool {
+        let table = match kind {
+            "key" => &self.keys,
+            "issuer" => &self.issuers,
+            "policy" => &self.policies,
+            _ => &self.hooks,
+        };
+        table.contains_key(name)
+    }
+
+    pub(crate) fn has_removed(&self, kind: &str, name: &str) -> bool {
+        self.removed.contains_key(&format!("{kind} {name}"))
+    }
+
+    /// An export without buckets and hooks.
+    pub(crate) fn credentials_json(&self) -> String {
+        serde_json::to_string(&Self { buckets: Table::new(), hooks: Table::new(), ..self.clone() })
+            .expect("it was JSON")
+    }
+
+    pub(crate) fn tables(&mut self) -> [(&'static str, &mut Table); 4] {
         [
             ("key", &mut self.keys),
             ("issuer", &mut self.issuers),

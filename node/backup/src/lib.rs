@@ -21,11 +21,12 @@ mod manifest;
 mod progress;
 mod prune;
 mod restore;
+mod reverted;
 mod scope;
 mod verify;
 mod window;
 
-pub use archive::{Archive, GrantPage, Later, Stored};
+pub use archive::{Archive, Break, GrantPage, Later, Stored};
 pub use backup::{BackedUp, backup};
 pub use bucket_settings::ParseConfig;
 pub use error::Error;

@@ -168,6 +168,15 @@ impl<'a> Importer<'a> {
                 "users that were disabled and secrets that were replaced after generation {name} work again"
             ));
         }
+        for at in archive.breaks()? {
+            chosen.heed(&at)?;
+            if bucket.is_empty() {
+                let trusts = asked.credentials_from.is_some();
+                for warning in crate::reverted::leave_out(client, &mut chosen.settings, &at, trusts).await? {
+                    observer.on_warning(&warning);
+                }
+            }
+        }
         if !asked.loosen_settings {
             let own = client.buckets().await?;
             let is_missing = |name: &str| {

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use node_backup::{
-    Archive, Entry, Error, GrantPage, Later, Lineage, Observer, Progress, RestoreOptions, Restored, Scope,
-    Summary,
+    Archive, Break, Entry, Error, GrantPage, Later, Lineage, Observer, Progress, RestoreOptions, Restored,
+    Scope, Summary,
 };
 
 use super::record::Known;
@@ -31,8 +31,12 @@ struct Generation {
     known: Known,
 }
 
-/// The chosen generation, and those after it.
-struct Chosen<'a>(&'a [Generation]);
+struct Chosen<'a> {
+    /// The generations up to the chosen one, including it.
+    so_far: &'a [Generation],
+    /// The chosen generation, and those after it.
+    onwards: &'a [Generation],
+}
 
 /// The objects that a dry run has named.
 #[derive(Default)]
@@ -84,7 +88,8 @@ impl Backups {
 impl History {
     /// Restores any generation into a `new` cluster, or else into the primary.
     pub(super) async fn restore(&mut self, mut new: Option<Site>, random: &mut Random) -> Checked {
-        let chosen = Chosen(&self.backups.0[random.index(self.backups.0.len())..]);
+        let index = random.index(self.backups.0.len());
+        let chosen = Chosen { so_far: &self.backups.0[..=index], onwards: &self.backups.0[index..] };
         let is_new = new.is_some();
         let site = new.as_mut().unwrap_or(&mut self.sites[0]);
         if !site.standbys().await?.is_empty() {
@@ -94,7 +99,8 @@ impl History {
             RestoreOptions { overwrite: random.one_in(2), grants: random.one_in(4), ..Default::default() };
         let before = site.objects().await?;
         // Restoring a deleted bucket asks for its settings.
-        let mut deleted = Vec::from_iter(chosen.0.iter().flat_map(|generation| generation.deleted.clone()));
+        let mut deleted =
+            Vec::from_iter(chosen.onwards.iter().flat_map(|generation| generation.deleted.clone()));
         if !is_new {
             deleted = site.deleted_buckets().await?;
         }
@@ -118,10 +124,15 @@ impl History {
         }
         site.released.retain(|body| !left.contains(body));
         if is_new {
-            ensure(after == chosen.0[0].objects, "equal", || {
-                format!("{after:?} were restored of {:?}", chosen.0[0].objects)
+            ensure(after == chosen.onwards[0].objects, "equal", || {
+                format!("{after:?} were restored of {:?}", chosen.onwards[0].objects)
             })?;
-            site.known.extend(chosen.0.iter().flat_map(|generation| &generation.known));
+            site.known.extend(chosen.onwards.iter().flat_map(|generation| &generation.known));
+            // Nobody has changed anything since a break just before the newest generation, so the earlier withdrawals hold too.
+            if let ([.., previous, _], [_]) = (chosen.so_far, chosen.onwards) {
+                site.known.extend(&previous.known);
+                deleted.extend(&previous.deleted);
+            }
         } else {
             self.record.public.extend(bodies(&site.published().await?));
         }
@@ -147,7 +158,7 @@ async fn run(
 ) -> Checked<Restored> {
     let parse = |config: &str| node::objects::parse_bucket_config(config).ok();
     let done = Box::pin(node_backup::restore(&site.web.streaming(), chosen, &options, parse, planned)).await;
-    tracing::info!(%site, later = chosen.0.len() - 1, ?options, ?done, "a restore");
+    tracing::info!(%site, later = chosen.onwards.len() - 1, ?options, ?done, "a restore");
     done.map_err(unexpected)
 }
 
@@ -157,11 +168,11 @@ impl Archive for Chosen<'_> {
     }
 
     fn summary(&self) -> &Summary {
-        &self.0[0].summary
+        &self.onwards[0].summary
     }
 
     fn settings(&self) -> Result<String, Error> {
-        Ok(self.0[0].settings.clone())
+        Ok(self.onwards[0].settings.clone())
     }
 
     fn later(&self) -> Result<Box<dyn Iterator<Item = Later> + '_>, Error> {
@@ -171,19 +182,30 @@ impl Archive for Chosen<'_> {
             era: it.summary.lineage.as_ref().map(|lineage| lineage.era),
             settings: Ok(it.settings.clone()),
         };
-        Ok(Box::new(self.0[1..].iter().map(later)))
+        Ok(Box::new(self.onwards[1..].iter().map(later)))
+    }
+
+    fn breaks(&self) -> Result<Vec<Break>, Error> {
+        let era = |it: &Generation| it.summary.lineage.as_ref().map_or(0, |lineage| lineage.era);
+        let pairs = self.so_far.windows(2).filter(|pair| era(&pair[0]) != era(&pair[1]));
+        Ok(Vec::from_iter(pairs.map(|pair| Break {
+            name: "earlier".to_owned(),
+            era: era(&pair[0]),
+            before: pair[0].settings.clone(),
+            after: pair[1].settings.clone(),
+        })))
     }
 
     fn entries(&self) -> Result<Box<dyn Iterator<Item = Result<Entry, Error>> + '_>, Error> {
-        Ok(Box::new(self.0[0].entries.iter().cloned().map(Ok)))
+        Ok(Box::new(self.onwards[0].entries.iter().cloned().map(Ok)))
     }
 
     fn grants(&self) -> Result<Box<dyn Iterator<Item = Result<GrantPage, Error>> + '_>, Error> {
-        Ok(Box::new(self.0[0].grants.iter().cloned().map(Ok)))
+        Ok(Box::new(self.onwards[0].grants.iter().cloned().map(Ok)))
     }
 
     fn body(&self, entry: &Entry) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
-        Ok(stream::iter(self.0[0].bodies.get(entry.hash().as_bytes()).cloned().map(Ok)).boxed())
+        Ok(stream::iter(self.onwards[0].bodies.get(entry.hash().as_bytes()).cloned().map(Ok)).boxed())
     }
 
     fn newest_with(&self, _: &Scope) -> Option<String> {

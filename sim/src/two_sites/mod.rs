@@ -31,7 +31,7 @@ use crate::workload::{PlannedOp, Verb};
 use crate::world::{Mode, World, WorldOptions};
 
 /// The names of its calls in plans, with their weights.
-pub(crate) const CALLS: [(&str, usize); 25] = [
+pub(crate) const CALLS: [(&str, usize); 26] = [
     ("put", 6),
     ("pass", 6),
     ("bad_snapshot", 2),
@@ -56,6 +56,7 @@ pub(crate) const CALLS: [(&str, usize); 25] = [
     ("roll_back", 2),
     ("back_up", 1),
     ("old_backup", 1),
+    ("reverted_backup", 1),
     ("restore", 2),
 ];
 /// A plain bucket, and one with versions and locks.
@@ -132,6 +133,7 @@ fn steps_of(op: &PlannedOp) -> Vec<(String, Random)> {
         "followed_snapshot" => {
             vec!["start_follower", "idle", "snapshot", "idle", "end_follower", "roll_back", "put", "pass"]
         }
+        "reverted_backup" => vec!["snapshot", first, second, "back_up", "roll_back", "back_up", "restore"],
         "old_backup" => vec!["back_up", first, second, "back_up", "restore"],
         "sudden_loss" => vec!["put", "share", first, "fail_over", second, "pass", "fail_over"],
         call => vec![call],
