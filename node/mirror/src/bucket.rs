@@ -171,7 +171,8 @@ impl Bucket {
         let Syncer { run, progress, .. } = &self.syncer;
         progress.save_recent().await?;
         progress.save().await?;
-        let reached = if tally.failed > 0 {
+        // A held overwrite is not among the held deletes, so later settings must not count for the object that it spares.
+        let reached = if tally.failed > 0 || tally.losses.grave > 0 {
             return Ok(());
         } else if tally.losses.all > 0 || run.options.follows {
             Reached::Deletes

@@ -292,7 +292,7 @@ impl Guard {
                 "--overwrite".to_owned(),
             ),
             Hold::Emptied => (
-                "the source is empty or lacks most of the bucket, and shows no evidence of these deletes"
+                "the source is empty, lacks most of the bucket or has seemed to lose data before, and shows no evidence of these deletes"
                     .to_owned(),
                 "--allow-empty-source".to_owned(),
             ),

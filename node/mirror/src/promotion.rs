@@ -175,6 +175,11 @@ impl Promotion<'_> {
             settings
                 .warnings
                 .extend(past.standing.stopped.map(|cause| format!("the mirror had stopped: {cause}")));
+            if ledger.read::<Holds>().await?.is_doubted {
+                settings.warnings.push(format!(
+                    "the mirror has held losses in bucket {bucket}: objects that it did not overwrite stay as they are"
+                ));
+            }
             self.describe(bucket, past.horizon.unix_ms).await?;
             let settled = past.horizon.config.as_deref();
             let is_opened = configs.get(bucket).is_some_and(|new| widens(settled.unwrap_or_default(), new));
