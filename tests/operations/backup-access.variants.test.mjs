@@ -3,14 +3,14 @@
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
-import { appendFileSync, readFileSync } from "node:fs";
+import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
 import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, Server, USER_RULES } from "../harness/server.mjs";
-import { issuerReads } from "../mirror/accounts.mjs";
+import { addUser, issuerReads, mcAdmin, reads } from "../mirror/accounts.mjs";
 import { anonymousStatus, createSite, setBucket, snapshot, startSites } from "../mirror/sites.mjs";
 
 test("a restored bucket is as private as in a later generation, without that one's expiry rule", async (t) => {
@@ -150,4 +150,25 @@ test("a backup from after a rollback revives nothing that an earlier one shows a
   await source.cli.run("backup", "backup");
   await target.cli.run("restore", "backup");
   assert.deepEqual(await issuerReads(target, file, issuers), [false, false, true]);
+});
+
+test("a backup from after a rollback opens no deleted bucket, and widens no built-in policy", async (t) => {
+  const scope = Scope.of(t);
+  const [source, target] = await startSites(scope);
+  await setBucket(source, "pub", "public_read = true");
+  await source.put("pub/file", "x");
+  await addUser(source, "ann");
+  const rollBack = await snapshot(source);
+  const policy = join(scope.folder, "narrow.json");
+  writeFileSync(policy, JSON.stringify({ Version: "2012-10-17", Statement: [{ Effect: "Allow", Action: ["s3:GetObject"], Resource: ["arn:aws:s3:::other/*"] }] }));
+  await mcAdmin(source, `policy create s readonly ${policy}`);
+  await source.cli.run("rm", "pub/file");
+  await source.cli.run("bucket", "delete", "pub");
+  await source.cli.run("backup", "backup");
+  await rollBack();
+  await source.cli.run("backup", "backup");
+
+  await target.cli.run("restore", "backup");
+  assert.deepEqual([await anonymousStatus(target, "pub/file"), await reads(target, "pub/file", "ann")], [401, false]);
+  assert.equal((await target.object("GET", "pub/file")).text, "x");
 });

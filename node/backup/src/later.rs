@@ -86,16 +86,14 @@ impl Chosen {
             } else {
                 History::Foreign
             };
-            let has_credentials = !(settings.keys.is_empty() && settings.issuers.is_empty());
+            let has_credentials = settings.has_credentials();
             // Deleting a bucket withdraws all access to it. Without an era, an empty generation may be of a new cluster.
             if later.is_whole
                 && history == History::Same
                 && (has_credentials || later.era.is_some() && has_era)
             {
                 for (name, own) in &chosen.settings.buckets {
-                    let deleted =
-                        serde_json::json!({ "config": "", "created_unix_ms": own["created_unix_ms"] });
-                    settings.buckets.entry(name).or_insert(deleted);
+                    settings.buckets.entry(name).or_insert_with(|| as_deleted(own));
                 }
             }
             for (name, bucket) in std::mem::take(&mut settings.buckets) {
@@ -140,7 +138,15 @@ impl Chosen {
     /// Lets [`Self::tighten`] heed the history that ended at an earlier break, for the buckets that nobody has changed since.
     pub(crate) fn heed(&mut self, at: &Break) -> Result<(), Error> {
         let after = Settings::parse(&at.after)?;
-        for (name, bucket) in Settings::parse(&at.before)?.buckets {
+        let mut before = Settings::parse(&at.before)?;
+        let ended_unix_ms = before.rest.get("exported_unix_ms").and_then(Value::as_u64);
+        for (name, bucket) in &after.buckets {
+            // A generation without credentials may be of an empty replacement cluster, which has deleted nothing.
+            if before.has_credentials() && bucket["created_unix_ms"].as_u64() < ended_unix_ms {
+                before.buckets.entry(name).or_insert_with(|| as_deleted(bucket));
+            }
+        }
+        for (name, bucket) in before.buckets {
             if after.buckets.get(&name) == self.settings.buckets.get(&name) {
                 self.newest
                     .insert((name, History::Forked(at.era)), Newest { generation: at.name.clone(), bucket });
@@ -230,6 +236,10 @@ impl Settings {
         }
     }
 
+    fn has_credentials(&self) -> bool {
+        !(self.keys.is_empty() && self.issuers.is_empty())
+    }
+
     pub(crate) fn has(&self, kind: &str, name: &str) -> bool {
         let table = match kind {
             "key" => &self.keys,
@@ -258,6 +268,11 @@ impl Settings {
             ("hook", &mut self.hooks),
         ]
     }
+}
+
+/// The settings that stand for this bucket after its deletion.
+fn as_deleted(bucket: &Value) -> Value {
+    serde_json::json!({ "config": "", "created_unix_ms": bucket["created_unix_ms"] })
 }
 
 /// A bucket's valid settings, from TOML or JSON.

@@ -19,6 +19,10 @@ pub(crate) async fn leave_out(
     let before = Settings::parse(&at.before)?;
     let differ_before = differing(client, chosen, &at.before).await?;
     let differ_after = differing(client, chosen, &at.after).await?;
+    let is_reverted = |kind: &str, name: &str, label: &str| {
+        let was_known = before.has(kind, name) || before.has_removed(kind, name);
+        was_known && differ_before.contains(label) && !differ_after.contains(label)
+    };
     let mut warnings = Vec::new();
     for (kind, entries) in chosen.tables() {
         entries.retain(|name, entry| {
@@ -30,8 +34,10 @@ pub(crate) async fn leave_out(
                 warnings.push(format!("{label} is left out: it was revoked in generation {}", at.name));
                 return false;
             }
-            let was_known = before.has(kind, name) || before.has_removed(kind, name);
-            if !was_known || !differ_before.contains(&label) || differ_after.contains(&label) {
+            // Without such a policy, its user would get the built-in one of that name.
+            let mut policies = entry["iam"]["policies"].as_array().into_iter().flatten().filter_map(|it| it.as_str());
+            let has_reverted_policy = policies.any(|name| is_reverted("policy", name, &format!("policy {name}")));
+            if !has_reverted_policy && !is_reverted(kind, name, &label) {
                 return true;
             }
             let outcome = if trusts { "it is restored as asked" } else { "it is left out, unless --credentials-from names the restored generation" };
