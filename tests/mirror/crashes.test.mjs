@@ -16,7 +16,8 @@ test("a mirror that is killed ever later in its run leaves only the source's ver
   await setBucket(a, "docs", "versioning = true");
   for (let round = 0; round < 3; round++) await fill(a, "docs/small/", 10, randomBytes(4096));
   await a.cli.run("rm", "-r", "docs/small/");
-  await a.put("docs/large", randomBytes(3 * MIB));
+  // A key's versions cross in order, and the first run that has bytes for one of these has too few for the other two.
+  for (let round = 0; round < 3; round++) await a.put("docs/large", randomBytes(3 * MIB));
   const wanted = await history(a, "docs");
   const withoutRank = ([key, etag, time, _isLatest, content]) => JSON.stringify([key, etag, time, content]);
 
