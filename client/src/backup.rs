@@ -37,6 +37,8 @@ pub struct ImportedSettings {
     pub warnings: Vec<String>,
     /// The credentials that have changed since [`ImportOptions::compared_json`]. Nodes before 0.4.0 name none.
     pub differing: Vec<ImportedSetting>,
+    /// The credentials that are certainly as in that export: `key ID`, `issuer NAME` or `policy NAME`. Nodes before 0.4.0 name none.
+    pub agreeing: Vec<String>,
 }
 
 /// What became of one bucket, issuer or access key.
@@ -152,6 +154,7 @@ impl Client {
         Ok(ImportedSettings {
             items: answer.items.into_iter().map(setting).collect(),
             warnings: answer.warnings,
+            agreeing: answer.agreeing,
             differing: answer.differing.into_iter().map(setting).collect(),
         })
     }

@@ -147,8 +147,9 @@ test("a backup from after a rollback revives nothing that an earlier one shows a
   assert.deepEqual(await issuerReads(target, file, issuers), [false, false, false]);
 
   await issuers[2].register(source.cli);
-  await source.cli.run("backup", "backup");
-  await target.cli.run("restore", "backup");
+  const { generation } = await source.json("backup", "backup");
+  await target.cli.run("restore", "backup", `--credentials-from=${generation}`);
+  assert.equal(await statusWith(revoked), 401);
   assert.deepEqual(await issuerReads(target, file, issuers), [false, false, true]);
 });
 
@@ -171,4 +172,47 @@ test("a backup from after a rollback opens no deleted bucket, and widens no buil
   await target.cli.run("restore", "backup");
   assert.deepEqual([await anonymousStatus(target, "pub/file"), await reads(target, "pub/file", "ann")], [401, false]);
   assert.equal((await target.object("GET", "pub/file")).text, "x");
+});
+
+test("with edits after a rollback", async (t) => {
+  const scope = Scope.of(t);
+  const source = await createSite(scope, "source");
+  await source.start();
+  await setBucket(source, "pub", "public_read = true");
+  await source.put("pub/file", "x");
+  for (const user of ["reverted", "untouched"]) await addUser(source, user);
+  const rollBack = await snapshot(source);
+  await Promise.all([setBucket(source, "pub", ""), mcAdmin(source, "user add s reverted new-password")]);
+  const { generation } = await source.json("backup", "backup");
+  await rollBack();
+  await source.cli.run("backup", "backup");
+  await setBucket(source, "pub", 'public_read = true\nmax_size = "1MB"');
+  await mcAdmin(source, "policy attach s writeonly --user reverted", "policy attach s writeonly --user untouched");
+  await source.cli.run("backup", "backup");
+  const restore = async (name, ...flags) => {
+    const site = await Server.start(scope, name, { secrets: source.secrets });
+    const { status, stderr } = await site.cli.attempt("restore", "backup", ...flags);
+    assert.equal(status, 0, stderr);
+    const access = [await anonymousStatus(site, "pub/file"), await reads(site, "pub/file", "reverted"), await reads(site, "pub/file", "untouched")];
+    return { access, stderr };
+  };
+
+  await t.test("an edit does not bring back the reverted part of its entry", async () => {
+    assert.deepEqual((await restore("edited")).access, [401, false, true]);
+  });
+
+  for (const file of ["settings.json", "generation.json"]) {
+    await t.test(`a damaged ${file} before the break leaves all access out`, async () => {
+      appendFileSync(join(scope.folder, "backup/generations", generation, file), "damage");
+      const { access, stderr } = await restore(file);
+      assert.deepEqual(access, [401, false, false]);
+      assert.match(stderr, new RegExp(`after generation ${generation}.*--credentials-from`));
+    });
+  }
+
+  await t.test("the flags restore it all", async () => {
+    const newest = (await source.json("backup", "backup")).generation;
+    const { access } = await restore("asked", `--credentials-from=${newest}`, "--overwrite", "--loosen-settings");
+    assert.deepEqual(access, [200, true, true]);
+  });
 });

@@ -9,6 +9,7 @@ use holdfast_core::ids::BucketName;
 use holdfast_proto::v1;
 use node_backend::backend::Backend;
 use node_backend::request::invalid;
+use node_settings::backup::comparison::Comparison;
 use node_settings::backup::mirror::Mirroring;
 use node_settings::backup::{Export, Target};
 use node_settings::data_key::DataKey;
@@ -108,9 +109,9 @@ impl<'a> Transfer<'a> {
     ) -> Result<v1::ImportSettingsResponse, Error> {
         let is_from_s3 = request.mirror.is_some() && request.json.is_empty();
         let export = if is_from_s3 { Export::default() } else { Export::parse(&request.json)? };
-        let differing = match &*request.compared_json {
-            "" => Vec::new(),
-            json => export.differing(&Export::parse(json)?, self.data_key),
+        let Comparison { differing, agreeing } = match &*request.compared_json {
+            "" => Comparison::default(),
+            json => Comparison::of(&Export::parse(json)?, &export, self.data_key),
         };
         let target = Target {
             data_key: self.data_key,
@@ -144,7 +145,7 @@ impl<'a> Transfer<'a> {
                 sleep(FRESH_FOR).await;
             }
         }
-        Ok(v1::ImportSettingsResponse { differing, ..imported.into_inner() })
+        Ok(v1::ImportSettingsResponse { differing, agreeing, ..imported.into_inner() })
     }
 
     async fn mirroring<'c>(&self, change: &'c v1::MirrorChange) -> Result<Mirroring<'c>, Error> {

@@ -19,7 +19,10 @@ use crate::window::{blocking, is_small};
 /// A bucket's name, and up to 100 of its exported grants.
 pub type GrantPage = (String, Vec<Bytes>);
 
-/// A generation, and the settings of those after it.
+/// Generations of one folder, the oldest first.
+pub type Siblings<'a> = Box<dyn Iterator<Item = Sibling> + 'a>;
+
+/// A generation, and the settings of the others in its folder.
 pub trait Archive {
     /// The generation's name.
     fn name(&self) -> &str;
@@ -27,10 +30,10 @@ pub trait Archive {
     fn summary(&self) -> &Summary;
     /// Its exported settings.
     fn settings(&self) -> Result<String, Error>;
-    /// The later generations, the oldest first.
-    fn later(&self) -> Result<Box<dyn Iterator<Item = Later> + '_>, Error>;
-    /// The rollbacks and replacements of its cluster that the generations up to this one show.
-    fn breaks(&self) -> Result<Vec<Break>, Error>;
+    /// The earlier generations, and then this one.
+    fn so_far(&self) -> Result<Siblings<'_>, Error>;
+    /// The later generations.
+    fn later(&self) -> Result<Siblings<'_>, Error>;
     /// Its verified manifest: by bucket and key, and the newest version first.
     fn entries(&self) -> Result<Box<dyn Iterator<Item = Result<Entry, Error>> + '_>, Error>;
     /// Its verified grants.
@@ -41,8 +44,8 @@ pub trait Archive {
     fn newest_with(&self, scope: &Scope) -> Option<String>;
 }
 
-/// A generation after the one that is restored.
-pub struct Later {
+/// A generation in the same folder as the restored one.
+pub struct Sibling {
     /// Its name.
     pub name: String,
     /// Whether it may be of the whole cluster, and so hold credentials.
@@ -53,24 +56,25 @@ pub struct Later {
     pub settings: Result<String, Error>,
 }
 
-/// Two consecutive generations of a whole cluster, between which it went back in time or was replaced.
-pub struct Break {
-    /// The name of the earlier one.
-    pub name: String,
-    /// The [`crate::Lineage::era`] that ended.
-    pub era: u64,
-    /// The exported settings of the earlier one.
-    pub before: String,
-    /// The exported settings of the later one.
-    pub after: String,
-}
-
 /// A generation in a backup folder.
 pub struct Stored<'a> {
     /// The open folder.
     pub folder: &'a Folder,
     /// One of its generations.
     pub generation: &'a Generation,
+}
+
+impl Stored<'_> {
+    fn siblings(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Siblings<'_>, Error> {
+        let mut names = self.folder.generations()?;
+        names.retain(|name| is_wanted(name));
+        Ok(Box::new(names.into_iter().map(|name| {
+            let generation = Generation::open(self.folder, &name);
+            let is_whole = generation.as_ref().ok().is_none_or(|it| it.summary.scope.as_str().is_empty());
+            let era = generation.as_ref().ok().and_then(|it| Some(it.summary.lineage.as_ref()?.era));
+            Sibling { name, is_whole, era, settings: generation.and_then(|it| it.settings()) }
+        })))
+    }
 }
 
 impl Archive for Stored<'_> {
@@ -86,40 +90,17 @@ impl Archive for Stored<'_> {
         self.generation.settings()
     }
 
-    fn later(&self) -> Result<Box<dyn Iterator<Item = Later> + '_>, Error> {
-        let names = self.folder.generations()?.into_iter().filter(|name| *name > self.generation.name);
-        Ok(Box::new(names.map(|name| {
-            let generation = Generation::open(self.folder, &name);
-            let is_whole = generation.as_ref().ok().is_none_or(|it| it.summary.scope.as_str().is_empty());
-            let era = generation.as_ref().ok().and_then(|it| Some(it.summary.lineage.as_ref()?.era));
-            Later { name, is_whole, era, settings: generation.and_then(|it| it.settings()) }
-        })))
+    fn so_far(&self) -> Result<Siblings<'_>, Error> {
+        self.siblings(|name| name <= self.name())
+    }
+
+    fn later(&self) -> Result<Siblings<'_>, Error> {
+        self.siblings(|name| name > self.name())
     }
 
     fn entries(&self) -> Result<Box<dyn Iterator<Item = Result<Entry, Error>> + '_>, Error> {
         self.generation.check_manifest()?;
         Ok(Box::new(self.generation.entries()?))
-    }
-
-    fn breaks(&self) -> Result<Vec<Break>, Error> {
-        let data_key_id = self.generation.data_key_id();
-        let names = self.folder.generations()?.into_iter().filter(|name| *name <= self.generation.name);
-        let intact = names.filter_map(|name| Generation::open(self.folder, &name).ok());
-        let mut previous: Option<(u64, Generation)> = None;
-        let mut breaks = Vec::new();
-        for next in intact.filter(|it| it.data_key_id() == data_key_id) {
-            let Some(lineage) = &next.summary.lineage else { continue };
-            if let Some((era, last)) = previous.filter(|(era, _)| *era != lineage.era) {
-                breaks.push(Break {
-                    era,
-                    before: last.settings()?,
-                    after: next.settings()?,
-                    name: last.name,
-                });
-            }
-            previous = Some((lineage.era, next));
-        }
-        Ok(breaks)
     }
 
     fn grants(&self) -> Result<Box<dyn Iterator<Item = Result<GrantPage, Error>> + '_>, Error> {

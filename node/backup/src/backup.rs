@@ -123,11 +123,13 @@ async fn lineage(
     settings: &str,
     observer: &dyn Observer,
 ) -> Result<Option<Lineage>, Error> {
-    let data_key_id = Some(Settings::parse(settings)?.first_data_key_id().to_owned());
+    let data_key_id = Settings::parse(settings)?.first_data_key_id().to_owned();
     let generations =
         folder.generations()?.into_iter().rev().filter_map(|name| Generation::open(folder, &name).ok());
     let mut marked = generations.filter(|generation| generation.summary.lineage.is_some());
-    let previous = marked.find(|it| it.data_key_id() == data_key_id).and_then(|it| it.summary.lineage);
+    let previous = marked
+        .find(|it| it.data_key_id().is_none_or(|id| id == data_key_id))
+        .and_then(|it| it.summary.lineage);
     let next = Lineage::next(client, previous.as_ref(), settings).await.unwrap_or_else(|error| {
         observer.on_warning(&format!(
             "it is unknown whether the cluster went back in time since the last backup: {error}"

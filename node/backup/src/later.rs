@@ -8,7 +8,8 @@ use holdfast_core::access::loosens;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::archive::{Archive, Break};
+use crate::archive::Archive;
+use crate::breaks::{Break, Breaks};
 use crate::bucket_settings::ParseConfig;
 use crate::error::Error;
 
@@ -47,12 +48,16 @@ pub(crate) struct Chosen {
     newest: BTreeMap<(String, History), Newest>,
 }
 
-/// How a later generation relates to the chosen one.
+/// How another generation relates to the chosen one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum History {
     Same,
     /// The cluster went back in time or was replaced, and this is the era on the other side of that break.
     Forked(u64),
+    /// It is the last one before an earlier break, which has this number.
+    Abandoned(usize),
+    /// It may be the last one before a break, and may have withdrawn any access.
+    Damaged,
     /// It has another data key.
     Foreign,
 }
@@ -82,7 +87,9 @@ impl Chosen {
             };
             let history = if settings.first_data_key_id() == chosen.settings.first_data_key_id() {
                 era = later.era.unwrap_or(era);
-                if era == own_era { History::Same } else { History::Forked(era) }
+                // Its backup could not raise the mark, or the cluster went back to before it had marks.
+                let is_unmarked = has_era && later.is_whole && later.era.is_none();
+                if era == own_era && !is_unmarked { History::Same } else { History::Forked(era) }
             } else {
                 History::Foreign
             };
@@ -114,7 +121,7 @@ impl Chosen {
                     chosen.doubt = None;
                 } else if has_credentials {
                     chosen.doubt.get_or_insert(format!(
-                        "the cluster went back in time or was replaced before generation {}",
+                        "the cluster may have gone back in time or been replaced before generation {}",
                         later.name
                     ));
                 }
@@ -126,33 +133,46 @@ impl Chosen {
             return Err(Error::Usage("--credentials-from takes the restored generation, or a later, intact one of the whole cluster".to_owned()));
         }
         chosen.doubt.take_if(|_| is_settled);
-        if chosen.doubt.is_some() {
-            chosen.credentials_from = None;
-            chosen.settings.keys.clear();
-            chosen.settings.issuers.clear();
-            chosen.settings.policies.clear();
+        if let Some(doubt) = chosen.doubt.take() {
+            chosen.distrust(doubt);
         }
         Ok(chosen)
     }
 
-    /// Lets [`Self::tighten`] heed the history that ended at an earlier break, for the buckets that nobody has changed since.
-    pub(crate) fn heed(&mut self, at: &Break) -> Result<(), Error> {
-        let after = Settings::parse(&at.after)?;
-        let mut before = Settings::parse(&at.before)?;
-        let ended_unix_ms = before.rest.get("exported_unix_ms").and_then(Value::as_u64);
-        for (name, bucket) in &after.buckets {
-            // A generation without credentials may be of an empty replacement cluster, which has deleted nothing.
-            if before.has_credentials() && bucket["created_unix_ms"].as_u64() < ended_unix_ms {
-                before.buckets.entry(name).or_insert_with(|| as_deleted(bucket));
+    /// Leaves out all credentials, because it is unknown which were withdrawn.
+    pub(crate) fn distrust(&mut self, doubt: String) {
+        self.doubt = Some(doubt);
+        self.credentials_from = None;
+        self.settings.keys.clear();
+        self.settings.issuers.clear();
+        self.settings.policies.clear();
+    }
+
+    /// Lets [`Self::tighten`] heed the histories that ended at earlier breaks, for the buckets whose settings did not outlast them.
+    pub(crate) fn heed(&mut self, breaks: &Breaks) {
+        if let Some((generation, _)) = &breaks.damaged {
+            for (name, own) in &self.settings.buckets {
+                let newest = Newest { generation: generation.clone(), bucket: as_deleted(own) };
+                self.newest.insert((name.clone(), History::Damaged), newest);
             }
         }
-        for (name, bucket) in before.buckets {
-            if after.buckets.get(&name) == self.settings.buckets.get(&name) {
-                self.newest
-                    .insert((name, History::Forked(at.era)), Newest { generation: at.name.clone(), bucket });
+        for (number, Break { before, after }) in breaks.found.iter().enumerate() {
+            let ended = &before.settings;
+            let ended_unix_ms = ended.rest.get("exported_unix_ms").and_then(Value::as_u64);
+            // An empty replacement cluster has deleted nothing.
+            if before.era != Some(0) && ended.buckets.is_empty() && !ended.has_credentials() {
+                continue;
+            }
+            for (name, own) in &self.settings.buckets {
+                let is_older = own["created_unix_ms"].as_u64() < ended_unix_ms;
+                let last = ended.buckets.get(name).cloned().or_else(|| is_older.then(|| as_deleted(own)));
+                let continued = after.settings.buckets.get(name).map(|bucket| &bucket["config"]);
+                if let Some(bucket) = last.filter(|bucket| continued != Some(&bucket["config"])) {
+                    let newest = Newest { generation: before.name.clone(), bucket };
+                    self.newest.insert((name.clone(), History::Abandoned(number)), newest);
+                }
             }
         }
-        Ok(())
     }
 
     /// Gives the wanted buckets their newest settings where the chosen ones are looser. Answers a warning for each.
@@ -172,10 +192,15 @@ impl Chosen {
             if !loosens(&new, &old) || is_disputed && *history == History::Foreign {
                 continue;
             }
-            let gets =
-                if is_disputed { "no access settings, because of" } else { "its access settings from" };
+            let is_damaged = *history == History::Damaged;
+            let has = if is_damaged { "is damaged and may have" } else { "has" };
+            let gets = if is_disputed || is_damaged {
+                "no access settings, because of"
+            } else {
+                "its access settings from"
+            };
             warnings.push(format!(
-                "bucket {name} gets {gets} generation {generation}, which has withdrawn access: \
+                "bucket {name} gets {gets} generation {generation}, which {has} withdrawn access: \
                  --overwrite --loosen-settings restores the chosen ones"
             ));
             bucket.clone_from(newest);
@@ -216,8 +241,7 @@ impl Settings {
         later.keys.retain(|id, _| !self.removed.contains_key(&format!("key {id}")));
         later.hooks.retain(|name, _| self.hooks.contains_key(name));
         self.take_removals(&later);
-        // A cluster forgets its oldest removals, and then an absence is all that is left of them.
-        let has_forgotten = later.removed.len() >= REMOVED_MAX;
+        let has_forgotten = later.has_forgotten();
         let mut taken = Vec::new();
         for ((kind, own), (_, newer)) in self.tables().into_iter().zip(later.tables()) {
             own.retain(|_, _| !has_forgotten);
@@ -234,6 +258,11 @@ impl Settings {
         for (kind, own) in self.tables() {
             own.retain(|name, _| !later.removed.contains_key(&format!("{kind} {name}")));
         }
+    }
+
+    /// A cluster forgets its oldest removals, and then an absence is all that is left of them.
+    pub(crate) fn has_forgotten(&self) -> bool {
+        self.removed.len() >= REMOVED_MAX
     }
 
     fn has_credentials(&self) -> bool {

@@ -7,6 +7,7 @@
 mod archive;
 mod backup;
 mod bodies;
+mod breaks;
 mod bucket_settings;
 mod error;
 mod fetcher;
@@ -26,7 +27,7 @@ mod scope;
 mod verify;
 mod window;
 
-pub use archive::{Archive, Break, GrantPage, Later, Stored};
+pub use archive::{Archive, GrantPage, Sibling, Siblings, Stored};
 pub use backup::{BackedUp, backup};
 pub use bucket_settings::ParseConfig;
 pub use error::Error;

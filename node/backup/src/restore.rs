@@ -14,6 +14,7 @@ use holdfast_core::versions::SKEW_MS_MAX;
 use tokio::time::Instant;
 
 use crate::archive::Archive;
+use crate::breaks::Breaks;
 use crate::bucket_settings::{self, Imported, ParseConfig};
 use crate::error::Error;
 use crate::folder::unix_ms;
@@ -157,6 +158,14 @@ impl<'a> Importer<'a> {
             return Err(Error::Usage("--credentials-from is for a restore of the whole cluster".to_owned()));
         }
         let mut chosen = Chosen::read(archive, asked.credentials_from.as_deref())?;
+        let trusts = asked.credentials_from.is_some();
+        let breaks = Breaks::find(archive)?;
+        chosen.heed(&breaks);
+        if let Some((name, error)) = breaks.damaged.as_ref().filter(|_| !trusts) {
+            chosen.distrust(format!(
+                "{error}, and the cluster may have gone back in time after generation {name}"
+            ));
+        }
         if let Some(doubt) = chosen.doubt.as_ref().filter(|_| bucket.is_empty()) {
             observer.on_warning(&format!(
                 "{doubt}. No keys, users, policies or issuers are restored, because it is unknown which were withdrawn. Name the \
@@ -168,13 +177,9 @@ impl<'a> Importer<'a> {
                 "users that were disabled and secrets that were replaced after generation {name} work again"
             ));
         }
-        for at in archive.breaks()? {
-            chosen.heed(&at)?;
-            if bucket.is_empty() {
-                let trusts = asked.credentials_from.is_some();
-                for warning in crate::reverted::leave_out(client, &mut chosen.settings, &at, trusts).await? {
-                    observer.on_warning(&warning);
-                }
+        for at in breaks.found.iter().filter(|_| bucket.is_empty()) {
+            for warning in crate::reverted::leave_out(client, &mut chosen.settings, at, trusts).await? {
+                observer.on_warning(&warning);
             }
         }
         if !asked.loosen_settings {

@@ -1,11 +1,13 @@
-//! The credentials that a rollback before the restored generation may have reverted: they differ across that break, and nobody
-//! has changed them since. Their secrets are sealed, so the cluster compares them.
+//! The credentials that a rollback before the restored generation may have reverted.
+//!
+//! The histories on both sides of a break have no base, so each difference is a conflict. A later edit does not settle it, because
+//! that may keep the reverted part. Secrets are sealed, so the cluster's merge tells which entries agree.
 
 use std::collections::BTreeSet;
 
 use holdfast::{Client, ImportOptions};
 
-use crate::archive::Break;
+use crate::breaks::Break;
 use crate::error::Error;
 use crate::later::Settings;
 
@@ -16,34 +18,39 @@ pub(crate) async fn leave_out(
     at: &Break,
     trusts: bool,
 ) -> Result<Vec<String>, Error> {
-    let before = Settings::parse(&at.before)?;
-    let differ_before = differing(client, chosen, &at.before).await?;
-    let differ_after = differing(client, chosen, &at.after).await?;
-    let is_reverted = |kind: &str, name: &str, label: &str| {
-        let was_known = before.has(kind, name) || before.has_removed(kind, name);
-        was_known && differ_before.contains(label) && !differ_after.contains(label)
+    let generation = &at.before.name;
+    let before = &at.before.settings;
+    let after = &at.after.settings;
+    let mut agreed = agreeing(client, before, after).await?;
+    agreed.extend(agreeing(client, before, chosen).await?);
+    let is_disputed = |kind: &str, name: &str| match before.has(kind, name) {
+        true => !agreed.contains(&format!("{kind} {name}")),
+        false if before.has_removed(kind, name) => !after.has_removed(kind, name),
+        false => before.has_forgotten() && after.has(kind, name),
+    };
+    let outcome = match trusts {
+        true => "it is restored as asked",
+        false => "it is left out, unless --credentials-from names the restored generation",
     };
     let mut warnings = Vec::new();
-    for (kind, entries) in chosen.tables() {
+    // Hooks are restored disabled.
+    for (kind, entries) in chosen.tables().into_iter().filter(|(kind, _)| *kind != "hook") {
         entries.retain(|name, entry| {
             let label = match kind {
                 "key" => format!("access key {name} ({})", entry["name"].as_str().unwrap_or_default()),
                 _ => format!("{kind} {name}"),
             };
             if kind == "key" && before.has_removed(kind, name) {
-                warnings.push(format!("{label} is left out: it was revoked in generation {}", at.name));
+                warnings.push(format!("{label} is left out: it was revoked in generation {generation}"));
                 return false;
             }
             // Without such a policy, its user would get the built-in one of that name.
             let mut policies = entry["iam"]["policies"].as_array().into_iter().flatten().filter_map(|it| it.as_str());
-            let has_reverted_policy = policies.any(|name| is_reverted("policy", name, &format!("policy {name}")));
-            if !has_reverted_policy && !is_reverted(kind, name, &label) {
+            if !is_disputed(kind, name) && !policies.any(|name| is_disputed("policy", name)) {
                 return true;
             }
-            let outcome = if trusts { "it is restored as asked" } else { "it is left out, unless --credentials-from names the restored generation" };
             warnings.push(format!(
-                "{label} differs from generation {}, after which the cluster went back in time or was replaced: {outcome}",
-                at.name
+                "{label} differs from generation {generation}, after which the cluster may have gone back in time or been replaced: {outcome}"
             ));
             trusts
         });
@@ -51,11 +58,9 @@ pub(crate) async fn leave_out(
     Ok(warnings)
 }
 
-/// The labels of the credentials that differ from those of an `other` export.
-async fn differing(client: &Client, chosen: &Settings, other: &str) -> Result<BTreeSet<String>, Error> {
+async fn agreeing(client: &Client, one: &Settings, other: &Settings) -> Result<BTreeSet<String>, Error> {
     let mut options = ImportOptions::default();
     options.dry_run = true;
-    other.clone_into(&mut options.compared_json);
-    let compared = client.import_settings(&chosen.credentials_json(), &options).await?;
-    Ok(compared.differing.into_iter().map(|item| item.name).collect())
+    options.compared_json = one.credentials_json();
+    Ok(client.import_settings(&other.credentials_json(), &options).await?.agreeing.into_iter().collect())
 }

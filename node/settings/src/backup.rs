@@ -1,5 +1,6 @@
 //! The access settings as a backup and a mirror carry them. `merger` brings them into a cluster, for `restore` and `mirror`.
 
+pub mod comparison;
 mod kinds;
 mod merger;
 pub mod mirror;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use node_backup::{
-    Archive, Break, Entry, Error, GrantPage, Later, Lineage, Observer, Progress, RestoreOptions, Restored,
-    Scope, Summary,
+    Archive, Entry, Error, GrantPage, Lineage, Observer, Progress, RestoreOptions, Restored, Scope, Sibling,
+    Siblings, Summary,
 };
 
 use super::record::Known;
@@ -21,13 +21,13 @@ use crate::random::Random;
 pub(super) struct Backups(Vec<Generation>);
 
 struct Generation {
+    name: String,
     summary: Summary,
     settings: String,
     entries: Vec<Entry>,
     bodies: BTreeMap<[u8; 32], Bytes>,
     grants: Vec<GrantPage>,
     objects: Vec<Stored>,
-    deleted: Vec<&'static str>,
     known: Known,
 }
 
@@ -51,13 +51,13 @@ impl Backups {
         let client = site.web.streaming();
         client.use_attributes();
         let mut generation = Generation {
+            name: self.0.len().to_string(),
             summary: Summary::default(),
             settings: client.export_settings("").await.map_err(unexpected)?,
             entries: Vec::new(),
             bodies: BTreeMap::new(),
             grants: Vec::new(),
             objects: site.objects().await?,
-            deleted: site.deleted_buckets().await?,
             known: site.known.clone(),
         };
         let previous = self.0.last().and_then(|it| it.summary.lineage.as_ref());
@@ -85,6 +85,17 @@ impl Backups {
     }
 }
 
+impl Generation {
+    fn as_sibling(&self) -> Sibling {
+        Sibling {
+            name: self.name.clone(),
+            is_whole: true,
+            era: self.summary.lineage.as_ref().map(|lineage| lineage.era),
+            settings: Ok(self.settings.clone()),
+        }
+    }
+}
+
 impl History {
     /// Restores any generation into a `new` cluster, or else into the primary.
     pub(super) async fn restore(&mut self, mut new: Option<Site>, random: &mut Random) -> Checked {
@@ -98,12 +109,8 @@ impl History {
         let options =
             RestoreOptions { overwrite: random.one_in(2), grants: random.one_in(4), ..Default::default() };
         let before = site.objects().await?;
-        // Restoring a deleted bucket asks for its settings.
-        let mut deleted =
-            Vec::from_iter(chosen.onwards.iter().flat_map(|generation| generation.deleted.clone()));
-        if !is_new {
-            deleted = site.deleted_buckets().await?;
-        }
+        // Restoring a bucket into the cluster that has deleted it asks for its settings.
+        let deleted = if is_new { Vec::new() } else { site.deleted_buckets().await? };
         let planned = Planned::default();
         let preview =
             run(site, &chosen, RestoreOptions { dry_run: true, ..options.clone() }, &planned).await?;
@@ -127,12 +134,7 @@ impl History {
             ensure(after == chosen.onwards[0].objects, "equal", || {
                 format!("{after:?} were restored of {:?}", chosen.onwards[0].objects)
             })?;
-            site.known.extend(chosen.onwards.iter().flat_map(|generation| &generation.known));
-            // Nobody has changed anything since a break just before the newest generation, so the earlier withdrawals hold too.
-            if let ([.., previous, _], [_]) = (chosen.so_far, chosen.onwards) {
-                site.known.extend(&previous.known);
-                deleted.extend(&previous.deleted);
-            }
+            site.known.extend(self.backups.0.iter().flat_map(|generation| &generation.known));
         } else {
             self.record.public.extend(bodies(&site.published().await?));
         }
@@ -164,7 +166,7 @@ async fn run(
 
 impl Archive for Chosen<'_> {
     fn name(&self) -> &str {
-        "chosen"
+        &self.onwards[0].name
     }
 
     fn summary(&self) -> &Summary {
@@ -175,25 +177,12 @@ impl Archive for Chosen<'_> {
         Ok(self.onwards[0].settings.clone())
     }
 
-    fn later(&self) -> Result<Box<dyn Iterator<Item = Later> + '_>, Error> {
-        let later = |it: &Generation| Later {
-            name: "later".to_owned(),
-            is_whole: true,
-            era: it.summary.lineage.as_ref().map(|lineage| lineage.era),
-            settings: Ok(it.settings.clone()),
-        };
-        Ok(Box::new(self.onwards[1..].iter().map(later)))
+    fn so_far(&self) -> Result<Siblings<'_>, Error> {
+        Ok(Box::new(self.so_far.iter().map(Generation::as_sibling)))
     }
 
-    fn breaks(&self) -> Result<Vec<Break>, Error> {
-        let era = |it: &Generation| it.summary.lineage.as_ref().map_or(0, |lineage| lineage.era);
-        let pairs = self.so_far.windows(2).filter(|pair| era(&pair[0]) != era(&pair[1]));
-        Ok(Vec::from_iter(pairs.map(|pair| Break {
-            name: "earlier".to_owned(),
-            era: era(&pair[0]),
-            before: pair[0].settings.clone(),
-            after: pair[1].settings.clone(),
-        })))
+    fn later(&self) -> Result<Siblings<'_>, Error> {
+        Ok(Box::new(self.onwards[1..].iter().map(Generation::as_sibling)))
     }
 
     fn entries(&self) -> Result<Box<dyn Iterator<Item = Result<Entry, Error>> + '_>, Error> {

@@ -133,7 +133,18 @@ fn steps_of(op: &PlannedOp) -> Vec<(String, Random)> {
         "followed_snapshot" => {
             vec!["start_follower", "idle", "snapshot", "idle", "end_follower", "roll_back", "put", "pass"]
         }
-        "reverted_backup" => vec!["snapshot", first, second, "back_up", "roll_back", "back_up", "restore"],
+        "reverted_backup" => vec![
+            "snapshot",
+            first,
+            second,
+            "back_up",
+            "roll_back",
+            "back_up",
+            "restore",
+            first,
+            "back_up",
+            "restore",
+        ],
         "old_backup" => vec!["back_up", first, second, "back_up", "restore"],
         "sudden_loss" => vec!["put", "share", first, "fail_over", second, "pass", "fail_over"],
         call => vec![call],

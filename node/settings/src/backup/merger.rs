@@ -7,7 +7,6 @@ use holdfast_proto::v1::import_settings_response::Item;
 
 use super::kinds::{Kind, Surroundings};
 use super::{Export, REMOVED_MAX, Target, remember_removal};
-use crate::data_key::DataKey;
 use crate::document::Document;
 
 /// What a command asks of the merge.
@@ -276,43 +275,6 @@ impl<K: Kind> Entry<K> {
             },
         }
     }
-}
-
-impl Export {
-    /// The credentials that differ from those of an `other` export, with their changes from there.
-    pub fn differing(&self, other: &Self, data_key: Option<&DataKey>) -> Vec<Item> {
-        let exports = [other, self];
-        [
-            differing(exports, data_key, |export| &export.issuers),
-            differing(exports, data_key, |export| &export.policies),
-            differing(exports, data_key, |export| &export.keys),
-        ]
-        .concat()
-    }
-}
-
-fn differing<K: Kind>(
-    exports: [&Export; 2],
-    data_key: Option<&DataKey>,
-    table: fn(&Export) -> &BTreeMap<String, K>,
-) -> Vec<Item> {
-    let compare = |name: &String| {
-        let [old, new] = exports.map(|export| {
-            let mut entry = table(export).get(name)?.clone();
-            // A secret that cannot be read is blank afterwards, and so differs from one that can.
-            let _ = entry.unseal(export, data_key);
-            Some(entry)
-        });
-        let changes = match (&old, &new) {
-            (Some(old), Some(new)) if side_of(old) == side_of(new) => return None,
-            (Some(old), Some(new)) => K::changes(Some(old), new),
-            (Some(_), None) => vec!["revoked or deleted".to_owned()],
-            (None, _) => vec!["added".to_owned()],
-        };
-        Some(Item { name: new.or(old)?.label(name), changes, ..Item::default() })
-    };
-    let names = BTreeSet::from_iter(exports.into_iter().flat_map(|export| table(export).keys()));
-    names.into_iter().filter_map(compare).collect()
 }
 
 /// Bases store the digest, so another formula would make every entry look changed.

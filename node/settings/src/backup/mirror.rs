@@ -91,7 +91,7 @@ impl Export {
             describe_opening(&mut items, &change.buckets, document);
         }
         let warnings = Vec::from_iter(self.key_warning(target, "source"));
-        Ok(v1::ImportSettingsResponse { items, warnings, differing: Vec::new() })
+        Ok(v1::ImportSettingsResponse { items, warnings, ..Default::default() })
     }
 
     /// A bucket without stored settings has the default ones. Those are no choice of the target's unless they have protected

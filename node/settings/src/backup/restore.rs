@@ -59,6 +59,6 @@ impl Export {
                 "hook {name} is restored disabled: run `holdfast hook enable {name}` afterwards"
             ));
         }
-        v1::ImportSettingsResponse { items, warnings, differing: Vec::new() }
+        v1::ImportSettingsResponse { items, warnings, ..Default::default() }
     }
 }
