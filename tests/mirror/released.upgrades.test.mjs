@@ -9,6 +9,7 @@ import { USER_RULES } from "../harness/server.mjs";
 import { until } from "../harness/wait.mjs";
 import { buildReleased } from "../upgrade/build.mjs";
 import { share } from "./accounts.mjs";
+import { LAST_REQUEST, overtaken } from "./overtaking.mjs";
 import { anonymousStatus, fill, Mirror, reversed, setBucket, snapshot, startSites, UNCHANGED } from "./sites.mjs";
 
 const FILE = "docs/users/ann/file";
@@ -102,4 +103,38 @@ test("after a promotion by 0.3.0, a failback treats each difference as a conflic
   assert.equal(await anonymousStatus(a, FILE), 401);
   assert.equal(await shared.countWorkingAt(a), 0);
   assert((await mirror.pass(0, "--overwrite")).equal);
+});
+
+for (const version of ["0.3.0", "0.4.0"]) {
+  test(`a mirror of ${version} that overtakes a promotion keeps a bucket of a 0.3.0 source private`, async (t) => {
+    const { a, b, released, mirror } = await startReleased(t);
+    await upgrade(b);
+    await mirror.pass();
+    await setBucket(a, "docs", "");
+    await a.put("docs/secret", "x");
+
+    const isReleased = version === "0.3.0";
+    const slow = await overtaken(a, b, LAST_REQUEST, () => (isReleased ? released : mirror).pass());
+    assert.match(await slow.exits(isReleased ? 0 : 4, "--promote"), /has brought later settings/);
+    if (!isReleased) await mirror.exits(0, "--promote");
+    assert.equal((await b.object("GET", "docs/secret")).text, "x");
+    assert.equal(await anonymousStatus(b, "docs/secret"), 401);
+  });
+}
+
+test("a backup from after a return to a snapshot of 0.3.0 does not reopen a bucket", async (t) => {
+  const scope = Scope.of(t);
+  const { binary } = buildReleased("82564f5b", scope.folder);
+  const [a, b] = await startSites(scope, binary);
+  await Promise.all([setBucket(a, "docs", "public_read = true"), a.put(FILE, "x")]);
+  const rollBack = await snapshot(a, binary);
+  await Promise.all([a, b].map(upgrade));
+  await setBucket(a, "docs", "");
+  await a.cli.run("backup", "backup");
+  await rollBack();
+  await a.cli.run("backup", "backup");
+
+  await b.cli.run("restore", "backup");
+  assert.equal((await b.object("GET", FILE)).text, "x");
+  assert.equal(await anonymousStatus(b, FILE), 401);
 });

@@ -57,11 +57,11 @@ export async function startSites(scope, executable = binary) {
 }
 
 /** Copies the data folder of a stopped site. The returned function restarts the site from that copy, `withNewId` as a new cluster. */
-export async function snapshot(site) {
+export async function snapshot(site, executable = binary) {
   const copy = `${site.folder}-${randomUUID()}`;
   await site.stop();
   cpSync(site.folder, copy, { recursive: true });
-  await site.start();
+  await site.start(executable);
   return async ({ withNewId = false } = {}) => {
     await site.stop("SIGKILL");
     rmSync(site.folder, { recursive: true });
@@ -70,7 +70,7 @@ export async function snapshot(site) {
       rmSync(join(site.folder, "registry"), { recursive: true });
       writeFileSync(join(site.folder, "accept-stale"), "");
     }
-    await site.start();
+    await site.start(executable);
   };
 }
 

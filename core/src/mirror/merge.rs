@@ -45,6 +45,9 @@ pub struct Base {
     pub epoch: u64,
     /// The sender's mark at the last change of this base.
     pub mark: u64,
+    /// The version of the sender's settings, while it has no mark.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "String::is_empty"))]
+    pub version: String,
     /// By names such as `key ID`.
     pub entries: BTreeMap<String, Agreed>,
 }
@@ -101,6 +104,16 @@ fn merge_changed(base: &Agreed, here: Side, there: Side) -> Merged {
         _ => Winner::Conflict,
     };
     Merged { winner, disables: here.is_disabled() || there.is_disabled() }
+}
+
+/// A version of the settings is `CONFIG-ROUND-SEQUENCE-WRITER`. Sequence numbers are comparable only for one writer.
+pub fn is_earlier(version: &str, other: &str) -> bool {
+    let is_same_writer = version.rsplit('-').next() == other.rsplit('-').next();
+    let numbers = |text: &str| {
+        let fields = text.split('-').take(if is_same_writer { 3 } else { 2 });
+        Vec::from_iter(fields.map_while(|field| u64::from_str_radix(field, 16).ok()))
+    };
+    numbers(version) < numbers(other)
 }
 
 impl Side {

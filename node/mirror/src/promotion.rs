@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use holdfast::ImportedSettings;
+use holdfast::{ImportedSetting, ImportedSettings};
 use holdfast_core::head::Head;
 use holdfast_core::versions::{VersionId, marker};
 use holdfast_proto::v1::mirror_change::Prefer;
@@ -138,6 +138,7 @@ impl Promotion<'_> {
             source: source.clone(),
             promote: true,
             mark: Some(saved.mark),
+            version: saved.version,
             prefer: self.prefer.into(),
             discards_own: self.discard_target_changes,
             ..Default::default()
@@ -271,9 +272,8 @@ impl Promotion<'_> {
                 .update(|standing: &mut Standing| standing.promoted_unix_ms = Some(now_unix_ms))
                 .await?;
         }
-        // The nodes repeat this check within their write, by the mark.
-        let source = request.mirror.as_ref().map_or("", |change| &change.source);
-        if !request.json.is_empty() && Saved::read(self.target, source).await?.json != request.json {
+        // The nodes repeat this check within their write.
+        if self.is_overtaken(&request).await? {
             return Err(Kind::Conflict.because(format!(
                 "a running mirror has brought later settings, so {} was not promoted: stop the mirror, and promote again",
                 buckets.join(", ")
@@ -282,7 +282,37 @@ impl Promotion<'_> {
         if !self.target.is_cluster() {
             self.observer.on_notice("waiting until no write of a mirror can be under way");
         }
-        self.import(request).await
+        let mut done = self.import(request.clone()).await?;
+        // The nodes know only of exports that have changed their settings. A mirror of version 0.3.0 sends them none.
+        if self.is_overtaken(&request).await? {
+            let late = self.catch_up(source_of(&request), buckets).await.map_err(|error| {
+                Kind::Conflict.because(format!(
+                    "{} was promoted, but lacks the settings that a running mirror has just brought: compare them with the source's ({})",
+                    buckets.join(", "),
+                    error.message
+                ))
+            })?;
+            done.items.retain(|item| late.iter().all(|later| later.name != item.name));
+            done.items.extend(late);
+        }
+        Ok(done)
+    }
+
+    /// Whether a mirror has saved another export since the request was planned.
+    async fn is_overtaken(&self, request: &ImportSettingsRequest) -> Result<bool> {
+        Ok(!request.json.is_empty()
+            && Saved::read(self.target, source_of(request)).await?.json != request.json)
+    }
+
+    /// Repeats a promotion with the latest export, and answers what that has changed.
+    async fn catch_up(&self, source: &str, buckets: &[String]) -> Result<Vec<ImportedSetting>> {
+        self.observer.on_notice("a running mirror has brought later settings, which are merged as well");
+        let mut planned = Promoted::default();
+        let request = self.plan(source.to_owned(), buckets.to_vec(), &mut planned).await?;
+        if !planned.refusals.is_empty() {
+            return Err(Kind::Conflict.because("they conflict, widen access or came with held deletes"));
+        }
+        Ok(self.import(request).await?.items.into_iter().filter(|item| item.restored).collect())
     }
 
     /// The nodes refuse an export that a running mirror has overtaken.
@@ -350,4 +380,8 @@ impl Promotion<'_> {
     fn ledger<'b>(&'b self, bucket: &'b str) -> Ledger<'b> {
         Ledger { store: self.target, bucket }
     }
+}
+
+fn source_of(request: &ImportSettingsRequest) -> &str {
+    request.mirror.as_ref().map_or("", |change| &change.source)
 }

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use holdfast_core::mirror::merge::is_earlier;
 use holdfast_proto::v1::mirror_change::Prefer;
 use holdfast_proto::v1::{ExportSettingsRequest, ExportedSettings, MarkRequest};
 use parking_lot::Mutex;
@@ -235,14 +236,4 @@ pub(crate) fn configs_in(json: &str) -> BTreeMap<String, String> {
 /// This machine's time.
 pub(crate) fn unix_ms() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
-}
-
-/// A version of the settings is `CONFIG-ROUND-SEQUENCE-WRITER`. Sequence numbers are comparable only for one writer.
-pub(crate) fn is_earlier(version: &str, other: &str) -> bool {
-    let is_same_writer = version.rsplit('-').next() == other.rsplit('-').next();
-    let numbers = |text: &str| {
-        let fields = text.split('-').take(if is_same_writer { 3 } else { 2 });
-        Vec::from_iter(fields.map_while(|field| u64::from_str_radix(field, 16).ok()))
-    };
-    numbers(version) < numbers(other)
 }

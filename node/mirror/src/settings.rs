@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use holdfast::{Condition, ImportedSetting, ImportedSettings};
 use holdfast_core::access::{BucketPolicy, loosens};
+use holdfast_core::mirror::merge::is_earlier;
 use holdfast_proto::v1::{ImportSettingsRequest, MarkRequest, MirrorChange};
 use node_settings::bucket_config::parse_bucket_config;
 use parking_lot::Mutex;
@@ -12,7 +13,7 @@ use parking_lot::Mutex;
 use crate::error::{Error, Kind, Result};
 use crate::mark::{continues, next_history};
 use crate::progress::went_back;
-use crate::run::{Answer, Run, is_earlier};
+use crate::run::{Answer, Run};
 use crate::store::{Note, Store};
 
 /// Only mirrors of the same source compete for the saved export.
@@ -33,7 +34,7 @@ pub(crate) struct Settings {
 /// The source's export at the target.
 pub(crate) struct Saved {
     pub(crate) json: String,
-    version: String,
+    pub(crate) version: String,
     pub(crate) mark: u64,
     /// The target's id at that time.
     reader: String,
@@ -222,6 +223,7 @@ impl Settings {
             prefer: self.run.options.prefer.into(),
             discards_own: self.run.options.discard_target_changes,
             base: answer.survey.settings.base.clone(),
+            version: answer.survey.settings.version.clone(),
             mark: Some(if is_other_history { 0 } else { answer.mark }),
             ..change
         };

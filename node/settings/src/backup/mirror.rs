@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use holdfast_core::access::{BucketPolicy, loosens};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
-use holdfast_core::mirror::merge::{Base, Side, Winner};
+use holdfast_core::mirror::merge::{Base, Side, Winner, is_earlier};
 use holdfast_proto::v1;
 use holdfast_proto::v1::import_settings_response::Item;
 use holdfast_proto::v1::mirror_change::Prefer;
@@ -22,6 +22,7 @@ use crate::data_key::DataKey;
 use crate::document::{Document, StoredBucket};
 
 const SOURCE_BYTES_MAX: usize = 512;
+const VERSION_BYTES_MAX: usize = 512;
 /// Derives the key that seals a base. Its digests would let a reader test guesses of passwords.
 const BASE_KEY: &str = "holdfast merge base";
 
@@ -149,14 +150,17 @@ impl Mirroring<'_> {
         let is_unconfirmed = self.own_mark < other.mark || other.mark == 0 && !other.entries.is_empty();
         let has_gone_back = other.epoch >= base.epoch && is_unconfirmed;
         base.learn(other);
+        let is_overtaken = !change.version.is_empty() && is_earlier(&change.version, &base.version);
         // The older export would count as a change, and undo the later one. A mirror of version 0.3.0 saves no mark.
-        if change.promote && change.mark.is_some_and(|mark| (1..base.mark).contains(&mark)) {
+        if change.promote && (is_overtaken || change.mark.is_some_and(|mark| (1..base.mark).contains(&mark)))
+        {
             return Err(Error::new(
                 Code::ConditionFailed(None),
                 "a running mirror has brought later settings: stop it, and promote again",
             ));
         }
-        let has_source_gone_back = !change.promote && change.mark.is_some_and(|mark| mark < base.mark);
+        let has_source_gone_back =
+            !change.promote && (is_overtaken || change.mark.is_some_and(|mark| mark < base.mark));
         if has_source_gone_back && !change.accepts_rollback {
             return Err(Error::new(
                 Code::ConditionFailed(None),
@@ -175,6 +179,7 @@ impl Mirroring<'_> {
         let is_due = self.change.promote || base.mark == 0 || document.bases.get(&name) != Some(&base);
         if self.keeps_base && is_due {
             base.mark = base.mark.max(self.change.mark.unwrap_or(0));
+            base.version = if base.mark == 0 { self.change.version.clone() } else { String::new() };
             document.bases.retain(|name, _| name.starts_with(&self.own_id));
             document.bases.insert(name, base);
         }
@@ -212,6 +217,9 @@ fn base_name(own_id: &str, other_id: &str) -> String {
 fn set_roles(document: &mut Document, change: &v1::MirrorChange, now_unix_ms: u64) -> Result<(), Error> {
     if !(1..=SOURCE_BYTES_MAX).contains(&change.source.len()) {
         return Err(invalid("the id of a mirror's source has 1 to 512 bytes"));
+    }
+    if change.version.len() > VERSION_BYTES_MAX {
+        return Err(invalid("the version of a source's settings has at most 512 bytes"));
     }
     for name in &change.buckets {
         check_not_reserved(&BucketName::new(name)?)?;
