@@ -73,8 +73,9 @@ impl Adoption<'_> {
                 self.review_left_out(&candidate).await?;
             }
             let to = &candidate.pair.to;
+            let why = if let Some(Obstacle::Taken(why)) = candidate.obstacle { why } else { "is taken" };
             observer.on_failure(&format!(
-                "bucket {to} has objects of its own at the target, and is left out: --bucket {to} shows them, and --overwrite discards them"
+                "bucket {to} {why} at the target, and is left out: --bucket {to} shows its objects, and --overwrite discards them"
             ));
             left_out.push(candidate.pair);
         }
@@ -156,7 +157,10 @@ impl Adoption<'_> {
             (Some(id), _) => {
                 Some(Obstacle::Taken(if id.is_empty() { "was promoted" } else { "mirrors another source" }))
             }
-            (None, _) if run.target.is_empty(&pair.to).await.map_err(Error::at_target)? => None,
+            (None, _) if run.target.is_empty(&pair.to).await.map_err(Error::at_target)? => {
+                let was_standby = past.is_none() && self.was_s3_standby(pair).await?;
+                was_standby.then_some(Obstacle::Taken("was promoted or wiped"))
+            }
             (None, _) => Some(Obstacle::Taken("has objects of its own")),
         };
         // A former primary may have deleted all its objects, or the bucket.
@@ -175,6 +179,12 @@ impl Adoption<'_> {
             None => true,
         };
         Ok(Candidate { pair: pair.clone(), is_standby, is_unrelated, obstacle, past, takeover })
+    }
+
+    /// A promotion leaves no trace in S3, but the source still has the bucket's mark.
+    async fn was_s3_standby(&self, pair: &Pair) -> Result<bool> {
+        let request = MarkRequest { bucket: pair.to.clone(), ..Default::default() };
+        Ok(!self.run.target.is_cluster() && self.run.ask_source(request).await?.mark > 0)
     }
 
     /// The requests that make the new standbys. There is at least one, which also merges the settings.

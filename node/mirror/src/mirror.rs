@@ -265,7 +265,7 @@ impl Mirror {
         Adoption { run: &self.run, settings: &self.settings, own, sources }.adopt(&pairs).boxed().await
     }
 
-    /// A promotion leaves no trace in S3. A follower that waits for its source meanwhile must not take the bucket for a new one.
+    /// A follower that has waited for its source during a promotion must end, also if that source has no mark for the bucket.
     async fn note_s3_standbys(&self) -> Result<()> {
         let Run { options, target, .. } = &*self.run;
         if !options.follows || target.is_cluster() {
