@@ -16,7 +16,7 @@ use crate::store::{Note, Store};
 /// Entries of one page. With the longest keys, fully escaped, it stays below 1 MiB.
 pub(crate) const PAGE_ENTRIES_MAX: usize = 400;
 /// Only another mirror of the same bucket competes for a note.
-const ATTEMPTS_MAX: usize = 8;
+pub(crate) const ATTEMPTS_MAX: usize = 8;
 
 /// Stored as JSON under its kind. A page also has its number.
 pub(crate) trait Record: Serialize + DeserializeOwned + Default + Send + Sync {

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::batch::Batch;
 use crate::error::{Error, Kind, Result};
-use crate::ledger::{Horizon, Ledger, Past, Recent, Standing, write_id};
+use crate::ledger::{ATTEMPTS_MAX, Horizon, Ledger, Past, Recent, Standing, write_id};
 use crate::mark::continues;
 use crate::run::{Answer, Pair, Run};
 use crate::scope::sources;
@@ -232,13 +232,31 @@ impl Progress {
 
     async fn raise(&self) -> Result<()> {
         self.check_standing().await?;
-        let mark = match self.ask(1).await {
+        let mut mark = match self.ask(1).await {
             Ok(answer) => answer.mark,
             Err(error) if error.kind.stops_run() => return Err(error),
             Err(error) => {
                 return Err(error.about("nothing is copied until the source can store the mirror's mark"));
             }
         };
+        self.store(mark).await?;
+        if self.run.target.is_cluster() {
+            return Ok(());
+        }
+        // A store may ignore conditions, and then that write may have replaced the higher mark of another mirror.
+        for _ in 0..ATTEMPTS_MAX {
+            let latest = self.ask(0).await?.mark;
+            if latest == std::mem::replace(&mut mark, latest) {
+                return Ok(());
+            }
+            self.store(mark).await?;
+        }
+        // The other mirror is busy, and stores a mark for each of its changes.
+        self.on_changing();
+        Ok(())
+    }
+
+    async fn store(&self, mark: u64) -> Result<()> {
         self.know(mark);
         let saves = self.state.lock().saves;
         let change = |standing: &mut Standing| {
