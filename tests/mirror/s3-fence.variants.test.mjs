@@ -132,6 +132,39 @@ test("with MinIO as the target", { concurrency: true }, async (t) => {
     assert.equal(Math.min(...later), raised);
   });
 
+  inBucket("unconditional", "nor does it leave a lower mark in a store without conditions", async ({ bucket, direct, through }) => {
+    const Key = ".holdfast-mirror.standing";
+    const mark = async () => JSON.parse(await (await minio.s3.getObject({ Bucket: bucket, Key })).Body.transformToString()).mark;
+    let raised;
+    let writes = 0;
+    const mirror = await through(async (method, key, _query, { headers }) => {
+      if (headers["if-match"] ?? headers["if-none-match"]) return "unsupported";
+      if (method !== "PUT" || key !== Key || ++writes > 3) return undefined;
+      await direct.pass();
+      raised = await mark();
+    });
+    await mirror.pass();
+    assert((await mark()) >= raised);
+  });
+
+  inBucket("emptied", "a new run does not refill a promoted bucket that the app has emptied", async ({ bucket, direct }) => {
+    await direct.exits(0, "--promote");
+    for (const Key of "0123") await minio.s3.deleteObject({ Bucket: bucket, Key });
+    assert.match(await direct.exits(4), /was promoted or wiped.*--overwrite/);
+    assert.equal((await minio.s3.listObjectsV2({ Bucket: bucket })).KeyCount, 0);
+    await minio.s3.deleteBucket({ Bucket: bucket });
+    await direct.exits(4);
+    assert.equal((await direct.pass(0, "--overwrite")).copied, 4);
+  });
+
+  inBucket("unanswered", "changes whose answers were lost are counted", async ({ bucket, through }) => {
+    const pending = new Set(Object.keys(changes));
+    const mirror = await through((method, key, query) => changesObject(method, key, query) && pending.delete(key) && "reset");
+    for (const [key, change] of Object.entries(changes)) await change(`${bucket}/${key}`);
+    const { copied, deleted, failures } = await mirror.pass();
+    assert.deepEqual({ copied, deleted, failures, pending: pending.size }, { copied: 3, deleted: 1, failures: 0, pending: 0 });
+  });
+
   inBucket("taken", "an upload does not land after another source has taken the bucket over", async ({ bucket, through }) => {
     await changes.large(`${bucket}/large`);
     await fill(site, "successor/", 4);

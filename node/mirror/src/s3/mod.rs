@@ -329,7 +329,14 @@ impl Store for S3 {
     async fn write(&self, name: Name<'_>, item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item> {
         let commit =
             Commit { store: self, name: not_reserved(name)?, expected: Expected::of(place.versions.last()) };
-        write::write(commit, &item, body).await.map(|()| item)
+        match write::write(commit, &item, body).await {
+            // An attempt whose answer was lost makes the next one fail.
+            Err(error) if error.kind == Kind::Changed => {
+                let origin = self.head(name).await?.and_then(|mut copy| copy.head.headers.remove(ORIGIN));
+                if origin == Some(item.fingerprint()) { Ok(item) } else { Err(error) }
+            }
+            written => written.map(|()| item),
+        }
     }
 
     async fn edit(&self, _: Name<'_>, _: &Item, _: &Item) -> Result<()> {
@@ -338,7 +345,10 @@ impl Store for S3 {
 
     async fn remove(&self, name: Name<'_>, copy: &Item) -> Result<()> {
         let commit = Commit { store: self, name: not_reserved(name)?, expected: Expected::of(Some(copy)) };
-        commit.send(self.endpoint.call(Method::Delete, name)).await.map(drop)
+        match commit.send(self.endpoint.call(Method::Delete, name)).await {
+            Err(error) if error.kind == Kind::Changed && self.head(name).await?.is_none() => Ok(()),
+            removed => removed.map(drop),
+        }
     }
 }
 
