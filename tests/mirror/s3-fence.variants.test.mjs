@@ -150,11 +150,18 @@ test("with MinIO as the target", { concurrency: true }, async (t) => {
   inBucket("emptied", "a new run does not refill a promoted bucket that the app has emptied", async ({ bucket, direct }) => {
     await direct.exits(0, "--promote");
     for (const Key of "0123") await minio.s3.deleteObject({ Bucket: bucket, Key });
-    assert.match(await direct.exits(4), /was promoted or wiped.*--overwrite/);
+    const refusal = await direct.exits(4);
+    assert.match(refusal, /was promoted or wiped.*--overwrite/);
+    assert.equal(refusal.match(/a deleted file returns/g).length, 4);
     assert.equal((await minio.s3.listObjectsV2({ Bucket: bucket })).KeyCount, 0);
     await minio.s3.deleteBucket({ Bucket: bucket });
     await direct.exits(4);
     assert.equal((await direct.pass(0, "--overwrite")).copied, 4);
+  });
+
+  inBucket("stray", "--overwrite names another writer's object that it replaces", async ({ bucket, direct }) => {
+    await minio.s3.putObject({ Bucket: bucket, Key: "1", Body: "own" });
+    assert.match(await direct.exits(0, "--overwrite"), /overwrote stray\/1 .*never crossed/);
   });
 
   inBucket("unanswered", "changes whose answers were lost are counted", async ({ bucket, through }) => {

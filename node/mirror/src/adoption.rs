@@ -139,6 +139,7 @@ impl Adoption<'_> {
         }
         let is_standby = recorded == Some(&source);
         let past = self.ledger(pair).past(&source).await?;
+        let was_s3_standby = recorded.is_none() && past.is_none() && self.was_s3_standby(pair).await?;
         let mut obstacle = match (recorded, &past) {
             (_, Some(past)) if is_standby => {
                 let mark = run
@@ -158,8 +159,7 @@ impl Adoption<'_> {
                 Some(Obstacle::Taken(if id.is_empty() { "was promoted" } else { "mirrors another source" }))
             }
             (None, _) if run.target.is_empty(&pair.to).await.map_err(Error::at_target)? => {
-                let was_standby = past.is_none() && self.was_s3_standby(pair).await?;
-                was_standby.then_some(Obstacle::Taken("was promoted or wiped"))
+                was_s3_standby.then_some(Obstacle::Taken("was promoted or wiped"))
             }
             (None, _) => Some(Obstacle::Taken("has objects of its own")),
         };
@@ -170,6 +170,9 @@ impl Adoption<'_> {
         let mut takeover = None;
         if obstacle.is_some() || may_fail_back {
             let examined = takeover.insert(Takeover::examine(run, pair, &self.own, past.clone()).await?);
+            if was_s3_standby {
+                examined.assume_synced();
+            }
             obstacle = obstacle.or(examined.is_failback.then_some(Obstacle::Taken("was the primary")));
         }
         let is_unrelated = match recorded {

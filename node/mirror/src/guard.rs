@@ -332,7 +332,7 @@ impl State {
 }
 
 /// Nothing keeps other writers out of an S3 target, and the source knows nothing of their objects.
-fn is_stray(item: &Item) -> bool {
+pub(crate) fn is_stray(item: &Item) -> bool {
     item.head.headers.get(ORIGIN).is_some_and(String::is_empty)
 }
 

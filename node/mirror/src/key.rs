@@ -9,7 +9,7 @@ use node_settings::store::FRESH_FOR;
 use parking_lot::Mutex;
 
 use crate::error::{Error, Kind, Result};
-use crate::guard::{Guard, weakens_lock};
+use crate::guard::{Guard, is_stray, weakens_lock};
 use crate::item::Item;
 use crate::progress::Progress;
 use crate::report::{Action, Change, Counts};
@@ -266,6 +266,7 @@ impl Syncer {
             change.never_crossed |=
                 sides.source.is_empty() && !change.sharing && takeover.was_lost(key).await?;
         }
+        change.never_crossed |= action != Action::Copy && is_stray(item);
         change.unlocks = match effect {
             Effect::Edits { old, new } => weakens_lock(old, new),
             Effect::Removes { old } => weakens_lock(old, &Item::default()),

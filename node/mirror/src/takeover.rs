@@ -82,6 +82,11 @@ impl Takeover {
         Ok(takeover)
     }
 
+    /// The target was a standby, and has no record of what it has received. So it may have deleted any file that it lacks.
+    pub(crate) fn assume_synced(&mut self) {
+        self.synced_unix_ms = Some(u64::MAX);
+    }
+
     /// The source's links and grants that the target has revoked. It has done so for all that are `known`.
     pub(crate) async fn revoked(&self, known: &BTreeSet<String>) -> Result<BTreeSet<String>> {
         let rows =
