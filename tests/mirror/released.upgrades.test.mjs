@@ -37,7 +37,7 @@ async function upgrade(site) {
 
 test("a standby of 0.3.0 continues through the upgrade of both sites", async (t) => {
   const { a, b, shared, mirror } = await startReleased(t);
-  assert.match(await mirror.exits(1), /level 5/);
+  assert.match(await mirror.exits(1), /level 5.*a failback with it would undo/);
   await upgrade(b);
   assert.deepEqual(await mirror.pass(), UNCHANGED);
 

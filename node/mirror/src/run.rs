@@ -220,7 +220,8 @@ pub(crate) async fn survey_target(target: &dyn Store, known_version: String) -> 
     let own = target.survey(request).await.map_err(Error::at_target)?;
     if target.is_cluster() && own.now_unix_ms == 0 {
         return Err(Kind::Unavailable.because(
-            "the target needs feature level 5: upgrade all its nodes, and use the mirror of 0.3.0 until then",
+            "the target needs feature level 5: upgrade all its nodes first. A running mirror of 0.3.0 can go on until then, \
+             but a failback with it would undo the target's revocations",
         ));
     }
     Ok(own)
