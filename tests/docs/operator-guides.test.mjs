@@ -64,9 +64,10 @@ test("the backup guide restores a prefix, and a cluster from its off-site copy",
   const [upload, download] = steps("Copy the backup off site", "sh", "sh");
   await shell(`${upload}\nrm -r nightly\n${download}\nmv recovered nightly`);
   await stop(old);
-  const [start, restore, review] = steps("Restore into a new cluster", "sh", "sh", "sh");
+  const [start, restore, backUpAgain, review] = steps("Restore into a new cluster", "sh", "sh", "sh", "sh");
   project.background(start);
   await shell(restore);
+  assert.match(await shell(backUpAgain), /transferred 0 bodies/);
   assert.match(await shell(review), / app /);
   assert.equal(await shell("holdfast get photos/users/bob/name --token-file app.key"), "bob\n");
 });

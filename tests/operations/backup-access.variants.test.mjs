@@ -117,10 +117,15 @@ test("with a backup from after a rollback", async (t) => {
     assert.equal((await target.object("GET", file, { token: key.token })).status, 401);
   });
 
+  await t.test("--credentials-from names what a generation after the break has reverted", async () => {
+    const { stderr } = await target.cli.attempt("restore", "backup", `--generation=${first}`, `--credentials-from=${reverted}`, "--dry-run");
+    assert.match(stderr, new RegExp(`issuer default differs from generation ${good}.*restored as asked`));
+  });
+
   await t.test("--credentials-from takes a later generation, although the newest is damaged", async () => {
     appendFileSync(pathOf(reverted, "settings.json"), "damage");
     const site = await startNew("last");
-    await site.cli.run("restore", "backup", `--generation=${first}`, `--credentials-from=${good}`);
+    await site.cli.run("restore", "backup", `--generation=${first}`, `--credentials-from=${good}`, "--overwrite", "--loosen-settings");
     assert.deepEqual(await issuerReads(site, file, issuers), [false, true]);
   });
 });

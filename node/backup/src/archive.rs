@@ -48,8 +48,8 @@ pub trait Archive {
 pub struct Sibling {
     /// Its name.
     pub name: String,
-    /// Whether it may be of the whole cluster, and so hold credentials.
-    pub is_whole: bool,
+    /// What it holds. The whole cluster, if its summary is damaged.
+    pub scope: Scope,
     /// Its [`crate::Lineage::era`], if it has one.
     pub era: Option<u64>,
     /// Its exported settings.
@@ -70,9 +70,9 @@ impl Stored<'_> {
         names.retain(|name| is_wanted(name));
         Ok(Box::new(names.into_iter().map(|name| {
             let generation = Generation::open(self.folder, &name);
-            let is_whole = generation.as_ref().ok().is_none_or(|it| it.summary.scope.as_str().is_empty());
-            let era = generation.as_ref().ok().and_then(|it| Some(it.summary.lineage.as_ref()?.era));
-            Sibling { name, is_whole, era, settings: generation.and_then(|it| it.settings()) }
+            let scope = generation.as_ref().map(|it| it.summary.scope.clone()).unwrap_or_default();
+            let era = generation.as_ref().ok().and_then(|it| it.summary.era());
+            Sibling { name, scope, era, settings: generation.and_then(|it| it.settings()) }
         })))
     }
 }

@@ -60,9 +60,7 @@ pub async fn backup(
         observer.on_warning(&format!("bucket {name} is a mirror's standby: only a backup of the primary has its settings, keys and hooks"));
     }
     let (mut draft, mut earlier) = (Draft::begin(folder, scope)?, earlier(folder, scope, observer)?);
-    if bucket.is_empty() {
-        draft.summary.lineage = lineage(client, folder, &settings, observer).await?;
-    }
+    draft.summary.lineage = lineage(client, folder, &settings, observer).await?;
     let (meter, bodies) = (Meter::new(observer, None), Bodies::of(folder));
     let fetcher = Fetcher::new(client, folder, &meter);
     for bucket in &buckets {
@@ -124,12 +122,25 @@ async fn lineage(
     observer: &dyn Observer,
 ) -> Result<Option<Lineage>, Error> {
     let data_key_id = Settings::parse(settings)?.first_data_key_id().to_owned();
-    let generations =
-        folder.generations()?.into_iter().rev().filter_map(|name| Generation::open(folder, &name).ok());
-    let mut marked = generations.filter(|generation| generation.summary.lineage.is_some());
-    let previous = marked
-        .find(|it| it.data_key_id().is_none_or(|id| id == data_key_id))
-        .and_then(|it| it.summary.lineage);
+    let mut previous = None;
+    let mut damaged = None;
+    for name in folder.generations()?.into_iter().rev() {
+        let Ok(generation) = Generation::open(folder, &name) else {
+            damaged = Some(name);
+            continue;
+        };
+        if generation.summary.lineage.is_some() && generation.data_key_id().is_none_or(|id| id == data_key_id)
+        {
+            previous = generation.summary.lineage;
+            break;
+        }
+    }
+    if let Some(name) = damaged {
+        observer.on_warning(&format!(
+            "it is unknown whether the cluster went back in time after the damaged generation {name}"
+        ));
+        previous = Some(Lineage::begin(previous.map_or(0, |it| it.era) + 1, settings));
+    }
     let next = Lineage::next(client, previous.as_ref(), settings).await.unwrap_or_else(|error| {
         observer.on_warning(&format!(
             "it is unknown whether the cluster went back in time since the last backup: {error}"

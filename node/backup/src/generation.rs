@@ -45,7 +45,7 @@ pub struct Summary {
     /// The grants in its scope.
     #[serde(default)]
     pub grants: u64,
-    /// Only a generation of a whole cluster at feature level 5 has one.
+    /// Only a generation of a cluster at feature level 5 has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<Lineage>,
 }
@@ -58,6 +58,13 @@ pub struct Generation {
     /// What it holds.
     pub summary: Summary,
     path: PathBuf,
+}
+
+impl Summary {
+    /// Its [`Lineage::era`], if it has one.
+    pub fn era(&self) -> Option<u64> {
+        self.lineage.as_ref().map(|lineage| lineage.era)
+    }
 }
 
 impl Generation {

@@ -1,23 +1,17 @@
-//! The settings that a restore brings: the chosen generation's, as far as later ones have not withdrawn access since. A new
+//! The credentials that a restore brings: the chosen generation's, as far as later ones have not withdrawn access since. A new
 //! cluster knows of no leak, so the folder is the only record of that.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use holdfast_core::access::loosens;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::archive::Archive;
-use crate::breaks::{Break, Breaks};
-use crate::bucket_settings::ParseConfig;
 use crate::error::Error;
 
 /// The removals that a cluster remembers.
 const REMOVED_MAX: usize = 1000;
-
-/// The settings of a bucket that say how long its objects are kept.
-const KEEPING: [&str; 4] = ["versioning", "trash", "lock", "expire"];
 
 type Table = Map<String, Value>;
 
@@ -26,7 +20,7 @@ type Table = Map<String, Value>;
 pub(crate) struct Settings {
     data_key_id: String,
     removed: BTreeMap<String, u64>,
-    buckets: Table,
+    pub(crate) buckets: Table,
     keys: Table,
     issuers: Table,
     #[serde(default, skip_serializing_if = "Map::is_empty")]
@@ -44,71 +38,44 @@ pub(crate) struct Chosen {
     pub(crate) credentials_from: Option<String>,
     /// Why there are no credentials.
     pub(crate) doubt: Option<String>,
-    /// By the bucket's name, and by the history that the generation is of.
-    newest: BTreeMap<(String, History), Newest>,
 }
 
-/// How another generation relates to the chosen one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// How a later generation relates to the chosen one.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum History {
     Same,
-    /// The cluster went back in time or was replaced, and this is the era on the other side of that break.
-    Forked(u64),
-    /// It is the last one before an earlier break, which has this number.
-    Abandoned(usize),
-    /// It may be the last one before a break, and may have withdrawn any access.
-    Damaged,
+    /// The cluster may have gone back in time or been replaced in between.
+    Forked,
     /// It has another data key.
     Foreign,
-}
-
-/// A bucket's settings in the newest generation that has some.
-struct Newest {
-    generation: String,
-    bucket: Value,
 }
 
 impl Chosen {
     /// `trusted`: the generation whose credentials the operator has asked for. Those after it give only their removals.
     pub(crate) fn read(archive: &dyn Archive, trusted: Option<&str>) -> Result<Self, Error> {
         let settings = Settings::parse(&archive.settings()?)?;
-        let mut chosen = Self { settings, credentials_from: None, doubt: None, newest: BTreeMap::new() };
+        let mut chosen = Self { settings, credentials_from: None, doubt: None };
         let own_era = archive.summary().lineage.as_ref().map_or(0, |lineage| lineage.era);
         let has_era = archive.summary().lineage.is_some();
         let mut era = own_era;
         let mut is_settled = trusted == Some(archive.name());
-        for later in archive.later()? {
-            let mut settings = match later.settings.and_then(|json| Settings::parse(&json)) {
+        for later in archive.later()?.filter(|it| it.scope.as_str().is_empty()) {
+            let settings = match later.settings.and_then(|json| Settings::parse(&json)) {
                 Ok(settings) => settings,
                 Err(error) => {
-                    chosen.doubt = later.is_whole.then(|| error.to_string()).or(chosen.doubt);
+                    chosen.doubt = Some(error.to_string());
                     continue;
                 }
             };
             let history = if settings.first_data_key_id() == chosen.settings.first_data_key_id() {
                 era = later.era.unwrap_or(era);
                 // Its backup could not raise the mark, or the cluster went back to before it had marks.
-                let is_unmarked = has_era && later.is_whole && later.era.is_none();
-                if era == own_era && !is_unmarked { History::Same } else { History::Forked(era) }
+                let is_unmarked = has_era && later.era.is_none();
+                if era == own_era && !is_unmarked { History::Same } else { History::Forked }
             } else {
                 History::Foreign
             };
             let has_credentials = settings.has_credentials();
-            // Deleting a bucket withdraws all access to it. Without an era, an empty generation may be of a new cluster.
-            if later.is_whole
-                && history == History::Same
-                && (has_credentials || later.era.is_some() && has_era)
-            {
-                for (name, own) in &chosen.settings.buckets {
-                    settings.buckets.entry(name).or_insert_with(|| as_deleted(own));
-                }
-            }
-            for (name, bucket) in std::mem::take(&mut settings.buckets) {
-                chosen.newest.insert((name, history), Newest { generation: later.name.clone(), bucket });
-            }
-            if !later.is_whole {
-                continue;
-            }
             if chosen.credentials_from.is_none()
                 || has_credentials && history != History::Foreign && !is_settled
             {
@@ -146,73 +113,6 @@ impl Chosen {
         self.settings.keys.clear();
         self.settings.issuers.clear();
         self.settings.policies.clear();
-    }
-
-    /// Lets [`Self::tighten`] heed the histories that ended at earlier breaks, for the buckets whose settings did not outlast them.
-    pub(crate) fn heed(&mut self, breaks: &Breaks) {
-        if let Some((generation, _)) = &breaks.damaged {
-            for (name, own) in &self.settings.buckets {
-                let newest = Newest { generation: generation.clone(), bucket: as_deleted(own) };
-                self.newest.insert((name.clone(), History::Damaged), newest);
-            }
-        }
-        for (number, Break { before, after }) in breaks.found.iter().enumerate() {
-            let ended = &before.settings;
-            let ended_unix_ms = ended.rest.get("exported_unix_ms").and_then(Value::as_u64);
-            // An empty replacement cluster has deleted nothing.
-            if before.era != Some(0) && ended.buckets.is_empty() && !ended.has_credentials() {
-                continue;
-            }
-            for (name, own) in &self.settings.buckets {
-                let is_older = own["created_unix_ms"].as_u64() < ended_unix_ms;
-                let last = ended.buckets.get(name).cloned().or_else(|| is_older.then(|| as_deleted(own)));
-                let continued = after.settings.buckets.get(name).map(|bucket| &bucket["config"]);
-                if let Some(bucket) = last.filter(|bucket| continued != Some(&bucket["config"])) {
-                    let newest = Newest { generation: before.name.clone(), bucket };
-                    self.newest.insert((name.clone(), History::Abandoned(number)), newest);
-                }
-            }
-        }
-    }
-
-    /// Gives the wanted buckets their newest settings where the chosen ones are looser. Answers a warning for each.
-    pub(crate) fn tighten(&mut self, is_wanted: impl Fn(&str) -> bool, parse: ParseConfig) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for ((name, history), Newest { generation, bucket: newest }) in &self.newest {
-            let Some(bucket) = self.settings.buckets.get_mut(name).filter(|_| is_wanted(name)) else {
-                continue;
-            };
-            let texts =
-                [&*bucket, newest].map(|bucket| bucket["config"].as_str().unwrap_or_default().to_owned());
-            let [Some(old), Some(mut new)] = texts.each_ref().map(|text| parse(text)) else { continue };
-            // Only access is taken over. A later rule that deletes may be the reason for this restore.
-            let keeps_alike = std::mem::replace(&mut new.undo, old.undo.clone()) == old.undo;
-            // Each history has withdrawn something that the other allows.
-            let is_disputed = *history != History::Same && loosens(&old, &new);
-            if !loosens(&new, &old) || is_disputed && *history == History::Foreign {
-                continue;
-            }
-            let is_damaged = *history == History::Damaged;
-            let has = if is_damaged { "is damaged and may have" } else { "has" };
-            let gets = if is_disputed || is_damaged {
-                "no access settings, because of"
-            } else {
-                "its access settings from"
-            };
-            warnings.push(format!(
-                "bucket {name} gets {gets} generation {generation}, which {has} withdrawn access: \
-                 --overwrite --loosen-settings restores the chosen ones"
-            ));
-            bucket.clone_from(newest);
-            if is_disputed || !keeps_alike {
-                let [mut kept, mut config] = texts.map(|text| table_of(&text));
-                kept.retain(|name, _| KEEPING.contains(&name));
-                config.retain(|name, _| !is_disputed && !KEEPING.contains(&name));
-                config.extend(kept);
-                bucket["config"] = config.to_string().into();
-            }
-        }
-        warnings
     }
 
     pub(crate) fn json(&self) -> String {
@@ -265,7 +165,11 @@ impl Settings {
         self.removed.len() >= REMOVED_MAX
     }
 
-    fn has_credentials(&self) -> bool {
+    pub(crate) fn exported_unix_ms(&self) -> Option<u64> {
+        self.rest.get("exported_unix_ms")?.as_u64()
+    }
+
+    pub(crate) fn has_credentials(&self) -> bool {
         !(self.keys.is_empty() && self.issuers.is_empty())
     }
 
@@ -296,32 +200,5 @@ impl Settings {
             ("policy", &mut self.policies),
             ("hook", &mut self.hooks),
         ]
-    }
-}
-
-/// The settings that stand for this bucket after its deletion.
-fn as_deleted(bucket: &Value) -> Value {
-    serde_json::json!({ "config": "", "created_unix_ms": bucket["created_unix_ms"] })
-}
-
-/// A bucket's valid settings, from TOML or JSON.
-fn table_of(config: &str) -> toml::Table {
-    let config = config.trim_start_matches('\u{feff}');
-    match serde_json::from_str(config) {
-        Ok(json) => serde_json::from_value(without_nulls(json)).unwrap_or_default(),
-        Err(_) => config.parse().unwrap_or_default(),
-    }
-}
-
-/// TOML has no null.
-fn without_nulls(value: Value) -> Value {
-    match value {
-        Value::Object(fields) => fields
-            .into_iter()
-            .filter(|(_, value)| !value.is_null())
-            .map(|(name, value)| (name, without_nulls(value)))
-            .collect(),
-        Value::Array(values) => values.into_iter().map(without_nulls).collect(),
-        value => value,
     }
 }

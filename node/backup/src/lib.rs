@@ -7,7 +7,6 @@
 mod archive;
 mod backup;
 mod bodies;
-mod breaks;
 mod bucket_settings;
 mod error;
 mod fetcher;
@@ -24,8 +23,11 @@ mod prune;
 mod restore;
 mod reverted;
 mod scope;
+mod strictest;
+mod timeline;
 mod verify;
 mod window;
+mod witnesses;
 
 pub use archive::{Archive, GrantPage, Sibling, Siblings, Stored};
 pub use backup::{BackedUp, backup};

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 
-/// Each backup of a whole cluster raises a mark there, as a mirror does.
+/// Each backup raises a mark in its cluster, as a mirror does.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Lineage {
     /// Names the folder in the cluster's marks.
     reader: String,
     mark: u64,
-    /// Counts the backups that have found a lower mark than their predecessor left.
+    /// Counts the backups that have found a lower mark than their predecessor left, or could not read that.
     pub era: u64,
 }
 
@@ -23,17 +23,18 @@ impl Lineage {
         previous: Option<&Self>,
         settings: &str,
     ) -> Result<Option<Self>, Error> {
-        // An export has its time in it.
-        let first =
-            || Self { reader: blake3::hash(settings.as_bytes()).to_hex()[..16].to_owned(), mark: 0, era: 0 };
-        let Self { reader, mark: known, era } = previous.cloned().unwrap_or_else(first);
+        let Self { reader, mark: known, era } = previous.cloned().unwrap_or_else(|| Self::begin(0, settings));
         let request = MarkRequest { reader: reader.clone(), known, raise_to: 1, ..Default::default() };
         let request = ExportSettingsRequest { mark: Some(request), ..Default::default() };
         let Some(mark) = MirrorCalls::new(client).export(request).await?.mark else { return Ok(None) };
         if mark >= known {
             return Ok(Some(Self { reader, mark, era }));
         }
-        // Under a new name, which the abandoned history never had.
-        Box::pin(Self::next(client, Some(&Self { era: era + 1, ..first() }), settings)).await
+        Box::pin(Self::next(client, Some(&Self::begin(era + 1, settings)), settings)).await
+    }
+
+    /// The start of an era, under a name that no abandoned history had: an export has its time in it.
+    pub(crate) fn begin(era: u64, settings: &str) -> Self {
+        Self { reader: blake3::hash(settings.as_bytes()).to_hex()[..16].to_owned(), mark: 0, era }
     }
 }

@@ -1,6 +1,6 @@
 //! Deletes old generations, and then the bodies that no generation references. It writes no file, so it works on a full disk.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
@@ -13,6 +13,7 @@ use crate::error::{At as _, Error, if_there};
 use crate::folder::{Folder, names_in, unix_ms};
 use crate::generation::{Generation, Summary, names};
 use crate::scope::Scope;
+use crate::timeline::Timeline;
 
 /// Hashes that one pass over the manifests collects: with their duplicates, 32 MiB.
 const MARKS_MAX: usize = 2 << 20;
@@ -34,6 +35,8 @@ pub struct Retention {
     pub remove: Option<String>,
     /// Also those that hold far more than any that stays.
     pub allows_shrink: bool,
+    /// Also those on both sides of a rollback or a replacement of the cluster.
+    pub accepts_rollback: bool,
 }
 
 /// What was deleted.
@@ -46,6 +49,8 @@ pub struct Pruned {
     pub bodies: u64,
     /// Their bytes.
     pub bytes: u64,
+    /// Sentences for people.
+    pub warnings: Vec<String>,
 }
 
 /// Prunes the generations within `scope`, in a folder that is open for writing. It deletes nothing if the manifest of one that
@@ -55,18 +60,24 @@ pub fn prune(folder: &Folder, scope: &Scope, retention: &Retention) -> Result<Pr
     let mut pruned = Pruned::default();
     if let Some(name) = &retention.remove {
         pruned.generations = names(folder, Some(name))?;
+        if breaks(folder)?.iter().any(|[before, _]| before == name) {
+            pruned.warnings.push(format!(
+                "the cluster may have gone back in time after generation {name}: restores no longer know of the access that it had withdrawn"
+            ));
+        }
         // At once, or two damaged generations would protect each other.
         delete(folder, &pruned.generations)?;
     }
-    let (kept, expired) = sort_out(folder, scope, retention).map_err(|error| match error {
-        Error::Damaged { file, what } => {
-            let what = format!(
-                "{what}. No bodies were pruned; --prune --generation NAME deletes a damaged generation"
-            );
-            Error::Damaged { file, what }
-        }
-        other => other,
-    })?;
+    let (kept, expired) =
+        sort_out(folder, scope, retention, &mut pruned.warnings).map_err(|error| match error {
+            Error::Damaged { file, what } => {
+                let what = format!(
+                    "{what}. No bodies were pruned; --prune --generation NAME deletes a damaged generation"
+                );
+                Error::Damaged { file, what }
+            }
+            other => other,
+        })?;
     delete(folder, &expired)?;
     pruned.generations.extend(expired);
     let partial = folder.partial_path();
@@ -80,9 +91,11 @@ fn sort_out(
     folder: &Folder,
     scope: &Scope,
     retention: &Retention,
+    warnings: &mut Vec<String>,
 ) -> Result<(Vec<Generation>, Vec<String>), Error> {
     let Retention { count, within, .. } = retention;
     let (mut kept, mut expired, mut newer) = (Vec::new(), Vec::new(), BTreeMap::<_, usize>::new());
+    let beside_breaks = BTreeSet::from_iter(breaks(folder)?.into_iter().flatten());
     for name in folder.generations()?.into_iter().rev() {
         let generation = Generation::open(folder, &name)?;
         let age = Duration::from_millis(
@@ -97,6 +110,13 @@ fn sort_out(
         // One that lacks objects does not stand in for a complete one.
         *newer += usize::from(generation.summary.failed == 0);
         if is_retained || count.is_none() && within.is_none() || !scope.covers(&generation.summary.scope) {
+            generation.check_manifest()?;
+            kept.push(generation);
+        } else if beside_breaks.contains(&name) && !retention.accepts_rollback {
+            warnings.push(format!(
+                "generation {name} stays, because the cluster may have gone back in time or been replaced next to it. Once the cluster \
+                 has all objects and withdrawals from before that, add --accept-rollback"
+            ));
             generation.check_manifest()?;
             kept.push(generation);
         } else {
@@ -116,6 +136,26 @@ fn sort_out(
         }
     }
     Ok((kept, expired))
+}
+
+/// The names on both sides of each break, in each scope. The first may hold the only copy of an object or a withdrawal, and the
+/// second shows a restore which settings have outlasted the break.
+fn breaks(folder: &Folder) -> Result<Vec<[String; 2]>, Error> {
+    let mut timelines = BTreeMap::<_, Timeline<String>>::new();
+    // A damaged generation is taken to have its predecessor's data key, or else the first that is known.
+    let mut data_key_id =
+        folder.generations()?.iter().find_map(|name| Generation::open(folder, name).ok()?.data_key_id());
+    for name in folder.generations()? {
+        let generation = Generation::open(folder, &name).ok();
+        data_key_id = generation.as_ref().and_then(Generation::data_key_id).or(data_key_id);
+        let summary = generation.map(|it| it.summary).unwrap_or_default();
+        timelines.entry((summary.scope.clone(), data_key_id.clone())).or_default().push(summary.era(), name);
+    }
+    Ok(timelines
+        .values()
+        .flat_map(Timeline::breaks)
+        .map(|at| [at.before.clone(), at.after.clone()])
+        .collect())
 }
 
 /// After a mass deletion, scheduled backups would otherwise prune every generation that could undo it.

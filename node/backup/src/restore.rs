@@ -14,7 +14,6 @@ use holdfast_core::versions::SKEW_MS_MAX;
 use tokio::time::Instant;
 
 use crate::archive::Archive;
-use crate::breaks::Breaks;
 use crate::bucket_settings::{self, Imported, ParseConfig};
 use crate::error::Error;
 use crate::folder::unix_ms;
@@ -24,7 +23,9 @@ use crate::listing::Listing;
 use crate::manifest::Entry;
 use crate::progress::{Meter, Observer};
 use crate::scope::Scope;
+use crate::strictest::Strictest;
 use crate::window::{OBJECTS_MAX, Window};
+use crate::witnesses::Witnesses;
 
 /// What to restore, and how.
 #[derive(Clone, Debug, Default)]
@@ -159,12 +160,9 @@ impl<'a> Importer<'a> {
         }
         let mut chosen = Chosen::read(archive, asked.credentials_from.as_deref())?;
         let trusts = asked.credentials_from.is_some();
-        let breaks = Breaks::find(archive)?;
-        chosen.heed(&breaks);
-        if let Some((name, error)) = breaks.damaged.as_ref().filter(|_| !trusts) {
-            chosen.distrust(format!(
-                "{error}, and the cluster may have gone back in time after generation {name}"
-            ));
+        let witnesses = Witnesses::read(archive)?;
+        if let Some(doubt) = witnesses.doubt().filter(|_| !trusts) {
+            chosen.distrust(doubt);
         }
         if let Some(doubt) = chosen.doubt.as_ref().filter(|_| bucket.is_empty()) {
             observer.on_warning(&format!(
@@ -177,7 +175,7 @@ impl<'a> Importer<'a> {
                 "users that were disabled and secrets that were replaced after generation {name} work again"
             ));
         }
-        for at in breaks.found.iter().filter(|_| bucket.is_empty()) {
+        for at in witnesses.intact.breaks().filter(|_| bucket.is_empty()) {
             for warning in crate::reverted::leave_out(client, &mut chosen.settings, at, trusts).await? {
                 observer.on_warning(&warning);
             }
@@ -187,10 +185,12 @@ impl<'a> Importer<'a> {
             let is_missing = |name: &str| {
                 own.iter().all(|it| it.name != name || it.created_unix_ms == 0 && it.config.is_empty())
             };
-            for warning in
-                chosen.tighten(|name| (bucket.is_empty() || name == bucket) && is_missing(name), parse)
-            {
-                observer.on_warning(&warning);
+            for ((name, _), timeline) in &witnesses.buckets {
+                if (bucket.is_empty() || name == bucket) && is_missing(name) {
+                    let bucket = &mut chosen.settings.buckets[name];
+                    let strictest = Strictest { name, bucket, era: archive.summary().era(), parse };
+                    strictest.tighten(timeline).iter().for_each(|warning| observer.on_warning(warning));
+                }
             }
         }
         let mut options = ImportOptions::default();

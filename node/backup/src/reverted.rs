@@ -1,26 +1,28 @@
-//! The credentials that a rollback before the restored generation may have reverted.
+//! The credentials that a rollback may have reverted.
 //!
 //! The histories on both sides of a break have no base, so each difference is a conflict. A later edit does not settle it, because
 //! that may keep the reverted part. Secrets are sealed, so the cluster's merge tells which entries agree.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use holdfast::{Client, ImportOptions};
 
-use crate::breaks::Break;
 use crate::error::Error;
 use crate::later::Settings;
+use crate::timeline::Break;
+use crate::witnesses::Witness;
 
 /// Takes those credentials out of `chosen`, and answers a warning for each. If the operator `trusts` it, only revoked keys go.
 pub(crate) async fn leave_out(
     client: &Client,
     chosen: &mut Settings,
-    at: &Break,
+    at: Break<'_, Rc<Witness>>,
     trusts: bool,
 ) -> Result<Vec<String>, Error> {
     let generation = &at.before.name;
-    let before = &at.before.settings;
-    let after = &at.after.settings;
+    let [before, after] =
+        [at.before, at.after].map(|it| it.settings.as_ref().expect("the caller passes intact ones"));
     let mut agreed = agreeing(client, before, after).await?;
     agreed.extend(agreeing(client, before, chosen).await?);
     let is_disputed = |kind: &str, name: &str| match before.has(kind, name) {
@@ -30,7 +32,7 @@ pub(crate) async fn leave_out(
     };
     let outcome = match trusts {
         true => "it is restored as asked",
-        false => "it is left out, unless --credentials-from names the restored generation",
+        false => "it is left out, unless --credentials-from names the newest generation",
     };
     let mut warnings = Vec::new();
     // Hooks are restored disabled.

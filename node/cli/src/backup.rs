@@ -17,6 +17,7 @@ use super::output::{print_rows, report, time_text};
 /// What `backup` takes.
 #[derive(Args, Clone, Debug)]
 #[command(group(ArgGroup::new("offline")), group(ArgGroup::new("of_generation").args(["verify", "prune"])))]
+#[command(group(ArgGroup::new("retention").args(["keep", "keep_within"]).multiple(true)))]
 pub struct Backup {
     /// The backup folder; created if missing
     folder: PathBuf,
@@ -32,6 +33,9 @@ pub struct Backup {
     /// Prune even if the generations that stay have under half the objects, or a tenth of the bytes
     #[arg(long, conflicts_with_all = ["list", "verify"])]
     allow_shrink: bool,
+    /// Also prune the generations on both sides of a rollback or a replacement of the cluster
+    #[arg(long, requires = "retention")]
+    accept_rollback: bool,
     /// Only list the generations. Needs no cluster
     #[arg(long, group = "offline")]
     list: bool,
@@ -59,14 +63,14 @@ impl Backup {
             within: self.keep_within,
             remove: self.generation.clone(),
             allows_shrink: self.allow_shrink,
+            accepts_rollback: self.accept_rollback,
         };
         if self.list {
             self.list(&scope)
         } else if self.verify {
             verify(&self.folder, &scope, self.generation.as_deref(), self.json)
         } else if self.prune {
-            let pruned =
-                node_backup::prune(&Folder::open_to_write(&self.folder, false)?, &scope, &retention)?;
+            let pruned = prune(&Folder::open_to_write(&self.folder, false)?, &scope, &retention)?;
             report(&if self.json { format!("{}\n", pruned_json(&pruned)) } else { pruned_text(&pruned) });
             Ok(())
         } else {
@@ -94,7 +98,7 @@ impl Backup {
             ));
         }
         let prunes = summary.failed == 0 && (self.keep.is_some() || self.keep_within.is_some());
-        let pruned = prunes.then(|| node_backup::prune(&folder, scope, retention)).transpose();
+        let pruned = prunes.then(|| prune(&folder, scope, retention)).transpose();
         let done = pruned.as_ref().ok().and_then(Option::as_ref);
         if self.json {
             let mut json = generation_json(&made.generation);
@@ -130,7 +134,7 @@ impl Backup {
                 Err(error) => damage = Err(error),
             }
         }
-        print_rows(rows, &["generation", "scope", "objects", "size", "failed"], self.json)?;
+        print_rows(rows, &["generation", "scope", "objects", "size", "failed", "era"], self.json)?;
         Ok(damage?)
     }
 }
@@ -158,6 +162,12 @@ pub(super) fn verify(
         .with("Copy the files named above from another copy of the backup. Or delete the corrupt bodies: the next backup fetches those that the cluster still has"))
 }
 
+fn prune(folder: &Folder, scope: &Scope, retention: &Retention) -> Result<Pruned, node_backup::Error> {
+    let pruned = node_backup::prune(folder, scope, retention)?;
+    pruned.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    Ok(pruned)
+}
+
 fn generation_json(Generation { name, summary, .. }: &Generation) -> Value {
     json!({
         "generation": name,
@@ -167,6 +177,7 @@ fn generation_json(Generation { name, summary, .. }: &Generation) -> Value {
         "objects": summary.objects,
         "bytes": summary.bytes,
         "failed": summary.failed,
+        "era": summary.era(),
     })
 }
 

@@ -89,8 +89,8 @@ impl Generation {
     fn as_sibling(&self) -> Sibling {
         Sibling {
             name: self.name.clone(),
-            is_whole: true,
-            era: self.summary.lineage.as_ref().map(|lineage| lineage.era),
+            scope: self.summary.scope.clone(),
+            era: self.summary.era(),
             settings: Ok(self.settings.clone()),
         }
     }

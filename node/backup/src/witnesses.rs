@@ -1,0 +1,96 @@
+//! What all generations of a folder show of the credentials, and of each bucket of the restored one. The last generation of each
+//! history may hold withdrawals that no other knows of.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use serde_json::Value;
+
+use crate::archive::{Archive, Sibling};
+use crate::error::Error;
+use crate::later::Settings;
+use crate::timeline::Timeline;
+
+/// One generation.
+pub(crate) struct Witness {
+    pub(crate) name: String,
+    pub(crate) era: Option<u64>,
+    /// It is from after the restored generation.
+    pub(crate) is_later: bool,
+    /// It has an unrelated data key.
+    pub(crate) is_foreign: bool,
+    pub(crate) settings: Result<Settings, Error>,
+}
+
+#[derive(Default)]
+pub(crate) struct Witnesses {
+    /// The generations of the whole cluster, apart from foreign ones.
+    pub(crate) whole: Timeline<Rc<Witness>>,
+    /// The same, without the damaged ones.
+    pub(crate) intact: Timeline<Rc<Witness>>,
+    /// By the bucket's name, and whether they are foreign. An intact one that lacks the bucket shows it as deleted.
+    pub(crate) buckets: BTreeMap<(String, bool), Timeline<Rc<Witness>>>,
+}
+
+impl Witnesses {
+    pub(crate) fn read(archive: &dyn Archive) -> Result<Self, Error> {
+        let own = Settings::parse(&archive.settings()?)?;
+        let mut witnesses = Self::default();
+        let all = archive.so_far()?.map(|it| (it, false)).chain(archive.later()?.map(|it| (it, true)));
+        for (Sibling { name, scope, era, settings }, is_later) in all {
+            let settings = settings.and_then(|json| Settings::parse(&json));
+            let is_foreign =
+                settings.as_ref().is_ok_and(|it| it.first_data_key_id() != own.first_data_key_id());
+            if is_foreign && !is_later {
+                continue;
+            }
+            let witness = Rc::new(Witness { name, era, is_later, is_foreign, settings });
+            let only_bucket = scope.parts().0;
+            if only_bucket.is_empty() && !is_foreign {
+                witnesses.whole.push(era, witness.clone());
+                if witness.settings.is_ok() {
+                    witnesses.intact.push(era, witness.clone());
+                }
+            }
+            for (name, bucket) in own.buckets.iter().filter(|(name, _)| ["", name].contains(&only_bucket)) {
+                let timeline = witnesses.buckets.entry((name.clone(), is_foreign)).or_default();
+                let continues = era.is_some() && timeline.last().is_some_and(|last| last.era == era);
+                if witness.knows_of(name, bucket, continues) {
+                    timeline.push(era, witness.clone());
+                }
+            }
+        }
+        Ok(witnesses)
+    }
+
+    /// Why the credentials are unknown, if a damaged generation may be the last one before a break.
+    pub(crate) fn doubt(&self) -> Option<String> {
+        self.whole.breaks().find_map(|at| {
+            let error = at.before.settings.as_ref().err()?;
+            Some(format!(
+                "{error}, and the cluster may have gone back in time after generation {}",
+                at.before.name
+            ))
+        })
+    }
+}
+
+impl Witness {
+    pub(crate) fn bucket(&self, name: &str) -> Option<&Value> {
+        self.settings.as_ref().ok()?.buckets.get(name)
+    }
+
+    /// Whether it has the `restored` bucket, or may have deleted it. `continues`: an earlier generation of its era knows of it.
+    fn knows_of(&self, name: &str, restored: &Value, continues: bool) -> bool {
+        let Ok(settings) = &self.settings else { return true };
+        if settings.buckets.contains_key(name) {
+            return true;
+        }
+        if !self.is_later && restored["created_unix_ms"].as_u64() >= settings.exported_unix_ms() {
+            return false;
+        }
+        // A replacement cluster that is not restored yet has deleted nothing.
+        let may_be_new = self.era != Some(0) && settings.buckets.is_empty() && !settings.has_credentials();
+        continues || !(self.is_foreign || may_be_new)
+    }
+}
