@@ -5,12 +5,12 @@ import { test } from "node:test";
 
 import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
-import { USER_RULES } from "../harness/server.mjs";
+import { Server, USER_RULES } from "../harness/server.mjs";
 import { until } from "../harness/wait.mjs";
 import { buildReleased } from "../upgrade/build.mjs";
 import { share } from "./accounts.mjs";
 import { LAST_REQUEST, overtaken } from "./overtaking.mjs";
-import { anonymousStatus, fill, Mirror, reversed, setBucket, snapshot, startSites, UNCHANGED } from "./sites.mjs";
+import { anonymousStatus, createSite, fill, Mirror, reversed, setBucket, snapshot, startSites, UNCHANGED } from "./sites.mjs";
 
 const FILE = "docs/users/ann/file";
 
@@ -137,4 +137,32 @@ test("a backup from after a return to a snapshot of 0.3.0 does not reopen a buck
   await b.cli.run("restore", "backup");
   assert.equal((await b.object("GET", FILE)).text, "x");
   assert.equal(await anonymousStatus(b, FILE), 401);
+});
+
+test("backups of 0.3.0 show a rollback by a revoked key, and a deleted bucket by their other objects", async (t) => {
+  const scope = Scope.of(t);
+  const { binary } = buildReleased("82564f5b", scope.folder);
+  const site = await createSite(scope, "source");
+  await site.start(binary);
+  await Promise.all([setBucket(site, "pub", "public_read = true"), site.put("pub/file", "x"), site.put(FILE, "x")]);
+  const restoredStatus = async (name, ...flags) => {
+    const target = await Server.start(scope, name, { secrets: site.secrets });
+    await target.cli.run("restore", "backup", ...flags);
+    assert.deepEqual(await target.json("key", "list"), []);
+    return anonymousStatus(target, "pub/file");
+  };
+  const { generation } = await site.json("backup", "backup");
+  await site.cli.run("rm", "pub/file");
+  await site.cli.run("bucket", "delete", "pub");
+  await site.cli.run("backup", "backup");
+  assert.equal(await restoredStatus("deleted", `--generation=${generation}`), 401);
+
+  await setBucket(site, "pub", "public_read = true");
+  const key = await site.json("key", "create", "app");
+  const rollBack = await snapshot(site, binary);
+  await Promise.all([setBucket(site, "pub", ""), site.cli.run("key", "revoke", key.id)]);
+  await site.cli.run("backup", "backup");
+  await rollBack();
+  await site.cli.run("backup", "backup");
+  assert.equal(await restoredStatus("reverted"), 401);
 });

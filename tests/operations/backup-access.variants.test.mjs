@@ -221,3 +221,19 @@ test("with edits after a rollback", async (t) => {
     assert.deepEqual(access, [200, true, true]);
   });
 });
+
+test("after a backup of an empty replacement and its restore, a new secret needs no flag", async (t) => {
+  const scope = Scope.of(t);
+  const [source, replacement] = await startSites(scope);
+  await Promise.all([source.put("docs/file", "x"), addUser(source, "ann")]);
+  const { generation } = await source.json("backup", "backup");
+  await replacement.cli.run("backup", "backup");
+  await replacement.cli.run("restore", "backup", `--generation=${generation}`);
+  await replacement.cli.run("backup", "backup");
+  await mcAdmin(replacement, "user add s ann new-password");
+  await replacement.cli.run("backup", "backup");
+
+  const target = await Server.start(scope, "target", { secrets: source.secrets });
+  await target.cli.run("restore", "backup");
+  assert(await reads(target, "docs/file", "ann", "new-password"));
+});

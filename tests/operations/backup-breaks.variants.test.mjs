@@ -1,12 +1,12 @@
 // A public bucket was closed at some time. No order of backups, rollbacks, damage and pruning lets a restore open it again.
 
 import assert from "node:assert/strict";
-import { appendFileSync } from "node:fs";
+import { appendFileSync, cpSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
-import { Server } from "../harness/server.mjs";
+import { Server, USER_RULES } from "../harness/server.mjs";
 import { anonymousStatus, createSite, setBucket, snapshot } from "../mirror/sites.mjs";
 
 /** Each history, and what an anonymous reader gets after its restore into a new cluster. */
@@ -21,6 +21,12 @@ const HISTORIES = [
   ["backUp snapshot close backUp rollBack backUpBucket restoreFirst", 401],
   ["backUp snapshot close backUp rollBack backUpBucket restoreBucket", 401],
   ["snapshot close backUp rollBack backUp prune backUp prune restore", 401],
+  ["backUp closeUnderOtherKey backUp restore", 401],
+  ["closeWithRules backUp open backUp restoreFirst", 401],
+  ["backUp copyFolder snapshot close backUp rollBack backUpToCopy backUp restore", 401],
+  ["close backUp copyFolder useCopy open backUp restore", 200],
+  ["backUp replace snapshot close backUp damageSummary rollBack backUp repair restore", 401],
+  ["snapshot close backUp backUp damageSettings rollBack backUp damageSettings backUp restoreBucket", 401],
   ["snapshot close backUp rollBack backUp acceptRollback restore", 200],
 ];
 
@@ -32,8 +38,14 @@ for (const [history, expected] of HISTORIES) {
     await Promise.all([setBucket(site, "pub", "public_read = true"), site.put("pub/file", "x")]);
     const generations = [];
     let warnings;
+    const pathOf = (...names) => join(scope.folder, ...names);
     const backUp = async (...only) => generations.push((await site.json("backup", "backup", ...only)).generation);
-    const damage = (file) => appendFileSync(join(scope.folder, "backup/generations", generations.at(-1), file), "damage");
+    const damage = (file) => {
+      const path = pathOf("backup/generations", generations.at(-1), file);
+      const intact = readFileSync(path);
+      appendFileSync(path, "damage");
+      steps.repair = () => writeFileSync(path, intact);
+    };
     const restore = async (...flags) => {
       await site.stop();
       site = await Server.start(scope, `new-${generations.length}`, { secrets: site.secrets });
@@ -45,6 +57,21 @@ for (const [history, expected] of HISTORIES) {
       backUp,
       backUpBucket: () => backUp("pub"),
       close: () => setBucket(site, "pub", ""),
+      closeWithRules: () => setBucket(site, "pub", USER_RULES),
+      open: () => setBucket(site, "pub", "public_read = true"),
+      copyFolder: () => cpSync(pathOf("backup"), pathOf("copy"), { recursive: true }),
+      backUpToCopy: () => site.cli.run("backup", "copy"),
+      useCopy() {
+        renameSync(pathOf("backup"), pathOf("original"));
+        renameSync(pathOf("copy"), pathOf("backup"));
+      },
+      async closeUnderOtherKey() {
+        const other = await createSite(scope, "other");
+        await other.start();
+        await other.cli.run("restore", "backup");
+        await setBucket(other, "pub", "");
+        await other.cli.run("backup", "backup");
+      },
       async deleteBucket() {
         await site.cli.run("rm", "pub/file");
         await site.cli.run("bucket", "delete", "pub");

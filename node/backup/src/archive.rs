@@ -52,6 +52,8 @@ pub struct Sibling {
     pub scope: Scope,
     /// Its [`crate::Lineage::era`], if it has one.
     pub era: Option<u64>,
+    /// Whether its summary counts any object.
+    pub has_objects: bool,
     /// Its exported settings.
     pub settings: Result<String, Error>,
 }
@@ -72,7 +74,8 @@ impl Stored<'_> {
             let generation = Generation::open(self.folder, &name);
             let scope = generation.as_ref().map(|it| it.summary.scope.clone()).unwrap_or_default();
             let era = generation.as_ref().ok().and_then(|it| it.summary.era());
-            Sibling { name, scope, era, settings: generation.and_then(|it| it.settings()) }
+            let has_objects = generation.as_ref().is_ok_and(|it| it.summary.objects > 0);
+            Sibling { name, scope, era, has_objects, settings: generation.and_then(|it| it.settings()) }
         })))
     }
 }

@@ -123,10 +123,10 @@ async fn lineage(
 ) -> Result<Option<Lineage>, Error> {
     let data_key_id = Settings::parse(settings)?.first_data_key_id().to_owned();
     let mut previous = None;
-    let mut damaged = None;
+    let mut damaged = Vec::new();
     for name in folder.generations()?.into_iter().rev() {
         let Ok(generation) = Generation::open(folder, &name) else {
-            damaged = Some(name);
+            damaged.push(name);
             continue;
         };
         if generation.summary.lineage.is_some() && generation.data_key_id().is_none_or(|id| id == data_key_id)
@@ -135,13 +135,18 @@ async fn lineage(
             break;
         }
     }
-    if let Some(name) = damaged {
+    let copy_id = folder.copy_id()?;
+    let next = if let Some(name) = damaged.first() {
         observer.on_warning(&format!(
             "it is unknown whether the cluster went back in time after the damaged generation {name}"
         ));
-        previous = Some(Lineage::begin(previous.map_or(0, |it| it.era) + 1, settings));
-    }
-    let next = Lineage::next(client, previous.as_ref(), settings).await.unwrap_or_else(|error| {
+        // Each of them may have begun an era, and may be repaired.
+        let era = previous.take().map_or(0, |it| it.era) + damaged.len() as u64 + 1;
+        Lineage::begin(client, era, &copy_id, settings).await
+    } else {
+        Lineage::next(client, previous.as_ref(), &copy_id, settings).await
+    };
+    let next = next.unwrap_or_else(|error| {
         observer.on_warning(&format!(
             "it is unknown whether the cluster went back in time since the last backup: {error}"
         ));

@@ -5,7 +5,7 @@
 
 use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
 use std::io::Write as _;
-use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -89,6 +89,12 @@ impl Folder {
     /// Errors while a restore or verification runs.
     pub(crate) fn exclude_readers(&self) -> Result<(), Error> {
         locked(&self.root, self.marker.try_lock(), "is being restored or verified: prune it afterwards")
+    }
+
+    /// Differs in a copy of the folder. If it changes for another reason, that costs only a new mark in the cluster.
+    pub(crate) fn copy_id(&self) -> Result<String, Error> {
+        let marker = self.marker.metadata().at(&self.root)?;
+        Ok(format!("{:x}-{:x}", marker.ino(), marker.ctime()))
     }
 
     pub(crate) fn root(&self) -> &Path {

@@ -169,7 +169,21 @@ impl Settings {
         self.rest.get("exported_unix_ms")?.as_u64()
     }
 
-    pub(crate) fn has_credentials(&self) -> bool {
+    /// Whether they are those of a new cluster.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.buckets.is_empty()
+            && self.policies.is_empty()
+            && self.removed.is_empty()
+            && !self.has_credentials()
+    }
+
+    /// A key's revocation is never taken back, so these settings then do not continue the `earlier` ones.
+    pub(crate) fn lacks_revocation_of(&self, earlier: &Self) -> bool {
+        let mut revoked = earlier.removed.keys().filter_map(|id| id.strip_prefix("key "));
+        revoked.any(|id| self.has("key", id) || !self.has_removed("key", id) && !self.has_forgotten())
+    }
+
+    fn has_credentials(&self) -> bool {
         !(self.keys.is_empty() && self.issuers.is_empty())
     }
 

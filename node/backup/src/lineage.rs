@@ -11,8 +11,11 @@ use crate::error::Error;
 pub struct Lineage {
     /// Names the folder in the cluster's marks.
     reader: String,
+    /// The copy of the folder that may raise this mark.
+    #[serde(default)]
+    copy_id: String,
     mark: u64,
-    /// Counts the backups that have found a lower mark than their predecessor left, or could not read that.
+    /// Rises when a backup finds a lower mark than its predecessor left, or cannot read that.
     pub era: u64,
 }
 
@@ -21,20 +24,43 @@ impl Lineage {
     pub async fn next(
         client: &Client,
         previous: Option<&Self>,
+        copy_id: &str,
         settings: &str,
     ) -> Result<Option<Self>, Error> {
-        let Self { reader, mark: known, era } = previous.cloned().unwrap_or_else(|| Self::begin(0, settings));
-        let request = MarkRequest { reader: reader.clone(), known, raise_to: 1, ..Default::default() };
-        let request = ExportSettingsRequest { mark: Some(request), ..Default::default() };
-        let Some(mark) = MirrorCalls::new(client).export(request).await?.mark else { return Ok(None) };
-        if mark >= known {
-            return Ok(Some(Self { reader, mark, era }));
+        let Some(previous) = previous else { return Self::begin(client, 0, copy_id, settings).await };
+        // If two copies of a folder raised one mark, each could hide a rollback from the other.
+        let is_own = previous.copy_id == copy_id;
+        let request = MarkRequest {
+            reader: previous.reader.clone(),
+            known: previous.mark,
+            raise_to: is_own.into(),
+            ..Default::default()
+        };
+        match ask(client, request).await? {
+            None => Ok(None),
+            Some(mark) if mark < previous.mark => {
+                Self::begin(client, previous.era + 1, copy_id, settings).await
+            }
+            Some(mark) if is_own => Ok(Some(Self { mark, ..previous.clone() })),
+            Some(_) => Self::begin(client, previous.era, copy_id, settings).await,
         }
-        Box::pin(Self::next(client, Some(&Self::begin(era + 1, settings)), settings)).await
     }
 
-    /// The start of an era, under a name that no abandoned history had: an export has its time in it.
-    pub(crate) fn begin(era: u64, settings: &str) -> Self {
-        Self { reader: blake3::hash(settings.as_bytes()).to_hex()[..16].to_owned(), mark: 0, era }
+    /// Raises a new mark, under a name that no abandoned history had: an export has its time in it.
+    pub(crate) async fn begin(
+        client: &Client,
+        era: u64,
+        copy_id: &str,
+        settings: &str,
+    ) -> Result<Option<Self>, Error> {
+        let reader = blake3::hash([copy_id, settings].concat().as_bytes()).to_hex()[..16].to_owned();
+        let mark =
+            ask(client, MarkRequest { reader: reader.clone(), raise_to: 1, ..Default::default() }).await?;
+        Ok(mark.map(|mark| Self { reader, copy_id: copy_id.to_owned(), mark, era }))
     }
+}
+
+async fn ask(client: &Client, mark: MarkRequest) -> Result<Option<u64>, Error> {
+    let request = ExportSettingsRequest { mark: Some(mark), ..Default::default() };
+    Ok(MirrorCalls::new(client).export(request).await?.mark)
 }

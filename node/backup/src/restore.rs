@@ -188,7 +188,7 @@ impl<'a> Importer<'a> {
             for ((name, _), timeline) in &witnesses.buckets {
                 if (bucket.is_empty() || name == bucket) && is_missing(name) {
                     let bucket = &mut chosen.settings.buckets[name];
-                    let strictest = Strictest { name, bucket, era: archive.summary().era(), parse };
+                    let strictest = Strictest { name, bucket, parse };
                     strictest.tighten(timeline).iter().for_each(|warning| observer.on_warning(warning));
                 }
             }

@@ -52,7 +52,8 @@ pub(crate) async fn leave_out(
                 return true;
             }
             warnings.push(format!(
-                "{label} differs from generation {generation}, after which the cluster may have gone back in time or been replaced: {outcome}"
+                "{label} differs from generation {generation}, or cannot be compared without that one's data key, and the cluster may \
+                 have gone back in time or been replaced since: {outcome}"
             ));
             trusts
         });

@@ -1,4 +1,4 @@
-//! A restored bucket gives no more access than it did at the end of any history in the folder.
+//! A restored bucket gives no more access than it did in its generation, or at the end of any history in the folder.
 
 use std::rc::Rc;
 
@@ -16,27 +16,18 @@ const KEEPING: [&str; 4] = ["versioning", "trash", "lock", "expire"];
 pub(crate) struct Strictest<'a> {
     pub(crate) name: &'a str,
     pub(crate) bucket: &'a mut Value,
-    /// The era of that generation.
-    pub(crate) era: Option<u64>,
     pub(crate) parse: ParseConfig,
 }
 
 impl Strictest<'_> {
     /// Takes the withdrawals of each history, and answers a warning for each. Settings that have outlasted a break end none.
     pub(crate) fn tighten(mut self, timeline: &Timeline<Rc<Witness>>) -> Vec<String> {
-        let shown = |witness: &Witness| {
-            witness.settings.is_ok().then(|| witness.bucket(self.name).map(|bucket| bucket["config"].clone()))
-        };
-        let ended = timeline.breaks().filter(|at| shown(at.before) != shown(at.after));
-        let mut ends = Vec::from_iter(ended.map(|at| at.before).chain(timeline.last()));
-        // A successor's settings are taken even if they also widen something, so the others must follow.
-        ends.sort_by_key(|witness| !self.is_succeeded_by(witness));
+        let config = |witness: &Witness| witness.bucket(self.name).map(|bucket| bucket["config"].clone());
+        let ended = timeline.breaks().filter(|at| {
+            at.before.settings.is_err() || at.after.settings.is_err() || config(at.before) != config(at.after)
+        });
+        let ends = Vec::from_iter(ended.map(|at| at.before).chain(timeline.last()));
         ends.into_iter().filter_map(|witness| self.take_withdrawals(witness)).collect()
-    }
-
-    fn is_succeeded_by(&self, witness: &Witness) -> bool {
-        let is_same_era = witness.era == self.era || self.era.is_none() && witness.era == Some(0);
-        is_same_era && witness.is_later && !witness.is_foreign
     }
 
     fn take_withdrawals(&mut self, witness: &Witness) -> Option<String> {
@@ -47,8 +38,8 @@ impl Strictest<'_> {
         let mut new = (self.parse)(&texts[1])?;
         // Only access is taken over. A later rule that deletes may be the reason for this restore.
         let keeps_alike = std::mem::replace(&mut new.undo, old.undo.clone()) == old.undo;
-        // Each history has withdrawn something that the other allows.
-        let is_disputed = !self.is_succeeded_by(witness) && loosens(&old, &new);
+        // Each generation allows something that the other does not.
+        let is_disputed = loosens(&old, &new);
         if !loosens(&new, &old) {
             return None;
         }

@@ -14,19 +14,20 @@ use crate::timeline::Timeline;
 /// One generation.
 pub(crate) struct Witness {
     pub(crate) name: String,
-    pub(crate) era: Option<u64>,
+    era: Option<u64>,
     /// It is from after the restored generation.
-    pub(crate) is_later: bool,
+    is_later: bool,
     /// It has an unrelated data key.
-    pub(crate) is_foreign: bool,
+    is_foreign: bool,
+    has_objects: bool,
     pub(crate) settings: Result<Settings, Error>,
 }
 
 #[derive(Default)]
 pub(crate) struct Witnesses {
     /// The generations of the whole cluster, apart from foreign ones.
-    pub(crate) whole: Timeline<Rc<Witness>>,
-    /// The same, without the damaged ones.
+    whole: Timeline<Rc<Witness>>,
+    /// The whole generations that are neither foreign, damaged nor blank.
     pub(crate) intact: Timeline<Rc<Witness>>,
     /// By the bucket's name, and whether they are foreign. An intact one that lacks the bucket shows it as deleted.
     pub(crate) buckets: BTreeMap<(String, bool), Timeline<Rc<Witness>>>,
@@ -36,21 +37,21 @@ impl Witnesses {
     pub(crate) fn read(archive: &dyn Archive) -> Result<Self, Error> {
         let own = Settings::parse(&archive.settings()?)?;
         let mut witnesses = Self::default();
+        let mut has_begun = false;
         let all = archive.so_far()?.map(|it| (it, false)).chain(archive.later()?.map(|it| (it, true)));
-        for (Sibling { name, scope, era, settings }, is_later) in all {
+        for (Sibling { name, scope, era, has_objects, settings }, is_later) in all {
             let settings = settings.and_then(|json| Settings::parse(&json));
             let is_foreign =
                 settings.as_ref().is_ok_and(|it| it.first_data_key_id() != own.first_data_key_id());
-            if is_foreign && !is_later {
+            // A cluster that the restored one has replaced for good says nothing of its settings.
+            has_begun |= !is_foreign;
+            if !has_begun {
                 continue;
             }
-            let witness = Rc::new(Witness { name, era, is_later, is_foreign, settings });
+            let witness = Rc::new(Witness { name, era, is_later, is_foreign, has_objects, settings });
             let only_bucket = scope.parts().0;
             if only_bucket.is_empty() && !is_foreign {
-                witnesses.whole.push(era, witness.clone());
-                if witness.settings.is_ok() {
-                    witnesses.intact.push(era, witness.clone());
-                }
+                witnesses.add_whole(&witness);
             }
             for (name, bucket) in own.buckets.iter().filter(|(name, _)| ["", name].contains(&only_bucket)) {
                 let timeline = witnesses.buckets.entry((name.clone(), is_foreign)).or_default();
@@ -61,6 +62,18 @@ impl Witnesses {
             }
         }
         Ok(witnesses)
+    }
+
+    fn add_whole(&mut self, witness: &Rc<Witness>) {
+        self.whole.push(witness.era, witness.clone());
+        let Some(settings) = witness.settings.as_ref().ok().filter(|it| !it.is_blank()) else { return };
+        // This also shows a rollback between generations without a mark.
+        let previous = self.intact.last().and_then(|it| it.settings.as_ref().ok());
+        if previous.is_some_and(|previous| settings.lacks_revocation_of(previous)) {
+            self.intact.cut();
+            self.buckets.values_mut().for_each(Timeline::cut);
+        }
+        self.intact.push(witness.era, witness.clone());
     }
 
     /// Why the credentials are unknown, if a damaged generation may be the last one before a break.
@@ -90,7 +103,7 @@ impl Witness {
             return false;
         }
         // A replacement cluster that is not restored yet has deleted nothing.
-        let may_be_new = self.era != Some(0) && settings.buckets.is_empty() && !settings.has_credentials();
+        let may_be_new = self.era != Some(0) && !self.has_objects && settings.is_blank();
         continues || !(self.is_foreign || may_be_new)
     }
 }

@@ -62,7 +62,9 @@ impl Backups {
         };
         let previous = self.0.last().and_then(|it| it.summary.lineage.as_ref());
         generation.summary.lineage =
-            Lineage::next(&client, previous, &generation.settings).await.map_err(unexpected)?;
+            Lineage::next(&client, previous, "the only folder", &generation.settings)
+                .await
+                .map_err(unexpected)?;
         generation.summary.finished_unix_ms = u64::MAX;
         for bucket in std::collections::BTreeSet::from(BUCKETS) {
             for version in
@@ -90,6 +92,7 @@ impl Generation {
         Sibling {
             name: self.name.clone(),
             scope: self.summary.scope.clone(),
+            has_objects: !self.entries.is_empty(),
             era: self.summary.era(),
             settings: Ok(self.settings.clone()),
         }
