@@ -12,6 +12,7 @@ import { createSecrets } from "../harness/cluster.mjs";
 import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber, MIB, startServers, USER_RULES } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
 import { BEGIN, BODY, call, END } from "../limits/grpc.mjs";
 import { operationId } from "../limits/operation-id.mjs";
 import { encode } from "../limits/protobuf.mjs";
@@ -183,14 +184,23 @@ describe("events", { concurrency: true }, async () => {
   test("64 writers of one key get one event for each committed write", async (t) => {
     const hook = await Hook.create(site, "hot");
     const versions = [];
-    await forEachNumber(256, async (number) => {
-      const { status, headers, text } = await site.servers[number % 3].object("PUT", "hot/key", { body: `${number}` });
+    // After a change of leader, a busy key may no longer remember whether a write took effect. Each write has its own size.
+    const unknownSizes = new Set();
+    await forEachNumber(256, async (size) => {
+      const { status, headers, text } = await site.servers[size % 3].object("PUT", "hot/key", { body: "x".repeat(size) });
       if (status === 200) versions.push(JSON.parse(headers.get("etag")));
+      else if (JSON.parse(text).code === "outcome-unknown") unknownSizes.add(size);
       else assert.equal(status, 429, text);
     }, 64);
     t.diagnostic(`${versions.length} of 256 writes were accepted without a retry`);
-    const events = bySequence(await hook.delivered(versions.length));
-    assert.deepEqual(events.map(({ data }) => data.object.version).sort(), versions.sort());
+    const latest = JSON.parse((await site.server.object("HEAD", "hot/key")).headers.get("etag"));
+    const hasArrived = (version) => hook.receiver.events.some(({ data }) => data.object.version === version);
+    await until("each accepted write has an event", () => [...versions, latest].every(hasArrived));
+    await hook.untilQueued("pending", 0);
+    const events = bySequence(hook.receiver.events);
+    const objects = events.map(({ data }) => data.object);
+    assert.deepEqual(objects.filter(({ size }) => !unknownSizes.has(size)).map(({ version }) => version).sort(), versions.sort());
+    assert.equal(new Set(objects.map(({ size }) => size)).size, events.length);
     assert.equal(new Set(events.map(({ data }) => data.sequence)).size, events.length);
     assert.equal(events.findLastIndex(({ type }) => type === "object.created"), 0);
     assert.equal(`"${events.at(-1).data.object.version}"`, (await site.server.object("HEAD", "hot/key")).headers.get("etag"));
