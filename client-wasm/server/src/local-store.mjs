@@ -42,7 +42,7 @@ export async function startLocalStore(binary, { port, dataDir, dropsRules }) {
 /** @param {string} dataDir */
 export function createDataFolder(dataDir) {
   // An existing folder may hold files that the user tracks.
-  const isNew = mkdirSync(dataDir, { recursive: true }) !== undefined;
+  const isNew = mkdirSync(dataDir, { recursive: true, mode: 0o700 }) !== undefined;
   if (isNew) writeFileSync(join(dataDir, ".gitignore"), "*\n");
 }
 
