@@ -163,6 +163,6 @@ test("backups of 0.3.0 show a rollback by a revoked key, and a deleted bucket by
   await Promise.all([setBucket(site, "pub", ""), site.cli.run("key", "revoke", key.id)]);
   await site.cli.run("backup", "backup");
   await rollBack();
-  await site.cli.run("backup", "backup");
+  await site.cli.run("backup", "backup", "--keep=1");
   assert.equal(await restoredStatus("reverted"), 401);
 });

@@ -12,6 +12,7 @@ use crate::bodies::Bodies;
 use crate::error::{At as _, Error, if_there};
 use crate::folder::{Folder, names_in, unix_ms};
 use crate::generation::{Generation, Summary, names};
+use crate::later::Settings;
 use crate::scope::Scope;
 use crate::timeline::Timeline;
 
@@ -141,20 +142,26 @@ fn sort_out(
 /// The names on both sides of each break, in each scope. The first may hold the only copy of an object or a withdrawal, and the
 /// second shows a restore which settings have outlasted the break.
 fn breaks(folder: &Folder) -> Result<Vec<[String; 2]>, Error> {
-    let mut timelines = BTreeMap::<_, Timeline<String>>::new();
+    let mut timelines = BTreeMap::<_, Timeline<(String, Option<Settings>)>>::new();
     // A damaged generation is taken to have its predecessor's data key, or else the first that is known.
     let mut data_key_id =
         folder.generations()?.iter().find_map(|name| Generation::open(folder, name).ok()?.data_key_id());
     for name in folder.generations()? {
         let generation = Generation::open(folder, &name).ok();
-        data_key_id = generation.as_ref().and_then(Generation::data_key_id).or(data_key_id);
+        let settings = generation.as_ref().and_then(|it| Settings::parse(&it.settings().ok()?).ok());
+        data_key_id = settings.as_ref().map(|it| it.first_data_key_id().to_owned()).or(data_key_id);
         let summary = generation.map(|it| it.summary).unwrap_or_default();
-        timelines.entry((summary.scope.clone(), data_key_id.clone())).or_default().push(summary.era(), name);
+        let timeline = timelines.entry((summary.scope.clone(), data_key_id.clone())).or_default();
+        let previous = timeline.last().and_then(|(_, settings)| settings.as_ref());
+        if settings.as_ref().zip(previous).is_some_and(|(new, old)| new.lacks_revocation_of(old)) {
+            timeline.cut();
+        }
+        timeline.push(summary.era(), (name, settings));
     }
     Ok(timelines
         .values()
         .flat_map(Timeline::breaks)
-        .map(|at| [at.before.clone(), at.after.clone()])
+        .map(|at| [at.before.0.clone(), at.after.0.clone()])
         .collect())
 }
 
