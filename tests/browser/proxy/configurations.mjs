@@ -39,6 +39,7 @@ export function recipe(listener, directives = "") {
       ...[0, 1, 2].map((index) => [`127.0.0.1:7${index}70`, nodes[index % nodes.length].address]),
       [`127.0.0.1:${used}`, `127.0.0.1:${port}`],
       [`127.0.0.1:${unused}`, `127.0.0.1:${await freePort()}`],
+      ["127.0.0.1:8082", `127.0.0.1:${await freePort()}`],
     ]);
     // A server's own log replaces the harness's.
     const logs = "holdfast.log holdfast; access_log access.log brief;";
