@@ -66,6 +66,18 @@ test("systemd restarts a node that SIGHUP ended", () => {
   assert.match(read("holdfast.service"), /^RestartForceExitStatus=SIGHUP$/m);
 });
 
+test("systemd never gives up on a node, whatever its exit status", () => {
+  const [unit, service] = read("holdfast.service").split("[Service]");
+  assert.match(unit, /^StartLimitIntervalSec=0$/m);
+  assert.match(service, /^Restart=on-failure$/m);
+  assert.doesNotMatch(service, /^(RestartPreventExitStatus|SuccessExitStatus)=/m);
+});
+
+test("a reload sends SIGHUP to the main process", () => {
+  const [command] = read("holdfast.service").match(/(?<=^ExecReload=).*/m);
+  assert.equal(spawnSync("sh", ["-c", `export MAINPID=$$; ${command}; exit`]).signal, "SIGHUP");
+});
+
 /** Expands the manifest's variables as Kubernetes does: `$(NAME)` can refer only to an earlier one. */
 function podEnvironment(fields) {
   const environment = {};
