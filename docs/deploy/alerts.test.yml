@@ -316,3 +316,35 @@ tests:
           - { labels: '{alertname="HoldfastMirrorHasConflicts",instance="lasting",severity="ticket"}', value: 1 }
           - { labels: '{alertname="HoldfastMirrorSkipsSettings",instance="other-key",severity="ticket"}', value: 1 }
           - { labels: '{alertname="HoldfastMirrorBehind",instance="waiting",severity="ticket"}', value: 1 }
+  - name: a lasting finding alerts once for all nodes, unless it is planned or has its own alert
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_findings{code="corruption",severity="critical",instance="a"}', values: '1x2 stale' }
+      - { series: 'holdfast_findings{code="corruption",severity="critical",instance="b"}', values: '_x2 2x40' }
+      - { series: 'holdfast_findings{code="certificate",severity="warning",instance="a"}', values: '3x40' }
+      - { series: 'holdfast_findings{code="certificate",severity="warning",instance="b"}', values: '3x40' }
+      - { series: 'holdfast_findings{code="etcd",severity="critical"}', values: '_x3 1x3 stale' }
+      - { series: 'holdfast_findings{code="rotation",severity="warning"}', values: '1x10 stale' }
+      - { series: 'holdfast_findings{code="maintenance",severity="warning"}', values: '1x40' }
+      - { series: 'holdfast_findings{code="loss",severity="warning"}', values: '1x40' }
+      - { series: 'holdfast_findings{code="unavailable",severity="critical"}', values: '1x40' }
+    promql_expr_test:
+      - expr: count by (alertname, code, severity) (ALERTS{alertstate="firing",code!=""})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="HoldfastCriticalFinding",code="corruption",severity="page"}', value: 1 }
+      - expr: count by (alertname, code, severity) (ALERTS{alertstate="firing",code!=""})
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="HoldfastCriticalFinding",code="corruption",severity="page"}', value: 1 }
+          - { labels: '{alertname="HoldfastWarningFinding",code="certificate",severity="ticket"}', value: 1 }
+  - name: a site's certificate is not renewed
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_site_certificate_expiry_timestamp_seconds{domain="stuck.example"}', values: '518400x40' }
+      - { series: 'holdfast_site_certificate_expiry_timestamp_seconds{domain="renewed.example"}', values: '518400x10 7776000x30' }
+    promql_expr_test:
+      - expr: count by (alertname, domain) (ALERTS{alertstate="firing",severity="ticket"})
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="HoldfastSiteCertificateExpires",domain="stuck.example"}', value: 1 }

@@ -2,6 +2,23 @@
 groups:
   - name: holdfast
     rules:
+      # These two leave out maintenance, which is planned, and four codes that the alerts below cover with better timing.
+      - alert: HoldfastCriticalFinding
+        expr: max by (code) (holdfast_findings{severity="critical",code!~"maintenance|unavailable|degraded|loss|paused"}) > 0
+        # Longer than a restart.
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: The cluster has a critical finding with the code {{ $labels.code }}
+          do: "`holdfast doctor` prints the problem and its remedy. See docs/doctor.md#findings."
+      - alert: HoldfastWarningFinding
+        expr: max by (code) (holdfast_findings{severity="warning",code!~"maintenance|unavailable|degraded|loss|paused"}) > 0
+        # Longer than a reboot, a rotation or a rolling upgrade.
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: The cluster has a warning with the code {{ $labels.code }}
+          do: "`holdfast doctor` prints the problem and its remedy. See docs/doctor.md#findings."
       - alert: HoldfastPartitionsUnavailable
         # Where all nodes are down, nobody tells anything.
         expr: max(holdfast_partitions{state="unavailable"}) > 0 or absent(holdfast_partitions{state="unavailable"})
@@ -72,11 +89,20 @@ groups:
           do: Follow "Compaction is paused" in docs/operations.md.
       - alert: HoldfastCertificateExpires
         # ACME renews with a third of the lifetime left. For certificates of 21 days or less, lower this threshold.
+        # HoldfastWarningFinding reports a certificate that nothing renews from 30 days.
         expr: holdfast_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         labels: { severity: ticket }
         annotations:
           summary: A node's TLS certificate expires within 7 days, or has expired
           do: Follow "A certificate is about to expire" in docs/operations.md.
+      - alert: HoldfastSiteCertificateExpires
+        expr: min by (domain) (holdfast_site_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
+        # A node that was off needs time to renew.
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: The certificate of the site {{ $labels.domain }} expires within 7 days, or has expired
+          do: Check that the domain still points to the node, and look for ACME errors in its log.
       - alert: HoldfastScrubLate
         expr: holdfast_scrub_late == 1
         for: 1h
@@ -171,7 +197,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: A machine's certificate for etcd expires within 30 days, or has expired
-          do: Run `holdfast cluster invite HOST --renew`, and copy the new files to the machine. For the chart, see docs/kubernetes.md.
+          do: Run `holdfast cluster rotate certificates`. For the chart, see docs/kubernetes.md.
       - alert: HoldfastBackupOld
         # For daily backups. The metric is absent until the first one.
         expr: time() - max(holdfast_backup_timestamp_seconds{bucket=""}) > 2 * 86400
