@@ -25,6 +25,8 @@ test("the chart lints, and refuses wrong values", async (t) => {
   writeFileSync(operator.path("values"), "settings: { copy-rate: 50000000, s3-presigned-v2: false }");
   assert.match(await operator.run(`helm template ${chart} -f values`), /COPY_RATE, value: "50000000".*V2, value: "false"/s);
   assert.match(await operator.run(`helm template ${chart},replicas=6,spread=zones --kube-version 1.35.0`), /HOLDFAST_ZONE/);
+  await operator.run(`for limit in 4G 537M 1.5Gi 1Ti 524288Ki 4e9 4000000000; do helm template ${chart},resources.limits.memory=$limit; done`);
+  assert.doesNotMatch(await operator.run(`helm template ${chart} --set=securityContext.{runAsUser,runAsGroup,fsGroup}=null`), /":7070/);
   for (const [values, reason] of Object.entries({
     "image=": /set image/,
     "replica=3": /replica.* not allowed/,
@@ -33,6 +35,17 @@ test("the chart lints, and refuses wrong values", async (t) => {
     "buckets={Photos}": /buckets.*pattern/,
     "replicas=2": /1, or 3 or more/,
     "replicas=3,resources.limits.memory=0.5Gi": /768Mi/,
+    "resources.limits.memory=536M": /512Mi/,
+    "resources.limits.memory=4GB": /memory.*pattern/,
+    "global.storageClass=a": /global takes only/,
+    "securityContext.runAsUsr=1": /runAsUsr/,
+    "securityContext.runAsUser=0": /needs runAsNonRoot=false/,
+    "service.nodePort=30000": /need service.type/,
+    "service.type=NodePort,service.loadBalancerClass=a": /need service.type=LoadBalancer/,
+    "encryptionSecret=a,settings.encryption-key-command=b": /either encryptionSecret/,
+    "extraEnv[0].name=HOLDFAST_DATA_DIR": /use settings/,
+    "extraVolumes[0].name=data": /volume name data/,
+    "podLabels.app\\.kubernetes\\.io/name=a": /select the pods/,
     "replicas=4,spread=zones": /needs Kubernetes 1.35/,
     "etcdSecret=a": /one pod has no etcd/,
     "encryptionSecret=true": /encryptionSecret.*string/,
@@ -48,6 +61,44 @@ test("the chart lints, and refuses wrong values", async (t) => {
   for (const name of JSON.parse(read("docs/deploy/chart/values.schema.json")).properties.settings.propertyNames.enum) {
     assert(read("docs/settings.md").includes(`\`${name}\``), `${name} is no setting`);
   }
+});
+
+test("as a subchart, it takes global values and can be turned off", async (t) => {
+  const operator = new Operator(t);
+  await operator.run(`mkdir -p app/charts; cp -rL ${ROOT}/docs/deploy/chart app/charts/holdfast
+    echo '{ apiVersion: v2, name: app, version: 1.0.0 }' > app/Chart.yaml`);
+  const render = "helm template app --kube-version 1.30.0 --set 'global.other=a,global.imagePullSecrets={pull}'";
+  assert.match(await operator.run(`${render} --set=holdfast.{enabled=true,image=x}`), /imagePullSecrets: \[\{"name":"pull"\}\]/);
+  const disabled = await operator.run(`${render} --set=holdfast.{enabled=false,backup.claim=a,monitoring.tokenSecret=a,mirror.from=https://a}`);
+  assert.equal(disabled.trim(), "");
+});
+
+test("a platform's values reach every object, and a pod runs with them", async (t) => {
+  const plane = await startPlane(t);
+  const values = `holdfast docs/deploy/chart -f ${ROOT}/tests/kubernetes/platform-values.yaml`;
+  await plane.run(`${steps("Encryption")}\nkubectl create priorityclass high --value=9; kubectl create serviceaccount keys`);
+  const created = await plane.run(`helm template ${values} --kube-version 1.30.0 \
+    --set 'backup.claim=a,mirror.from=https://a,mirror.tokenSecret=a,initContainers[0].name=tools,initContainers[0].image=x' |
+    kubectl create --dry-run=server --validate=strict -f - -o jsonpath='{@}{"\\n"}'`);
+  const objects = created.trim().split("\n").map((line) => JSON.parse(line));
+  const specOf = (kind) => objects.find((object) => object.kind === kind).spec;
+  const nodes = specOf("StatefulSet").template;
+  for (const { metadata, spec } of [nodes, specOf("Deployment").template, specOf("CronJob").jobTemplate.spec.template]) {
+    assert.deepEqual([metadata.labels.team, spec.priorityClassName, spec.serviceAccountName], ["files", "high", "keys"]);
+    assert.deepEqual([spec.securityContext.runAsUser, spec.securityContext.runAsNonRoot], [1000680000, true]);
+    assert.deepEqual([spec.containers[0].imagePullPolicy, spec.containers[0].securityContext.privileged], ["Never", false]);
+    assert(spec.affinity.nodeAffinity);
+  }
+  assert.deepEqual([nodes.spec.terminationGracePeriodSeconds, nodes.spec.initContainers[0].name], [95, "tools"]);
+  const { type, ports, externalTrafficPolicy } = specOf("Service");
+  assert.deepEqual([type, externalTrafficPolicy], ["LoadBalancer", "Local"]);
+  assert.deepEqual(ports, [{ name: "client", protocol: "TCP", port: 9000, targetPort: 7070, nodePort: 30900 }]);
+  assert.deepEqual(created.match(/(?<=\/\/store\.storage\.svc\.cluster\.local:)\d+/g), ["9000", "9000"]);
+  const { rules, tls } = specOf("Ingress");
+  for (const hosts of [rules.map(({ host }) => host), tls[0].hosts]) assert.deepEqual(hosts, ["files.example", "*.files.example"]);
+
+  await plane.run(`helm install ${values}; kubectl rollout status statefulset/store`);
+  assert.match(await plane.run("kubectl exec store-0 -- holdfast cluster status"), /encrypted at rest: 1 of 1/);
 });
 
 test("one pod grows into three, and keeps its secrets and objects", async (t) => {

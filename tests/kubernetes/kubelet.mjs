@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { binary } from "../harness/settings.mjs";
 
 const IMAGE = [
-  ...["/usr", "/lib", "/lib64", "/etc/hosts"].flatMap((path) => ["--ro-bind-try", path, path]),
+  ...["/usr", "/bin", "/lib", "/lib64", "/etc/hosts"].flatMap((path) => ["--ro-bind-try", path, path]),
   ...["--ro-bind", binary, "/image/holdfast", "--bind", "/proc", "/proc", "--dev", "/dev"],
 ];
 const IMAGE_VARIABLES = { PATH: "/image:/usr/local/bin:/usr/bin", HOLDFAST_GENERATE_CREDENTIALS: "true" };
@@ -59,7 +59,7 @@ async function start(plane, { metadata, spec }) {
     if (secretKeyRef) variables[name] = (await plane.secret(secretKeyRef.name))[secretKeyRef.key];
     else if (configMapKeyRef) variables[name] = (await plane.call(`configmaps/${configMapKeyRef.name}`)).data[configMapKeyRef.key];
     else if (fieldRef) variables[name] = fieldRef.fieldPath === "metadata.name" ? metadata.name : (metadata.labels[fieldRef.fieldPath.split("'")[1]] ?? "");
-    else variables[name] = value.replace(/\$\((\w+)\)/g, (text, other) => variables[other] ?? text);
+    else variables[name] = value.replace(/\$\$|\$\((\w+)\)/g, (text, other) => (other ? (variables[other] ?? text) : "$"));
   }
   const flags = [...IMAGE, "--uid", spec.securityContext.runAsUser, ...Object.entries(variables).flatMap((pair) => ["--setenv", ...pair])];
   for (const { name, mountPath, readOnly } of volumeMounts) {

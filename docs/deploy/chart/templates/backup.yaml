@@ -1,3 +1,4 @@
+{{- if .Values.enabled }}
 {{- $backup := .Values.backup }}
 {{- range $command := compact (list (and $backup.tokenSecret "backup") (and $backup.claim "restore")) }}
 ---
@@ -17,16 +18,22 @@ spec:
     spec:
       backoffLimit: 3
       template:
+        metadata: { labels: {{ toJson $.Values.podLabels }} }
         spec:
           {{- include "holdfast.pod" $ | nindent 10 }}
+          {{- with $.Values.nodeAffinity }}
+          affinity: { nodeAffinity: {{ toJson . }} }
+          {{- end }}
           restartPolicy: Never
           containers:
             - name: {{ $command }}
               {{- include "holdfast.container" $ | nindent 14 }}
+              # Only user 7070 may enter the image's working folder.
+              workingDir: /
               # In a subfolder, since a backup refuses a folder with lost+found.
               args: [{{ $command }}, /backup/holdfast{{ if eq $command "backup" }}, --keep={{ int $backup.keep }}{{ end }}]
               env:
-                - { name: HOLDFAST_ENDPOINT, value: "{{ include "holdfast.scheme" $ }}://{{ include "holdfast.host" $ }}:7070" }
+                - { name: HOLDFAST_ENDPOINT, value: "{{ include "holdfast.endpoint" $ }}" }
                 - { name: HOLDFAST_ENDPOINTS_ONLY, value: "true" }
                 - name: HOLDFAST_TOKEN
                   {{- if eq $command "backup" }}
@@ -47,4 +54,5 @@ spec:
             {{- with $.Values.tlsSecret }}
             - { name: tls, secret: { secretName: {{ quote . }}, items: [{ key: ca.crt, path: ca.crt }] } }
             {{- end }}
+{{- end }}
 {{- end }}

@@ -1,13 +1,20 @@
 {{- /* Refuses values that contradict each other or the installed release. Unlike the schema, it can name the remedy. */}}
 {{- $name := include "holdfast.name" . }}
 {{- $namespace := .Release.Namespace }}
-{{- with .Values }}
+{{- with and .Values.enabled .Values }}
 {{- $pods := int .replicas }}
 {{- $podsBefore := lookup "apps/v1" "StatefulSet" $namespace $name | dig "spec" "replicas" 0 | int }}
-{{- $memory := .resources.limits.memory }}
-{{- $memoryMib := mulf (trimAll "MGi" $memory) (hasSuffix "Gi" $memory | ternary 1024 1) | int }}
+{{- $memoryMib := include "holdfast.mebibytes" .resources.limits.memory | int }}
+{{- $user := dig "runAsUser" .securityContext.runAsUser .containerSecurityContext | toString }}
+{{- range .extraEnv }}
+{{- $isSecretSetting := and (eq .name "HOLDFAST_OTLP_HEADERS") (not (get $.Values.settings "otlp-headers")) }}
+{{- if and (regexMatch "^(POD$|HOLDFAST_)" .name) (not $isSecretSetting) }}{{ fail (print "extraEnv cannot set " .name ": use settings") }}{{ end }}
+{{- end }}
+{{- range .extraVolumes }}
+{{- if has .name (list "data" "etcd" "tls" "encryption" "secrets") }}{{ fail (print "extraVolumes cannot use the chart's volume name " .name) }}{{ end }}
+{{- end }}
 {{- range $message, $isFault := dict
-  "shorten the release's name: with -holdfast it may have 44 characters, and no dot"
+  "shorten the release's name or fullnameOverride: with -holdfast it may have 44 characters, and no dot"
     (not (regexMatch "^[^.]{1,44}$" $name))
   "replicas must be 1, or 3 or more: a quorum of two pods needs both"
     (eq $pods 2)
@@ -23,8 +30,20 @@
     (and (eq .spread "zones") (gt $pods 3) (not (include "holdfast.knowsZone" $)))
   "etcdSecret needs 3 or more replicas: one pod has no etcd"
     (and .etcdSecret (eq $pods 1))
-  "the other ingress values need ingress.host"
-    (and (not .ingress.host) (or .ingress.class .ingress.tlsSecret .ingress.annotations))
+  "without a parent chart, global takes only imagePullSecrets"
+    (and $.Chart.IsRoot (omit (.global | default dict) "imagePullSecrets"))
+  "give either encryptionSecret or settings.encryption-key-command"
+    (and .encryptionSecret (get (.settings | default dict) "encryption-key-command"))
+  "runAsUser=0 needs runAsNonRoot=false"
+    (and (eq $user "0") (dig "runAsNonRoot" .securityContext.runAsNonRoot .containerSecurityContext))
+  "podLabels cannot set app.kubernetes.io/name or app.kubernetes.io/instance, which select the pods"
+    (pick (.podLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance")
+  "service.nodePort and service.externalTrafficPolicy need service.type NodePort or LoadBalancer"
+    (and (eq .service.type "ClusterIP") (or .service.nodePort .service.externalTrafficPolicy))
+  "the loadBalancer values need service.type=LoadBalancer"
+    (and (ne .service.type "LoadBalancer") (or .service.loadBalancerClass .service.loadBalancerIP .service.loadBalancerSourceRanges))
+  "the other ingress values need ingress.host or ingress.hosts"
+    (and (not .ingress.host) (not .ingress.hosts) (or .ingress.class .ingress.tlsSecret .ingress.annotations))
   "monitoring.labels needs monitoring.tokenSecret"
     (and .monitoring.labels (not .monitoring.tokenSecret))
   "backup.tokenSecret needs backup.claim"

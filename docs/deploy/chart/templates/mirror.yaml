@@ -15,16 +15,16 @@ region = {{ toJson . }}
 ca = "../from/ca.crt"
 {{- end }}
 [to]
-url = "{{ include "holdfast.scheme" . }}://{{ include "holdfast.host" . }}:7070"
+url = "{{ include "holdfast.endpoint" . }}"
 endpoints_only = true
 {{- if .Values.tlsSecret }}
 ca = "../to/ca.crt"
 {{- end }}
 {{- end }}
 
-{{- if .Values.mirror.from }}
+{{- if and .Values.enabled .Values.mirror.from }}
 {{- $name := print (include "holdfast.name" .) "-mirror" }}
-{{- $labels := dict "app.kubernetes.io/name" "holdfast-mirror" "app.kubernetes.io/instance" .Release.Name | toJson }}
+{{- $labels := dict "app.kubernetes.io/name" "holdfast-mirror" "app.kubernetes.io/instance" (include "holdfast.instance" .) | toJson }}
 {{- $config := include "holdfast.mirrorConfig" . }}
 {{- $authorities := dict }}
 {{- with .Values.mirror.caSecret }}{{ $_ := set $authorities "from" . }}{{ end }}
@@ -44,12 +44,17 @@ spec:
   strategy: { type: Recreate }
   selector: { matchLabels: {{ $labels }} }
   template:
-    metadata: { labels: {{ $labels }}, annotations: {{ merge (dict "checksum/config" (sha256sum $config)) .Values.podAnnotations | toJson }} }
+    metadata: { labels: {{ merge (fromYaml $labels) (.Values.podLabels | default dict) | toJson }}, annotations: {{ merge (dict "checksum/config" (sha256sum $config)) .Values.podAnnotations | toJson }} }
     spec:
       {{- include "holdfast.pod" . | nindent 6 }}
+      {{- with $.Values.nodeAffinity }}
+      affinity: { nodeAffinity: {{ toJson . }} }
+      {{- end }}
       containers:
         - name: mirror
           {{- include "holdfast.container" . | nindent 10 }}
+          # Only user 7070 may enter the image's working folder.
+          workingDir: /
           args: {{ concat (list "mirror" "--config=/etc/holdfast/config/mirror.toml" "--follow" "--metrics-listen=0.0.0.0:7072") .Values.mirror.args | toJson }}
           env:
             - { name: HOLDFAST_FROM_TOKEN, valueFrom: { secretKeyRef: { name: {{ quote .Values.mirror.tokenSecret }}, key: token } } }

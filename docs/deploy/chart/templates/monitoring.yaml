@@ -1,4 +1,4 @@
-{{- if .Values.monitoring.tokenSecret }}
+{{- if and .Values.enabled .Values.monitoring.tokenSecret }}
 {{- $name := include "holdfast.name" . }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

@@ -1,10 +1,14 @@
+{{- if .Values.enabled }}
 {{- $name := include "holdfast.name" . }}
+{{- $service := .Values.service }}
+{{- $hosts := prepend (.Values.ingress.hosts | default list) .Values.ingress.host | compact | uniq }}
 apiVersion: v1
 kind: Service
-metadata: { name: {{ $name }} }
+metadata: { name: {{ $name }}, labels: {{ toJson $service.labels }}, annotations: {{ toJson $service.annotations }} }
 spec:
+  {{- omit $service "port" "nodePort" "labels" "annotations" | toYaml | nindent 2 }}
   selector: {{ include "holdfast.nodeLabels" . }}
-  ports: [{ name: client, port: 7070 }]
+  ports: [{ name: client, port: {{ $service.port }}, targetPort: 7070{{ with $service.nodePort }}, nodePort: {{ . }}{{ end }} }]
 ---
 apiVersion: v1
 kind: Service
@@ -15,7 +19,7 @@ spec:
   publishNotReadyAddresses: true
   selector: {{ include "holdfast.nodeLabels" . }}
   ports: [{ name: etcd, port: 7068 }, { name: etcd-peer, port: 7069 }, { name: client, port: 7070 }, { name: peer, port: 7071 }]
-{{- with and .Values.ingress.host .Values.ingress }}
+{{- with and $hosts .Values.ingress }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
@@ -25,10 +29,13 @@ spec:
   ingressClassName: {{ quote . }}
   {{- end }}
   {{- if .tlsSecret }}
-  tls: [{ hosts: [{{ quote .host }}], secretName: {{ quote .tlsSecret }} }]
+  tls: [{ hosts: {{ toJson $hosts }}, secretName: {{ quote .tlsSecret }} }]
   {{- end }}
   rules:
-    - host: {{ quote .host }}
+    {{- range $hosts }}
+    - host: {{ quote . }}
       http:
         paths: [{ path: /, pathType: Prefix, backend: { service: { name: {{ $name }}, port: { name: client } } } }]
+    {{- end }}
+{{- end }}
 {{- end }}

@@ -1,9 +1,11 @@
+{{- if .Values.enabled }}
 {{- $name := include "holdfast.name" . }}
 {{- $labels := include "holdfast.nodeLabels" . }}
 {{- $domain := include "holdfast.podDomain" . }}
 {{- $scheme := include "holdfast.scheme" . }}
 {{- $url := printf "%s://$(POD).%s:7070" $scheme $domain }}
 {{- $isCluster := gt (int .Values.replicas) 1 }}
+{{- $settings := .Values.settings | default dict }}
 {{- $certificates := dict }}
 {{- if $isCluster }}{{ $_ := set $certificates "etcd" (.Values.etcdSecret | default (print $name "-etcd")) }}{{ end }}
 {{- with .Values.tlsSecret }}{{ $_ := set $certificates "tls" . }}{{ end }}
@@ -21,17 +23,20 @@ spec:
   podManagementPolicy: Parallel
   selector: { matchLabels: {{ $labels }} }
   template:
-    metadata: { labels: {{ $labels }}, annotations: {{ toJson .Values.podAnnotations }} }
+    metadata: { labels: {{ merge (fromYaml $labels) (.Values.podLabels | default dict) | toJson }}, annotations: {{ toJson .Values.podAnnotations }} }
     spec:
       {{- include "holdfast.pod" . | nindent 6 }}
       # More than preStop and stop-grace-s together.
-      terminationGracePeriodSeconds: 45
-      {{- if ne .Values.spread "none" }}
+      terminationGracePeriodSeconds: {{ add 35 (dig "stop-grace-s" 10 $settings) }}
       affinity:
+        {{- with .Values.nodeAffinity }}
+        nodeAffinity: {{ toJson . }}
+        {{- end }}
+        {{- if ne .Values.spread "none" }}
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: {{ $labels }} } }
-      {{- end }}
+        {{- end }}
       {{- if eq .Values.spread "zones" }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
@@ -40,12 +45,18 @@ spec:
           whenUnsatisfiable: DoNotSchedule
           labelSelector: { matchLabels: {{ $labels }} }
       {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
         - name: node
           {{- include "holdfast.container" . | nindent 10 }}
           args: [serve]
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
             - { name: HOLDFAST_DATA_DIR, value: /var/lib/holdfast/data }
             - { name: HOLDFAST_CLIENT_LISTEN, value: "0.0.0.0:7070" }
             - { name: HOLDFAST_PEER_LISTEN, value: "0.0.0.0:7071" }
@@ -53,7 +64,10 @@ spec:
             {{- range $variable, $key := $credentials }}
             - { name: HOLDFAST_{{ $variable }}, valueFrom: { secretKeyRef: { name: {{ include "holdfast.secret" $ }}, key: {{ $key }} } } }
             {{- end }}
-            {{- range $key, $value := merge (dict) (.Values.settings | default dict) (dict "client-advertise" $url) }}
+            {{- range $key, $value := merge (dict) $settings (dict "client-advertise" $url) }}
+            {{- if kindIs "slice" $value }}{{ $value = join "," $value }}{{ end }}
+            {{- /* Kubernetes would expand $(NAME) and $$ before the shell sees them. */}}
+            {{- if eq $key "encryption-key-command" }}{{ $value = replace "$" "$$" $value }}{{ end }}
             - { name: HOLDFAST_{{ upper $key | replace "-" "_" }}, value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }} }
             {{- end }}
             {{- with .Values.buckets }}
@@ -99,12 +113,19 @@ spec:
             {{- end }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/holdfast }
+            # Without subPath, so that a changed Secret reaches the running node.
             {{- range $use, $_ := $mounts }}
             - { name: {{ $use }}, mountPath: /etc/holdfast/{{ $use }}, readOnly: true }
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
             {{- end }}
       volumes:
         {{- range $use, $secret := $mounts }}
         - { name: {{ $use }}, secret: { secretName: {{ quote $secret }}, defaultMode: 0440 } }
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }
@@ -127,4 +148,5 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: { name: {{ $name }} }
 spec: { maxUnavailable: 1, selector: { matchLabels: {{ $labels }} } }
+{{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- if .Values.enabled }}
 {{- /* Immutable, so that applying the output of `helm template`, which cannot look them up, fails instead of replacing them. */}}
 {{- $name := include "holdfast.name" . }}
 {{- if not .Values.existingSecret }}
@@ -32,4 +33,5 @@ data:
   tls.crt: {{ b64enc $pair.Cert }}
   tls.key: {{ b64enc $pair.Key }}
   {{- end }}
+{{- end }}
 {{- end }}
