@@ -62,6 +62,7 @@ services:
     ports: ["127.0.0.1:7270:7070"]
     volumes: ["node-3:/var/lib/holdfast"]
 
+# Each is mounted as a single file, so a running node sees only a change in place (`cp`), not a renamed file (`mv`).
 secrets:
   secrets.toml: { file: "${SECRETS_DIR:?the folder of holdfast init}/secrets.toml" }
   cert.pem: { file: "${SECRETS_DIR:?the folder of holdfast init}/cert.pem" }
