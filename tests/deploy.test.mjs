@@ -1,9 +1,12 @@
-// Checks the files in docs/deploy; needs promtool. The proxy tests run nginx.conf, the Caddyfile and haproxy.cfg.
+// Checks the files in docs/deploy; needs promtool and curl. The proxy tests run nginx.conf, the Caddyfile and haproxy.cfg.
 
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { test } from "node:test";
+import { promisify } from "node:util";
 
 const FOLDER = new URL("../docs/deploy/", import.meta.url);
 
@@ -77,6 +80,31 @@ test("a reload sends SIGHUP to the main process", () => {
   const [command] = read("holdfast.service").match(/(?<=^ExecReload=).*/m);
   assert.equal(spawnSync("sh", ["-c", `export MAINPID=$$; ${command}; exit`]).signal, "SIGHUP");
 });
+
+test("a pod waits until it is ok to stop", async (t) => {
+  const checks = [412, 503, 200];
+  await preStop(t, { checks, readiness: 200, timeoutS: 60 });
+  assert.deepEqual(checks, []);
+});
+
+test("a pod that is never ok to stop gives up, and says why", async (t) => {
+  await assert.rejects(preStop(t, { checks: [], readiness: 200, timeoutS: 1 }), { code: 1, stderr: /stopping anyway.*a peer is down/s });
+});
+
+test("a pod without a quorum does not wait", (t) => preStop(t, { checks: [], readiness: 503, timeoutS: 5 }));
+
+/** Runs the chart's hook, without its pauses, against a stand-in that answers with the statuses in `checks` and then with 412. */
+async function preStop(t, { checks, readiness, timeoutS }) {
+  const node = createServer(({ url }, response) => {
+    if (url === "/readyz?quorum=true") return response.writeHead(readiness).end();
+    assert.equal(url, "/minio/health/cluster?maintenance=true");
+    response.writeHead(checks.shift() ?? 412).end("a peer is down");
+  });
+  await once(node.listen(0, "127.0.0.1"), "listening");
+  t.after(() => node.close());
+  const script = `sleep() { :; }\n${read("chart/pre-stop.sh")}`;
+  await promisify(execFile)("bash", ["-c", script, "pre-stop", `http://127.0.0.1:${node.address().port}`, timeoutS]);
+}
 
 /** Expands the manifest's variables as Kubernetes does: `$(NAME)` can refer only to an earlier one. */
 function podEnvironment(fields) {

@@ -54,7 +54,7 @@ spec:
       labels: { app: holdfast }
     spec:
       # More than preStop and stop-grace-s together.
-      terminationGracePeriodSeconds: 45
+      terminationGracePeriodSeconds: 255
       securityContext:
         runAsNonRoot: true
         runAsUser: 7070
@@ -94,8 +94,10 @@ spec:
           ports:
             - { name: client, containerPort: 7070 }
             - { name: peer, containerPort: 7071 }
-          # Load balancers take a moment to notice that it is going; until then it answers. Needs Kubernetes 1.30.
-          lifecycle: { preStop: { sleep: { seconds: 5 } } }
+          # Waits up to three minutes until the others can do without this node, and then for load balancers to drop it.
+          lifecycle:
+            preStop:
+              exec: { command: [sh, -c, 'holdfast cluster ok-to-stop "${HOLDFAST_PEER_ADVERTISE%:*}" --timeout 3m && sleep 5'] }
           readinessProbe:
             httpGet: { path: "/readyz?quorum=true", port: client, scheme: HTTPS }
             # A restarted node has another address, and the cluster's DNS tells the others the old one for up to half a minute:

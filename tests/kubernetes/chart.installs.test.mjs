@@ -47,6 +47,7 @@ test("the chart lints, and refuses wrong values", async (t) => {
     "extraVolumes[0].name=data": /volume name data/,
     "podLabels.app\\.kubernetes\\.io/name=a": /select the pods/,
     "replicas=4,spread=zones": /needs Kubernetes 1.35/,
+    "okToStopSeconds=9": /no other to wait for/,
     "etcdSecret=a": /one pod has no etcd/,
     "encryptionSecret=true": /encryptionSecret.*string/,
     "ingress.class=a": /need ingress.host/,
@@ -112,7 +113,10 @@ test("one pod grows into three, and keeps its secrets and objects", async (t) =>
   const secrets = () => Promise.all(["holdfast", "holdfast-etcd"].map((name) => plane.secret(name)));
   const before = await secrets();
   await plane.run(steps("Upgrade the pods"));
+  await assertServes(plane, 3);
   await plane.run(`helm uninstall holdfast --cascade foreground --wait\n${install("replicas=3")}`);
+  // Three pods each for the upgrade and the uninstall, and none has waited in vain.
+  assert.deepEqual(plane.preStops.map(({ status, stderr }) => [status, stderr]), Array(6).fill([0, ""]));
   assert.deepEqual(await secrets(), before);
   await assertServes(plane, 3);
   await plane.run(`${steps("Secrets")}\nkubectl rollout status statefulset/holdfast`);

@@ -1,5 +1,5 @@
 // Stands in for the kubelet, DNS and the image. Each scheduled pod runs under bubblewrap in its machine's network namespace, with its own
-// address, arguments, variables, user and volumes, and a read-only root. There are no hooks, resource limits, seccomp or restarts.
+// address, arguments, variables, user and volumes, and a read-only root. There are no resource limits, seccomp or restarts.
 
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -19,9 +19,10 @@ const uids = new Set();
 const address = ({ metadata: { uid } }) => `192.0.2.${101 + [...uids.add(uid)].indexOf(uid)}`;
 const quote = (word) => `'${String(word).replaceAll("'", "'\\''")}'`;
 
-/** Runs until the test ends, and makes `kubectl exec POD -- COMMAND` work in the scripts of `plane`. */
+/** Runs until the test ends, and makes `kubectl exec POD -- COMMAND` work in the scripts of `plane`. `plane.preStops` collects the finished hooks. */
 export function startKubelet(plane) {
   plane.prelude += `\n${EXEC}`;
+  plane.preStops = [];
   const programs = new Map();
   const history = [];
   let isRunning = true;
@@ -82,6 +83,12 @@ async function report(plane, pod, program) {
   const { name, uid, deletionTimestamp } = pod.metadata;
   const phase = { undefined: "Running", 0: "Succeeded" }[program.status] ?? "Failed";
   if (deletionTimestamp) {
+    const hook = pod.spec.containers[0].lifecycle?.preStop.exec;
+    if (hook && phase === "Running") {
+      program.preStop ??= plane.scope.spawn(`preStop of ${name}`, "sh", [`exec-${name}`, ...hook.command]);
+      if (program.preStop.status === undefined) return;
+      plane.preStops.push(program.preStop);
+    }
     // bubblewrap forwards no signals.
     if (phase === "Running") process.kill(parseInt(readFileSync(`/proc/${program.pid}/task/${program.pid}/children`, "utf8"), 10));
     await program.exited;

@@ -6,6 +6,7 @@ imagePullPolicy: ""
 imagePullSecrets: []
 replicas: 1
 spread: machines
+okToStopSeconds: 180
 storage: { size: 100Gi, class: "" }
 resources:
   requests: { cpu: 250m }

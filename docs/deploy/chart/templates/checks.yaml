@@ -30,6 +30,8 @@
     (and (eq .spread "zones") (gt $pods 3) (not (include "holdfast.knowsZone" $)))
   "etcdSecret needs 3 or more replicas: one pod has no etcd"
     (and .etcdSecret (eq $pods 1))
+  "okToStopSeconds needs 3 or more replicas: one pod has no other to wait for"
+    (and (eq $pods 1) (not (has (int .okToStopSeconds) (list 0 180))))
   "without a parent chart, global takes only imagePullSecrets"
     (and $.Chart.IsRoot (omit (.global | default dict) "imagePullSecrets"))
   "give either encryptionSecret or settings.encryption-key-command"

@@ -5,6 +5,7 @@
 {{- $scheme := include "holdfast.scheme" . }}
 {{- $url := printf "%s://$(POD).%s:7070" $scheme $domain }}
 {{- $isCluster := gt (int .Values.replicas) 1 }}
+{{- $okToStopSeconds := $isCluster | ternary .Values.okToStopSeconds 0 | int }}
 {{- $settings := .Values.settings | default dict }}
 {{- $certificates := dict }}
 {{- if $isCluster }}{{ $_ := set $certificates "etcd" (.Values.etcdSecret | default (print $name "-etcd")) }}{{ end }}
@@ -26,8 +27,8 @@ spec:
     metadata: { labels: {{ merge (fromYaml $labels) (.Values.podLabels | default dict) | toJson }}, annotations: {{ toJson .Values.podAnnotations }} }
     spec:
       {{- include "holdfast.pod" . | nindent 6 }}
-      # More than preStop and stop-grace-s together.
-      terminationGracePeriodSeconds: {{ add 35 (dig "stop-grace-s" 10 $settings) }}
+      # More than preStop and stop-grace-s together. The last probes of pre-stop.sh may end 26 s after its timeout.
+      terminationGracePeriodSeconds: {{ add 35 (and $okToStopSeconds (add $okToStopSeconds 30)) (dig "stop-grace-s" 10 $settings) }}
       affinity:
         {{- with .Values.nodeAffinity }}
         nodeAffinity: {{ toJson . }}
@@ -100,8 +101,15 @@ spec:
             - { name: HOLDFAST_CA, value: /etc/holdfast/tls/ca.crt }
             {{- end }}
           ports: [{ name: client, containerPort: 7070 }]
+          {{- if $okToStopSeconds }}
+          lifecycle:
+            preStop:
+              exec:
+                command: [bash, -c, {{ .Files.Get "pre-stop.sh" | replace "\r" "" | quote }}, pre-stop, "{{ $scheme }}://127.0.0.1:7070", "{{ $okToStopSeconds }}"]
+          {{- else }}
           # Load balancers take a moment to drop a pod.
           lifecycle: { preStop: { sleep: { seconds: 5 } } }
+          {{- end }}
           # No livenessProbe: a node exits if its disk fails, and may repair for long before it answers.
           readinessProbe:
             httpGet: { path: "/readyz?quorum=true", port: client, scheme: {{ upper $scheme }} }
