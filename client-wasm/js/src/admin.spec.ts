@@ -122,6 +122,31 @@ test("a listed key is not copied without its policies, its parent or being disab
   await assert.rejects(sentFor(await restOfListed(READER, [4, 1])), { code: "invalid", message: /created disabled/ });
 });
 
+test("a retired key is marked, and can be replaced by a copy", async () => {
+  const { admin } = scripted([reply([1, encode([[1, "a"]])], [1, encode([[1, "b"]])], [5, "b"])]);
+  assert.deepEqual((await admin.listKeys()).map(({ retired }) => retired), [undefined, true]);
+  const key = { ...(await restOfListed(READER)), retired: true };
+  assert.deepEqual(await sentFor(key), [encode([[2, "shop"], ...READER])]);
+});
+
+test("a status without findings differs from that of an older node", async () => {
+  const finding = encode([[1, "space"], [2, "critical"], [3, "full"], [4, "add a disk"]]);
+  const { admin } = scripted([reply([25, finding], [27, 1]), reply([27, 1]), reply()]);
+  assert.deepEqual((await admin.status()).findings, [{ code: "space", severity: "critical", problem: "full", remedy: "add a disk" }]);
+  assert.deepEqual((await admin.status()).findings, []);
+  assert.equal((await admin.status()).findings, undefined);
+});
+
+test("a node has its host, folder and maintenance, where they are known", async () => {
+  const nodes: Field[][] = [[[18, "b.test:7071"], [19, "/mnt/1"], [21, 7]], [[18, "[::1]:7071"]], [[1, "older"]]];
+  const { admin } = scripted([reply(...nodes.map((node): Field => [7, encode(node)]))]);
+  assert.deepEqual((await admin.status()).nodes.map(({ host, folder, maintenanceUntil }) => [host, folder, maintenanceUntil]), [
+    ["b.test", "/mnt/1", new Date(7)],
+    ["[::1]", undefined, undefined],
+    [undefined, undefined, undefined],
+  ]);
+});
+
 test("a status has its machine, unless the node is older", async () => {
   const machine = encode([[1, encode([[1, "/b"], [2, "hangs"]])], [1, encode([[1, "/a"]])], [2, encode([[1, A]])], [3, 7]]);
   const { admin } = scripted([reply([24, machine]), reply()]);

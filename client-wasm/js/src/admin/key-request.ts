@@ -8,8 +8,9 @@ const ALL_VERBS = ["read", "list", "create", "replace", "delete"] as const;
 
 type Scope = ReturnType<typeof scopeFields>;
 
-export function keyFields(key: KeyRequest & Pick<AccessKey, "policies" | "parent" | "disabled">) {
-  const { name, role = "data", expires, scopes, policies = [], parent, disabled = false, ...own } = key;
+export function keyFields(key: KeyRequest & Pick<AccessKey, "policies" | "parent" | "disabled" | "retired">) {
+  // Only the token of a retired key is dead, so a copy is how to replace it.
+  const { name, role = "data", expires, scopes, policies = [], parent, disabled = false, retired: _retired, ...own } = key;
   // A copy without one of these restrictions could do more than the original.
   if (list(policies, "policies").length > 0) throw new AdminError("invalid", "a key with policies can only be created with mc admin");
   if (parent !== undefined) throw new AdminError("invalid", "a key with a parent can only be created with mc admin");

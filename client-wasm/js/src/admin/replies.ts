@@ -26,7 +26,13 @@ export function statusOf(status: wire.StatusResponse): api.FullStatus {
     ...pick(status, "replication", "featureLevel", "registryAlarm", "accessWarning", "warnings"),
     risks: status.risks.map((risk) => pick(risk, "loss", "partitions", "domains") as api.Risk),
     machine: status.machine && machineOf(status.machine),
+    // An older node sends neither its clock nor findings, which must not look like a healthy cluster.
+    findings: status.unixMs ? status.findings.map(findingOf) : undefined,
   };
+}
+
+function findingOf({ code, severity, problem, remedy }: wire.Finding): api.Finding {
+  return { code, severity: severity === "critical" ? "critical" : "warning", problem, remedy };
 }
 
 function machineOf({ disks, etcdMembers, etcdCertificateExpiresUnixS }: wire.MachineStatus): api.MachineStatus {
@@ -50,6 +56,9 @@ function nodeOf(node: wire.NodeStatus): api.FullNodeStatus {
     encrypted: node.encrypted,
     report: node.report && reportOf(node.report),
     layoutZone: node.layoutZone,
+    host: node.peerAddress.replace(/:\d+$/, "") || undefined,
+    folder: node.folder || undefined,
+    maintenanceUntil: node.maintenanceUntilUnixMs ? new Date(Number(node.maintenanceUntilUnixMs)) : undefined,
   };
 }
 
@@ -84,7 +93,7 @@ export function scrubOf(id: string, scrub: wire.ScrubResponse): api.ScrubStatus 
   return { id, sound: scrub.sound, unhealthyPartitions: scrub.notWhole, nodes };
 }
 
-export function keysOf({ keys, importedIds, expiresUnixMs, details }: ListKeysResponse): api.ListedKey[] {
+export function keysOf({ keys, importedIds, expiresUnixMs, details, retiredIds }: ListKeysResponse): api.ListedKey[] {
   return keys.map((key) => {
     const { moreScopes = [], policies = [], parent, disabled = false } = details[key.id] ?? {};
     return {
@@ -98,6 +107,7 @@ export function keysOf({ keys, importedIds, expiresUnixMs, details }: ListKeysRe
       policies,
       ...(parent && { parent }),
       disabled,
+      ...(retiredIds.includes(key.id) && { retired: true }),
     };
   });
 }

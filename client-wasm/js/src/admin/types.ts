@@ -91,6 +91,8 @@ export interface AccessKey extends Required<Omit<KeyRequest, "expires" | "scopes
   readonly parent?: string;
   /** By `mc admin`. A service account also stops working while its parent is disabled. */
   readonly disabled?: boolean;
+  /** Present if the key no longer works, because the data key behind its token was rotated out. */
+  readonly retired?: boolean;
 }
 
 /** An entry of `listKeys`. */
@@ -193,6 +195,12 @@ export interface FullNodeStatus extends Omit<NodeStatus, "report"> {
   readonly encrypted?: boolean;
   /** Undefined if the node has not answered recently. */
   readonly report: NodeReport | undefined;
+  /** The host of its peer address, by which commands name its machine. Undefined if it is not known. */
+  readonly host?: string | undefined;
+  /** Its folder among `data-dirs`, while a node of its machine answers. */
+  readonly folder?: string | undefined;
+  /** When its maintenance ends at the latest. Undefined if it is not in maintenance. */
+  readonly maintenanceUntil?: Date | undefined;
 }
 
 /** The fields of `store.cluster()`, and those for operators. */
@@ -213,6 +221,18 @@ export interface FullStatus extends Omit<ClusterStatus, "nodes"> {
   readonly risks?: readonly Risk[];
   /** Of the answering node. Undefined from nodes older than 0.3. */
   readonly machine?: MachineStatus | undefined;
+  /** The critical ones come first. `warnings` and `accessWarning` repeat some. Undefined from nodes older than 0.4. */
+  readonly findings?: readonly Finding[] | undefined;
+}
+
+/** A problem that needs an operator, as `holdfast doctor` prints it. */
+export interface Finding {
+  /** Its kind, such as `certificate`. Later versions may add codes. */
+  readonly code: string;
+  readonly severity: "critical" | "warning";
+  readonly problem: string;
+  /** Plain text, with commands between backticks. */
+  readonly remedy: string;
 }
 
 /** The worst single loss of one kind, on top of the nodes that are unreachable now. */
