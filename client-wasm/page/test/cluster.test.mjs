@@ -57,7 +57,7 @@ test("a secured cluster of four nodes", async (t) => {
   await tab.step("the view outlives the node that served it", async () => {
     await first.kill();
     await page.getByRole("row", { name: "rack-1" }).getByText("Down").waitFor();
-    await tab.sees("1 node down");
+    await page.getByRole("region", { name: "Findings" }).getByText("(node-down)").first().waitFor();
     await tab.sees(/Zone\s*No/);
     await tab.review("cluster-degraded");
   });
@@ -78,7 +78,8 @@ test("a machine with three disks", async (t) => {
     execFileSync(binary, ["disk", "remove", `${scratch}/disk-c`], { stdio: "pipe" });
     await tab.page.getByRole("row", { name: /disk-c.*Not in use/ }).waitFor();
     await tab.page.getByRole("row", { name: /disk-b.*In use/ }).waitFor();
-    await tab.page.getByRole("status").getByText("disk-c").waitFor();
+    await tab.page.getByRole("table", { name: "Nodes" }).getByText("disk-b").waitFor();
+    await tab.page.getByRole("region", { name: "Findings" }).getByText("disk-c").first().waitFor();
     await tab.review("cluster-disks", 1_400);
   });
 });

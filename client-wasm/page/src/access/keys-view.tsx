@@ -50,11 +50,17 @@ export function KeysView() {
               rows={[...keys].sort((a, b) => a.name.localeCompare(b.name))}
               keyOf={({ id }) => id}
               columns={{
-                name: ({ name, id, accessKeyId }) => (
+                name: ({ name, id, accessKeyId, retired }) => (
                   <>
                     <strong>{name}</strong>
                     <small className="mono">{id}</small>
                     {accessKeyId !== id && <small>S3 access key ID: {accessKeyId}</small>}
+                    {retired && (
+                      <>
+                        <Badge tone="bad">No longer works</Badge>
+                        <small>Its data key was rotated out. Create a new key, and revoke this one.</small>
+                      </>
+                    )}
                   </>
                 ),
                 role: ({ role }) => <Badge tone={role === "admin" ? "warn" : "neutral"}>{sentence(role)}</Badge>,

@@ -6,6 +6,7 @@ import { useSession } from "../session/session.js";
 import { formatBytes, formatNumber, plural, sentence } from "../ui/format.js";
 import { PageHeader, Stat } from "../ui/layout.js";
 import { Badge, Loaded, Notice } from "../ui/states.js";
+import { Findings } from "./findings.js";
 import { Machine } from "./machine.js";
 import { Rebalance, Scrub } from "./maintenance.js";
 import { NodeTable } from "./node-table.js";
@@ -40,30 +41,12 @@ export function ClusterView() {
 function Overview({ status }: { status: FullStatus }) {
   const nodes = shownNodes(status);
   const down = nodes.filter((node) => !node.isUp).length;
-  const etcdDown = status.machine?.etcdMembers.filter((member) => !member.healthy).length ?? 0;
   const { total, whole, degraded, unavailable } = status.partitions;
   const sum = (field: "bytes" | "freeBytes") =>
     formatBytes(nodes.reduce((bytes, node) => bytes + (node.report?.[field] ?? 0), 0));
   return (
     <>
-      {unavailable > 0 && (
-        <Notice tone="bad">
-          No quorum for {plural(unavailable, "partition")}. Some objects cannot be read or written until a node returns.
-        </Notice>
-      )}
-      {unavailable === 0 && down > 0 && (
-        <Notice tone="warn">{plural(down, "node")} down. All objects can still be read and written.</Notice>
-      )}
-      {!status.registryConnected && (
-        <Notice tone="warn">The registry is unreachable. Nodes continue with the last known layout.</Notice>
-      )}
-      {status.registryAlarm && <Notice tone="bad">The registry refuses writes: {status.registryAlarm}</Notice>}
-      {etcdDown > 0 && <Notice tone="warn">{plural(etcdDown, "etcd member")} down.</Notice>}
-      {status.warnings?.map((warning) => (
-        <Notice key={warning} tone="warn">
-          {warning}
-        </Notice>
-      ))}
+      {status.findings?.length ? <Findings findings={status.findings} /> : <Warnings status={status} down={down} />}
       <div className="stats">
         <Stat
           label="Nodes up"
@@ -93,6 +76,35 @@ function Overview({ status }: { status: FullStatus }) {
           <Scrub nodes={nodes} />
         </div>
       </div>
+    </>
+  );
+}
+
+/** Stands in for the findings, which nodes older than 0.4 do not send. */
+function Warnings({ status, down }: { status: FullStatus; down: number }) {
+  const { unavailable } = status.partitions;
+  const etcdDown = status.machine?.etcdMembers.filter((member) => !member.healthy).length ?? 0;
+  return (
+    <>
+      {status.accessWarning && <Notice tone="warn">{sentence(status.accessWarning)}</Notice>}
+      {unavailable > 0 && (
+        <Notice tone="bad">
+          No quorum for {plural(unavailable, "partition")}. Some objects cannot be read or written until a node returns.
+        </Notice>
+      )}
+      {unavailable === 0 && down > 0 && (
+        <Notice tone="warn">{plural(down, "node")} down. All objects can still be read and written.</Notice>
+      )}
+      {!status.registryConnected && (
+        <Notice tone="warn">The registry is unreachable. Nodes continue with the last known layout.</Notice>
+      )}
+      {status.registryAlarm && <Notice tone="bad">The registry refuses writes: {status.registryAlarm}</Notice>}
+      {etcdDown > 0 && <Notice tone="warn">{plural(etcdDown, "etcd member")} down.</Notice>}
+      {status.warnings?.map((warning) => (
+        <Notice key={warning} tone="warn">
+          {warning}
+        </Notice>
+      ))}
     </>
   );
 }

@@ -2,7 +2,7 @@ import type { Compaction } from "holdfast/admin";
 import { useState } from "react";
 import { useSession } from "../session/session.js";
 import { Button } from "../ui/controls.js";
-import { formatBytes, formatDuration, formatNumber } from "../ui/format.js";
+import { formatBytes, formatDate, formatDuration, formatNumber } from "../ui/format.js";
 import { Table } from "../ui/layout.js";
 import { Badge } from "../ui/states.js";
 import { DrainDialog } from "./drain-dialog.js";
@@ -23,6 +23,7 @@ export function NodeTable({ nodes }: { nodes: ShownNode[] }) {
               <span className="letter">{node.letter}</span>
               <div>
                 <strong>{node.address}</strong>
+                {node.host && <small>on {node.folder ? `${node.host}:${node.folder}` : node.host}</small>}
                 <small title={node.id}>
                   {node.id.slice(0, 8)} · {node.softwareVersion}
                   {node.encrypted && " · encrypted"}
@@ -30,7 +31,12 @@ export function NodeTable({ nodes }: { nodes: ShownNode[] }) {
               </div>
             </div>
           ),
-          status: (node) => <Health node={node} />,
+          status: (node) => (
+            <>
+              <Health node={node} />
+              {node.maintenanceUntil && <small className="maintenance-end">In maintenance until {formatDate(node.maintenanceUntil)}</small>}
+            </>
+          ),
           zone: ({ id, zone, layoutZone }) => (
             <>
               {zone === id ? "–" : zone}
@@ -68,7 +74,7 @@ export function NodeTable({ nodes }: { nodes: ShownNode[] }) {
 }
 
 function Health({ node }: { node: ShownNode }) {
-  if (!node.isUp) return <Badge tone="bad">Down</Badge>;
+  if (!node.isUp) return <Badge tone={node.maintenanceUntil ? "warn" : "bad"}>Down</Badge>;
   if (node.leaving === "drained")
     return node.replicaOf > 0 ? <Badge tone="warn">Draining</Badge> : <Badge>Drained</Badge>;
   if (node.full) return <Badge tone="warn">Disk full</Badge>;

@@ -99,7 +99,8 @@ export function Shell() {
         </div>
       </header>
       <main key={view} ref={main} tabIndex={-1}>
-        {accessWarning && <Notice tone="warn">{sentence(accessWarning)}</Notice>}
+        {/* The cluster view has this warning among its findings. */}
+        {accessWarning && view !== "cluster" && <Notice tone="warn">{sentence(accessWarning)}</Notice>}
         {shown === "files" && bucket !== "" && (
           <FolderView key={`${bucket}/${prefix}`} bucket={bucket} prefix={prefix} />
         )}
