@@ -162,7 +162,7 @@ paths:
         - { name: maintenance, in: query, schema: { type: boolean }, description: Asks whether this node can be stopped }
       responses: &cluster
         "200": { description: The node is ready and every partition has a quorum, content: *text }
-        "412": { description: A partition would have no quorum without this node, content: *text }
+        "412": { description: A quorum without the nodes of this process is not confirmed, content: *text }
         "503": { description: "The node is not ready, or a partition has no quorum" }
   /minio/health/cluster/read:
     get: { summary: MinIO's read quorum, security: [], parameters: *maintenance, responses: *cluster }

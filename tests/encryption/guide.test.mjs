@@ -1,4 +1,4 @@
-// Follows docs/encryption.md. rotation.mjs takes its secrets files from there.
+// Follows docs/encryption.md, and rotates by hand with a restart after each edit, as 0.3.0 required.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -34,7 +34,7 @@ test("the guide encrypts new and old nodes, and rotates the operator key", async
   const clusterSecret = await shell("cat holdfast-data/cluster-secret");
   assert.equal(await shell(read.replace("holdfast-data", "encrypted-data")), clusterSecret);
   await shell(`! grep -r ${clusterSecret.trim()} encrypted-data`);
-  for (const edit of steps("Rotate the operator key", 2)) {
+  for (const edit of snippets("docs/rotation.md", "Rotate the disk key by hand", ["sh", "sh"])) {
     await shell(edit);
     await shell(`sha1sum encrypted-data/folder-key-* > sums; ${read.replace("holdfast-data", "encrypted-data")} sha1sum --check sums`);
     assert.equal(await serving(converted, get), "meow\n");

@@ -1,4 +1,4 @@
-// The secrets files of docs/encryption.md, and an app that uses every kind of credential.
+// The secrets files of docs/rotation.md, and an app that uses every kind of credential.
 
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
@@ -12,7 +12,7 @@ import { assume } from "../s3/harness/sts.mjs";
 import { Wire } from "../s3/harness/wire.mjs";
 import { secret } from "./folders.mjs";
 
-export const [, LEARN, SWITCH, FINISH] = snippets("docs/encryption.md", "Rotate the data key", ["sh", "toml", "toml", "toml"]);
+export const [, LEARN, SWITCH, FINISH] = snippets("docs/rotation.md", "Rotate the secrets by hand", ["sh", "toml", "toml", "toml"]);
 const [FILE, OWNED] = ["users/ann/cat", "shared/cat"];
 const RULES = `allow = [
   { prefix = "users/{sub}/", verbs = ["read", "list", "create", "replace", "share", "grant"] },
