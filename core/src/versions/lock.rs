@@ -60,7 +60,9 @@ impl FromStr for RetentionMode {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let mode = [Self::Governance, Self::Compliance].into_iter().find(|mode| mode.name() == text);
+        let mode = [Self::Governance, Self::Compliance]
+            .into_iter()
+            .find(|mode| mode.name().eq_ignore_ascii_case(text));
         mode.ok_or(Invalid::new("a retention mode is governance or compliance"))
     }
 }

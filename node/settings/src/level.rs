@@ -62,7 +62,7 @@ impl Requirement {
         }
     }
 
-    /// Later releases accept more spellings of sizes, dates and durations.
+    /// Later releases accept more spellings of sizes, modes, dates and durations.
     fn visit_spelling(&mut self, field: &str, text: &str) {
         match field.replace('-', "_").as_str() {
             "max_size" | "quota" | "larger_than" | "smaller_than" => {
@@ -70,6 +70,7 @@ impl Requirement {
                 let unit = unit.strip_suffix('B').unwrap_or(unit);
                 self.raise(level_of_unit(unit), unit);
             }
+            "mode" if text != text.to_ascii_lowercase() => self.raise(FeatureLevel::MERGE, text),
             "on" if text.len() != "2030-01-31".len() && humantime::parse_rfc3339(text).is_err() => {
                 self.raise(FeatureLevel::PINS, text);
             }
@@ -139,6 +140,14 @@ mod tests {
             let levels = [FeatureLevel::HEADERS, FeatureLevel::USAGE, FeatureLevel::PINS];
             assert_eq!(levels.map(|level| check_level(&document, level).is_ok()), [false, false, true]);
         }
+    }
+
+    #[test]
+    fn a_lock_mode_in_capitals_waits_for_level_5() {
+        let config = "[lock]\nmode = 'GOVERNANCE'\nretain = '1d'";
+        crate::bucket_config::parse_bucket_config(config).unwrap();
+        let levels = [FeatureLevel::PINS, FeatureLevel::MERGE];
+        assert_eq!(levels.map(|level| check_level(&with_config(config), level).is_ok()), [false, true]);
     }
 
     fn with_config(config: &str) -> Value {
