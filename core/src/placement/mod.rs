@@ -6,7 +6,8 @@
 //! allow (`fewest`, `reroute`), and is carried out in `waves`. `zones` tells which changes bring copies together.
 //! Where the registry has forgotten a layout and holds another one instead, `fork` makes
 //! one that follows both. Where most copies of something are gone for good, `loss` goes on with those that are left.
-//! `restore` keeps layouts from data folders that are older than they are.
+//! `restore` keeps layouts from data folders that are older than they are. `repair` decides when an absent node is given
+//! up, and `stop` whether nodes may be stopped.
 
 mod assign;
 mod change;
@@ -17,9 +18,11 @@ mod leaders;
 mod loss;
 mod plan;
 mod rendezvous;
+mod repair;
 mod reroute;
 mod restore;
 mod risk;
+mod stop;
 mod targets;
 mod waves;
 mod zones;
@@ -28,7 +31,9 @@ pub use change::{has_majority, next_layout, next_layout_sparing};
 pub use layout::{Layout, Leaving, Member, PartitionLayout};
 pub use loss::Loss;
 pub use plan::{PlanError, REPLICATION_MAX, first_layout};
+pub use repair::{Hold, Repair};
 pub use restore::Restore;
 pub use risk::{Placements, Risk, Space};
+pub use stop::Window;
 pub use waves::WAVE_DEFAULT;
 pub use zones::{Crowding, keep_zones_apart};

@@ -27,7 +27,11 @@ impl Crowding {
         self.zones_lacking > other.zones_lacking || self.most_in_a_zone > other.most_in_a_zone
     }
 
-    fn among(nodes: &BTreeMap<NodeId, Member>, replication: u8, counts: fn(&Member) -> bool) -> Self {
+    pub(super) fn among(
+        nodes: &BTreeMap<NodeId, Member>,
+        replication: u8,
+        counts: fn(&Member) -> bool,
+    ) -> Self {
         let copies = usize::from(replication);
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in nodes.values().filter(|member| counts(member)) {
@@ -41,7 +45,7 @@ impl Crowding {
     }
 }
 
-fn stays(member: &Member) -> bool {
+pub(super) fn stays(member: &Member) -> bool {
     member.leaving.is_none()
 }
 

@@ -7,6 +7,7 @@ mod change;
 mod first;
 mod least;
 mod movement;
+mod upkeep;
 mod waves;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,50 @@
+//! The decisions behind an operator's upkeep: which nodes may stop, how long repair waits for them, and who may change the layout.
+
+use super::{Layout, has_majority};
+use crate::ids::{NodeId, Partition};
+
+/// A node's announced absence. Repair waits for it, and checks count it as stopped already.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Window {
+    /// When it ends at the latest.
+    pub until_unix_ms: u64,
+    /// When the process that ran at the announcement had started.
+    pub started_unix_ms: u64,
+}
+
+impl Window {
+    /// A window ends with its time, or when the node has restarted. `started_unix_ms` is from its last known registration.
+    pub fn is_open(self, now_unix_ms: u64, started_unix_ms: Option<u64>) -> bool {
+        now_unix_ms < self.until_unix_ms && started_unix_ms.is_none_or(|at| at == self.started_unix_ms)
+    }
+}
+
+impl Layout {
+    /// Counts the partitions without a quorum of replicas that stay up and hold everything. A moving partition also needs a
+    /// quorum of its next replicas, which may still be copying.
+    pub fn without_quorum(
+        &self,
+        stays_up: impl Fn(NodeId) -> bool,
+        holds_all: impl Fn(NodeId, Partition) -> bool,
+    ) -> usize {
+        let has_quorum = |partition: Partition| {
+            let place = self.partition(partition);
+            has_majority(&place.replicas, |node| stays_up(node) && holds_all(node, partition))
+                && has_majority(place.goal(), &stays_up)
+        };
+        Partition::all().filter(|partition| !has_quorum(*partition)).count()
+    }
+
+    /// Whether the nodes that answer hold most of the replicas on running nodes. A node with retired secrets still reaches the
+    /// registry and the other disks of its machine, but fails this. `None`: no node with a replica runs.
+    pub fn accepts(
+        &self,
+        answers: impl Fn(NodeId) -> bool,
+        is_registered: impl Fn(NodeId) -> bool,
+    ) -> Option<bool> {
+        let replicas = || self.partitions.iter().flat_map(|place| &place.replicas).copied();
+        let running = replicas().filter(|node| answers(*node) || is_registered(*node)).count();
+        let answering = replicas().filter(|node| answers(*node)).count();
+        (running > 0).then_some(2 * answering > running)
+    }
+}
