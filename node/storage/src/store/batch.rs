@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_core::ids::{Partition, UploadId};
 use holdfast_core::register::replica::{self, AcceptRule};
-use holdfast_core::register::{Lost, Purge};
+use holdfast_core::register::{DigestKey, Lost, Purge};
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Term};
 use holdfast_core::usage::Usage;
@@ -63,6 +63,7 @@ pub(super) struct Batch<'a> {
     promises: BTreeMap<Partition, Term>,
     purges: BTreeMap<Partition, Purge>,
     tallies: BTreeMap<Partition, Tally>,
+    digest_key: DigestKey,
     /// For the usage counters: each key whose object changes its size, with the old and the new one.
     resized: Vec<(Vec<u8>, Partition, [Usage; 2])>,
     records: BTreeMap<Vec<u8>, Change>,
@@ -81,6 +82,7 @@ impl<'a> Batch<'a> {
     pub(super) fn new(shared: &'a Shared, segment: u64, log_bytes: usize) -> Self {
         let mut frame = Vec::with_capacity(frame::frame_bytes(log_bytes));
         frame.resize(FRAME_HEADER_BYTES, 0);
+        let digest_key = shared.published.read().digest_key;
         Self {
             shared,
             segment,
@@ -88,6 +90,7 @@ impl<'a> Batch<'a> {
             promises: BTreeMap::new(),
             purges: BTreeMap::new(),
             tallies: BTreeMap::new(),
+            digest_key,
             resized: Vec::new(),
             records: BTreeMap::new(),
             outcomes: Vec::new(),
@@ -375,7 +378,7 @@ impl<'a> Batch<'a> {
 
     fn recount(&mut self, key: &[u8], partition: Partition, before: Option<Counted>, after: Option<Counted>) {
         let mut tally = self.tally(partition);
-        tally.replace(&self.shared.digest_key, key, before, after);
+        tally.replace(&self.digest_key, key, before, after);
         self.tallies.insert(partition, tally);
         let usages = [before, after].map(|counted| counted.map(|it| it.usage).unwrap_or_default());
         if usages[0] != usages[1] {

@@ -61,7 +61,7 @@ use crate::storage_key;
 use aside::Aside;
 pub use compactor::Space;
 use compactor::{Compactor, Relocator};
-use index::checkpoint::{CheckpointPolicy, Checkpoints};
+use index::checkpoint::{CheckpointPolicy, Checkpoints, Work};
 use index::scan::Span;
 use index::{ranges, read_ahead, scan};
 use open::Opened;
@@ -87,6 +87,7 @@ pub struct Store {
     node: NodeId,
     shared: Arc<Shared>,
     commands: mpsc::Sender<Command>,
+    checkpointer: mpsc::WeakUnboundedSender<Work>,
     room: Arc<Semaphore>,
     aside: Arc<Aside>,
     disk: Arc<dyn Disk>,
@@ -142,6 +143,7 @@ impl Store {
             checkpointer: checkpoints.downgrade(),
             working: Arc::clone(&compacting),
         };
+        let checkpointer = checkpoints.downgrade();
         Writer::new(env.clone(), Arc::clone(&shared), wal, checkpoints, policy, ballast).start(receiver)?;
         let ticker = tasks::spawn(tick(Arc::clone(&shared), commands.downgrade()));
         let compactor = tasks::spawn(Compactor::new(relocator, &options).run());
@@ -151,6 +153,7 @@ impl Store {
             node,
             shared,
             commands,
+            checkpointer,
             room,
             aside,
             disk: Arc::clone(&env.disk),
@@ -191,9 +194,14 @@ impl Store {
         self.shared.published.read().tallies.iter().map(|tally| tally.amount).collect()
     }
 
-    /// The key that its digests are made with.
+    /// The digest key that it was opened with. See [`Self::current_digest_key`].
     pub fn digest_key(&self) -> &DigestKey {
-        &self.shared.digest_key
+        &self.shared.opening_digest_key
+    }
+
+    /// The free bytes below which it refuses new objects.
+    pub fn reserve_bytes(&self) -> u64 {
+        self.shared.reserve_bytes
     }
 
     /// What is durably accepted for a key; the body only when it is asked for. Does not wait for the writer.

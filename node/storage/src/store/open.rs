@@ -184,6 +184,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         promised,
         purged,
         tallies,
+        digest_key: options.digest_key,
         lost: lost.map(Arc::new),
     };
     let options = StoreOptions { mend_after, ..options.clone() };

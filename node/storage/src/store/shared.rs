@@ -46,6 +46,8 @@ pub(super) struct Published {
     pub(super) purged: Box<[Purge]>,
     /// What is held, by partition.
     pub(super) tallies: Box<[Tally]>,
+    /// The key of their digests.
+    pub(super) digest_key: DigestKey,
     /// What damage has taken.
     pub(super) lost: Option<Arc<Lost>>,
 }
@@ -130,10 +132,10 @@ pub(super) struct Shared {
     /// Wakes the compactor.
     pub(super) garbage_changed: Notify,
     /// Bytes of the disk that new objects leave free.
-    reserve_bytes: u64,
+    pub(super) reserve_bytes: u64,
     /// When the free space was last measured.
     looked_at: Mutex<Instant>,
-    pub(super) digest_key: DigestKey,
+    pub(super) opening_digest_key: DigestKey,
     /// Ticks while there is something to be checkpointed.
     pub(super) pending: Pulse,
     node: NodeId,
@@ -193,7 +195,7 @@ impl Shared {
             garbage_changed: Notify::new(),
             reserve_bytes: options.reserve_bytes,
             looked_at: Mutex::new(Instant::now()),
-            digest_key: options.digest_key,
+            opening_digest_key: options.digest_key,
             node,
             mend_from: options.mend_after.map(|after| Instant::now() + after),
             has_damage: AtomicBool::new(false),

@@ -21,6 +21,7 @@ use super::operation::{Done, ReplicaAnswer, Task};
 use super::room::Room;
 use super::shared::{CheckpointPhase, Shared, count};
 use crate::store::index::checkpoint::{CheckpointPolicy, Checkpoints, Job};
+use crate::store::index::recount::Recounted;
 use crate::store::wal::log::{Wal, WalError};
 
 /// A batch takes no more submissions from this many bytes on: one write of a few milliseconds at most.
@@ -35,6 +36,8 @@ pub(super) enum Command {
     Work(Submission),
     /// Some time has passed.
     Tick(Instant),
+    /// Publish digests under a new key.
+    Rekey(Recounted, oneshot::Sender<Result<bool, StoreError>>),
     /// Checkpoint and end.
     Close(oneshot::Sender<()>),
 }
@@ -119,6 +122,7 @@ impl Writer {
                     batch.push(submission);
                 }
                 Command::Tick(now) => self.on_tick(now).await,
+                Command::Rekey(counted, done) => drop(done.send(counted.publish(&self.shared))),
                 Command::Close(sender) => {
                     closed = Some(sender);
                     break;

@@ -39,3 +39,28 @@ async fn a_secured_folder_opens_only_with_its_key() {
     assert!(matches!(open(Some(2)).await, Err(OpenError::OtherSecrets)));
     open(Some(1)).await.unwrap().close().await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_running_store_changes_its_key_beside_writes_and_keeps_it_through_a_power_loss() {
+    let open =
+        async |disk: &SimDisk, key| Store::open(&env(disk, 1, Blocking::InPlace), with_key(Some(key))).await;
+    let keys = Vec::from_iter((0..300).map(|number| format!("k{number}")));
+    let write = async |store: &Store, seq| {
+        for key in &keys {
+            stored(store, accept(key, ballot(1, seq))).await;
+        }
+    };
+    let digests = |store: &Store| Vec::from_iter(keys.iter().map(|key| store.digest(name(key).partition())));
+    let model = open(&new_disk(2), 2).await.unwrap();
+    write(&model, 2).await;
+
+    let disk = new_disk(1);
+    let store = open(&disk, 1).await.unwrap();
+    write(&store, 1).await;
+    let (rekeyed, ()) = tokio::join!(store.rekey(with_key(Some(2)).digest_key), write(&store, 2));
+    rekeyed.unwrap();
+    assert_eq!(digests(&store), digests(&model));
+    let disk = disk.crash_point("after the change").power_loss(|_| false);
+    assert!(matches!(open(&disk, 1).await, Err(OpenError::OtherSecrets)));
+    assert_eq!(digests(&open(&disk, 2).await.unwrap()), digests(&model));
+}

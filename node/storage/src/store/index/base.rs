@@ -370,16 +370,22 @@ impl Base {
                 );
             }
             let Some(wal_first) = wal_first else { return Ok(()) };
-            self.write(|transaction| {
-                let mut stored = transaction.open_table(DIGESTS)?;
-                for partition in Partition::all() {
-                    stored.insert(partition.number(), tallies[partition.index()].encode().as_slice())?;
-                }
-                insert_wal_first(&mut transaction.open_table(META)?, wal_first, self.digest_key())
-            })
+            self.write(|transaction| replace_tallies(transaction, &tallies, wal_first, self.digest_key()))
         };
         guarded(count).map_err(OpenError::Damaged)?.map_err(open_error)?;
         Ok(tallies)
+    }
+
+    /// Replaces all tallies by those under `key`, which later commits use too.
+    pub(in crate::store) fn rekey(
+        &mut self,
+        key: DigestKey,
+        tallies: &[Tally],
+        wal_first: u64,
+    ) -> Result<(), CommitError> {
+        self.commit_other(|transaction| replace_tallies(transaction, tallies, wal_first, &key))?;
+        self.options.digest_key = key;
+        Ok(())
     }
 
     fn write(
@@ -390,6 +396,19 @@ impl Base {
         fill(&transaction)?;
         commit_durably(transaction)
     }
+}
+
+fn replace_tallies(
+    transaction: &WriteTransaction,
+    tallies: &[Tally],
+    wal_first: u64,
+    key: &DigestKey,
+) -> Result<(), redb::Error> {
+    let mut stored = transaction.open_table(DIGESTS)?;
+    for partition in Partition::all() {
+        stored.insert(partition.number(), tallies[partition.index()].encode().as_slice())?;
+    }
+    insert_wal_first(&mut transaction.open_table(META)?, wal_first, key)
 }
 
 fn commit_durably(mut transaction: WriteTransaction) -> Result<(), redb::Error> {

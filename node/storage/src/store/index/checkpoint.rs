@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_core::limit::Limit;
+use holdfast_core::register::DigestKey;
 use holdfast_core::sometimes;
 use node_env::{Blocking, Disk, real, settle, tasks};
 use tokio::runtime::Handle;
@@ -20,6 +21,8 @@ use super::legacy::{self, Pages};
 use super::memtable::Generation;
 use super::parts::Progress;
 use super::rebuild::{self, Rebuild};
+use super::recount::{Recount, Recounted};
+use super::tally::Tally;
 use crate::store::compactor::Stall;
 use crate::store::error::StoreError;
 use crate::store::shared::{CheckpointPhase, Shared, count};
@@ -75,6 +78,8 @@ pub(in crate::store) enum Work {
     Checkpoint(Job),
     /// Answers whether the job is complete.
     Index(IndexJob, oneshot::Sender<Result<bool, Stall>>),
+    /// One step towards digests under this key.
+    Recount(DigestKey, oneshot::Sender<Result<Option<Recounted>, StoreError>>),
 }
 
 /// The compactor's changes to the index.
@@ -146,6 +151,7 @@ pub(in crate::store) struct Checkpointer {
     rebuild: Option<Rebuild>,
     /// Why a checkpoint ended the rebuild, until the compactor is told.
     rebuild_error: Option<CommitError>,
+    recount: Option<Recount>,
 }
 
 impl Checkpointer {
@@ -156,7 +162,17 @@ impl Checkpointer {
         on_damage: OnDamage,
         wal_first: u64,
     ) -> Self {
-        Self { base, disk, shared, on_damage, pieces: None, wal_first, rebuild: None, rebuild_error: None }
+        Self {
+            base,
+            disk,
+            shared,
+            on_damage,
+            pieces: None,
+            wal_first,
+            rebuild: None,
+            rebuild_error: None,
+            recount: None,
+        }
     }
 
     /// Writes what it is given until nobody can ask any more.
@@ -165,6 +181,7 @@ impl Checkpointer {
             match work {
                 Work::Checkpoint(job) => self.run(&job).await,
                 Work::Index(job, done) => drop(done.send(self.run_index_job(job).await)),
+                Work::Recount(key, done) => drop(done.send(self.advance_recount(key).await)),
             }
         }
         let shared = Arc::clone(&self.shared);
@@ -174,6 +191,11 @@ impl Checkpointer {
     }
 
     async fn run(&mut self, job: &Job) {
+        // A recount starts over unless the whole checkpoint is written.
+        let recount = self
+            .recount
+            .take()
+            .and_then(|count| count.before_checkpoint(&self.shared.base(), &job.frozen).ok());
         let phase = match self.write(job).await {
             Ok(phase) => phase,
             Err(why) => {
@@ -182,6 +204,7 @@ impl Checkpointer {
             }
         };
         if phase == CheckpointPhase::Idle {
+            self.recount = recount;
             count(&self.shared.counters.checkpoints, 1);
             let base = self.shared.base();
             for segment in std::mem::replace(&mut self.wal_first, job.wal_first)..job.wal_first {
@@ -233,11 +256,46 @@ impl Checkpointer {
         Ok(done?)
     }
 
-    async fn remove_legacy(&mut self, last: &[u8], pages: Pages) -> Result<bool, StoreError> {
+    /// One step of a recount. Returns the tallies once the index has them under `key`.
+    async fn advance_recount(&mut self, key: DigestKey) -> Result<Option<Recounted>, StoreError> {
+        self.shared.check()?;
+        if self.on_damage != OnDamage::Fail || self.pieces.is_some() {
+            return Err(StoreError::DiskFull);
+        }
+        let begun = self.recount.take().filter(|count| count.key == key);
+        if *self.base.digest_key() != key {
+            let mut count = begun.unwrap_or_else(|| Recount::new(key, Tally::none()));
+            if !count.advance(&self.shared, self.base.rebuild_records())? {
+                self.recount = Some(count);
+                settle(&*self.disk).await;
+                return Ok(None);
+            }
+            // A copy in progress has its tallies under the old key.
+            if self.rebuild.is_some() {
+                self.abandon_rebuild();
+            }
+            let wal_first = self.wal_first;
+            let stored = self.change_index(|base| base.rekey(key, &count.tallies, wal_first)).await;
+            if let Err(StoreError::Failed(why)) = &stored {
+                self.shared.fail(why);
+            }
+            stored?;
+        }
+        let tallies = self.base.sound_meta().ok().and_then(|meta| meta.tallies);
+        let tallies =
+            tallies.ok_or_else(|| StoreError::Integrity("the stored digests are unreadable".to_owned()))?;
+        Ok(Some(Recounted { count: Recount::new(key, tallies), base: Arc::downgrade(&self.shared.base()) }))
+    }
+
+    /// Commits and publishes a change that touches no head.
+    async fn change_index(
+        &mut self,
+        commit: impl FnOnce(&mut Base) -> Result<(), CommitError>,
+    ) -> Result<(), StoreError> {
         let shared = Arc::clone(&self.shared);
         {
             let _writing = shared.base_writing.lock();
-            match self.base.commit_other(|transaction| legacy::remove_through(transaction, last)) {
+            match commit(&mut self.base) {
                 Ok(()) => {}
                 Err(CommitError::Full) => {
                     return Err(self.reopen().map_or_else(StoreError::Failed, |()| StoreError::DiskFull));
@@ -250,9 +308,14 @@ impl Checkpointer {
             }
         }
         settle(&*self.disk).await;
-        self.publish(CheckpointPhase::Running).map_err(StoreError::Failed)?;
+        self.publish(CheckpointPhase::Running).map_err(StoreError::Failed)
+    }
+
+    async fn remove_legacy(&mut self, last: &[u8], pages: Pages) -> Result<bool, StoreError> {
+        self.change_index(|base| base.commit_other(|transaction| legacy::remove_through(transaction, last)))
+            .await?;
         // The old snapshot kept that commit from reusing the pages. No other commit may come before the holes.
-        shared.until_old_snapshots_are_dropped().await;
+        self.shared.until_old_snapshots_are_dropped().await;
         Ok(self
             .base
             .backend()

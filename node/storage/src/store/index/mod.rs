@@ -17,6 +17,7 @@ pub(super) mod ranges;
 pub(super) mod read_ahead;
 pub(super) mod rebuild;
 pub(super) mod record_cache;
+pub(super) mod recount;
 pub(super) mod scan;
 pub(super) mod snapshot;
 pub(super) mod sums;
