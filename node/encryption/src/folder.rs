@@ -64,6 +64,18 @@ pub fn unlock_draft(
     Ok(Arc::new(EncryptedDisk::new(disk, key)))
 }
 
+/// Has the first of `keys` wrap both key files of a folder that this process has open. Refused unless one of them opens it.
+pub fn rewrap(disk: &dyn Disk, keys: &OperatorKeys, ambient: &dyn Ambient) -> Result<(), UnlockError> {
+    let found = read_key(disk, Some(keys))?;
+    let (key, _) =
+        found.into_iter().flatten().next().ok_or(UnlockError::Refused("has lost its key files"))?;
+    for (name, _) in KEY_FILES.into_iter().zip(found).filter(|(_, own)| *own != Some((key, true))) {
+        checked_file::write(disk, name, &keys.wrap(&key, ambient))?;
+    }
+    // An earlier call may have renamed a file and then failed.
+    Ok(disk.sync_dir("")?)
+}
+
 fn check_not_converted(disk: &dyn Disk) -> Result<(), UnlockError> {
     disk.list("")?.iter().try_for_each(|file| match file {
         _ if file.starts_with(CONVERTING) => {

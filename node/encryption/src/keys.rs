@@ -4,6 +4,7 @@ use std::fmt;
 
 use node_env::Ambient;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::hmac;
 
 const KEYS_MAX: usize = 8;
 const PURPOSE: &str = "holdfast folder key";
@@ -34,6 +35,12 @@ impl OperatorKeys {
                 keys.len()
             )),
         }
+    }
+
+    /// Names each key without revealing it.
+    pub fn ids(&self) -> Vec<String> {
+        let id = |key: &Key| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), b"holdfast operator key id");
+        self.0.iter().map(|key| hex::encode(&id(key).as_ref()[..8])).collect()
     }
 
     /// The nonce, the ciphertext and its tag, in hex.

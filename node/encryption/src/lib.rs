@@ -9,5 +9,5 @@ mod keys;
 #[cfg(test)]
 mod tests;
 
-pub use folder::{CONVERTING, KEY_FILES, RETIRED, UnlockError, open, unlock, unlock_draft};
+pub use folder::{CONVERTING, KEY_FILES, RETIRED, UnlockError, open, rewrap, unlock, unlock_draft};
 pub use keys::OperatorKeys;
