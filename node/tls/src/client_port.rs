@@ -33,6 +33,8 @@ const USE_HTTPS: &[u8] =
 pub struct Certificates {
     pub(crate) current: RwLock<Option<Arc<CertifiedKey>>>,
     pub(crate) challenge: RwLock<Option<Arc<CertifiedKey>>>,
+    /// Why the last reload of the files failed. A restart would fail for that reason.
+    pub reload_error: RwLock<Option<String>>,
     /// Those of websites, by domain. Each is ordered by itself, so that one wrong name fails no other.
     pub(crate) sites: watch::Sender<BTreeMap<String, Arc<Self>>>,
 }
@@ -127,19 +129,21 @@ impl CertificateFiles {
 
     /// Polls the files. The old pair stays while the new one is invalid, as between the writes of the two.
     pub async fn reload(self, into: Arc<Certificates>) {
-        let mut reported = None;
         loop {
             sleep(RELOAD_EVERY).await;
-            let (files, into) = (self.clone(), into.clone());
-            let Ok(loaded) = tokio::task::spawn_blocking(move || files.load(&into)).await else { return };
+            let files = self.clone();
+            let certificates = into.clone();
+            let Ok(loaded) = tokio::task::spawn_blocking(move || files.load(&certificates)).await else {
+                return;
+            };
             match &loaded {
                 Ok(true) => tracing::info!("the TLS certificate was reloaded"),
-                Err(error) if reported.as_ref() != Some(error) => {
+                Err(error) if into.reload_error.read().as_ref() != Some(error) => {
                     tracing::error!(error, "keeping the previous TLS certificate");
                 }
                 _ => {}
             }
-            reported = loaded.err();
+            *into.reload_error.write() = loaded.err();
             Workers::did("read the certificate files");
         }
     }

@@ -3,10 +3,12 @@
 
 mod acme;
 mod client_port;
+mod facts;
 mod handshake;
 mod outbound;
 mod peer;
 mod poster;
+mod revocable;
 
 use std::sync::Arc;
 
@@ -14,6 +16,7 @@ use rustls::crypto::CryptoProvider;
 
 pub use acme::{Acme, AcmeSettings};
 pub use client_port::{CertificateFiles, Certificates};
+pub use facts::CertificateFacts;
 pub use outbound::{Outbound, pause_until};
 pub use peer::{PeerTls, PeerTlsMode};
 pub use poster::Poster;

@@ -6,6 +6,7 @@ use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
 use node_env::{BoxIo, Listener, Net};
+use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -15,10 +16,12 @@ use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
 use tokio::io::BufReader;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio::sync::oneshot;
+use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 use crate::handshake::with_handshake;
 use crate::provider;
+use crate::revocable::revocable;
 
 /// What rustls writes at a time.
 const READ_BYTES: usize = 64 << 10;
@@ -40,13 +43,65 @@ pub enum PeerTlsMode {
 pub struct PeerTls {
     net: Arc<dyn Net>,
     mode: PeerTlsMode,
+    state: Arc<Mutex<State>>,
+}
+
+struct State {
+    keys: Keys,
+    /// The open connections, each with the key that its peer presented.
+    open: Vec<(CertificateDer<'static>, oneshot::Sender<()>)>,
+}
+
+struct Keys {
     acceptor: TlsAcceptor,
     connector: TlsConnector,
+    pinned: Arc<Pinned>,
 }
 
 impl PeerTls {
     /// Presents the key of the first seed, and accepts the key of any.
     pub fn new(net: Arc<dyn Net>, seeds: &[[u8; 32]], mode: PeerTlsMode) -> Result<Self, Error> {
+        Ok(Self {
+            net,
+            mode,
+            state: Arc::new(Mutex::new(State { keys: Keys::new(seeds)?, open: Vec::new() })),
+        })
+    }
+
+    /// Uses other seeds for new connections.
+    pub fn replace(&self, seeds: &[[u8; 32]]) -> Result<(), Error> {
+        self.state.lock().keys = Keys::new(seeds)?;
+        Ok(())
+    }
+
+    /// Ends one connection whose peer's key is no longer accepted. Returns how many such connections there were.
+    pub fn end_one_outdated(&self) -> usize {
+        let State { keys, open } = &mut *self.state.lock();
+        open.retain(|(_, end)| !end.is_closed());
+        let is_outdated = |(key, _): &(CertificateDer<'_>, _)| keys.pinned.check(key).is_err();
+        let count = open.iter().filter(|it| is_outdated(it)).count();
+        if let Some(at) = open.iter().position(is_outdated) {
+            let _ = open.remove(at).1.send(());
+        }
+        count
+    }
+}
+
+impl State {
+    /// The key is checked again, since it may have been removed during the handshake.
+    fn admit(&mut self, stream: TlsStream<BufReader<BoxIo>>) -> io::Result<BoxIo> {
+        let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+        let key = presented.ok_or_else(|| explained(Error::NoCertificatesPresented))?;
+        self.keys.pinned.check(&key).map_err(explained)?;
+        let (io, end) = revocable(Box::new(stream));
+        self.open.retain(|(_, end)| !end.is_closed());
+        self.open.push((key, end));
+        Ok(io)
+    }
+}
+
+impl Keys {
+    fn new(seeds: &[[u8; 32]]) -> Result<Self, Error> {
         let keys = seeds.iter().map(key_of).collect::<Result<Vec<_>, _>>()?;
         let own = keys.first().ok_or(Error::NoCertificatesPresented)?;
         let pinned = Arc::new(Pinned(keys.iter().flat_map(|key| key.cert.clone()).collect()));
@@ -58,35 +113,41 @@ impl PeerTls {
         let mut client = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])?
             .dangerous()
-            .with_custom_certificate_verifier(pinned)
+            .with_custom_certificate_verifier(pinned.clone())
             .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(own.clone())));
         client.resumption = Resumption::disabled();
-        Ok(Self { net, mode, acceptor: Arc::new(server).into(), connector: Arc::new(client).into() })
+        Ok(Self { pinned, acceptor: Arc::new(server).into(), connector: Arc::new(client).into() })
     }
 }
 
 impl Net for PeerTls {
     fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
-        let (connecting, connector) = (self.net.connect(address), self.connector.clone());
+        let connecting = self.net.connect(address);
+        let state = self.state.clone();
         if self.mode == PeerTlsMode::Accept {
             return connecting;
         }
         Box::pin(async move {
             let name = ServerName::try_from("peer.holdfast.invalid").expect("it is a DNS name");
-            Ok(Box::new(connector.connect(name, buffered(connecting.await?)).await.map_err(explained)?)
-                as BoxIo)
+            let connector = state.lock().keys.connector.clone();
+            let stream = connector.connect(name, buffered(connecting.await?)).await.map_err(explained)?;
+            state.lock().admit(stream.into())
         })
     }
 
     fn listen(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
-        let (listening, acceptor, mode) = (self.net.listen(address), self.acceptor.clone(), self.mode);
+        let listening = self.net.listen(address);
+        let state = self.state.clone();
+        let mode = self.mode;
         Box::pin(async move {
             Ok(with_handshake(listening.await?, move |io, is_tls| {
-                let acceptor = acceptor.clone();
+                let state = state.clone();
                 Box::pin(async move {
                     match (is_tls, mode) {
                         (true, _) => {
-                            Ok(Box::new(acceptor.accept(buffered(io)).await.map_err(explained)?) as BoxIo)
+                            let acceptor = state.lock().keys.acceptor.clone();
+                            let stream = acceptor.accept(buffered(io)).await.map_err(explained)?;
+                            state.lock().admit(stream.into())
                         }
                         (false, PeerTlsMode::Require) => {
                             Err(io::Error::other("plaintext connection, but peer-tls is require"))
