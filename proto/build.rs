@@ -27,6 +27,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         // Rare and large: every peer message would take their size.
         .boxed(".holdfast.v1.Record.versions")
         .boxed(".holdfast.v1.Forward.operation.change")
+        .boxed(".holdfast.v1.ReportReply.details")
         .codec_path("crate::codec::BoundedCodec")
         .client_mod_attribute(".", "#[cfg(feature = \"grpc\")]")
         .server_mod_attribute(".", "#[cfg(feature = \"grpc\")]")

@@ -165,6 +165,11 @@ impl Client {
         Ok(call!(self, AccessClient, list_keys, v1::ListKeysRequest {}, 0)?.details)
     }
 
+    /// The ids of the keys that no longer work, because the data key behind their token was rotated out.
+    pub async fn retired_keys(&self) -> Result<Vec<String>, Error> {
+        Ok(call!(self, AccessClient, list_keys, v1::ListKeysRequest {}, 0)?.retired_ids)
+    }
+
     /// When the keys that expire do so, in Unix milliseconds, by their ids.
     pub async fn key_expiries(&self) -> Result<BTreeMap<String, u64>, Error> {
         Ok(call!(self, AccessClient, list_keys, v1::ListKeysRequest {}, 0)?

@@ -84,11 +84,20 @@ impl Client {
             paused: change.paused,
             share_zones: change.share_zones,
             lost: ids(&change.lost),
+            ..Default::default()
         };
         let send = move |attempt| send(attempt, request.clone());
         // A hedged attempt would find the layout changed by the first, and be refused.
         let work_ms = if change.dry_run { 0 } else { crate::access::CHANGE_WORK_MS };
         drive(self, Call { work_ms, ..Call::read(None, self.timeout_or(None)) }, send).await.result
+    }
+
+    /// Sends a maintenance window or a handover of a seat in etcd, for the CLI. The cluster must be at feature level 5.
+    #[doc(hidden)]
+    pub async fn announce(&self, request: v1::ChangeLayoutRequest) -> Result<v1::CheckResult, Error> {
+        let send = move |attempt| send_announcement(attempt, request.clone());
+        let call = Call { work_ms: crate::access::CHANGE_WORK_MS, ..Call::read(None, self.timeout_or(None)) };
+        drive(self, call, send).await.result
     }
 }
 
@@ -98,6 +107,16 @@ async fn send(mut attempt: Attempt, change: v1::ChangeLayoutRequest) -> Attempte
             Ok(plan) => wire::answered(Answer::Ok, plan),
             Err(error) => wire::senseless(Answer::Damaged, error.message()),
         },
+        Err(status) => wire::failed(&status),
+    }
+}
+
+async fn send_announcement(
+    mut attempt: Attempt,
+    request: v1::ChangeLayoutRequest,
+) -> Attempted<v1::CheckResult> {
+    match attempt.node.cluster.change_layout(attempt.request(request)).await {
+        Ok(answer) => wire::answered(Answer::Ok, answer.into_inner().check.unwrap_or_default()),
         Err(status) => wire::failed(&status),
     }
 }

@@ -179,40 +179,30 @@ impl Client {
 
     /// The same, with further sentences for the operator, such as on wrong clocks.
     pub async fn cluster_status_with_warnings(&self) -> Result<(ClusterStatus, Vec<String>), Error> {
-        let (status, answer) = drive(self, Call::read(None, self.timeout_or(None)), send).await.result?;
+        let (status, answer) = self.wire_status(None).await?;
         Ok((status, answer.warnings))
     }
 
     /// The same, with the losses that the cluster survives. Nodes before 0.3.0 report only warnings.
     pub async fn cluster_health(&self) -> Result<(ClusterStatus, Health), Error> {
-        let (status, answer) = drive(self, Call::read(None, self.timeout_or(None)), send).await.result?;
-        let machine = answer.machine.unwrap_or_default();
-        let member = |it: v1::EtcdMember| EtcdMember {
-            url: it.url,
-            healthy: it.healthy,
-            certificate_expires_unix_ms: Some(it.certificate_expires_unix_s.saturating_mul(1000))
-                .filter(|at| *at > 0),
-        };
-        let nodes =
-            || answer.nodes.iter().filter_map(|node| Some((node.node_id.parse::<NodeId>().ok()?, node)));
-        let health = Health {
-            encrypted: nodes().filter(|(_, node)| node.encrypted).map(|(id, _)| id).collect(),
-            data_keys: nodes().map(|(id, node)| (id, node.data_keys.clone())).collect(),
-            warnings: answer.warnings,
-            partitions_at_risk: answer.risks.into_iter().map(|it| (it.loss, it.partitions)).collect(),
-            disks: machine
-                .disks
-                .into_iter()
-                .map(|(folder, fault)| (folder, Some(fault).filter(|it| !it.is_empty())))
-                .collect(),
-            etcd_members: machine.etcd_members.into_iter().map(member).collect(),
-        };
-        Ok((status, health))
+        let (status, answer) = self.wire_status(None).await?;
+        Ok((status, Health::of(answer)))
+    }
+
+    /// The status with the node's whole answer, for the CLI.
+    #[doc(hidden)]
+    pub async fn wire_status(
+        &self,
+        check: Option<v1::Check>,
+    ) -> Result<(ClusterStatus, v1::StatusResponse), Error> {
+        drive(self, Call::read(None, self.timeout_or(None)), move |attempt| send(attempt, check.clone()))
+            .await
+            .result
     }
 
     /// The node that answers, and its background workers. Nodes before 0.3.0 report none.
     pub async fn workers(&self) -> Result<(NodeId, Vec<WorkerStatus>), Error> {
-        let (status, answer) = drive(self, Call::read(None, self.timeout_or(None)), send).await.result?;
+        let (status, answer) = self.wire_status(None).await?;
         let workers = answer.workers.into_iter().map(|it| WorkerStatus {
             name: it.name,
             ended: it.ended,
@@ -223,8 +213,39 @@ impl Client {
     }
 }
 
-async fn send(mut attempt: Attempt) -> Attempted<(ClusterStatus, v1::StatusResponse)> {
-    match attempt.node.cluster.status(attempt.request(v1::StatusRequest::default())).await {
+impl Health {
+    #[doc(hidden)]
+    pub fn of(answer: v1::StatusResponse) -> Self {
+        let machine = answer.machine.unwrap_or_default();
+        let member = |it: v1::EtcdMember| EtcdMember {
+            url: it.url,
+            healthy: it.healthy,
+            certificate_expires_unix_ms: Some(it.certificate_expires_unix_s.saturating_mul(1000))
+                .filter(|at| *at > 0),
+        };
+        let nodes =
+            || answer.nodes.iter().filter_map(|node| Some((node.node_id.parse::<NodeId>().ok()?, node)));
+        Self {
+            encrypted: nodes().filter(|(_, node)| node.encrypted).map(|(id, _)| id).collect(),
+            data_keys: nodes().map(|(id, node)| (id, node.data_keys.clone())).collect(),
+            warnings: answer.warnings,
+            partitions_at_risk: answer.risks.into_iter().map(|it| (it.loss, it.partitions)).collect(),
+            disks: machine
+                .disks
+                .into_iter()
+                .map(|(folder, fault)| (folder, Some(fault).filter(|it| !it.is_empty())))
+                .collect(),
+            etcd_members: machine.etcd_members.into_iter().map(member).collect(),
+        }
+    }
+}
+
+async fn send(
+    mut attempt: Attempt,
+    check: Option<v1::Check>,
+) -> Attempted<(ClusterStatus, v1::StatusResponse)> {
+    match attempt.node.cluster.status(attempt.request(v1::StatusRequest { check, with_places: false })).await
+    {
         Ok(answer) => match from_wire(answer.get_ref().clone()) {
             Ok(status) => wire::answered(Answer::Ok, (status, answer.into_inner())),
             Err(error) => wire::senseless(Answer::Damaged, error.message()),

@@ -7,6 +7,7 @@ mod client_convert;
 pub mod codec;
 pub mod convert;
 mod event_convert;
+mod finding;
 mod grant;
 mod listing_convert;
 mod version_convert;
