@@ -17,6 +17,7 @@ use node_settings::issuer::{KeyCache, StoredIssuer};
 use node_settings::jwt::{Verified, claims_bytes, verify_jwt};
 use node_settings::key::StoredKey;
 use node_settings::store::SettingsStore;
+use parking_lot::RwLock;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
@@ -24,6 +25,7 @@ use crate::AccessOptions;
 use crate::admission::limiter::Admission;
 use crate::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken, UrlRead};
 use crate::principal::{Identity, Principal};
+use crate::root_keys::RootKeys;
 use crate::session::{SESSION_PREFIX, Session};
 use crate::share_store::{SHARE_PREFIX, ShareStore, verified_id};
 
@@ -47,8 +49,9 @@ const VERIFIED_BYTES_MAX: usize = 32 << 20;
 const VERIFIED_TOKENS: usize = 10_000;
 
 /// The bearer token of the access key with this id, as it was handed out. An S3 signature does not say which secret has made it.
-pub(crate) fn issued_token(data_key: &DataKey, id: &str, document: &Document) -> String {
-    let own = document.keys.get(id).and_then(|key| data_key.with_id(key.data_key.as_ref()?));
+pub(crate) fn issued_token(id: &str, settings: &Snapshot) -> String {
+    let data_key = settings.data_key.as_ref().expect("a secured node reads its settings with its keys");
+    let own = settings.document.keys.get(id).and_then(|key| data_key.with_id(key.data_key.as_ref()?));
     key_token(own.as_ref().unwrap_or(data_key), id)
 }
 
@@ -56,7 +59,7 @@ pub(crate) fn secret_id(data_key: &DataKey, imported: &Credentials) -> String {
     data_key.mac("holdfast secret id", imported.secret.as_bytes()).to_hex()[..16].to_owned()
 }
 
-fn key_token(data_key: &DataKey, id: &str) -> String {
+pub(crate) fn key_token(data_key: &DataKey, id: &str) -> String {
     format!("{KEY_PREFIX}{id}_{}", data_key.mac("holdfast access key", id.as_bytes()))
 }
 
@@ -74,8 +77,8 @@ pub fn lasting_authority(creator: &Identity) -> String {
     }
 }
 
-/// A token's identity, until when it need not be verified again, and the settings that it was verified under.
-type Known = (Arc<Identity>, u64, Option<Version>);
+/// A token's identity, until when it need not be verified again, and the settings and keys that it was verified under.
+type Known = (Arc<Identity>, u64, (Option<Version>, u64));
 
 /// Weighs a verified token by its memory: users can edit some of their claims.
 #[derive(Clone)]
@@ -89,13 +92,11 @@ impl Weighter<[u8; 32], Known> for ByBytes {
 
 /// Verifies tokens.
 pub struct Authenticator {
-    pub data_key: DataKey,
+    keys: RwLock<RootKeys>,
     settings: Arc<SettingsStore>,
     ambient: Arc<dyn Ambient>,
     issuer_keys: KeyCache,
     pub(crate) shares: ShareStore,
-    /// By their tokens' hashes, once for each data key.
-    roots: Vec<(blake3::Hash, Arc<Identity>)>,
     verified: Cache<[u8; 32], Known, ByBytes>,
     pub(crate) root: Option<Credentials>,
     is_exposed: bool,
@@ -111,35 +112,15 @@ impl Authenticator {
         settings: Arc<SettingsStore>,
         shares: ShareStore,
     ) -> Option<Self> {
-        let data_key = options.data_key.clone()?;
-        let root = |(data_key, token): (DataKey, &String)| {
-            let authority =
-                format!("root:{}", &data_key.mac("holdfast root key id", token.as_bytes()).to_hex()[..16]);
-            (
-                blake3::hash(token.as_bytes()),
-                Arc::new(Identity::new(
-                    Caller::Admin,
-                    "root key".to_owned(),
-                    authority,
-                    Some("root".to_owned()),
-                )),
-            )
-        };
-        let roots = options
-            .admin_keys
-            .iter()
-            .chain(options.root.as_ref().map(|root| &root.secret))
-            .flat_map(|token| data_key.each().map(move |key| (key, token)))
-            .map(root)
-            .collect();
+        let tokens = options.admin_keys.iter().chain(options.root.as_ref().map(|root| &root.secret));
+        let keys = RwLock::new(RootKeys::new(options.data_key.clone()?, tokens, 0));
         let (ambient, issuer_keys) = (shares.0.ambient().clone(), KeyCache::new(options.fetch.clone()));
         Some(Self {
-            data_key,
+            keys,
             settings,
             ambient,
             issuer_keys,
             shares,
-            roots,
             verified: weighed_cache(VERIFIED_TOKENS, VERIFIED_BYTES_MAX, ByBytes),
             root: options.root.clone(),
             is_exposed: options.is_exposed,
@@ -149,6 +130,19 @@ impl Authenticator {
                 .as_ref()
                 .is_some_and(|root| root.check_strength(options.allows_weak_secrets).is_err()),
         })
+    }
+
+    /// The node's present data keys.
+    pub fn data_key(&self) -> DataKey {
+        self.keys.read().data_key.clone()
+    }
+
+    /// Takes the keys of a rotation's next phase. Tokens that rest on a removed key stop working at once.
+    pub fn replace_keys(&self, data_key: DataKey, admin_keys: &[String]) {
+        let tokens = admin_keys.iter().chain(self.root.as_ref().map(|root| &root.secret));
+        let mut keys = self.keys.write();
+        self.settings.replace_data_key(data_key.clone());
+        *keys = RootKeys::new(data_key, tokens, keys.generation + 1);
     }
 
     /// Errors with `Unauthenticated` and the cause, or with `Unavailable` if the settings or the issuer are.
@@ -165,8 +159,8 @@ impl Authenticator {
         }
         let hash = blake3::hash(token.as_bytes());
         // Operators need the root key, and their monitoring, most when the settings are unavailable.
-        if let Some((_, root)) = self.roots.iter().find(|(root, _)| *root == hash) {
-            return Ok(root.clone());
+        if let Some(root) = self.keys.read().with_token(hash) {
+            return Ok(root);
         }
         let settings = match self.settings.current().await {
             Ok(settings) => settings,
@@ -183,7 +177,7 @@ impl Authenticator {
         if token.starts_with(GRANT_PREFIX) || token.starts_with(SHARE_PREFIX) {
             let read =
                 read.ok_or_else(|| unauthenticated("this token only reads the URL that it came with"))?;
-            let identity = match verified_id(&self.data_key, read.bucket(), token) {
+            let identity = match verified_id(&self.data_key(), read.bucket(), token) {
                 Some(id) => {
                     let _admission = admit(None).await?;
                     let (rights, found) = Box::pin(self.shares.find(read.bucket(), id)).await?;
@@ -191,7 +185,7 @@ impl Authenticator {
                         share: Some(Arc::new(found)),
                         ..unexpired(
                             rights.with_owner_from(&settings.document.former_keys),
-                            &self.data_key,
+                            &self.data_key(),
                             "share link",
                             now,
                         )?
@@ -199,32 +193,32 @@ impl Authenticator {
                 }
                 None => {
                     let rights =
-                        self.data_key.each().find_map(|key| LinkToken::verify_granted(token, &key, read));
-                    unexpired(rights.ok_or(ALTERED)?, &self.data_key, SIGNED_URL, now)?
+                        self.data_key().each().find_map(|key| LinkToken::verify_granted(token, &key, read));
+                    unexpired(rights.ok_or(ALTERED)?, &self.data_key(), SIGNED_URL, now)?
                 }
             };
             return self
                 .check_authority(&identity.authority, &settings.document)
                 .map(|()| Arc::new(identity));
         }
-        let known =
-            match self.verified.get(hash.as_bytes()).filter(|(.., version)| *version == settings.version) {
-                Some((identity, until, _)) if now < until => return Ok(identity),
-                known => known.map(|(identity, ..)| identity.id),
-            };
+        let basis = (settings.version, self.keys.read().generation);
+        let known = match self.verified.get(hash.as_bytes()).filter(|(.., known)| *known == basis) {
+            Some((identity, until, _)) if now < until => return Ok(identity),
+            known => known.map(|(identity, ..)| identity.id),
+        };
         let (identity, expires) = if token.starts_with(KEY_PREFIX) {
             let key = self.access_key(token, &settings)?;
             let expires = key.expires_unix_ms;
             (key, expires)
         } else if token.starts_with(SESSION_PREFIX) {
             let identity =
-                Session::of_bearer(token, &self.data_key, now)?.identity(self, &settings.document)?;
+                Session::of_bearer(token, &self.data_key(), now)?.identity(self, &settings.document)?;
             let expires = identity.expires_unix_ms;
             (identity, expires)
         } else if token.starts_with(LINK_PREFIX) {
             let identity = unexpired(
-                LinkToken::verify(token, &self.data_key).ok_or(ALTERED)?,
-                &self.data_key,
+                LinkToken::verify(token, &self.data_key()).ok_or(ALTERED)?,
+                &self.data_key(),
                 SIGNED_URL,
                 now,
             )?;
@@ -236,8 +230,7 @@ impl Authenticator {
         };
         self.check_authority(&identity.authority, &settings.document)?;
         let identity = Arc::new(Identity { expires_unix_ms: expires, ..identity });
-        self.verified
-            .insert(hash.into(), (identity.clone(), expires.min(now + VERIFIED_FOR_MS), settings.version));
+        self.verified.insert(hash.into(), (identity.clone(), expires.min(now + VERIFIED_FOR_MS), basis));
         Ok(identity)
     }
 
@@ -262,7 +255,7 @@ impl Authenticator {
                 weak.to_string()
             }));
         }
-        let token = issued_token(&self.data_key, own_id, &settings.document);
+        let token = issued_token(own_id, &settings);
         Ok(Some(S3Key { secret: imported.map_or(&token, |imported| &imported.secret).clone(), token }))
     }
 
@@ -273,7 +266,7 @@ impl Authenticator {
 
     /// The root key or access key that is this authority.
     pub(crate) fn key_of(&self, authority: &str, document: &Document) -> Result<Identity, Error> {
-        if let Some((_, root)) = self.roots.iter().find(|(_, root)| root.authority == authority) {
+        if let Some(root) = self.keys.read().with_authority(authority) {
             return Ok(Identity::clone(root));
         }
         let id = authority.strip_prefix("key:").unwrap_or_default();
@@ -284,8 +277,13 @@ impl Authenticator {
             authority.to_owned(),
             Some(authority.to_owned()),
         );
-        let secret_id = key.s3.as_ref().map(|it| secret_id(&self.data_key, it));
-        Ok(Identity { secret_id, expires_unix_ms: self.expiry_of(key, document)?, ..identity })
+        let secret_id = key.s3.as_ref().map(|it| secret_id(&self.data_key(), it));
+        Ok(Identity {
+            secret_id,
+            key_name: Some(key.name.clone()),
+            expires_unix_ms: self.expiry_of(key, document)?,
+            ..identity
+        })
     }
 
     /// Errors if this node would not accept them for an access key.
@@ -307,11 +305,11 @@ impl Authenticator {
                 document.keys.get(id).map(|key| self.expiry_of(key, document)).transpose()?.is_some()
             }
             Some(("issuer", _)) => document.issuers.iter().any(|(name, issuer)| {
-                self.data_key.each().any(|key| Self::issuer_authority(&key, name, issuer) == authority)
+                self.data_key().each().any(|key| Self::issuer_authority(&key, name, issuer) == authority)
             }),
             Some(("issuer-name", name)) => document.issuers.contains_key(name),
             None => authority == "root",
-            _ => self.roots.iter().any(|(_, root)| root.authority == authority),
+            _ => self.keys.read().with_authority(authority).is_some(),
         };
         if stands { Ok(()) } else { Err(unauthenticated("the key or issuer behind this token was revoked")) }
     }
@@ -324,7 +322,7 @@ impl Authenticator {
 
     fn access_key(&self, token: &str, settings: &Snapshot) -> Result<Identity, Error> {
         let id = token.split('_').nth(1).unwrap_or_default();
-        if !self.data_key.has_made(token, |key| key_token(key, id)) {
+        if !self.data_key().has_made(token, |key| key_token(key, id)) {
             return Err(unauthenticated(
                 "the access key does not belong to this cluster, or is from before its data key was rotated",
             ));
@@ -332,13 +330,16 @@ impl Authenticator {
         self.key_of(&format!("key:{id}"), &settings.document)
     }
 
-    /// Errors if it has passed, or the key is disabled. Both hold of its parent too.
+    /// Errors if it has passed, or the key is disabled or retired. All that holds of its parent too.
     fn expiry_of(&self, key: &StoredKey, document: &Document) -> Result<u64, Error> {
         let of_parent =
             document.parent_of(key)?.map_or(Ok(u64::MAX), |parent| self.expiry_of(parent, document))?;
         match key.expires_unix_ms {
             _ if key.iam.as_ref().is_some_and(|iam| iam.disabled) => {
                 Err(unauthenticated("the access key is disabled"))
+            }
+            _ if key.is_retired(&self.data_key()) => {
+                Err(unauthenticated("the access key is from before the data key was rotated"))
             }
             Some(at) if at <= self.ambient.unix_ms() => Err(unauthenticated("the access key has expired")),
             at => Ok(at.unwrap_or(u64::MAX).min(of_parent)),
@@ -372,7 +373,7 @@ impl Authenticator {
                     Identity::of_user(
                         name.clone(),
                         claims,
-                        Self::issuer_authority(&self.data_key, name, issuer),
+                        Self::issuer_authority(&self.data_key(), name, issuer),
                     ),
                     expires_unix_ms,
                 ));

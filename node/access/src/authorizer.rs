@@ -379,7 +379,7 @@ impl Authorizer {
         };
         let mac = match self.settings.last_known().document.former_keys.first() {
             Some(original) => blake3::keyed_hash(&original.pseudonyms, &identity.id.to_be_bytes()),
-            None => authenticator.data_key.mac(PSEUDONYM, &identity.id.to_be_bytes()),
+            None => authenticator.data_key().mac(PSEUDONYM, &identity.id.to_be_bytes()),
         };
         u128::from_be_bytes(*mac.as_bytes().first_chunk().expect("a hash is longer"))
     }

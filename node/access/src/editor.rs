@@ -24,7 +24,7 @@ use node_settings::undo_config::dated_rules;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::authenticator::issued_token;
+use crate::authenticator::{issued_token, key_token};
 use crate::authorizer::Authorizer;
 use crate::context::RequestContext;
 use crate::explain::explain;
@@ -193,7 +193,7 @@ impl<'a> SettingsEditor<'a> {
         // From the request, so that a retry gives the same key.
         let id_under =
             |key: &DataKey| key.mac("holdfast access key id", &request.request_id).to_hex()[..20].to_owned();
-        let id = id_under(data_key);
+        let id = id_under(&data_key);
         let namesake = |document: &Document| Some(document.key_named(&key.s3.as_ref()?.id)?.0.clone());
         let id = if key.s3.is_some() { namesake(&self.document().await?).unwrap_or(id) } else { id };
         self.change("create key", &id, &request.request_id, &|document| {
@@ -210,11 +210,17 @@ impl<'a> SettingsEditor<'a> {
             Ok(())
         })
         .await?;
+        if self.data_key()?.each().count() == 1 {
+            return Ok(v1::CreateKeyResponse { token: key_token(&data_key, &id), id });
+        }
         // During a rotation, an earlier attempt may have been made by a node with another first key.
-        let document = if data_key.each().count() > 1 { self.document().await? } else { Document::default() };
-        let id =
-            data_key.each().map(|key| id_under(&key)).find(|id| document.keys.contains_key(id)).unwrap_or(id);
-        Ok(v1::CreateKeyResponse { token: issued_token(data_key, &id, &document), id })
+        let settings = self.authorizer.settings.read(self.context.deadline).await?;
+        let id = data_key
+            .each()
+            .map(|key| id_under(&key))
+            .find(|id| settings.document.keys.contains_key(id))
+            .unwrap_or(id);
+        Ok(v1::CreateKeyResponse { token: issued_token(&id, &settings), id })
     }
 
     /// The access keys, without their tokens.
@@ -232,7 +238,12 @@ impl<'a> SettingsEditor<'a> {
             let role = if document.caller_of(key) == Ok(Caller::Admin) { "admin".to_owned() } else { role };
             v1::AccessKey { id, name, role, bucket, prefix, verbs, created_unix_ms }
         });
-        Ok(v1::ListKeysResponse { keys: keys.collect(), imported_ids, expires_unix_ms, details })
+        let is_retired = |key: &StoredKey| self.data_key().is_ok_and(|data_key| key.is_retired(&data_key));
+        let retired = stored.iter().filter(|(_, key)| {
+            is_retired(key) || document.parent_of(key).ok().flatten().is_some_and(is_retired)
+        });
+        let retired_ids = retired.map(|(id, _)| id.clone()).collect();
+        Ok(v1::ListKeysResponse { keys: keys.collect(), retired_ids, imported_ids, expires_unix_ms, details })
     }
 
     /// Revokes an access key and its service accounts.
@@ -405,10 +416,10 @@ impl<'a> SettingsEditor<'a> {
         has_objects(self.backend, bucket, self.context.deadline).await
     }
 
-    fn data_key(&self) -> Result<&DataKey, Error> {
+    fn data_key(&self) -> Result<DataKey, Error> {
         let authenticator = self.authorizer.authenticator.as_ref();
         authenticator
-            .map(|authenticator| &authenticator.data_key)
+            .map(|authenticator| authenticator.data_key())
             .ok_or_else(|| invalid("keys and issuers need a secured cluster: see `holdfast init`"))
     }
 }

@@ -21,6 +21,7 @@ pub mod principal;
 pub mod reach;
 pub mod receivers;
 pub mod redact;
+mod root_keys;
 pub mod session;
 pub mod share_store;
 pub mod signer;

@@ -54,6 +54,8 @@ pub struct Identity {
     pub(crate) caller: Caller,
     /// Names it in the log. The same for all tokens of one user.
     pub(crate) label: String,
+    /// The name of its key, for the audit log.
+    pub(crate) key_name: Option<String>,
     /// A hash of the label.
     pub id: u128,
     /// What vouches for it: `root:ID`, `key:ID` or `issuer:ID`; for a share link, `root` and `issuer-name:NAME` instead.
@@ -79,6 +81,7 @@ impl Identity {
             caller,
             id: hash128(&[label.as_bytes()]),
             label,
+            key_name: None,
             authority,
             owner,
             expires_unix_ms: u64::MAX,
@@ -281,7 +284,8 @@ impl Principal {
 
     pub fn log_action(&self, action: &str, subject: &str) {
         let (caller, address) = (self.label(), self.address.map(tracing::field::display));
-        tracing::info!(target: AUDIT, caller, address, action, subject, "admin action");
+        let key_name = self.identity().and_then(|identity| identity.key_name.as_deref());
+        tracing::info!(target: AUDIT, caller, address, action, subject, key_name, "admin action");
     }
 }
 

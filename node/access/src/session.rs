@@ -94,15 +94,16 @@ pub async fn assume(
     if content.len() > SESSION_BYTES_MAX {
         return Err(invalid("a session holds at most 12 KiB of policy and claims"));
     }
-    let sealed = authenticator.data_key.derived(PURPOSE).seal(content, &**authorizer.backend.ambient());
+    let data_key = authenticator.data_key();
+    let sealed = data_key.derived(PURPOSE).seal(content, &**authorizer.backend.ambient());
     let token = format!("{SESSION_PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(sealed));
-    let (id, S3Key { secret, .. }) = key_of(&token, &authenticator.data_key);
+    let (id, S3Key { secret, .. }) = key_of(&token, &data_key);
     Ok(TemporaryKey { id, secret, token, expires_unix_ms: session.expires_unix_ms })
 }
 
 /// The key that signs the requests with this access key id and session token.
 pub fn session_key(authorizer: &Authorizer, id: &str, token: &str) -> Result<S3Key, Error> {
-    let data_key = &authorizer.authenticator.as_ref().ok_or(ALTERED)?.data_key;
+    let data_key = &authorizer.authenticator.as_ref().ok_or(ALTERED)?.data_key();
     Session::open(token, data_key, authorizer.backend.ambient().unix_ms())?;
     data_key
         .each()
@@ -131,7 +132,8 @@ impl Session {
             None => authenticator.key_of(&self.authority, document)?,
         };
         let imported = self.authority.strip_prefix("key:").and_then(|id| document.keys.get(id)?.s3.as_ref());
-        if authenticator.data_key.each().all(|key| imported.map(|it| secret_id(&key, it)) != self.secret_id) {
+        if authenticator.data_key().each().all(|key| imported.map(|it| secret_id(&key, it)) != self.secret_id)
+        {
             return Err(unauthenticated("the key behind this session has a new secret"));
         }
         let caller =

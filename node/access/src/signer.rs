@@ -39,7 +39,7 @@ pub async fn sign(
     let expires_unix_ms = expires_unix_ms.min(context.principal.key_expires_unix_ms());
     let token = delegate(authorizer, context, &name.bucket, &key, &verbs).await?.map(|(link, data_key)| {
         let max_size = Some(max_size).filter(|max| *max > 0);
-        LinkToken { expires_unix_ms, max_size, ..link }.viewing(&view).sign(data_key)
+        LinkToken { expires_unix_ms, max_size, ..link }.viewing(&view).sign(&data_key)
     });
     if token.is_some() && !view.image.is_empty() {
         // An older node would serve the original, with its metadata.
@@ -71,7 +71,7 @@ pub async fn create_signer(
     let delegated = delegate(authorizer, context, &BucketName::new(&bucket)?, &prefix, &[Verb::Read]).await?;
     if let Some((link, data_key)) = delegated {
         check_level(authorizer)?;
-        let (grant, secret) = LinkToken { expires_unix_ms, ..link }.grant(data_key);
+        let (grant, secret) = LinkToken { expires_unix_ms, ..link }.grant(&data_key);
         (response.grant, response.secret) = (grant, secret.to_vec().into());
     }
     Ok(response)
@@ -99,13 +99,13 @@ pub fn check_level_4(authorizer: &Authorizer) -> Result<(), Error> {
 
 /// The caller's right to `verbs` on a key or prefix, for a URL to carry. Errors unless it has them all. `None`: the caller has
 /// no token, so the URL needs none.
-pub async fn delegate<'a>(
-    authorizer: &'a Authorizer,
+pub async fn delegate(
+    authorizer: &Authorizer,
     context: &RequestContext,
     bucket: &BucketName,
     key: &str,
     verbs: &[Verb],
-) -> Result<Option<(LinkToken, &'a DataKey)>, Error> {
+) -> Result<Option<(LinkToken, DataKey)>, Error> {
     // Its holder can read it, so a link names its signer only where it must.
     let mut needs_owner =
         verbs.iter().any(|verb| matches!(verb, Verb::Create | Verb::Replace | Verb::Delete));
@@ -151,7 +151,7 @@ pub async fn delegate<'a>(
         ..LinkToken::default()
     };
     if authorizer.backend.feature_level() >= FeatureLevel::PINS {
-        link.seal_owner(&authenticator.data_key);
+        link.seal_owner(&authenticator.data_key());
     }
-    Ok(Some((link, &authenticator.data_key)))
+    Ok(Some((link, authenticator.data_key())))
 }

@@ -27,7 +27,6 @@ use crate::marks::Mark;
 pub(crate) struct Transfer<'a> {
     authorizer: &'a Authorizer,
     backend: &'a Arc<dyn Backend>,
-    data_key: Option<&'a DataKey>,
     level: FeatureLevel,
     own_id: String,
     deadline: Instant,
@@ -43,7 +42,6 @@ impl<'a> Transfer<'a> {
         Ok(Self {
             authorizer,
             backend,
-            data_key: authorizer.authenticator.as_ref().map(|authenticator| &authenticator.data_key),
             level: backend.feature_level(),
             own_id: format!("{:016x}", backend.cluster_id()),
             deadline: context.deadline,
@@ -69,19 +67,19 @@ impl<'a> Transfer<'a> {
             }
             None => self.authorizer.settings.read(self.deadline).await?,
         };
+        let data_key = settings.data_key.as_ref();
         if self.level >= FeatureLevel::PINS {
             answer.version = settings.version.map_or("none".to_owned(), |version| version.to_text());
             // The export is sealed with this node's first key.
-            answer.version.extend(self.data_key.map(DataKey::id));
+            answer.version.extend(data_key.map(DataKey::id));
             answer.cluster_id.clone_from(&self.own_id);
             answer.mirrors = settings.document.mirrors.clone();
         }
         if answer.version.is_empty() || answer.version != request.known_version {
-            let export = Export::of(settings.document.clone(), &request.bucket, self.data_key, ambient);
+            let export = Export::of(settings.document.clone(), &request.bucket, data_key, ambient);
             answer.json = serde_json::to_string(&export).expect("it is text and numbers");
             if let Some(asked) = asked {
-                answer.base =
-                    settings.document.sealed_base(&self.own_id, &asked.reader, self.data_key, ambient);
+                answer.base = settings.document.sealed_base(&self.own_id, &asked.reader, data_key, ambient);
             }
         }
         Ok(answer)
@@ -107,14 +105,16 @@ impl<'a> Transfer<'a> {
         editor: &SettingsEditor<'_>,
         request: &v1::ImportSettingsRequest,
     ) -> Result<v1::ImportSettingsResponse, Error> {
+        let keys = self.authorizer.settings.data_key();
+        let data_key = keys.as_ref();
         let is_from_s3 = request.mirror.is_some() && request.json.is_empty();
         let export = if is_from_s3 { Export::default() } else { Export::parse(&request.json)? };
         let Comparison { differing, agreeing } = match &*request.compared_json {
             "" => Comparison::default(),
-            json => Comparison::of(&Export::parse(json)?, &export, self.data_key),
+            json => Comparison::of(&Export::parse(json)?, &export, data_key),
         };
         let target = Target {
-            data_key: self.data_key,
+            data_key,
             is_enforced: self.authorizer.is_enforced,
             now_unix_ms: self.backend.ambient().unix_ms(),
             is_node_name: &|name| self.authorizer.is_node_name(name),
@@ -125,6 +125,9 @@ impl<'a> Transfer<'a> {
         };
         let salt = self.backend.fresh_upload_id().0 as u64;
         let import = |document: &mut Document| match &mirroring {
+            _ if self.authorizer.settings.data_key() != keys => {
+                Err(Error::new(Code::Unavailable, "the data keys were replaced meanwhile: try again"))
+            }
             Some(asked) if asked.change.promote && !request.dry_run => {
                 export.clone().mirror(document, asked, &target).and_then(without_conflicts)
             }

@@ -56,7 +56,7 @@ impl Hooks {
         access: &AccessOptions,
     ) -> Option<Self> {
         let queues = Queues { backend: backend.clone(), events: backend.events()? };
-        let sender = Arc::new(Sender::new(access, backend.ambient().clone()));
+        let sender = Arc::new(Sender::new(access, settings.clone(), backend.ambient().clone()));
         Some(Self { settings, drainer: Drainer::new(queues.clone()), queues, sender })
     }
 

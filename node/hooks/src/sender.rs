@@ -17,6 +17,7 @@ use node_access::receivers::{HookHosts, Post, Posted};
 use node_env::Ambient;
 use node_settings::data_key::DataKey;
 use node_settings::hook::{Seeds, StoredHook};
+use node_settings::store::SettingsStore;
 use parking_lot::Mutex;
 use ring::hmac;
 use serde_json::Value;
@@ -32,21 +33,24 @@ pub(crate) struct Sender {
     hosts: HookHosts,
     pub(crate) targets: HookTargets,
     is_enforced: bool,
-    data_key: DataKey,
+    settings: Arc<SettingsStore>,
     ambient: Arc<dyn Ambient>,
     /// Successful and failed.
     attempts: Mutex<BTreeMap<HookId, [u64; 2]>>,
 }
 
 impl Sender {
-    pub(crate) fn new(access: &AccessOptions, ambient: Arc<dyn Ambient>) -> Self {
+    pub(crate) fn new(
+        access: &AccessOptions,
+        settings: Arc<SettingsStore>,
+        ambient: Arc<dyn Ambient>,
+    ) -> Self {
         Self {
             post: access.post.clone(),
             hosts: access.hook_hosts.clone(),
             targets: access.hook_targets.clone(),
             is_enforced: access.is_enforced,
-            // An open cluster has none, and its secrets rest on their seeds alone.
-            data_key: access.data_key.clone().unwrap_or(DataKey::new([0; 32])),
+            settings,
             ambient,
             attempts: Mutex::default(),
         }
@@ -64,7 +68,7 @@ impl Sender {
     }
 
     pub(crate) fn secret(&self, hook: &StoredHook) -> String {
-        format!("whsec_{}", BASE64_STANDARD.encode(Self::key(&self.data_key, &hook.seeds.current)))
+        format!("whsec_{}", BASE64_STANDARD.encode(Self::key(&self.data_key(), &hook.seeds.current)))
     }
 
     /// Also answers the response's `Retry-After`.
@@ -119,11 +123,11 @@ impl Sender {
             previous.iter().filter(|(_, unix_ms)| now_unix_ms.saturating_sub(*unix_ms) < OVERLAP_MS);
         let signed = format!("{id}.{}.{body}", now_unix_ms / 1000);
         let seeds = [current].into_iter().chain(previous.map(|(seed, _)| seed));
-        let signatures =
-            seeds.flat_map(|seed| self.data_key.each().map(|key| Self::key(&key, seed))).map(|key| {
-                let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
-                format!("v1,{}", BASE64_STANDARD.encode(hmac::sign(&key, signed.as_bytes())))
-            });
+        let data_key = self.data_key();
+        let signatures = seeds.flat_map(|seed| data_key.each().map(|key| Self::key(&key, seed))).map(|key| {
+            let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
+            format!("v1,{}", BASE64_STANDARD.encode(hmac::sign(&key, signed.as_bytes())))
+        });
         Request::post(self.allowed_uri(hook)?)
             .header(CONTENT_TYPE, "application/json")
             .header("webhook-id", id.to_string())
@@ -131,6 +135,11 @@ impl Sender {
             .header("webhook-signature", Vec::from_iter(signatures).join(" "))
             .body(body.into())
             .map_err(|error| error.to_string())
+    }
+
+    /// An open cluster has none, and its secrets rest on their seeds alone.
+    fn data_key(&self) -> DataKey {
+        self.settings.data_key().unwrap_or(DataKey::new([0; 32]))
     }
 
     fn key(data_key: &DataKey, seed: &str) -> [u8; 32] {

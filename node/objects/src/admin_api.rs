@@ -14,15 +14,23 @@ use node_access::editor::SettingsEditor;
 use node_backend::backend::Backend;
 use node_backend::deadline::soon;
 use node_env::Workers;
+use node_settings::data_key::DataKey;
 use node_settings::issuer::Fetch;
 use node_settings::store::SettingsStore;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::initial_buckets::{self, InitialBucket};
 use crate::multipart::UnfinishedUploads;
 use crate::object_api::ObjectApi;
 use crate::usage::bucket_totals::{BucketTotals, BucketUsage};
 use crate::versions::expirer::Expirer;
+
+/// A check must answer while the settings have no quorum.
+const SETTINGS_WAIT_MAX: Duration = Duration::from_millis(500);
+/// A probe needs no token, so it starts anti-entropy rounds at most this often. etcd is polled every 3 s.
+const PROBE_EVIDENCE_MS: u64 = 5000;
+const PROBE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The only way from a front end to the cluster's state.
 pub struct AdminApi {
@@ -39,6 +47,7 @@ pub struct AdminApi {
     is_creating_buckets: AtomicBool,
     is_adopting_key: AtomicBool,
     machine: Option<watch::Receiver<v1::MachineStatus>>,
+    examine: fn(&mut v1::StatusResponse),
 }
 
 impl AdminApi {
@@ -61,6 +70,7 @@ impl AdminApi {
             is_creating_buckets: AtomicBool::new(false),
             is_adopting_key: AtomicBool::new(false),
             machine: None,
+            examine: |_| {},
         }
     }
 
@@ -68,6 +78,12 @@ impl AdminApi {
     #[must_use]
     pub fn on_machine(self, machine: watch::Receiver<v1::MachineStatus>) -> Self {
         Self { machine: Some(machine), ..self }
+    }
+
+    /// Has `examine` add its findings to each status.
+    #[must_use]
+    pub fn examined_by(self, examine: fn(&mut v1::StatusResponse)) -> Self {
+        Self { examine, ..self }
     }
 
     /// The nodes and the placement, which every client needs; `None` until there is a layout.
@@ -120,8 +136,7 @@ impl AdminApi {
                 if !error.code.is_transient() {
                     tracing::warn!(%error, "the access settings cannot be encrypted with the first data key yet");
                 }
-                tokio::time::sleep(Duration::from_millis(if error.code.is_transient() { 50 } else { 5000 }))
-                    .await;
+                sleep(Duration::from_millis(if error.code.is_transient() { 50 } else { 5000 })).await;
             }
             then.await;
             self.is_adopting_key.store(false, Ordering::Relaxed);
@@ -138,31 +153,67 @@ impl AdminApi {
         let mut status = self.backend.status(with_places).await;
         // Just after a start, the registry still has its predecessor's entry.
         for own in status.nodes.iter_mut().filter(|node| node.node_id == status.node_id) {
-            own.data_keys = self
-                .authorizer
-                .authenticator
-                .iter()
-                .flat_map(|it| it.data_key.each())
-                .map(|key| key.id())
-                .collect();
+            own.data_keys =
+                self.settings.data_key().iter().flat_map(DataKey::each).map(|key| key.id()).collect();
         }
-        let machine = self.machine.as_ref().map(|machine| machine.borrow().clone());
+        let settings = self.settings.last_known();
+        status.access_warning.clone_from(&self.warning);
+        status.backups_unix_ms = settings.document.backups.clone().into_iter().collect();
+        status.settings_bytes = settings.bytes as u64;
+        status.machine = self.machine.as_ref().map(|machine| machine.borrow().clone());
+        (self.examine)(&mut status);
+        Ok(status)
+    }
+
+    /// Asks every node whether the cluster is healthy, or would keep its quorums. `None`: this backend cannot check.
+    pub async fn check(
+        &self,
+        context: &RequestContext,
+        check: &v1::Check,
+    ) -> Result<Option<v1::CheckResult>, Error> {
+        self.check_monitor(context)?;
+        let result = self.backend.check(check).await?;
+        if check.within_ms == 0 && self.has_quorums(false) {
+            // A command begins. An idle node does not read the settings, which record the backups.
+            drop(timeout(SETTINGS_WAIT_MAX, self.settings.current()).await);
+        }
+        Ok(result)
+    }
+
+    /// Whether the cluster would keep its quorums without the nodes of this process.
+    pub async fn may_stop(&self) -> bool {
+        let status = self.backend.status(false).await;
+        let folders =
+            self.machine.as_ref().map(|machine| machine.borrow().folders.clone()).unwrap_or_default();
         let own = status
             .nodes
-            .iter()
-            .find(|node| node.node_id == status.node_id)
-            .map_or("this machine", |node| &node.client_url);
-        let faults = machine.iter().flat_map(|machine| &machine.disks).filter(|(_, fault)| !fault.is_empty());
-        status
-            .warnings
-            .extend(faults.map(|(folder, fault)| format!("{folder} at {own} is not in use: {fault}")));
-        Ok(v1::StatusResponse {
-            access_warning: self.warning.clone(),
-            backups_unix_ms: self.settings.last_known().document.backups.clone().into_iter().collect(),
-            settings_bytes: self.settings.last_known().bytes as u64,
-            machine,
-            ..status
-        })
+            .into_iter()
+            .filter(|node| node.node_id == status.node_id || folders.contains_key(&node.peer_address));
+        let check =
+            v1::Check { stopping: own.map(|node| node.node_id).collect(), within_ms: PROBE_EVIDENCE_MS };
+        let deadline = Instant::now() + PROBE_WAIT_MAX;
+        loop {
+            match self.backend.check(&check).await {
+                Ok(None) => return self.has_quorums(true),
+                Ok(Some(result)) if result == v1::CheckResult::default() => return true,
+                Ok(Some(result)) if result.obstacles.is_empty() && Instant::now() < deadline => {
+                    sleep(PROBE_WAIT_MAX / 25).await;
+                }
+                _ => return false,
+            }
+        }
+    }
+
+    /// Takes the keys of a rotation's next phase. A node without secrets stays without.
+    pub fn replace_keys(&self, data_key: DataKey, admin_keys: &[String]) {
+        if let Some(authenticator) = &self.authorizer.authenticator {
+            authenticator.replace_keys(data_key, admin_keys);
+        }
+    }
+
+    /// Makes the stored settings readable with this node's first data key alone.
+    pub async fn adopt_first_key(&self) -> Result<(), Error> {
+        self.settings.adopt_first_key(soon()).await
     }
 
     /// The usage of each bucket, as far as it is known within a moment.
@@ -224,12 +275,16 @@ impl AdminApi {
         change: v1::ChangeLayoutRequest,
     ) -> Result<v1::ChangeLayoutResponse, Error> {
         self.authorizer.check_admin(context)?;
-        if !change.dry_run {
-            context
-                .principal
-                .log_action("change layout", &format!("{change:?}").chars().take(1000).collect::<String>());
+        // Maintenance is polled until its check passes. Other changes are logged first, since the caller may hang up.
+        let log = || context.principal.log_action("change layout", &audit_subject(&change));
+        if !change.dry_run && change.maintenance.is_none() {
+            log();
         }
-        self.backend.change_layout(change).await
+        let response = self.backend.change_layout(change.clone()).await?;
+        if response.check == Some(v1::CheckResult::default()) {
+            log();
+        }
+        Ok(response)
     }
 
     /// As [`SettingsEditor::list_buckets`]. Any page may list those of an open cluster, as it may their objects.
@@ -276,4 +331,25 @@ impl AdminApi {
             Ok(())
         }
     }
+}
+
+/// The fields of a layout change that are set, as `name=value`. Empty: it only rebalances.
+fn audit_subject(change: &v1::ChangeLayoutRequest) -> String {
+    let lists = [("drain", &change.drain), ("undrain", &change.undrain), ("lost", &change.lost)];
+    let mut parts = Vec::from_iter(
+        lists
+            .iter()
+            .filter(|(_, ids)| !ids.is_empty())
+            .map(|(name, ids)| format!("{name}={}", ids.join(","))),
+    );
+    parts.extend((change.replication > 0).then(|| format!("replication={}", change.replication)));
+    parts.extend(change.paused.map(|paused| format!("paused={paused}")));
+    parts.extend(change.share_zones.then(|| "share_zones=true".to_owned()));
+    parts.extend(
+        change.etcd_seat.iter().map(|seat| format!("etcd_seat_from={} etcd_seat_to={}", seat.from, seat.to)),
+    );
+    if let Some(v1::MaintenanceChange { check: Some(check), duration_ms }) = &change.maintenance {
+        parts.push(format!("maintenance={} duration_ms={duration_ms}", check.stopping.join(",")));
+    }
+    parts.join(" ").chars().take(1000).collect()
 }

@@ -339,7 +339,7 @@ impl Shares {
 
     fn with_token(&self, bucket: &BucketName, share: v1::Share) -> v1::Share {
         let authenticator = self.authorizer.authenticator.as_ref().filter(|_| !share.creator.is_empty());
-        let token = authenticator.map(|authenticator| token_of(&authenticator.data_key, bucket, &share.id));
+        let token = authenticator.map(|authenticator| token_of(&authenticator.data_key(), bucket, &share.id));
         v1::Share { token: token.unwrap_or_default(), ..share }
     }
 }

@@ -87,7 +87,7 @@ impl Batches {
 impl Batch {
     async fn begin(store: &SettingsStore, deadline: Instant) -> Result<Self, Error> {
         let (snapshot, (on_written, outcome)) = (store.read(deadline).await?, Default::default());
-        store.register.check_writable(&store.backend).await?;
+        store.register.check_writable(&store.backend, snapshot.data_key.as_ref()).await?;
         Ok(Self { document: snapshot.document.clone(), base: snapshot, deadline, on_written, outcome })
     }
 
@@ -116,11 +116,7 @@ async fn commit(lock: Arc<Mutex<Option<Batch>>>, store: Arc<SettingsStore>) {
     let mut open = lock.lock().await;
     let Some(Batch { base, document, deadline, on_written, outcome }) = open.take() else { return };
     let written = async {
-        store
-            .backend
-            .put(store.put_of(&document, base.version)?, &WritePolicy::default(), deadline)
-            .await
-            .map(drop)
+        store.backend.put(store.put_of(&document, &base)?, &WritePolicy::default(), deadline).await.map(drop)
     }
     .await;
     if written.as_ref().err().is_none_or(|error| error.code == Code::OutcomeUnknown) {

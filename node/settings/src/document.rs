@@ -132,6 +132,8 @@ pub struct Snapshot {
     pub bytes: usize,
     /// It is stored under another data key than this node's first.
     pub(crate) has_other_key: bool,
+    /// The node's keys when it was read. An access key that names no data key was made by the first of these.
+    pub data_key: Option<DataKey>,
     policies: BTreeMap<String, Arc<BucketPolicy>>,
     unconfigured: BucketPolicy,
     used_claims: BTreeSet<String>,
@@ -189,10 +191,15 @@ impl Snapshot {
             version,
             bytes: 0,
             has_other_key: false,
+            data_key: None,
             document,
             policies,
             unconfigured: BucketPolicy::default(),
         })
+    }
+
+    pub(crate) fn read_with(self, data_key: Option<DataKey>) -> Self {
+        Self { data_key, ..self }
     }
 
     pub(crate) fn stored_as(self, bytes: usize, has_other_key: bool) -> Self {

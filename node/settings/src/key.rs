@@ -10,6 +10,7 @@ use node_backend::request::{invalid, unauthenticated};
 use serde::{Deserialize, Serialize};
 
 use crate::credentials::Credentials;
+use crate::data_key::DataKey;
 use crate::document::{Document, parse_verbs};
 use crate::iam_policy::{IamPolicy, built_in};
 
@@ -90,6 +91,11 @@ impl StoredKey {
             }
             _ => Err(invalid("a key's role must be admin, monitor, backup or data")),
         }
+    }
+
+    /// Whether its only credential was made by a data key that has been rotated out.
+    pub fn is_retired(&self, data_key: &DataKey) -> bool {
+        self.s3.is_none() && self.data_key.as_ref().is_some_and(|id| data_key.with_id(id).is_none())
     }
 
     pub fn parent(&self) -> Option<&str> {

@@ -2,7 +2,7 @@
 //!
 //! The register is named after the key that first wrote it, and never moves, so a rotation needs no agreement between two
 //! registers. Each later key has a row of its own name that points there. A node encrypts with its first key, also once after
-//! its start. So when every node has restarted with the new key first, the old one is not needed any more.
+//! that has changed. So when every node has the new key first, the old one is not needed any more.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -23,32 +23,25 @@ use crate::key::StoredKey;
 /// In a pointer's metadata.
 const POINTS_TO: &str = "register";
 
+#[derive(Default)]
 pub(crate) struct Register {
-    /// After each data key.
-    names: Vec<ObjectName>,
     found: OnceLock<ObjectName>,
 }
 
 impl Register {
-    pub(crate) fn new(data_key: Option<&DataKey>) -> Self {
-        // Anybody could write settings while the cluster was open: a secured one starts with a register of its own.
-        let row = |key: DataKey| format!("-{}", &key.mac("holdfast settings name", b"").to_hex()[..16]);
-        let rows = data_key.map_or(vec![String::new()], |keys| keys.each().map(row).collect());
-        Self {
-            names: rows.iter().map(|row| SystemTable::SETTINGS.name(row).expect("it is plain")).collect(),
-            found: OnceLock::new(),
-        }
-    }
-
     /// After [`Self::version`].
-    pub(crate) fn name(&self) -> &ObjectName {
-        self.found.get().unwrap_or(&self.names[0])
+    pub(crate) fn name(&self, data_key: Option<&DataKey>) -> ObjectName {
+        self.found.get().cloned().unwrap_or_else(|| names(data_key).swap_remove(0))
     }
 
     /// Errors if there is no register yet, and nodes with other first keys might each create one.
-    pub(crate) async fn check_writable(&self, backend: &Arc<dyn Backend>) -> Result<(), Error> {
+    pub(crate) async fn check_writable(
+        &self,
+        backend: &Arc<dyn Backend>,
+        data_key: Option<&DataKey>,
+    ) -> Result<(), Error> {
         let is_clear = self.found.get().is_some()
-            || self.names.len() == 1
+            || names(data_key).len() == 1
             || backend
                 .status(false)
                 .await
@@ -68,9 +61,10 @@ impl Register {
     pub(crate) async fn version(
         &self,
         backend: &Arc<dyn Backend>,
+        data_key: Option<&DataKey>,
         deadline: Instant,
     ) -> Result<Option<Version>, Error> {
-        for name in self.found.get().map_or(&self.names[..], std::slice::from_ref) {
+        for name in &self.found.get().map_or_else(|| names(data_key), |found| vec![found.clone()]) {
             let record = match backend.head(name.clone(), deadline).await {
                 Err(error) if error.code == Code::NotFound => continue,
                 record => record?,
@@ -83,21 +77,35 @@ impl Register {
             if self.found.get_or_init(|| target.unwrap_or_else(|| name.clone())) == name {
                 return Ok(Some(record.version));
             }
-            return Box::pin(self.version(backend, deadline)).await;
+            return Box::pin(self.version(backend, data_key, deadline)).await;
         }
         Ok(None)
     }
 
     /// Lets a node that has only the first key find the register.
-    pub(crate) async fn point(&self, backend: &Arc<dyn Backend>, deadline: Instant) -> Result<(), Error> {
-        let Some(found) = self.found.get().filter(|found| **found != self.names[0]) else { return Ok(()) };
+    pub(crate) async fn point(
+        &self,
+        backend: &Arc<dyn Backend>,
+        data_key: Option<&DataKey>,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let first = names(data_key).swap_remove(0);
+        let Some(found) = self.found.get().filter(|found| **found != first) else { return Ok(()) };
         let head =
             Head { metadata: [(POINTS_TO.to_owned(), found.key.to_string())].into(), ..Head::default() };
-        match backend.put_row(self.names[0].clone(), Condition::IfAbsent, head, Vec::new(), deadline).await {
+        match backend.put_row(first, Condition::IfAbsent, head, Vec::new(), deadline).await {
             Err(Error { code: Code::ConditionFailed(_), .. }) => Ok(()),
             written => written.map(drop),
         }
     }
+}
+
+/// One name for each data key.
+fn names(data_key: Option<&DataKey>) -> Vec<ObjectName> {
+    // Anybody could write settings while the cluster was open: a secured one starts with a register of its own.
+    let row = |key: DataKey| format!("-{}", &key.mac("holdfast settings name", b"").to_hex()[..16]);
+    let rows = data_key.map_or(vec![String::new()], |keys| keys.each().map(row).collect());
+    rows.iter().map(|row| SystemTable::SETTINGS.name(row).expect("it is plain")).collect()
 }
 
 /// The document as this node would store it, and whether it is stored under another key than its first.

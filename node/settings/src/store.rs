@@ -16,6 +16,7 @@ use node_backend::backend::Backend;
 use node_backend::request::{Put, check_head, new_object, object_of};
 use node_env::tasks;
 use node_env::trail::{Stage, timed};
+use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -43,7 +44,7 @@ const UNCONFIRMED: Error = Error::new(
 /// Reads, caches and changes the settings.
 pub struct SettingsStore {
     pub(crate) backend: Arc<dyn Backend>,
-    data_key: Option<DataKey>,
+    data_key: RwLock<Option<DataKey>>,
     is_enforced: bool,
 
     pub(crate) register: Register,
@@ -75,9 +76,9 @@ impl SettingsStore {
         let snapshot =
             Arc::new(Snapshot::new(None, Document::default(), None).expect("there is nothing to parse"));
         Self {
-            register: Register::new(data_key.as_ref()),
+            register: Register::default(),
             backend,
-            data_key,
+            data_key: data_key.into(),
             is_enforced,
             cached: watch::Sender::new(Cached {
                 snapshot,
@@ -89,6 +90,16 @@ impl SettingsStore {
             version: watch::Sender::default(),
             batches: Batches::default(),
         }
+    }
+
+    /// The node's present data keys.
+    pub fn data_key(&self) -> Option<DataKey> {
+        self.data_key.read().clone()
+    }
+
+    /// Takes the keys of a rotation's next phase.
+    pub fn replace_data_key(&self, data_key: DataKey) {
+        *self.data_key.write() = Some(data_key);
     }
 
     /// The cached settings, however old.
@@ -123,7 +134,7 @@ impl SettingsStore {
         }
         self.refresh_soon();
         let is_unused =
-            self.data_key.is_none() && cached.read_at.is_some() && cached.snapshot.version.is_none();
+            self.data_key.read().is_none() && cached.read_at.is_some() && cached.snapshot.version.is_none();
         // During an outage requests do not wait for one attempt after the other.
         let is_in_outage = is_within(cached.failed_at, READ_TIMEOUT)
             && (is_within(cached.read_at, STALE_MAX) || !self.is_enforced);
@@ -246,27 +257,29 @@ impl SettingsStore {
     /// A linearizable read.
     pub async fn read(&self, deadline: Instant) -> Result<Arc<Snapshot>, Error> {
         let (backend, known) = (&self.backend, self.last_known());
-        let version = self.register.version(backend, deadline).await?;
-        if version == known.version {
+        let data_key = self.data_key();
+        let version = self.register.version(backend, data_key.as_ref(), deadline).await?;
+        if version == known.version && data_key == known.data_key {
             return Ok(known);
         }
         if version.is_none() {
-            return Snapshot::new(None, Document::default(), None).map(Arc::new);
+            return Snapshot::new(None, Document::default(), None)
+                .map(|empty| Arc::new(empty.read_with(data_key)));
         }
-        let record = backend.get(self.register.name().clone(), deadline).await?;
+        let record = backend.get(self.register.name(data_key.as_ref()), deadline).await?;
         let stored = object_of(&record)?.body().inline_or_empty();
-        let (document, has_other_key) = decode(&stored, self.data_key.as_ref()).ok_or(Error::new(
+        let (document, has_other_key) = decode(&stored, data_key.as_ref()).ok_or(Error::new(
             Code::Integrity,
             "the stored access settings need a data key that this node lacks, are corrupt, or from a newer version",
         ))?;
         Snapshot::new(Some(record.version), document, Some(&known))
-            .map(|snapshot| Arc::new(snapshot.stored_as(stored.len(), has_other_key)))
+            .map(|snapshot| Arc::new(snapshot.stored_as(stored.len(), has_other_key).read_with(data_key)))
     }
 
     /// Makes the stored settings readable with the first data key alone.
     pub async fn adopt_first_key(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
         let snapshot = self.read(deadline).await?;
-        self.register.point(&self.backend, deadline).await?;
+        self.register.point(&self.backend, snapshot.data_key.as_ref(), deadline).await?;
         if snapshot.has_other_key {
             let log = || tracing::info!("the access settings are now encrypted with the first data key");
             self.update(&self.backend.fresh_upload_id().to_bytes(), deadline, &|_| Ok(()), log).await?;
@@ -296,10 +309,17 @@ impl SettingsStore {
         }
     }
 
-    pub(crate) fn put_of(&self, document: &Document, version: Option<Version>) -> Result<Put, Error> {
+    pub(crate) fn put_of(&self, document: &Document, base: &Snapshot) -> Result<Put, Error> {
+        if base.data_key != self.data_key() {
+            return Err(Error::new(
+                Code::ConditionFailed(base.version),
+                "the data keys were replaced meanwhile",
+            ));
+        }
+        let name = self.register.name(base.data_key.as_ref());
         self.check_level(document)?;
         let mut body = serde_json::to_vec(document).expect("it is text and numbers");
-        if let Some(key) = &self.data_key {
+        if let Some(key) = &base.data_key {
             body = key.seal(body, &**self.backend.ambient());
         }
         if body.len() > BODY_BYTES_MAX {
@@ -309,15 +329,15 @@ impl SettingsStore {
             ));
         }
         let object = new_object(
-            check_head(self.register.name(), String::new(), BTreeMap::new(), BTreeMap::new())?,
+            check_head(&name, String::new(), BTreeMap::new(), BTreeMap::new())?,
             body.into(),
             None,
         )?;
         Ok(Put {
-            name: self.register.name().clone(),
+            name,
             op: None,
             retry: false,
-            condition: version.map_or(Condition::IfAbsent, Condition::IfVersion),
+            condition: base.version.map_or(Condition::IfAbsent, Condition::IfVersion),
             object,
         })
     }

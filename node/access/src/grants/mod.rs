@@ -121,7 +121,7 @@ impl<'a> Grants<'a> {
             .authorizer
             .authenticator
             .as_ref()
-            .is_some_and(|it| it.data_key.has_made(&request.invitation, |key| self.invitation(key, id)))
+            .is_some_and(|it| it.data_key().has_made(&request.invitation, |key| self.invitation(key, id)))
         {
             return Err(invalid("not an invitation to this bucket: check that it was copied completely"));
         }
@@ -378,7 +378,7 @@ impl<'a> Grants<'a> {
             .authorizer
             .authenticator
             .as_ref()
-            .map(|it| self.invitation(&it.data_key, &stored.shown.id))
+            .map(|it| self.invitation(&it.data_key(), &stored.shown.id))
             .filter(|_| stored.shown.to.is_none() && self.is_creator(&stored));
         v1::Grant { invitation: invitation.unwrap_or_default(), ..stored.shown }
     }

@@ -152,7 +152,7 @@ impl VersionApi<'_> {
             .authenticator
             .as_ref()
             .filter(|_| is_own_only)
-            .map(|it| it.data_key.derived("holdfast page token"));
+            .map(|it| it.data_key().derived("holdfast page token"));
         let (delimiter, page_token) = match &seal {
             Some(seal) if !page_token.is_empty() => (
                 "",
