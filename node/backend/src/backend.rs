@@ -40,6 +40,8 @@ macro_rules! backend {
             async fn copy_chunk(&self, from: (&LargeBody, u64), to: (&ObjectName, UploadId, u64)) -> Option<Hash>;
             /// Seals an upload made of these parts, without copying them. `None`: the caller must copy.
             async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash>;
+            /// An operator's check of the cluster. `None`: this backend cannot check.
+            async fn check(&self, check: &v1::Check) -> Result<Option<v1::CheckResult>, Error>;
             /// This node's clock and randomness.
             fn ambient(&self) -> &Arc<dyn Ambient>;
             $(async fn $call(&self, $($argument: $type),*) -> $answer;)*
@@ -62,6 +64,10 @@ macro_rules! backend {
             }
             async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash> {
                 self.0.engine()?.join(name, upload, parts).await
+            }
+            async fn check(&self, check: &v1::Check) -> Result<Option<v1::CheckResult>, Error> {
+                let Some(engine) = self.0.engine() else { return Ok(None) };
+                engine.check(check).await
             }
             fn ambient(&self) -> &Arc<dyn Ambient> {
                 &self.1

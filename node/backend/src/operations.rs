@@ -110,6 +110,10 @@ pub trait Extensions: Send + Sync {
 #[doc(hidden)]
 #[async_trait::async_trait]
 pub trait EngineCalls: Send + Sync {
+    /// `None`: this backend cannot check.
+    async fn check(&self, _check: &v1::Check) -> Result<Option<v1::CheckResult>, Error> {
+        Ok(None)
+    }
     async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash>;
     async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error>;
 }

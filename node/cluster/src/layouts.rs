@@ -7,13 +7,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::placement::Layout;
+use holdfast_core::placement::{Layout, Window};
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
 use holdfast_core::versions::{Clock, Keep};
@@ -30,7 +30,7 @@ use crate::kept_view::KeptView;
 use crate::own_clock::{CLOCK_REMEDY, OwnClock};
 use crate::peer::Identity;
 use crate::peers::Peers;
-use crate::registry::{NodeEntry, Registry, RegistryView, check_successor, layout_of, text_of};
+use crate::registry::{NodeEntry, Registry, RegistryView, Upkeep, check_successor, layout_of, text_of};
 use crate::view::ClusterView;
 
 /// Layouts are exchanged with one peer this often at most: they are long.
@@ -63,6 +63,8 @@ pub struct Cluster {
     pub own_clock: OwnClock,
     /// Its background workers.
     pub roster: Roster,
+    /// The source of [`Self::details`], which the layers above set once they run.
+    pub describe: OnceLock<Box<dyn Fn() -> v1::NodeDetails + Send + Sync>>,
     env: Env,
     /// `None` until there is a layout.
     view: RwLock<Option<Arc<ClusterView>>>,
@@ -93,6 +95,7 @@ impl Cluster {
             started: Instant::now(),
             own_clock: OwnClock::open(env.clone()),
             roster: Roster::default(),
+            describe: OnceLock::new(),
             env,
             view: RwLock::default(),
             kept: KeptView::default(),
@@ -157,6 +160,26 @@ impl Cluster {
     /// The cluster as known now.
     pub fn view(&self) -> Option<Arc<ClusterView>> {
         self.view.read().clone()
+    }
+
+    /// This node's machine, secrets and certificates.
+    pub fn details(&self) -> v1::NodeDetails {
+        self.describe.get().map(|describe| describe()).unwrap_or_default()
+    }
+
+    /// This node's wall clock.
+    pub fn unix_ms(&self) -> u64 {
+        self.env.ambient.unix_ms()
+    }
+
+    /// The maintenance windows that have not ended.
+    pub fn open_windows(&self, upkeep: &Upkeep) -> BTreeMap<NodeId, Window> {
+        let Some(view) = self.view() else { return BTreeMap::new() };
+        let mut windows = upkeep.windows.clone();
+        windows.retain(|node, window| {
+            view.layout.nodes.contains_key(node) && window.is_open(self.unix_ms(), view.last_start_at(*node))
+        });
+        windows
     }
 
     /// The time by the clocks of a partition's replicas.
@@ -316,6 +339,18 @@ impl Cluster {
         });
     }
 
+    /// A new node never saw the registration of a member that was gone by then. Without that address it could neither name the
+    /// member's machine, nor tell that it has been replaced. Each call asks another of the `peers`.
+    pub fn ask_for_addresses(self: &Arc<Self>, peers: &BTreeSet<NodeId>) {
+        if self.view().is_none_or(|view| without_address(&view).next().is_none()) {
+            return;
+        }
+        let others = peers.iter().filter(|peer| **peer != self.me);
+        if let Some(peer) = others.min_by_key(|peer| self.exchanged.lock().get(peer).copied()) {
+            self.exchange_layouts(*peer);
+        }
+    }
+
     /// The layouts that the nodes of two of them know, as far as they answer. They are told none, so that none spreads
     /// meanwhile.
     pub async fn known_layouts(&self, one: &Layout, known: &Arc<Layout>) -> BTreeMap<NodeId, Arc<Layout>> {
@@ -360,7 +395,7 @@ impl Cluster {
         let before = self.view();
         if let Some(before) = &before {
             if layout.version < before.layout.version || layout == before.layout {
-                return Ok(());
+                return self.take_addresses(before, &theirs).await;
             }
             if is_forked(&layout, &before.layout) {
                 // The registry is given one that follows both.
@@ -386,6 +421,26 @@ impl Cluster {
         view.registered = registered;
         view.registry_connected = before.is_some_and(|before| before.registry_connected);
         self.put_in_force(view).await;
+        Ok(())
+    }
+
+    async fn take_addresses(
+        self: &Arc<Self>,
+        before: &ClusterView,
+        theirs: &v1::KnownLayout,
+    ) -> Result<(), Invalid> {
+        let mut nodes = before.nodes.clone();
+        for id in without_address(before) {
+            if let Some(entry) = theirs.nodes.get(&id.to_string()) {
+                nodes.insert(id, NodeEntry::decode(entry)?);
+            }
+        }
+        if nodes.len() > before.nodes.len() {
+            let mut view = before.with_nodes(nodes);
+            view.registered.clone_from(&before.registered);
+            view.registry_connected = before.registry_connected;
+            self.put_in_force(view).await;
+        }
         Ok(())
     }
 
@@ -455,4 +510,8 @@ pub fn no_layout() -> Error {
         Code::Unavailable,
         "the cluster has no layout yet: it is created when enough nodes have registered (--bootstrap-nodes)",
     )
+}
+
+fn without_address(view: &ClusterView) -> impl Iterator<Item = NodeId> {
+    view.layout.nodes.keys().copied().filter(|id| !view.nodes.contains_key(id))
 }

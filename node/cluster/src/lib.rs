@@ -18,4 +18,4 @@ pub use pacer::CopyPacer;
 pub use peers::Peers;
 pub use reports::{PeerReports, in_ms};
 pub use restore::{check_restored, is_foreign, stored_layout};
-pub use view::ClusterView;
+pub use view::{ClusterView, host_of};

@@ -74,7 +74,12 @@ impl Peers {
 
     /// A peer's layout, free space and progress. `None`: it does not answer.
     pub async fn census_of(&self, peer: NodeId) -> Option<v1::CensusReply> {
-        match timeout(CENSUS_TIMEOUT, self.links.get(peer)?.ask(Ask::Census(v1::Census::default()))).await {
+        self.ask_census(peer, v1::Census::default()).await
+    }
+
+    /// As [`Self::census_of`], with further questions.
+    pub async fn ask_census(&self, peer: NodeId, asked: v1::Census) -> Option<v1::CensusReply> {
+        match timeout(CENSUS_TIMEOUT, self.links.get(peer)?.ask(Ask::Census(asked))).await {
             Ok(Ok(Reply::Census(reply))) => Some(reply),
             _ => None,
         }

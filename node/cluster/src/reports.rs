@@ -23,8 +23,10 @@ const SHOWN_FOR: Duration = Duration::from_secs(5);
 /// A cache of the other nodes' reports.
 pub struct PeerReports {
     cluster: Arc<Cluster>,
-    latest: Mutex<BTreeMap<NodeId, (Instant, v1::NodeReport)>>,
+    latest: Mutex<BTreeMap<NodeId, Received>>,
 }
+
+type Received = (Instant, v1::NodeReport, Option<Box<v1::NodeDetails>>);
 
 impl PeerReports {
     /// Empty.
@@ -35,17 +37,24 @@ impl PeerReports {
     /// As the node would tell it now, but for what has happened since.
     pub fn of(&self, node: NodeId) -> Option<v1::NodeReport> {
         let latest = self.latest.lock();
-        let (at, report) = latest.get(&node).filter(|(at, _)| at.elapsed() <= SHOWN_FOR)?;
+        let (at, report, _) = latest.get(&node).filter(|(at, ..)| at.elapsed() <= SHOWN_FOR)?;
         let aged = |ms_ago: Option<u64>| ms_ago.map(|ms| ms.saturating_add(in_ms(at.elapsed())));
         let (census_ms_ago, scrubbed_ms_ago) = (aged(report.census_ms_ago), aged(report.scrubbed_ms_ago));
         Some(v1::NodeReport { census_ms_ago, scrubbed_ms_ago, ..*report })
+    }
+
+    /// The details that came with a node's latest report.
+    pub fn details_of(&self, node: NodeId) -> Option<v1::NodeDetails> {
+        let latest = self.latest.lock();
+        let (_, _, details) = latest.get(&node).filter(|(at, ..)| at.elapsed() <= SHOWN_FOR)?;
+        details.as_deref().cloned()
     }
 
     /// What each node had counted of its clients' operations.
     pub(crate) fn strains(&self) -> BTreeMap<NodeId, Strain> {
         let strain =
             |report: &v1::NodeReport| Strain { operations: report.operations, slow: report.slow_operations };
-        self.latest.lock().iter().map(|(node, (_, report))| (*node, strain(report))).collect()
+        self.latest.lock().iter().map(|(node, (_, report, _))| (*node, strain(report))).collect()
     }
 
     /// Asks for the reports that are older than this, of the nodes that can be expected to answer.
@@ -54,12 +63,15 @@ impl PeerReports {
         let due: Vec<NodeId> = {
             let reports = &mut self.latest.lock();
             reports.retain(|node, _| nodes.contains(node));
-            let is_fresh = |node: &NodeId| reports.get(node).is_some_and(|(at, _)| at.elapsed() < older_than);
+            let is_fresh =
+                |node: &NodeId| reports.get(node).is_some_and(|(at, ..)| at.elapsed() < older_than);
             nodes.into_iter().filter(|node| *node != self.cluster.me && !is_fresh(node)).collect()
         };
         let answers = due.into_iter().map(async |node| {
-            if let Some(report) = self.ask_peer_report(node, asked).await.and_then(|reply| reply.report) {
-                self.latest.lock().insert(node, (Instant::now(), report));
+            if let Some(v1::ReportReply { report: Some(report), details, .. }) =
+                self.ask_peer_report(node, asked).await
+            {
+                self.latest.lock().insert(node, (Instant::now(), report, details));
             }
         });
         join_all(answers).await;

@@ -8,7 +8,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::listing::QuorumMap;
 use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::placement::Layout;
+use holdfast_core::placement::{Layout, Leaving};
 use holdfast_core::register::Quorum;
 use holdfast_core::term::ConfigVersion;
 
@@ -113,7 +113,36 @@ impl ClusterView {
     /// The highest feature level that all members and all other known nodes support.
     pub(crate) fn common_level(&self) -> FeatureLevel {
         let supported = |id| self.nodes.get(id).map_or(FeatureLevel::FIRST, |entry| entry.features);
-        FeatureLevel::common(self.layout.nodes.keys().chain(self.nodes.keys()).map(supported))
+        FeatureLevel::common(
+            self.layout
+                .nodes
+                .keys()
+                .chain(self.nodes.keys())
+                .filter(|id| !self.is_given_up(**id))
+                .map(supported),
+        )
+    }
+
+    /// Whether a node is absent and holds nothing any more. It stays a member only so that operators see it.
+    pub fn is_given_up(&self, node: NodeId) -> bool {
+        self.layout.nodes.get(&node).is_some_and(|member| member.leaving == Some(Leaving::Away))
+            && !self.registered.contains(&node)
+            && !self.layout.partitions.iter().any(|place| place.counts_on(node))
+    }
+
+    /// The host of a node's peer address, which names its machine.
+    pub fn host_of(&self, node: NodeId) -> Option<&str> {
+        Some(host_of(&self.nodes.get(&node)?.peer_address))
+    }
+
+    /// When the latest known process at a node's address started. After a new disk, that is another node's.
+    pub fn last_start_at(&self, node: NodeId) -> Option<u64> {
+        let address = &self.nodes.get(&node)?.peer_address;
+        self.nodes
+            .values()
+            .filter(|entry| entry.peer_address == *address)
+            .map(|entry| entry.started_unix_ms)
+            .max()
     }
 
     /// Nodes that a view should show: members and registered ones.
@@ -130,4 +159,11 @@ impl ClusterView {
     pub fn held_by(&self, node: NodeId) -> PartitionSet {
         self.derived.held.get(&node).cloned().unwrap_or_default()
     }
+}
+
+/// The host of a URL or of `host:port`. An IPv6 address keeps its brackets.
+pub fn host_of(address: &str) -> &str {
+    let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
+    let authority = rest.split('/').next().unwrap_or(rest);
+    authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(authority, |(host, _)| host)
 }

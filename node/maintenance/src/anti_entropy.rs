@@ -62,19 +62,23 @@ struct Census {
     cut_off: BTreeSet<NodeId>,
     /// When this node compared its digests last.
     ended: Option<Instant>,
-    /// The partitions of which looks that began after that time have found it to hold everything. Unlike `complete`,
-    /// this has no verdict that was merely kept.
-    confirmed: Option<(Instant, PartitionSet)>,
+    /// When the last look began that found each partition to lack nothing. Unlike `complete`, this has no verdict that was
+    /// merely kept.
+    confirmed: Vec<Option<Instant>>,
 }
 
 impl Census {
     /// A look that `began` then has found nothing to be lacking of these.
     fn confirm(&mut self, began: Instant, partitions: &PartitionSet) {
-        if let Some((since, confirmed)) = &mut self.confirmed
-            && began >= *since
-        {
-            *confirmed = &*confirmed | partitions;
-        }
+        self.confirmed.resize(Partition::COUNT.into(), None);
+        partitions.iter().for_each(|partition| self.confirmed[partition.index()] = Some(began));
+    }
+
+    fn confirmed_within(&self, age: Duration) -> PartitionSet {
+        let now = Instant::now();
+        let recent =
+            Partition::all().zip(&self.confirmed).filter(|(_, at)| at.is_some_and(|at| now - at < age));
+        recent.map(|(partition, _)| partition).collect()
     }
 }
 
@@ -169,11 +173,6 @@ impl AntiEntropy {
 
     pub(crate) fn compare_soon(&self) {
         self.comparing.notify_one();
-    }
-
-    /// See [`Self::is_confirmed`].
-    pub(crate) fn begin_confirming(&self) {
-        self.census.lock().confirmed = Some((Instant::now(), PartitionSet::default()));
     }
 
     /// The nodes that last reported being cut off from most others.
@@ -327,6 +326,7 @@ impl AntiEntropy {
             damaged: !self.blob_repair.damage.is_nothing()
                 || self.store.has_damage()
                 || !self.store.partitions_with_corrupt_bodies().is_empty(),
+            confirm_within_ms: None,
         });
         let link = self.cluster.peers.links.get(node)?;
         // Before it is asked: if it starts again meanwhile, its answer counts as that of the earlier life.
@@ -364,6 +364,7 @@ impl AntiEntropy {
         }
         let caught_up = view.as_ref().map(|view| self.rebalancer.has_caught_up(view)).unwrap_or_default();
         view.iter().for_each(|view| self.cluster.witness().sees_copied(&view.layout, &caught_up));
+        let checked = asked.confirm_within_ms.map(|ms| self.on_check(Duration::from_millis(ms)));
         v1::CensusReply {
             layout_version: view.as_ref().map_or(0, |view| view.layout.version),
             placement_id: view.as_ref().map_or(0, |view| view.placement_id()),
@@ -374,13 +375,33 @@ impl AntiEntropy {
             cut_off: view.is_some_and(|view| {
                 !view.registered.is_empty() && !self.cluster.peers.hears_most(&view.registered)
             }),
+            ..checked.unwrap_or_default()
         }
     }
 
-    /// Whether each partition here was found to lack nothing since [`Self::begin_confirming`].
-    pub(crate) fn is_confirmed(&self) -> bool {
+    /// Whether each partition here was found to lack nothing within this time. If not, a round begins soon.
+    pub(crate) fn confirm(&self, within: Duration) -> bool {
         let Some(held) = self.cluster.view().map(|view| view.held_by(self.cluster.me)) else { return false };
-        self.census.lock().confirmed.as_ref().is_some_and(|(_, confirmed)| (&held - confirmed).is_empty())
+        let is_confirmed = (&held - &self.census.lock().confirmed_within(within)).is_empty();
+        if !is_confirmed {
+            self.compare_soon();
+        }
+        is_confirmed
+    }
+
+    /// The fields of a reply that only an operator's check asks for.
+    fn on_check(&self, within: Duration) -> v1::CensusReply {
+        self.confirm(within);
+        let census = self.census.lock();
+        let confirmed = &self.complete_here(&census) & &census.confirmed_within(within);
+        drop(census);
+        let mut suspected = self.cluster.view().map(|view| view.known_nodes()).unwrap_or_default();
+        suspected.retain(|node| !self.cluster.peers.links.is_healthy(*node));
+        v1::CensusReply {
+            confirmed: Some(Bytes::copy_from_slice(confirmed.as_bytes())),
+            suspected: suspected.iter().map(|node| node.to_bytes().to_vec().into()).collect(),
+            ..v1::CensusReply::default()
+        }
     }
 
     /// The partitions of which each node held everything when it looked last, in the life that it is in now.
@@ -395,13 +416,18 @@ impl AntiEntropy {
     /// Records are compared by their digests, which say nothing of what lies on the disk. Of that only those who read
     /// it can tell.
     fn complete_here(&self, census: &Census) -> PartitionSet {
+        &census.complete - &self.corrupt()
+    }
+
+    /// The partitions with corruption that is known and not repaired yet.
+    pub(crate) fn corrupt(&self) -> PartitionSet {
         if self.store.has_damage() {
-            return PartitionSet::default();
+            return Partition::all().collect();
         }
         let damaged = &self.blob_repair.damage.partitions() | &self.store.partitions_with_corrupt_bodies();
         match self.store.lost() {
-            Some(lost) => &(&census.complete - &damaged) - &lost.partitions,
-            None => &census.complete - &damaged,
+            Some(lost) => &damaged | &lost.partitions,
+            None => damaged,
         }
     }
 }

@@ -21,8 +21,8 @@ use tokio::time::timeout;
 use crate::anti_entropy::AntiEntropy;
 use crate::members::{follow, new_member, refuse_zones};
 use crate::presence::Presence;
+use crate::repair_guard::RepairGuard;
 use crate::reporter::Reporter;
-use crate::risks::lacking_space;
 use crate::survey::Survey;
 
 /// While something moves, how often it is asked whether it has arrived.
@@ -87,11 +87,14 @@ impl Controller {
         let seen = &without_replaced(seen, &there);
         let answering = self.survey.nodes_answering(layout, seen);
         presence.note(layout, seen, &answering);
+        presence.spare_on_return(layout, seen, &answering, patience.out_after);
+        self.cluster.ask_for_addresses(&answering);
         let is_all = there.len() == seen.nodes.len();
         let mut again = Some(if is_all { LOOK_ANYWAY } else { LOOK_EVERY });
         let cut_off = self.anti_entropy.cut_off();
         let able: BTreeSet<NodeId> = there.difference(&cut_off).copied().collect();
         if !presence.is_turn_of(self.cluster.me, layout, seen, &able) {
+            self.report_holds(BTreeMap::new());
             return again;
         }
         let answers = |node: NodeId| answering.contains(&node);
@@ -113,9 +116,19 @@ impl Controller {
             again = again.min(Some(LOOK_EVERY));
         }
         let known = self.cluster.view().map(|view| view.nodes.clone()).unwrap_or_default();
-        let mut nodes = members(layout, (seen, &there), &known, presence, patience, &mut again);
-        self.keep_unless_they_fit(layout, &mut nodes).await;
+        let successors = successors(layout, seen, &there, &known);
+        let mut nodes = members(layout, (seen, &there), &successors, presence, patience, &mut again);
+        let windows = self.cluster.open_windows(&seen.upkeep);
+        for node in
+            layout.given_up_by(&nodes).into_values().flatten().filter(|node| windows.contains_key(node))
+        {
+            nodes.entry(node).and_modify(|member| member.leaving = None);
+        }
         let refusal = refuse_zones(layout, &mut nodes, layout.replication);
+        let full = self.survey.full_nodes(seen);
+        let replaced = successors.into_keys().collect();
+        let guard = RepairGuard { layout, answering: &answering, full: &full, replaced: &replaced };
+        self.report_holds(guard.restrain(&self.reporter, &mut nodes).await);
         if let Some(why) = refusal.as_ref().filter(|_| refusal != presence.refused_zones) {
             tracing::warn!("{why}");
         }
@@ -129,7 +142,6 @@ impl Controller {
             sometimes!("partitions have arrived where they moved to");
             next = layout.arrived(|partition| arrived.contains(partition));
         }
-        let full = self.survey.full_nodes(seen);
         // What has been copied would be thrown away, and what is queued forgotten: a moment later it might be planned
         // to go elsewhere.
         let is_too_early = next.movable(answers) != next.movable(|node| !silent.contains(&node));
@@ -163,25 +175,16 @@ impl Controller {
         Some(LOOK_EVERY)
     }
 
-    /// Gives up no node whose replicas would fill the other disks of its zone. The status says so.
-    async fn keep_unless_they_fit(&self, layout: &Layout, nodes: &mut BTreeMap<NodeId, Member>) {
-        let is_given_up = |id: &NodeId, member: &Member| {
-            member.leaving == Some(Leaving::Away)
-                && layout.nodes.get(id).is_some_and(|old| old.leaving.is_none())
-        };
-        if !nodes.iter().any(|(id, member)| is_given_up(id, member)) {
-            return;
+    fn report_holds(&self, holds: BTreeMap<String, String>) {
+        let mut known = self.reporter.repair_holds.lock();
+        for (zone, reason) in holds.iter().filter(|(zone, _)| !known.contains_key(*zone)) {
+            tracing::warn!(
+                zone,
+                reason,
+                "repair waits for the absent nodes of a zone: their partitions stay degraded"
+            );
         }
-        self.reporter.reports.refresh_reports(LOOK_EVERY, Default::default()).await;
-        let mut staying = nodes.clone();
-        staying.retain(|_, member| member.leaving.is_none());
-        for (zone, _) in lacking_space(layout, &staying, |node| self.reporter.of(node)) {
-            for (_, member) in
-                nodes.iter_mut().filter(|(id, member)| member.zone == zone && is_given_up(id, member))
-            {
-                member.leaving = None;
-            }
-        }
+        *known = holds;
     }
 
     /// Answers the version that is there now, if that is of this one.
@@ -221,25 +224,32 @@ impl Controller {
     }
 }
 
-/// Who the members should be. `seen`: what the registry says, and who of these nodes answer. `known`: how those that
-/// are not registered were last. `due`: when that will be others, if it is sooner.
-fn members(
+/// For each member that is gone, the node that answers at its address: its folder was emptied, or its disk replaced, and it
+/// will not be back. `known` has the last registration of each.
+fn successors(
     layout: &Layout,
-    (seen, there): (&RegistryView, &BTreeSet<NodeId>),
+    seen: &RegistryView,
+    there: &BTreeSet<NodeId>,
     known: &BTreeMap<NodeId, NodeEntry>,
-    presence: &Presence,
-    patience: Patience,
-    due: &mut Option<Duration>,
-) -> BTreeMap<NodeId, Member> {
-    let gone = || layout.nodes.keys().filter(|id| !seen.nodes.contains_key(id));
-    // The node that is there at the address of one that is gone: its folder was emptied, or its disk replaced, and it
-    // will not be back.
+) -> BTreeMap<NodeId, NodeId> {
     let successor_of = |gone: &NodeId| {
         let gone = known.get(gone)?;
         there.iter().copied().find(|id| seen.nodes[id].peer_address == gone.peer_address)
     };
-    let successors: BTreeMap<NodeId, NodeId> =
-        gone().filter_map(|id| Some((*id, successor_of(id)?))).collect();
+    let gone = layout.nodes.keys().filter(|id| !seen.nodes.contains_key(id));
+    gone.filter_map(|id| Some((*id, successor_of(id)?))).collect()
+}
+
+/// Who the members should be. `seen`: what the registry says, and who of these nodes answer.
+/// `due`: when that will be others, if it is sooner.
+fn members(
+    layout: &Layout,
+    (seen, there): (&RegistryView, &BTreeSet<NodeId>),
+    successors: &BTreeMap<NodeId, NodeId>,
+    presence: &Presence,
+    patience: Patience,
+    due: &mut Option<Duration>,
+) -> BTreeMap<NodeId, Member> {
     let mut members = BTreeMap::new();
     for (id, member) in &layout.nodes {
         let mut member = member.clone();
@@ -247,9 +257,12 @@ fn members(
             follow(&mut member, entry);
         } else if member.leaving.is_some()
             && !layout.partitions.iter().any(|place| place.counts_on(*id))
-            && (successors.contains_key(id) || presence.is_so_for(*id, false, patience.out_after, due))
+            && (successors.contains_key(id)
+                || member.leaving == Some(Leaving::Drained)
+                    && presence.is_so_for(*id, false, patience.out_after, due))
         {
-            // Not before: one that was drained and starts again must not be given anything.
+            // Not before: one that was drained and starts again must not be given anything. A dead one stays until an
+            // operator has replaced or drained it.
             continue;
         }
         // With who holds nothing yet nothing is missing: what moves there need not wait for it for so long.
@@ -342,9 +355,14 @@ mod tests {
         fn look<const N: usize>(&mut self, there: [u128; N]) -> (BTreeSet<NodeId>, usize) {
             let there = ids(there);
             self.presence.note(&self.layout, &self.seen, &there);
-            let (known, mut due) = (self.seen.nodes.clone(), None);
-            let members =
-                members(&self.layout, (&self.seen, &there), &known, &self.presence, PATIENCE, &mut due);
+            let members = members(
+                &self.layout,
+                (&self.seen, &there),
+                &BTreeMap::new(),
+                &self.presence,
+                PATIENCE,
+                &mut None,
+            );
             let away = members.iter().filter(|(_, member)| member.leaving == Some(Leaving::Away));
             let away = away.map(|(id, _)| *id).collect();
             let count = members.len();

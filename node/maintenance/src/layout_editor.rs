@@ -9,19 +9,27 @@ use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::placement::{Crowding, Layout, Leaving, Loss, Member, PlanError, next_layout_sparing};
 use holdfast_proto::v1;
 use node_cluster::registry::{LayoutWrite, RegistryError, RegistryView};
-use node_cluster::{Cluster, no_layout};
+use node_cluster::{Cluster, ClusterView, no_layout};
 use node_replication::in_ms;
 
+use crate::announcer::Announcer;
 use crate::controller::LOOK_EVERY;
 use crate::members::{follow, new_member, refuse_zones};
 use crate::reporter::{Holdings, Reporter};
 use crate::survey::Survey;
+
+pub(crate) const NOT_ACCEPTED: Error = Error::new(
+    Code::Unavailable,
+    "too few nodes respond, or one has a newer layout than the registry: this change was not made. Retry shortly, \
+     start more nodes, or check that this node has the cluster's current secrets",
+);
 
 /// Plans and applies operators' layout changes.
 pub struct LayoutEditor {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) survey: Arc<Survey>,
     pub(crate) reporter: Arc<Reporter>,
+    pub(crate) announcer: Announcer,
     pub(crate) wave: u16,
 }
 
@@ -31,6 +39,9 @@ impl LayoutEditor {
         &self,
         change: &v1::ChangeLayoutRequest,
     ) -> Result<v1::ChangeLayoutResponse, Error> {
+        if change.maintenance.is_some() || change.etcd_seat.is_some() {
+            return Box::pin(self.announcer.announce(change)).await;
+        }
         let held = self.cluster.registry.layout().await.map_err(away)?;
         let (layout, revision) = held.ok_or_else(no_layout)?;
         if change.layout_version != 0 && change.layout_version != layout.version {
@@ -56,16 +67,12 @@ impl LayoutEditor {
             next.version = layout.version + 1;
         }
         if !change.dry_run && next != *layout {
-            let Some(left) =
-                self.survey.undisputed(&layout, next, &lost).await.filter(|left| *left != *layout)
-            else {
-                return Err(Error::new(
-                    Code::Unavailable,
-                    "too few nodes respond, or one has a newer layout than the registry: this change \
-                     was not made. Retry shortly, or start more nodes",
-                ));
-            };
-            next = left;
+            next = self
+                .survey
+                .undisputed(&layout, next, &lost)
+                .await
+                .filter(|left| *left != *layout)
+                .ok_or(NOT_ACCEPTED)?;
             match self.cluster.registry.replace_layout(revision, &next).await.map_err(away)? {
                 LayoutWrite::Done(_) => {
                     tracing::info!(version = next.version, "an operator has changed the layout");
@@ -183,6 +190,10 @@ impl LayoutEditor {
             caught_up.get(&node).is_some_and(|partitions| partitions.contains(partition))
         };
         let (mut next, loss) = known.without(lost, &heirs, has_all);
+        // Unlike a node that is merely away, a drained one leaves the status in the end.
+        for node in lost {
+            next.nodes.entry(*node).and_modify(|member| member.leaving = Some(Leaving::Drained));
+        }
         next.version += u64::from(next != *layout);
         Ok((next, loss))
     }
@@ -211,6 +222,15 @@ fn crowded(replication: u8, before: Crowding, after: Crowding) -> String {
         if zones == 1 { "" } else { "s" },
         after.most_in_a_zone
     )
+}
+
+/// Parses node ids. Errors unless the cluster has each.
+pub(crate) fn known_ids(view: &ClusterView, ids: &[String]) -> Result<BTreeSet<NodeId>, Invalid> {
+    let nodes = ids.iter().map(|id| id.parse()).collect::<Result<BTreeSet<NodeId>, _>>()?;
+    match nodes.difference(&view.known_nodes()).next() {
+        Some(unknown) => Err(no_such_node(*unknown)),
+        None => Ok(nodes),
+    }
 }
 
 fn no_such_node(id: NodeId) -> Invalid {
@@ -257,6 +277,7 @@ fn told(
         nodes: nodes.collect(),
         outdated: loss.outdated,
         gone: loss.gone,
+        check: None,
         records,
         bytes,
         copies_unmeasured,

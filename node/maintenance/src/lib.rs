@@ -3,9 +3,11 @@
 //!
 //! [`Maintenance::start`] builds each type from those before it, so none can call back into a later one.
 
+mod announcer;
 mod anti_entropy;
 mod body_repair;
 mod bootstrap;
+mod checker;
 mod controller;
 mod copy_sweeper;
 mod fencer;
@@ -20,6 +22,7 @@ mod range_diff;
 mod rebalancer;
 mod record_copier;
 mod refiller;
+mod repair_guard;
 mod reporter;
 mod risks;
 mod scrub;
@@ -36,6 +39,7 @@ use node_env::{Env, Workers};
 use node_replication::Replication;
 use node_storage::store::Store;
 
+use crate::announcer::Announcer;
 use crate::anti_entropy::AntiEntropy;
 use crate::bootstrap::Bootstrap;
 use crate::controller::Controller;
@@ -52,6 +56,7 @@ use crate::scrub::Scrubber;
 use crate::scrub::on_demand::OnDemandScrub;
 use crate::survey::Survey;
 
+pub use checker::Checker;
 pub use controller::Patience;
 pub use layout_editor::LayoutEditor;
 pub use status::Status;
@@ -80,6 +85,8 @@ pub struct Maintenance {
     pub status: Status,
     /// Operators' layout changes.
     pub editor: LayoutEditor,
+    /// Operators' checks.
+    pub checker: Arc<Checker>,
     _workers: Workers,
 }
 
@@ -190,6 +197,7 @@ impl Maintenance {
             anti_entropy: anti_entropy.clone(),
             scrubber,
             on_demand,
+            repair_holds: Default::default(),
         });
         let controller = Controller {
             cluster: cluster(),
@@ -198,7 +206,14 @@ impl Maintenance {
             reporter: reporter.clone(),
         };
         workers.start("controller", controller.run(options.patience));
+        let checker = Arc::new(Checker { cluster: cluster(), survey: survey.clone() });
         let editor = LayoutEditor {
+            announcer: Announcer {
+                cluster: cluster(),
+                survey: survey.clone(),
+                checker: checker.clone(),
+                reporter: reporter.clone(),
+            },
             cluster: cluster(),
             survey,
             reporter: reporter.clone(),
@@ -213,7 +228,7 @@ impl Maintenance {
             anti_entropy,
             rebalancer,
         };
-        Self { status, editor, _workers: workers }
+        Self { status, editor, checker, _workers: workers }
     }
 
     /// Answers a peer's anti-entropy round.

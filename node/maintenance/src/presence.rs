@@ -16,6 +16,8 @@ pub(crate) const STANDS_STILL: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(crate) struct Presence {
     pub(crate) since: BTreeMap<NodeId, (bool, Instant)>,
+    /// The nodes that answered at the last look, and the registered ones with the times of their starts.
+    signs_of_life: BTreeSet<(NodeId, Option<u64>)>,
     /// Most registered nodes answer. To whom only a few do is cut off itself, and cannot tell who is gone.
     can_tell: bool,
     /// The layout that was there last, and when it came. One that this node has written came long ago.
@@ -47,6 +49,28 @@ impl Presence {
                 *since = now;
             }
         }
+    }
+
+    /// Disks return one by one, and register before they answer. The first sign of life can end a maintenance or a hold, so the
+    /// overdue members get `out_after` anew. They would otherwise be given up seconds before their return.
+    pub(crate) fn spare_on_return(
+        &mut self,
+        layout: &Layout,
+        seen: &RegistryView,
+        answering: &BTreeSet<NodeId>,
+        out_after: Duration,
+    ) {
+        let starts = seen.nodes.iter().map(|(id, entry)| (*id, Some(entry.started_unix_ms)));
+        let signs = BTreeSet::from_iter(answering.iter().map(|id| (*id, None)).chain(starts));
+        if signs.difference(&self.signs_of_life).any(|(id, _)| layout.nodes.contains_key(id)) {
+            for (id, (is_there, since)) in &mut self.since {
+                let stays = layout.nodes.get(id).is_some_and(|member| member.leaving.is_none());
+                if stays && !*is_there && since.elapsed() >= out_after {
+                    *since = Instant::now();
+                }
+            }
+        }
+        self.signs_of_life = signs;
     }
 
     /// This node has written that layout.

@@ -12,6 +12,7 @@ use node_cluster::Cluster;
 use node_env::Disk;
 use node_replication::{CopyPacer, PeerReports, Proposer, in_ms};
 use node_storage::store::Store;
+use parking_lot::Mutex;
 
 use crate::anti_entropy::AntiEntropy;
 use crate::scrub::Scrubber;
@@ -23,6 +24,8 @@ pub(crate) struct Holdings {
     pub(crate) amounts: Vec<Amount>,
     /// Bytes a second that it copies at most.
     pub(crate) copy_rate_max: Option<u64>,
+    /// Its free bytes above its reserve.
+    pub(crate) usable_bytes: u64,
 }
 
 /// Makes this node's report, and collects those of all nodes.
@@ -36,6 +39,8 @@ pub(crate) struct Reporter {
     pub(crate) anti_entropy: Arc<AntiEntropy>,
     pub(crate) scrubber: Arc<Scrubber>,
     pub(crate) on_demand: Arc<OnDemandScrub>,
+    /// From the controller: why it does not repair away from a zone.
+    pub(crate) repair_holds: Mutex<BTreeMap<String, String>>,
 }
 
 impl Reporter {
@@ -53,6 +58,7 @@ impl Reporter {
         let report = v1::NodeReport {
             machine,
             device,
+            reserve_bytes: Some(self.store.reserve_bytes()),
             compaction: Some(v1::Compaction {
                 garbage_bytes: space.garbage_bytes,
                 running: space.is_compacting,
@@ -79,7 +85,23 @@ impl Reporter {
         let each = amounts.iter().filter(|_| asked.by_partition);
         let (records, bytes) = each.map(|amount| (amount.records, amount.bytes)).unzip();
         let scrub = (asked.scrub != 0).then(|| self.on_demand.on_scrub(asked.scrub));
-        v1::ReportReply { report: Some(report), records, bytes, scrub }
+        v1::ReportReply {
+            report: Some(report),
+            records,
+            bytes,
+            scrub,
+            details: self.details_of(self.cluster.me).map(Box::new),
+        }
+    }
+
+    /// The latest details of a node.
+    pub(crate) fn details_of(&self, node: NodeId) -> Option<v1::NodeDetails> {
+        if node != self.cluster.me {
+            return self.reports.details_of(node);
+        }
+        let repair_holds = self.repair_holds.lock().clone();
+        let corrupt_partitions = self.anti_entropy.corrupt().iter().count() as u32;
+        Some(v1::NodeDetails { corrupt_partitions, repair_holds, ..self.cluster.details() })
     }
 
     /// The latest report of a node.
@@ -101,9 +123,10 @@ impl Reporter {
                 self.ask_report(node, v1::Report { by_partition: true, ..v1::Report::default() }).await?;
             let amounts: Vec<_> =
                 records.into_iter().zip(bytes).map(|(records, bytes)| Amount { records, bytes }).collect();
-            let copy_rate_max = report?.copy_rate_max;
+            let v1::NodeReport { copy_rate_max, free_bytes, reserve_bytes, .. } = report?;
+            let usable_bytes = free_bytes.saturating_sub(reserve_bytes.unwrap_or(self.store.reserve_bytes()));
             (amounts.len() == usize::from(Partition::COUNT))
-                .then_some((node, Holdings { amounts, copy_rate_max }))
+                .then_some((node, Holdings { amounts, copy_rate_max, usable_bytes }))
         });
         join_all(asked).await.into_iter().flatten().collect()
     }

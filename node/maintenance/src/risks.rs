@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::ids::NodeId;
-use holdfast_core::placement::{Layout, Member, Risk, Space};
+use holdfast_core::placement::{Layout, Leaving, Member, Risk, Space};
 use holdfast_proto::v1;
 use node_cluster::ClusterView;
 
-/// Adds the risks and their warnings to a status that has its nodes.
+/// Adds the risks, and the findings that need the layout, to a status that has its nodes.
 pub(crate) fn assess(view: &ClusterView, status: &mut v1::StatusResponse) {
     let (layout, reachable) = (&view.layout, status.nodes.iter().filter(|node| node.reachable));
     let up = BTreeMap::<NodeId, _>::from_iter(
@@ -31,39 +31,44 @@ pub(crate) fn assess(view: &ClusterView, status: &mut v1::StatusResponse) {
     };
     let disk = placements.risk(|node| located(node).map(|it| (it.machine, it.device)), counts);
     let zone = placements.risk(|node| layout.nodes.get(&node).map(|member| &member.zone), counts);
-    let is_settled = layout.moves() == 0
-        && full.is_empty()
-        && status.nodes.iter().all(|node| node.report.is_some() || node.replica_of == 0);
     for (loss, Risk { partitions, domains }) in [("disk", disk), ("machine", machine), ("zone", zone)] {
         status.risks.push(v1::Risk {
             loss: loss.to_owned(),
             partitions: partitions as u32,
             domains: domains as u32,
         });
-        if is_settled && layout.replication >= 3 && domains > 1 && partitions > 0 {
-            status.warnings.push(format!(
-"losing one of the {domains} {loss}s would leave {partitions} partitions without a quorum: use three \
-                 or more {loss}s, and give the nodes of one machine the same zone"));
-        }
     }
-    if layout.replication == 1 && disk.domains > 1 {
-        status.warnings.push("each object has one replica, so any disk's failure loses data: run `holdfast cluster apply --replication 3`".to_owned());
-    }
-    status.warnings.extend(layout.overloaded_zones().map(|zone| {
-        format!("zone {zone} holds much more than its share of the capacity: add or replace a disk there")
+    status.findings.extend(layout.overloaded_zones().map(|zone| {
+        let problem = format!("zone {zone} holds much more than its share of the capacity");
+        v1::Finding::warning("unbalanced", problem, "add or replace a disk there")
     }));
     let mut staying = layout.nodes.clone();
     staying.retain(|node, member| is_up(*node) && member.leaving.is_none());
-    status.warnings.extend(lacking_space(layout, &staying, report_of).map(|(zone, bytes)| {
-        format!(
-            "restoring the replicas that zone {zone} has lost needs {} MiB more free space: replace its disk",
-            bytes.div_ceil(1 << 20)
-        )
+    status.findings.extend(lacking_space(layout, &staying, report_of).map(|(zone, bytes)| {
+        let mib = bytes.div_ceil(1 << 20);
+        let problem =
+            format!("restoring the replicas that zone {zone} has lost needs {mib} MiB more free space");
+        v1::Finding::warning("repair-held", problem, "bring its disk back, or replace it")
     }));
 }
 
+/// Says so if the layout does not survive the loss of a zone or machine, although its members are in enough of them.
+pub(crate) fn needless_risk(view: &ClusterView) -> Option<String> {
+    let layout = &view.layout;
+    let check = |loss: &str, domain_of: &dyn Fn(NodeId) -> Option<String>| {
+        let members = layout.nodes.iter().filter(|(_, member)| member.leaving != Some(Leaving::Drained));
+        let domains = BTreeSet::from_iter(members.filter_map(|(node, _)| domain_of(*node))).len();
+        let partitions = layout.placements().risk(domain_of, |_| true).partitions;
+        ((3..=domains).contains(&layout.replication.into()) && partitions > 0).then(|| {
+            format!("{partitions} partitions would not survive the loss of one of the {domains} {loss}s")
+        })
+    };
+    check("zone", &|node| Some(layout.nodes.get(&node)?.zone.clone()))
+        .or_else(|| check("machine", &|node| view.host_of(node).map(str::to_owned)))
+}
+
 /// The zones whose other nodes' replicas do not fit on the `staying` ones, with the bytes that are missing.
-pub(crate) fn lacking_space<'a>(
+fn lacking_space<'a>(
     layout: &'a Layout,
     staying: &BTreeMap<NodeId, Member>,
     report_of: impl Fn(NodeId) -> Option<v1::NodeReport>,

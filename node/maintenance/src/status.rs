@@ -10,10 +10,9 @@ use holdfast_core::client::check_url;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::placement::{Layout, Leaving};
-use holdfast_core::versions::SKEW_MS_MAX;
 use holdfast_proto::v1;
 use holdfast_proto::v1::scrub_progress::Stage;
-use node_cluster::{CLOCK_REMEDY, Cluster, ClusterView, no_layout};
+use node_cluster::{Cluster, ClusterView, no_layout};
 use node_env::Ambient;
 use node_replication::{PeerReports, Proposer, in_ms};
 
@@ -165,7 +164,7 @@ impl Status {
             feature_level: self.cluster.peers.identity.gate.level().number(),
             registry_alarm: self.cluster.registry.alarm().unwrap_or_default(),
             registry_connected: self.cluster.registry.view().borrow().connected,
-
+            unix_ms: self.ambient.unix_ms(),
             ..v1::StatusResponse::default()
         };
         let Some(view) = self.cluster.view() else { return status };
@@ -213,14 +212,18 @@ impl Status {
             status.places = places(&view.layout, &known.keys().copied().collect::<Vec<_>>());
         }
 
+        let seen = self.cluster.registry.view().borrow().clone();
+        let windows = self.cluster.open_windows(&seen.upkeep);
         let nodes = known.into_iter().map(|(id, Part { reachable, replica_of, leads })| {
             let (entry, report) = (view.nodes.get(&id), self.reporter.of(id).filter(|_| reachable));
             let zones = view.layout.nodes.get(&id).zip(entry).filter(|_| view.registered.contains(&id));
+            let zone =
+                entry.map(|entry| &entry.zone).or(view.layout.nodes.get(&id).map(|member| &member.zone));
             let not_followed = zones.filter(|(member, entry)| member.zone != entry.zone);
             v1::NodeStatus {
                 node_id: id.to_string(),
                 client_url: entry.map(|entry| entry.client_url.clone()).unwrap_or_default(),
-                zone: entry.map(|entry| entry.zone.clone()).unwrap_or_default(),
+                zone: zone.cloned().unwrap_or_default(),
                 layout_zone: not_followed.map(|(member, _)| member.zone.clone()).unwrap_or_default(),
                 registered: view.registered.contains(&id),
                 reachable,
@@ -238,27 +241,26 @@ impl Status {
                 full: entry.is_some_and(|entry| entry.full)
                     || id == self.cluster.me && self.reporter.store.is_full(),
                 report,
+                peer_address: entry.map(|entry| entry.peer_address.clone()).unwrap_or_default(),
+                folder: String::new(),
+                details: self.reporter.details_of(id).filter(|_| reachable),
+                maintenance_until_unix_ms: windows.get(&id).map_or(0, |window| window.until_unix_ms),
             }
         });
         status.nodes = nodes.collect();
-        status.warnings = status.nodes.iter().filter_map(clock_warning).collect();
+        name_folders(&mut status.nodes);
         crate::risks::assess(&view, &mut status);
         status
     }
 }
 
-fn clock_warning(node: &v1::NodeStatus) -> Option<String> {
-    let fault = match node.report? {
-        v1::NodeReport { clock_jump_ms: ms @ 1.., .. } => format!(
-            "has jumped {} hours ahead, so it ends no lock and expires nothing: {CLOCK_REMEDY}",
-            ms / 3_600_000
-        ),
-        v1::NodeReport { clock_offset_ms: ms @ SKEW_MS_MAX.., .. } => {
-            format!("is {} minutes or more from every other node's", ms / 60_000)
-        }
-        _ => return None,
-    };
-    Some(format!("the clock of node {} at {} {fault}", node.node_id, node.client_url))
+/// The other disks of a machine know the folder of a node that is down.
+fn name_folders(nodes: &mut [v1::NodeStatus]) {
+    let machines = nodes.iter().filter_map(|node| node.details.as_ref()?.machine.as_ref());
+    let folders = BTreeMap::from_iter(machines.flat_map(|machine| machine.folders.clone()));
+    for node in nodes {
+        node.folder = folders.get(&node.peer_address).cloned().unwrap_or_default();
+    }
 }
 
 fn leaving(layout: &Layout, id: NodeId) -> &'static str {

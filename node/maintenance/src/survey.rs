@@ -43,7 +43,8 @@ impl Survey {
     /// What of `next` may follow `layout`. `None`: nothing, since a node knows a later layout, of those that answer, or
     /// these are not most of each partition's replicas. Else the registry was emptied or restored from an older copy,
     /// and two layouts would have the same version. A partition of which a node knows another place that is as new
-    /// stays as it is: see [`Layout::rejoined`]. `lost`: who will never tell.
+    /// stays as it is: see [`Layout::rejoined`]. `lost`: who will never tell. Also `None` unless this node's peers
+    /// [accept it](Layout::accepts).
     pub(crate) async fn undisputed(
         &self,
         layout: &Layout,
@@ -51,7 +52,8 @@ impl Survey {
         lost: &BTreeSet<NodeId>,
     ) -> Option<Layout> {
         let mut asked: BTreeSet<NodeId> = next.nodes.keys().copied().collect();
-        asked.extend(self.cluster.registry.view().borrow().nodes.keys());
+        let seen = self.cluster.registry.view().borrow().clone();
+        asked.extend(seen.nodes.keys());
         let asked = asked.into_iter().map(async |node| Some((node, self.ask_census(node).await?)));
         let known: BTreeMap<_, _> = join_all(asked).await.into_iter().flatten().collect();
         let is_known = |(now, then): (&PartitionLayout, &PartitionLayout)| {
@@ -61,7 +63,10 @@ impl Survey {
         let is_newest = known.values().all(|reply| reply.layout_version <= layout.version)
             && layout.partitions.iter().zip(&next.partitions).all(is_known);
         sometimes!(!is_newest, "a layout is not written: too few nodes answer, or some knows a newer one");
-        if !is_newest {
+        let is_accepted =
+            layout.accepts(|node| known.contains_key(&node), |node| seen.nodes.contains_key(&node));
+        // Where every replica is lost, only new nodes are left to say so.
+        if !is_newest || !is_accepted.unwrap_or(!lost.is_empty()) {
             return None;
         }
         let placement_id = layout.placement_id();
@@ -95,9 +100,13 @@ impl Survey {
     }
 
     async fn ask_census(&self, node: NodeId) -> Option<v1::CensusReply> {
+        self.ask(node, v1::Census::default()).await
+    }
+
+    pub(crate) async fn ask(&self, node: NodeId, asked: v1::Census) -> Option<v1::CensusReply> {
         if node == self.cluster.me {
-            return Some(self.anti_entropy.on_census(&v1::Census::default()));
+            return Some(self.anti_entropy.on_census(&asked));
         }
-        self.cluster.peers.census_of(node).await
+        self.cluster.peers.ask_census(node, asked).await
     }
 }

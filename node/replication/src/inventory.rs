@@ -48,10 +48,11 @@ pub(crate) fn list_ranges(store: &Store, asked: &v1::ListRanges) -> Result<v1::L
 
 /// As replicas keep it for whole partitions, of what is listed of some.
 pub fn digest_of(store: &Store, entries: &[Listed], partitions: &PartitionSet) -> Digest {
+    let secret = store.current_digest_key();
     let mut digest = Digest::default();
     for (key, ballot) in entries.iter().filter(|(key, _)| partitions.contains(Partition::of_name(key))) {
         // What cannot be read is the same as nothing else.
-        digest.replace_keyed(store.digest_key(), key, None, Some(ballot.unwrap_or(Ballot::ZERO)));
+        digest.replace_keyed(&secret, key, None, Some(ballot.unwrap_or(Ballot::ZERO)));
     }
     digest
 }

@@ -35,11 +35,19 @@ impl Keys {
         format!("{}layout", self.prefix)
     }
 
+    /// The operators' announcements.
+    pub fn upkeep(&self) -> String {
+        format!("{}upkeep", self.prefix)
+    }
+
     /// What a key under the prefix holds. `None`: nothing that this version knows.
     pub(super) fn parse(&self, key: &str) -> Option<Fact> {
         let rest = key.strip_prefix(&self.prefix)?;
         if rest == "layout" {
             return Some(Fact::Layout);
+        }
+        if rest == "upkeep" {
+            return Some(Fact::Upkeep);
         }
         rest.strip_prefix("nodes/")?.parse().ok().map(Fact::Node)
     }
@@ -52,6 +60,8 @@ pub(super) enum Fact {
     Layout,
     /// A node's registration.
     Node(NodeId),
+    /// The operators' announcements.
+    Upkeep,
 }
 
 #[cfg(test)]

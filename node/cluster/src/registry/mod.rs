@@ -20,6 +20,7 @@ mod outage;
 mod registration;
 pub mod store;
 mod timing;
+mod upkeep;
 mod view;
 
 use std::future::Future;
@@ -42,6 +43,7 @@ use registration::Keeper;
 pub use registration::Registration;
 pub use store::{RegistryStore, Revision, StoreError};
 pub use timing::RegistryTiming;
+pub use upkeep::Upkeep;
 pub use view::{HeldLayout, RegistryView};
 
 /// One cluster's facts in a registry. Cheap to clone; the view is kept up to date until the last clone is dropped.

@@ -17,6 +17,7 @@ use super::layout_json::{NODES_MAX, check_successor};
 use super::layout_texts::layout_of;
 use super::node_json::NodeEntry;
 use super::store::{Change, Entry, Listing, Revision};
+use super::upkeep::Upkeep;
 
 /// The cluster's facts as last seen. Liveness and placement, never a proof: fencing is by config version and term.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -32,6 +33,8 @@ pub struct RegistryView {
     pub held: HeldLayout,
     /// Whether the registry answers.
     pub connected: bool,
+    /// The operators' announcements.
+    pub upkeep: Upkeep,
 }
 
 /// What the registry holds for a layout.
@@ -61,6 +64,7 @@ pub(super) struct Model {
     nodes: BTreeMap<NodeId, NodeEntry>,
     layout: Option<(Arc<Layout>, Revision)>,
     held_layout: HeldLayout,
+    upkeep: Upkeep,
     /// The revision of a layout that was complained of, so that it is complained of once.
     layout_refused: Option<Revision>,
     /// Who was there when the registry was lost.
@@ -79,6 +83,7 @@ impl Model {
             nodes: BTreeMap::new(),
             layout: None,
             held_layout: HeldLayout::Nothing,
+            upkeep: Upkeep::default(),
             layout_refused: None,
             held: BTreeMap::new(),
             held_until: None,
@@ -98,6 +103,7 @@ impl Model {
         }
         self.revision = listing.revision;
         self.nodes.clear();
+        self.upkeep = Upkeep::default();
         let mut layout_found = false;
         for entry in &listing.entries {
             layout_found |= self.keys.parse(&entry.key) == Some(Fact::Layout);
@@ -123,6 +129,7 @@ impl Model {
                     self.nodes.remove(&id);
                 }
                 Some(Fact::Layout) => self.on_layout_gone(*revision),
+                Some(Fact::Upkeep) => self.upkeep = Upkeep::default(),
                 None => {}
             },
         }
@@ -156,6 +163,7 @@ impl Model {
             layout: self.layout.clone(),
             held: self.held_layout.clone(),
             connected: self.connected,
+            upkeep: self.upkeep.clone(),
         }
     }
 
@@ -170,6 +178,7 @@ impl Model {
         match self.keys.parse(&entry.key) {
             Some(Fact::Node(id)) => self.on_node(id, entry),
             Some(Fact::Layout) => self.on_layout(entry),
+            Some(Fact::Upkeep) => self.upkeep = Upkeep::decode(&entry.value),
             None => {}
         }
     }

@@ -23,6 +23,7 @@ pub(super) fn probe(result: Result<(), Error>) -> Response<Body> {
 
 /// MinIO's `cluster` probes also ask for quorums, and with `maintenance=true` whether they would outlast this node.
 pub(super) async fn ready(admin: &AdminApi, uri: &Uri) -> Response<Body> {
+    let is_of_cluster = uri.path().contains("/cluster");
     let is_leaving = uri.query().is_some_and(|query| query.contains("maintenance=true"));
     let needs_quorums = uri
         .query()
@@ -33,13 +34,13 @@ pub(super) async fn ready(admin: &AdminApi, uri: &Uri) -> Response<Body> {
         Ok(()) if needs_quorums && !Box::pin(admin.reaches_quorums()).await => {
             reply::text(StatusCode::SERVICE_UNAVAILABLE, "this node reaches too few peers for a quorum\n")
         }
-        Ok(()) if uri.path().contains("/cluster") && !admin.has_quorums(is_leaving) => match is_leaving {
-            true => reply::text(
-                StatusCode::PRECONDITION_FAILED,
-                "some partitions would have no quorum without this node\n",
-            ),
-            false => reply::text(StatusCode::SERVICE_UNAVAILABLE, "some partitions have no quorum\n"),
-        },
+        Ok(()) if is_of_cluster && is_leaving && !Box::pin(admin.may_stop()).await => reply::text(
+            StatusCode::PRECONDITION_FAILED,
+            "some partitions would have no quorum without this node\n",
+        ),
+        Ok(()) if is_of_cluster && !admin.has_quorums(false) => {
+            reply::text(StatusCode::SERVICE_UNAVAILABLE, "some partitions have no quorum\n")
+        }
         ready => probe(ready),
     }
 }

@@ -51,7 +51,16 @@ impl<O: 'static> v1::cluster_server::Cluster for ClusterService<O> {
         &self,
         request: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
-        answer(self.admin.status(&context_of(request.extensions()), request.get_ref().with_places).await)
+        let context = context_of(request.extensions());
+        let v1::StatusRequest { with_places, check } = request.into_inner();
+        let status = async {
+            let check = match check {
+                Some(check) => self.admin.check(&context, &check).await?,
+                None => None,
+            };
+            Ok(v1::StatusResponse { check, ..self.admin.status(&context, with_places).await? })
+        };
+        answer(status.await)
     }
 
     async fn change_layout(

@@ -162,12 +162,8 @@ impl Run<'_> {
 
     /// Until all is here that was chosen before.
     async fn compare(&self) -> Option<()> {
-        self.scrub()?.anti_entropy.begin_confirming();
-        self.wait(Stage::Comparing, |scrub| {
-            scrub.anti_entropy.compare_soon();
-            scrub.anti_entropy.is_confirmed()
-        })
-        .await
+        let began = Instant::now();
+        self.wait(Stage::Comparing, |scrub| scrub.anti_entropy.confirm(began.elapsed())).await
     }
 
     /// Until all that was written before is in the file of records: nobody reads the log while the node runs.

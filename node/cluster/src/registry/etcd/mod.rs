@@ -18,7 +18,7 @@ use etcd_client::{
 use futures_util::stream;
 use holdfast_core::error::Invalid;
 use std::sync::Arc;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 pub use self::config::{EtcdConfig, EtcdTls, EtcdUser};
 
@@ -33,6 +33,7 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 #[derive(Clone)]
 pub struct EtcdStore {
     config: Arc<EtcdConfig>,
+    endpoints: watch::Receiver<Vec<String>>,
     connection: Arc<Mutex<Connection>>,
 }
 
@@ -48,7 +49,14 @@ impl EtcdStore {
     pub fn new(config: EtcdConfig) -> Result<Self, Invalid> {
         config.check()?;
         let connection = Arc::new(Mutex::new(Connection { client: None, turn: 0 }));
-        Ok(Self { config: Arc::new(config), connection })
+        let (_, endpoints) = watch::channel(config.endpoints.clone());
+        Ok(Self { config: Arc::new(config), endpoints, connection })
+    }
+
+    /// Connects to these endpoints instead, which change with etcd's members. They must be valid URLs, and at least one.
+    #[must_use]
+    pub fn following(self, endpoints: watch::Receiver<Vec<String>>) -> Self {
+        Self { endpoints, ..self }
     }
 
     /// Makes one call. If it fails the next one goes to the next member; this one is not repeated.
@@ -73,8 +81,9 @@ impl EtcdStore {
         }
         // As a task: with slow DNS it outlasts this call's timeout, and a later call finds it connected.
         let config = self.config.clone();
+        let endpoints = self.endpoints.borrow().clone();
         let connecting = tokio::spawn(async move {
-            let endpoint = &config.endpoints[connection.turn % config.endpoints.len()];
+            let endpoint = &endpoints[connection.turn % endpoints.len()];
             let client = connect::connect(&config, endpoint).await.inspect_err(|_| connection.turn += 1)?;
             connection.client = Some(client.clone());
             Ok((client, connection.turn))
@@ -99,7 +108,7 @@ impl EtcdStore {
 #[async_trait]
 impl RegistryStore for EtcdStore {
     fn describe(&self) -> String {
-        format!("etcd at {}", self.config.endpoints.join(","))
+        format!("etcd at {}", self.endpoints.borrow().join(","))
     }
 
     async fn alarm(&self) -> Result<Option<String>, StoreError> {

@@ -1,0 +1,135 @@
+//! Records operators' announcements in the registry: maintenance windows, and handovers of a seat in etcd.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::placement::Window;
+use holdfast_proto::v1;
+use node_cluster::registry::{StoreError, Upkeep};
+use node_cluster::{Cluster, ClusterView, host_of, no_layout};
+
+use crate::checker::Checker;
+use crate::layout_editor::{NOT_ACCEPTED, known_ids};
+use crate::reporter::Reporter;
+use crate::survey::Survey;
+
+const MAINTENANCE_MS_MAX: u64 = 30 * 86_400_000;
+
+pub(crate) struct Announcer {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) survey: Arc<Survey>,
+    pub(crate) checker: Arc<Checker>,
+    pub(crate) reporter: Arc<Reporter>,
+}
+
+impl Announcer {
+    /// The record is read before the check and written by compare-and-swap, so of two operators only one gets a yes.
+    pub(crate) async fn announce(
+        &self,
+        change: &v1::ChangeLayoutRequest,
+    ) -> Result<v1::ChangeLayoutResponse, Error> {
+        let rest = v1::ChangeLayoutRequest { maintenance: None, etcd_seat: None, ..change.clone() };
+        if rest != v1::ChangeLayoutRequest::default()
+            || change.maintenance.is_some() == change.etcd_seat.is_some()
+        {
+            return Err(Invalid::new("maintenance and etcd_seat each come with no other field").into());
+        }
+        let view = self.cluster.view().ok_or_else(no_layout)?;
+        if self.cluster.peers.identity.gate.level() < FeatureLevel::MERGE {
+            return Err(Invalid::new("this needs cluster feature level 5: upgrade every node").into());
+        }
+        self.survey
+            .undisputed(&view.layout, (*view.layout).clone(), &BTreeSet::new())
+            .await
+            .ok_or(NOT_ACCEPTED)?;
+        let unavailable =
+            |error: StoreError| Error::owned(Code::Unavailable, format!("the registry: {error}"));
+        let (before, revision) = self.cluster.registry.upkeep().await.map_err(unavailable)?;
+        let mut upkeep = before.clone();
+        let mut response =
+            v1::ChangeLayoutResponse { layout_version: view.layout.version, ..Default::default() };
+        if let Some(maintenance) = &change.maintenance {
+            response.check = Some(self.set_windows(&view, maintenance, &mut upkeep).await?);
+        }
+        if let Some(handover) = &change.etcd_seat {
+            self.hand_over(&view, handover, &mut upkeep.etcd_seats).await?;
+        }
+        if upkeep != before
+            && !self.cluster.registry.replace_upkeep(revision, &upkeep).await.map_err(unavailable)?
+        {
+            return Err(Error::new(Code::Unavailable, "another operator was quicker: try again"));
+        }
+        Ok(response)
+    }
+
+    async fn set_windows(
+        &self,
+        view: &ClusterView,
+        change: &v1::MaintenanceChange,
+        upkeep: &mut Upkeep,
+    ) -> Result<v1::CheckResult, Error> {
+        let check = change.check.clone().unwrap_or_default();
+        let nodes = known_ids(view, &check.stopping)?;
+        if nodes.is_empty() || change.duration_ms > MAINTENANCE_MS_MAX {
+            return Err(Invalid::new("maintenance needs at least one node, and lasts at most 30 days").into());
+        }
+        upkeep.windows = self.cluster.open_windows(upkeep);
+        if change.duration_ms == 0 {
+            upkeep.windows.retain(|node, _| !nodes.contains(node));
+            return Ok(v1::CheckResult::default());
+        }
+        let result = self.checker.check(&check).await?;
+        if result == v1::CheckResult::default() {
+            let until_unix_ms = self.cluster.unix_ms() + change.duration_ms;
+            for node in nodes {
+                let started_unix_ms = view.last_start_at(node).unwrap_or(0);
+                upkeep.windows.insert(node, Window { until_unix_ms, started_unix_ms });
+            }
+        }
+        Ok(result)
+    }
+
+    async fn hand_over(
+        &self,
+        view: &ClusterView,
+        handover: &v1::SeatHandover,
+        seats: &mut Vec<String>,
+    ) -> Result<(), Invalid> {
+        let from = handover.from.to_ascii_lowercase();
+        let to = handover.to.to_ascii_lowercase();
+        let members = self.cluster.details().machine.unwrap_or_default().etcd_members;
+        if seats.is_empty() {
+            seats.extend(members.iter().filter(|it| !it.leaving).map(|it| it.url.clone()));
+        }
+        let seat_of = |host: &str| seats.iter().position(|url| host_of(url) == host);
+        let seat = match (seat_of(&from), seat_of(&to)) {
+            (Some(seat), None) => seat,
+            // A retry.
+            (None, Some(_)) => return Ok(()),
+            _ => {
+                return Err(Invalid::new(
+                    "a seat in etcd goes from a machine that has one to a machine that has none",
+                ));
+            }
+        };
+        let is_healthy = |url: &String| members.iter().any(|it| it.url == *url && it.healthy);
+        if let Some(url) = seats.iter().find(|url| host_of(url) != from && !is_healthy(url)) {
+            return Err(Invalid::owned(format!("etcd is down at {url}: start or retire that machine first")));
+        }
+        self.reporter.reports.refresh_reports(Duration::ZERO, v1::Report::default()).await;
+        let mut heirs = view.known_nodes();
+        heirs.retain(|node| view.host_of(*node).is_some_and(|host| host.eq_ignore_ascii_case(&to)));
+        let mut machines = heirs.into_iter().filter_map(|node| self.reporter.details_of(node)?.machine);
+        if machines.all(|machine| machine.etcd_version.is_empty()) {
+            return Err(Invalid::new(
+                "the machine that takes the seat must be up, with run-etcd set and etcd installed",
+            ));
+        }
+        let (_, port) = seats[seat].rsplit_once(':').unwrap_or_default();
+        seats[seat] = format!("https://{to}:{port}");
+        Ok(())
+    }
+}

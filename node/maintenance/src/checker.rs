@@ -1,0 +1,172 @@
+//! The check behind `cluster ok-to-stop`, `maintenance` and `wait`. Unlike the status it asks every node, and counts only
+//! comparisons of replicas that began after the question. Whatever it cannot confirm fails it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::future::{join, join_all};
+use holdfast_core::error::Error;
+use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::placement::Leaving;
+use holdfast_proto::v1;
+use node_cluster::{Cluster, ClusterView, host_of, no_layout};
+
+use crate::layout_editor::known_ids;
+use crate::risks::needless_risk;
+use crate::survey::Survey;
+
+/// Checks the cluster for an operator.
+pub struct Checker {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) survey: Arc<Survey>,
+}
+
+/// The answers to one check.
+struct Evidence {
+    view: Arc<ClusterView>,
+    replies: BTreeMap<NodeId, v1::CensusReply>,
+    result: v1::CheckResult,
+}
+
+impl Checker {
+    /// Errors for an unknown node, and until there is a layout.
+    pub async fn check(&self, check: &v1::Check) -> Result<v1::CheckResult, Error> {
+        let view = self.cluster.view().ok_or_else(no_layout)?;
+        let mut stopping = known_ids(&view, &check.stopping)?;
+        let asked = v1::Census { confirm_within_ms: Some(check.within_ms), ..v1::Census::default() };
+        let replies = view
+            .known_nodes()
+            .into_iter()
+            .map(async |node| Some((node, self.survey.ask(node, asked.clone()).await?)));
+        let (replies, upkeep) = join(join_all(replies), self.cluster.registry.upkeep()).await;
+        let replies = replies.into_iter().flatten().collect();
+        let mut evidence = Evidence { view, replies, result: v1::CheckResult::default() };
+        let windows = match upkeep {
+            Ok((upkeep, _)) => self.cluster.open_windows(&upkeep),
+            Err(error) => {
+                evidence
+                    .result
+                    .obstacles
+                    .push(format!("the registry has no quorum or is unreachable ({error})"));
+                BTreeMap::new()
+            }
+        };
+        let announced = BTreeSet::from_iter(windows.into_keys().filter(|node| !stopping.contains(node)));
+        if stopping.is_empty() {
+            evidence.check_health();
+        } else {
+            stopping.extend(&announced);
+            evidence.check_quorums(&stopping);
+            evidence.check_links(&stopping);
+        }
+        if let Some(machine) = self.cluster.details().machine.filter(|it| !it.etcd_members.is_empty()) {
+            evidence.check_etcd(&machine.etcd_members, &stopping);
+            if self.cluster.unix_ms().abs_diff(machine.etcd_polled_unix_ms) > check.within_ms {
+                evidence.result.pending.push("the members of etcd have not been polled yet".to_owned());
+            }
+        }
+        if !evidence.result.obstacles.is_empty() {
+            evidence.name(announced, "in maintenance");
+        }
+        Ok(evidence.result)
+    }
+}
+
+impl Evidence {
+    fn check_health(&mut self) {
+        let view = self.view.clone();
+        self.name(self.missing(), "down");
+        self.result.obstacles.extend(needless_risk(&view));
+        // So that a rolling upgrade can wait, an older node is believed as before.
+        let complete = self.partitions(|reply| reply.confirmed.as_deref().or(Some(&reply.complete)));
+        let lacking =
+            view.layout.held().into_iter().fold(PartitionSet::default(), |lacking, (node, held)| {
+                &lacking | &(&held - &complete.get(&node).cloned().unwrap_or_default())
+            });
+        if !lacking.is_empty() {
+            let count = lacking.iter().count();
+            self.result
+                .pending
+                .push(format!("a replica of {count} partitions is not confirmed to be in sync"));
+        }
+    }
+
+    fn check_quorums(&mut self, stopping: &BTreeSet<NodeId>) {
+        let layout = &self.view.layout;
+        let is_usable = |reply: &v1::CensusReply| !reply.full && reply.confirmed.is_some();
+        let stays_up = |node| !stopping.contains(&node) && self.replies.get(&node).is_some_and(is_usable);
+        let confirmed = self.partitions(|reply| reply.confirmed.as_deref());
+        let holds_all =
+            |node, partition: Partition| confirmed.get(&node).is_some_and(|it| it.contains(partition));
+        let lost = layout.without_quorum(stays_up, |_, _| true);
+        let doubtful = layout.without_quorum(stays_up, holds_all);
+        if lost > 0 {
+            let replication = layout.replication;
+            self.result.obstacles.push(format!(
+                "{lost} partitions would have no quorum (the replication factor is {replication})"
+            ));
+            self.name(self.missing(), "down");
+            self.name(self.answering(|reply| reply.full), "full");
+            self.name(self.answering(|reply| reply.confirmed.is_none()), "older than 0.4.0, so not checked");
+        } else if doubtful > 0 {
+            self.result.pending.push(format!(
+                "the remaining replicas of {doubtful} partitions are not confirmed to be in sync"
+            ));
+        }
+    }
+
+    /// Two replicas that answer this node may still be cut off from each other.
+    fn check_links(&mut self, stopping: &BTreeSet<NodeId>) {
+        let stays = |node: &NodeId| !stopping.contains(node) && self.replies.contains_key(node);
+        let cut_off = self.answering(|reply| {
+            reply.suspected.iter().any(|id| NodeId::from_slice(id).is_ok_and(|other| stays(&other)))
+        });
+        self.name(&cut_off - stopping, "cut off from another remaining node");
+    }
+
+    fn check_etcd(&mut self, members: &[v1::EtcdMember], stopping: &BTreeSet<NodeId>) {
+        // The process ends with its last node.
+        let stops = |member: &v1::EtcdMember| {
+            let is_on_it = |node: &NodeId| {
+                self.view.host_of(*node).is_some_and(|host| host.eq_ignore_ascii_case(host_of(&member.url)))
+            };
+            stopping.iter().any(is_on_it)
+                && !self.replies.keys().any(|node| is_on_it(node) && !stopping.contains(node))
+        };
+        let left = members.iter().filter(|member| member.healthy && !stops(member)).count();
+        let needed = if stopping.is_empty() { members.len() } else { members.len() / 2 + 1 };
+        if left < needed {
+            let verb = if stopping.is_empty() { "has" } else { "would have" };
+            self.result.obstacles.push(format!("etcd {verb} {left} of its {} members", members.len()));
+            let down = members.iter().filter(|member| !member.healthy);
+            self.result.obstacles.extend(down.map(|member| format!("etcd is down at {}", member.url)));
+        }
+    }
+
+    /// The members that do not answer, unless an operator has drained them.
+    fn missing(&self) -> BTreeSet<NodeId> {
+        let members =
+            self.view.layout.nodes.iter().filter(|(_, member)| member.leaving != Some(Leaving::Drained));
+        members.map(|(node, _)| *node).filter(|node| !self.replies.contains_key(node)).collect()
+    }
+
+    fn answering(&self, is_so: impl Fn(&v1::CensusReply) -> bool) -> BTreeSet<NodeId> {
+        self.replies.iter().filter(|(_, reply)| is_so(reply)).map(|(node, _)| *node).collect()
+    }
+
+    /// A node that counts by another layout vouches for nothing.
+    fn partitions(&self, field: fn(&v1::CensusReply) -> Option<&[u8]>) -> BTreeMap<NodeId, PartitionSet> {
+        let current = self.replies.iter().filter(|(_, reply)| reply.placement_id == self.view.placement_id());
+        current
+            .filter_map(|(node, reply)| Some((*node, PartitionSet::from_bytes(field(reply)?).ok()?)))
+            .collect()
+    }
+
+    fn name(&mut self, nodes: BTreeSet<NodeId>, state: &str) {
+        for node in nodes {
+            let host = self.view.host_of(node).unwrap_or("an unknown machine");
+            self.result.obstacles.push(format!("node {} on {host} is {state}", &node.to_string()[..8]));
+        }
+    }
+}
