@@ -1,5 +1,6 @@
 //! The metrics whose labels come and go with the status.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -49,7 +50,20 @@ impl Collector for StatusCollector {
                 )?)?;
             }
         }
+        findings(encoder, &status.findings)?;
         let backups = status.backups_unix_ms.iter().map(|(bucket, ms)| (&**bucket, ms / 1000));
         gauges(encoder, ("backup_timestamp_seconds", "When the last backup ended"), "bucket", backups)
     }
+}
+
+fn findings(encoder: &mut DescriptorEncoder<'_>, findings: &[v1::Finding]) -> fmt::Result {
+    let mut counts = BTreeMap::<_, i64>::new();
+    for finding in findings {
+        *counts.entry([("code", &*finding.code), ("severity", &*finding.severity)]).or_default() += 1;
+    }
+    let mut family =
+        encoder.encode_descriptor("findings", "What `holdfast doctor` reports", None, MetricType::Gauge)?;
+    counts
+        .into_iter()
+        .try_for_each(|(labels, count)| ConstGauge::new(count).encode(family.encode_family(&labels)?))
 }

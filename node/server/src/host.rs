@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use holdfast_proto::v1;
+use node_encryption::OperatorKeys;
 use node_env::{Blocking, Workers};
 use node_objects::Resources;
 use node_tls::Certificates;
 use tokio::sync::watch;
 
-use crate::config::Settings;
+use crate::config::{Secrets, Settings};
 use crate::http::{CONNECTIONS_MAX, Seats};
 use crate::metrics::MetricsGroup;
 
@@ -22,6 +23,12 @@ pub struct Host {
     pub status: watch::Sender<v1::MachineStatus>,
     /// Set if the process renews the client port's certificate for all its nodes.
     pub certificates: Option<Arc<Certificates>>,
+    /// The secrets file as it was last read. Each node applies it once that is safe.
+    pub secrets: watch::Sender<Option<Secrets>>,
+    /// The operator's encryption keys as they were last read.
+    pub disk_keys: watch::Sender<Option<OperatorKeys>>,
+    /// The client URLs of the etcd that Holdfast runs. Empty without `run-etcd`.
+    pub etcd_urls: watch::Sender<Vec<String>>,
     was_ready: watch::Sender<bool>,
     pub(crate) seats: [Seats; 2],
     pub(crate) resources: Resources,
@@ -35,6 +42,9 @@ impl Host {
         Self {
             status: watch::Sender::default(),
             certificates: None,
+            secrets: watch::Sender::new(security.secrets.clone()),
+            disk_keys: watch::Sender::new(security.encryption.clone()),
+            etcd_urls: watch::Sender::default(),
             seats: Seats::for_port(security.address_connections),
             was_ready: watch::Sender::default(),
             resources: Resources::new(
@@ -46,6 +56,19 @@ impl Host {
             metrics: (machine.disks.len() > 1).then(MetricsGroup::default),
             connections_max: machine.memory.scale(CONNECTIONS_MIN, CONNECTIONS_MAX),
         }
+    }
+
+    /// Sets or clears the doctor's finding from one source. A new one is logged too.
+    pub fn report(&self, source: &str, finding: Option<v1::Finding>) {
+        self.status.send_if_modified(|status| match finding {
+            None => status.findings.remove(source).is_some(),
+            Some(finding) if status.findings.get(source) == Some(&finding) => false,
+            Some(finding) => {
+                tracing::warn!(remedy = finding.remedy, "{}", finding.problem);
+                status.findings.insert(source.to_owned(), finding);
+                true
+            }
+        });
     }
 
     /// Resolves when a node may accept clients: one that joins late leaves them to the others until it is ready.
@@ -69,4 +92,13 @@ impl Host {
             }
         }
     }
+}
+
+/// The finding for a fault that only the running process outlives.
+pub fn next_start(cause: impl std::fmt::Display) -> v1::Finding {
+    v1::Finding::critical(
+        "next-start",
+        format!("the next start would fail: {cause}"),
+        "correct that before you stop this machine",
+    )
 }

@@ -2,19 +2,26 @@
 //!
 //! The simulator depends on this crate. The `node` crate adds the command line and the console.
 
+mod certificate_status;
 mod claim;
 pub mod config;
+mod doctor;
 pub mod engine;
 pub mod host;
 
 pub mod logging;
 mod otlp;
+mod rotation;
 mod secured;
 pub mod serve;
 mod worker_status;
 
 #[doc(hidden)]
+pub use certificate_status::certificate_status;
+#[doc(hidden)]
 pub use claim::OWN_FILE;
+#[doc(hidden)]
+pub use node_cluster::host_of;
 pub use node_cluster::{peer, registry, stored_layout};
 pub use node_env::{self as env, pace, pulse};
 pub use node_frontend::{http, metrics, page, service};

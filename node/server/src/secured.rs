@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use holdfast_proto::v1;
 use node_env::{Ambient, Env, Listener};
 use node_frontend::http::ClientPort;
 use node_objects::{AccessOptions, ObjectApi, Post, Posted};
 use node_tls::{Acme, Certificates, Outbound, PeerTls, Poster, pause_until};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::gauge::ConstGauge;
+use tokio::sync::watch;
 
+use crate::certificate_status::{self, Expiry};
 use crate::config::{ClientTls, RegistrySettings, Settings, access_warning};
-use crate::host::Host;
+use crate::host::{Host, next_start};
+use crate::rotation::InUse;
 
 /// What a node's start needs for its security.
 pub(crate) struct Secured {
@@ -23,19 +24,28 @@ pub(crate) struct Secured {
     /// Reloads or renews the certificate, once the client port serves.
     pub(crate) renewal: Option<BoxFuture<'static, ()>>,
     pub(crate) outbound: Outbound,
+    /// Both are `None` without secrets.
+    pub(crate) peer_tls: Option<Arc<PeerTls>>,
+    pub(crate) in_use: Option<watch::Sender<InUse>>,
     certificates: Arc<Certificates>,
 }
 
 impl Secured {
     /// Reads the certificate files. Errors are for people.
-    pub(crate) fn new(env: &Env, settings: &Settings, host: &Host) -> Result<Self, String> {
+    pub(crate) fn new(
+        env: &Env,
+        settings: &Settings,
+        host: &Host,
+        in_use: Option<watch::Sender<InUse>>,
+    ) -> Result<Self, String> {
         let (security, mut peer_env) = (&settings.security, env.clone());
-        let secrets = security.secrets.as_ref();
-        if let Some(secrets) = secrets {
-            peer_env.net = Arc::new(
-                PeerTls::new(env.net.clone(), &secrets.peer_seeds(), security.peer_tls)
-                    .map_err(|error| error.to_string())?,
-            );
+        let secrets = in_use.as_ref().map(|in_use| in_use.borrow().secrets.clone());
+        let secrets = secrets.as_ref();
+        let peer_tls =
+            secrets.map(|secrets| PeerTls::new(env.net.clone(), &secrets.peer_seeds(), security.peer_tls));
+        let peer_tls = peer_tls.transpose().map_err(|error| error.to_string())?.map(Arc::new);
+        if let Some(peer_tls) = &peer_tls {
+            peer_env.net = peer_tls.clone();
         }
         let outbound = Outbound::new(env.net.clone(), security.outbound_ca.as_deref())?;
         let certificates = host.certificates.clone().unwrap_or_default();
@@ -78,7 +88,7 @@ impl Secured {
             hook_hosts: security.hook_hosts.clone(),
             admin_origins: security.admin_origins.clone(),
         };
-        Ok(Self { peer_env, access, renewal, outbound, certificates })
+        Ok(Self { peer_env, access, renewal, outbound, peer_tls, in_use, certificates })
     }
 
     /// The worker that has ACME cover the websites. In a cluster, the CA's challenge might reach another node.
@@ -91,6 +101,36 @@ impl Secured {
         let is_alone = settings.registry == RegistrySettings::Alone;
         (is_alone && matches!(settings.security.client_tls, Some(ClientTls::Acme(_))))
             .then_some(async move { api.follow_domains(|domains| certificates.cover(domains)).await })
+    }
+
+    /// Returns the source of the node's details for the status.
+    pub(crate) fn describer(
+        &self,
+        host: &Host,
+        settings: &Settings,
+    ) -> Box<dyn Fn() -> v1::NodeDetails + Send + Sync> {
+        let machine = host.status.subscribe();
+        let in_use = self.in_use.clone();
+        let certificates = self.certificates.clone();
+        let has_acme = matches!(settings.security.client_tls, Some(ClientTls::Acme(_)));
+        let scrub_every_ms = node_cluster::in_ms(settings.scrub_every);
+        Box::new(move || {
+            let mut machine = machine.borrow().clone();
+            machine.findings.extend(
+                certificates
+                    .reload_error
+                    .read()
+                    .iter()
+                    .map(|cause| ("tls-cert".to_owned(), next_start(cause))),
+            );
+            v1::NodeDetails {
+                machine: Some(machine),
+                secrets: in_use.as_ref().map(|in_use| in_use.borrow().status()),
+                certificates: certificate_status::of_client_port(&certificates, has_acme),
+                scrub_every_ms,
+                ..v1::NodeDetails::default()
+            }
+        })
     }
 
     /// Reports when the client port's certificate expires.
@@ -128,16 +168,4 @@ fn post(poster: Poster, ambient: Arc<dyn Ambient>) -> Post {
             })
         })
     })
-}
-
-#[derive(Debug)]
-struct Expiry(Arc<Certificates>);
-
-impl Collector for Expiry {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> std::fmt::Result {
-        let Some((_, until)) = self.0.validity_unix_s() else { return Ok(()) };
-        let (name, help) =
-            ("certificate_expiry_timestamp_seconds", "When the client port's certificate expires");
-        ConstGauge::new(until).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
-    }
 }

@@ -18,6 +18,7 @@ use node_env::Workers;
 use node_frontend::health;
 use node_objects::{AdminApi, ObjectApi};
 use prometheus_client::metrics::info::Info;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -32,6 +33,7 @@ use crate::metrics::{Membership, Metrics};
 use crate::otlp::Exporter;
 use crate::peer::{Holder, PeerHandler as _, serve_peers};
 use crate::registry::{NodeEntry, Registration, Registry, RegistryStore, RegistryTiming};
+use crate::rotation::{InUse, Rotation};
 use crate::secured::Secured;
 use crate::store::{OpenError, Store, StoreOptions};
 use crate::worker_status::WorkerCollector;
@@ -116,7 +118,8 @@ pub fn serve_on(
         let env =
             Env { disk: disk.map_err(|why| ServeError::Refused(format!("the data folder {why}")))?, ..env };
         let accept_loss = Arc::new(AtomicBool::new(settings.accept_loss));
-        let mut lives = Lives { mends: false, damage: Arc::default(), accept_loss };
+        let secrets = host.secrets.borrow().clone().map(|secrets| watch::Sender::new(InUse::new(secrets)));
+        let mut lives = Lives { mends: false, damage: Arc::default(), accept_loss, secrets };
         while let Ended::Damaged =
             serve_once(&host, &env, registry_store.clone(), settings, capacity, &stop, &lives).await?
         {
@@ -146,6 +149,7 @@ struct Lives {
     damage: Arc<AtomicU64>,
     /// See [`EngineParts::accept_loss`].
     accept_loss: Arc<AtomicBool>,
+    secrets: Option<watch::Sender<InUse>>,
 }
 
 async fn serve_once(
@@ -161,7 +165,7 @@ async fn serve_once(
     if !settings.fsync {
         tracing::warn!("--no-fsync: a power failure can lose acknowledged writes. For experiments only");
     }
-    let secured = Secured::new(env, settings, host).map_err(ServeError::Refused)?;
+    let secured = Secured::new(env, settings, host, lives.secrets.clone()).map_err(ServeError::Refused)?;
     let peer_env = &secured.peer_env.clone();
     let predecessor = check_predecessor(peer_env, &settings.cluster).await;
     let clients = listen(env, &settings.client_listen, "client-listen").await?;
@@ -248,7 +252,7 @@ async fn serve_once(
     let registered = async {
         claim.confirm().await.map_err(ServeError::Refused)?;
         let registration = registration.insert(registry.register(me, &entry).map_err(ServeError::Registry)?);
-        tokio::join!(tell_room(registration, entry, &store), claim.renew());
+        tokio::join!(keep_registration(registration, entry, &store, lives), claim.renew());
         Ok(())
     };
     let ended = tokio::select! {
@@ -281,7 +285,7 @@ fn store_options(settings: &Settings, capacity: u64, lives: &Lives) -> StoreOpti
     options.mend = lives.mends;
     options.accept_secrets_change = settings.security.accept_secrets_change;
     [options.digest_key, options.second_digest_key] = [0, 1].map(|nth| {
-        settings.security.secrets.as_ref().map(|secrets| secrets.digest_key(nth)).unwrap_or_default()
+        lives.secrets.as_ref().map(|in_use| in_use.borrow().secrets.digest_key(nth)).unwrap_or_default()
     });
     // A disk that damages what was just written would keep its node busy with that alone.
     options.mend_after = Some(if lives.mends { MENDS_EVERY } else { Duration::ZERO });
@@ -290,17 +294,22 @@ fn store_options(settings: &Settings, capacity: u64, lives: &Lives) -> StoreOpti
     options
 }
 
-/// Tells the other nodes when there is no room for new objects here, and when there is again. Never returns.
-async fn tell_room(registration: &Registration, mut entry: NodeEntry, store: &Store) {
+/// Tells the other nodes whether this disk is full, and which data keys are in use. Never returns.
+async fn keep_registration(registration: &Registration, mut entry: NodeEntry, store: &Store, lives: &Lives) {
     let mut room = store.room();
+    let mut secrets = lives.secrets.as_ref().map(watch::Sender::subscribe);
     loop {
-        let full = store.is_full();
-        if full != entry.full {
-            entry.full = full;
+        let data_keys = secrets.iter().flat_map(|in_use| in_use.borrow().status().data_keys).collect();
+        let now = NodeEntry { full: store.is_full(), data_keys, ..entry.clone() };
+        if now != entry {
+            entry = now;
             registration.update(&entry).expect("it was registered with the same texts");
         }
-        if room.changed().await.is_err() {
-            return std::future::pending().await;
+        tokio::select! {
+            biased;
+            Ok(()) = room.changed() => {}
+            Some(Ok(())) = OptionFuture::from(secrets.as_mut().map(watch::Receiver::changed)) => {}
+            else => std::future::pending().await,
         }
     }
 }
@@ -391,7 +400,21 @@ impl Running {
             Some(&secured.access),
             host.resources.clone(),
         ));
-        let admin = Arc::new(AdminApi::new(&api, Some(&secured.access)).on_machine(host.status.subscribe()));
+        let admin = AdminApi::new(&api, Some(&secured.access)).on_machine(host.status.subscribe());
+        let admin = Arc::new(admin.examined_by(crate::doctor::examine));
+        engine.describe_with(secured.describer(host, settings));
+        if let Some((in_use, peer_tls)) = secured.in_use.clone().zip(secured.peer_tls.clone()) {
+            let rotation = Rotation {
+                in_use,
+                file: host.secrets.subscribe(),
+                peer_tls,
+                admin: admin.clone(),
+                engine: engine.clone(),
+                store: store.clone(),
+                env: env.clone(),
+            };
+            workers.spawn(rotation.run());
+        }
         env.witness.sees_apis([api.clone(), admin.clone()]);
         workers.start("multipart-cleanup", api.multipart().sweeper(settings.upload_expiry));
         workers.start("link-cleanup", api.shares().sweeper());

@@ -29,7 +29,7 @@ fn every_metric_that_an_alert_or_a_panel_asks_for_is_there() {
     // Only a hook has a queue: tests/hooks looks for its age. tests/machines looks for etcd's certificate.
     let told = get("/metrics").text()
         + "holdfast_certificate_expiry_timestamp_seconds holdfast_hook_oldest_event_seconds"
-        + " holdfast_etcd_certificate_expiry_timestamp_seconds"
+        + " holdfast_etcd_certificate_expiry_timestamp_seconds holdfast_site_certificate_expiry_timestamp_seconds"
         // The mirror serves these: tests/mirror looks for them.
         + " holdfast_mirror_lag_seconds holdfast_mirror_held_deletes holdfast_mirror_diverged"
         + " holdfast_mirror_conflicts holdfast_mirror_skipped_settings";

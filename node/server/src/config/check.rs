@@ -168,6 +168,8 @@ impl Settings {
                 return Err(wrong(format!("{name} is empty: give a folder, or leave the setting out")));
             }
         }
+        let folders = [&input.data_dir, &input.state_dir, &input.registry_dir].into_iter().flatten();
+        folders.chain(input.data_dirs.iter().flatten()).try_for_each(|folder| check_visible(folder))?;
         input.data_dir.as_deref().map_or(Ok(()), check_one_folder)?;
         let registry = registry_settings(&input)?;
         let security = Security::check(&input)?;
@@ -276,6 +278,17 @@ impl Settings {
 
 pub(super) fn wrong(what: impl Into<String>) -> ConfigError {
     ConfigError(what.into())
+}
+
+/// An env file from Windows leaves a carriage return, which would start an empty store beside the real one.
+fn check_visible(folder: &Path) -> Result<(), ConfigError> {
+    let text = folder.to_string_lossy();
+    if (text.contains(char::is_control) || text.trim() != text) && !folder.exists() {
+        return Err(wrong(format!(
+            "the folder {text:?} has a control character or a space at one end: remove that, or create the folder first"
+        )));
+    }
+    Ok(())
 }
 
 /// MinIO takes lists and ranges of drives, and Docker keeps the quotes of an env file. Each would start an empty store.
@@ -456,6 +469,9 @@ mod tests {
         assert!(message("client-advertise = 'h:1'").contains("http://host:port"));
         assert!(message("client-advertise = 'http://müller:1'").contains("client-advertise"));
         assert!(message("lease-ttl-s = 1").contains("2 to 600"));
+        for name in ["data-dir", "registry-dir", "state-dir"] {
+            assert!(message(&format!("{name} = \"data\\r\"")).contains("control character"), "{name}");
+        }
         assert!(message("capacity = 0").contains("capacity"));
         for zone in ["", "a ", "a\\tb", &"z".repeat(129)] {
             assert!(message(&format!("zone = \"{zone}\"")).contains("such as rack-1"), "{zone}");

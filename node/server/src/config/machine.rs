@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use holdfast_core::memory::Memory;
 
-use super::SettingsInput;
 use super::check::{ConfigError, check_one_folder, wrong};
+use super::{Secret, SettingsInput};
 
 /// Each is a node, and a cluster should have about 30 at most.
 const DISKS_MAX: usize = 32;
@@ -33,6 +33,14 @@ pub struct MachineSettings {
     pub console_listen: Option<String>,
     /// For the log, which begins after the settings are checked.
     pub warnings: Vec<String>,
+    /// The process rereads this file when it changes.
+    pub secrets_file: Option<PathBuf>,
+    /// The process rereads this file when it changes.
+    pub encryption_key_file: Option<PathBuf>,
+    /// The process runs this command again on SIGHUP. It may contain a token.
+    pub encryption_key_command: Option<Secret>,
+    /// Where the data of a start without `data-dirs` would be, by default or after `holdfast init`.
+    pub default_data_dirs: Vec<PathBuf>,
 }
 
 impl MachineSettings {
@@ -83,9 +91,24 @@ impl MachineSettings {
             console_listen: None,
             warnings: Vec::new(),
             runs_etcd,
+            secrets_file: input.secrets_file.clone(),
+            encryption_key_file: input.encryption_key_file.clone(),
+            encryption_key_command: input
+                .encryption_key_command
+                .as_ref()
+                .and_then(|command| command.parse().ok()),
+            default_data_dirs: default_data_dirs(input),
             is_from_folder: input.machine_folder.unwrap_or(false),
         })
     }
+}
+
+fn default_data_dirs(input: &SettingsInput) -> Vec<PathBuf> {
+    let of_init =
+        input.config.as_ref().and_then(|file| Some(file.canonicalize().ok()?.with_file_name("data")));
+    // With a state folder of its own, it may be a second process beside the default one.
+    let usual = input.state_dir.is_none().then(|| super::check::DATA_DIR.into());
+    of_init.into_iter().chain(usual).collect()
 }
 
 /// Makes the paths of a settings file relative to its folder.
@@ -131,15 +154,15 @@ fn lowest_limit(read: impl Fn(&Path) -> String) -> Option<u64> {
         read("/proc/meminfo".as_ref()).split_whitespace().nth(1).and_then(|kib| kib.parse::<u64>().ok());
     let mut limits = Vec::from_iter(total_kib.map(|kib| kib << 10));
     for line in read("/proc/self/cgroup".as_ref()).lines() {
-        let (root, file, group) = match Vec::from_iter(line.splitn(3, ':'))[..] {
-            [_, "", group] => ("", "memory.max", group),
-            [_, "memory", group] => ("/memory", "memory.limit_in_bytes", group),
+        let (root, names, group) = match Vec::from_iter(line.splitn(3, ':'))[..] {
+            [_, "", group] => ("", &["memory.max", "memory.high"][..], group),
+            [_, "memory", group] => ("/memory", &["memory.limit_in_bytes"][..], group),
             _ => continue,
         };
         // A parent's limit applies too, and a container may have its own group mounted as the root.
-        let files = Path::new(group)
-            .ancestors()
-            .map(|group| format!("/sys/fs/cgroup{root}{}/{file}", group.display()));
+        let files = Path::new(group).ancestors().flat_map(|group| {
+            names.iter().map(move |name| format!("/sys/fs/cgroup{root}{}/{name}", group.display()))
+        });
         limits.extend(files.filter_map(|file| read(file.as_ref()).trim().parse::<u64>().ok()));
     }
     limits.into_iter().min()
@@ -153,6 +176,7 @@ mod tests {
     fn the_lowest_limit_of_either_cgroup_version_counts() {
         for (groups, file, limit, bytes) in [
             ("0::/a/b", "a/memory.max", "700\n", 700),
+            ("0::/a/b", "b/memory.high", "500\n", 500),
             ("0::/", "memory.max", "max\n", 2048),
             ("4:memory:/docker/1\n0::/", "memory/memory.limit_in_bytes", "600\n", 600),
         ] {

@@ -24,7 +24,7 @@ pub use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
 pub(crate) use security::access_warning;
 pub use security::{ClientTls, Secrets, Security};
 #[doc(hidden)]
-pub use security::{is_dns_name, random_secret};
+pub use security::{PRIVATE_CA, is_dns_name, random_secret};
 pub use telemetry::{Otlp, Telemetry};
 #[doc(hidden)]
 pub use warnings::{unknown_variables, warnings};

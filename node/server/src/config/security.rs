@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use holdfast_core::register::DigestKey;
+use holdfast_proto::v1;
 use node_env::Ambient as _;
 use node_env::real::RealAmbient;
 use node_frontend::http::{S3Options, TrustedProxies};
@@ -20,6 +21,8 @@ use crate::config::input::SettingsInput;
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 const SECRETS_BYTES_MAX: u64 = 16 << 10;
 const SECRET_CHARS_MIN: usize = 32;
+/// Begins the name of each CA that `holdfast init` makes.
+pub const PRIVATE_CA: &str = "Holdfast private CA";
 
 /// How a node is secured. The default is open mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -262,11 +265,25 @@ impl Secrets {
         Ok(secrets)
     }
 
-    fn read(path: &Path) -> Result<Self, ConfigError> {
+    /// Reads a secrets file. An error never quotes it.
+    pub fn read(path: &Path) -> Result<Self, ConfigError> {
         let text = fs::File::open(path).and_then(|file| io::read_to_string(file.take(SECRETS_BYTES_MAX)));
         text.map_err(|error| error.to_string())
             .and_then(|text| Self::parse(&text))
             .map_err(|why| wrong(format!("the secrets file {}: {why}", path.display())))
+    }
+
+    /// The ids that a node with these secrets reports.
+    pub fn ids(&self) -> v1::SecretsStatus {
+        let id_of = |seed: &[u8; 32]| DataKey::new(*seed).id();
+        let peer_keys = Vec::from_iter(self.peer_seeds().iter().map(id_of));
+        let all = [peer_keys.join(" "), self.admin_keys().join(" ")].join("\n");
+        v1::SecretsStatus {
+            id: self.data_key().mac("holdfast secrets id", all.as_bytes()).to_hex()[..16].to_owned(),
+            data_keys: self.data_key().each().map(|key| key.id()).collect(),
+            peer_keys,
+            ..v1::SecretsStatus::default()
+        }
     }
 
     pub(crate) fn data_key(&self) -> DataKey {

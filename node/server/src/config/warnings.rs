@@ -48,6 +48,12 @@ pub fn warnings(settings: &Settings, variables: impl Iterator<Item = String>) ->
     if settings.machine.disks.is_empty() {
         warnings.extend(node_env::real::open_folder_warning(&settings.data_dir));
     }
+    if settings.registry == RegistrySettings::Alone
+        && settings.machine.disks.len() == 2
+        && settings.replication == 2
+    {
+        warnings.push("with two disks, the loss of either stops reads and writes until `holdfast cluster lost`: three disks survive one".to_owned());
+    }
     if settings.security.accept_secrets_change {
         warnings.push(
             "accept-secrets-change is meant for one start: with it, a wrong secrets-file goes unnoticed"

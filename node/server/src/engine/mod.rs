@@ -325,6 +325,10 @@ impl Engine {
         self.replication.proposer.step_down();
     }
 
+    pub(crate) fn describe_with(&self, describe: Box<dyn Fn() -> v1::NodeDetails + Send + Sync>) {
+        assert!(self.cluster.describe.set(describe).is_ok(), "a node is described once");
+    }
+
     pub(crate) fn roster(&self) -> &Roster {
         &self.cluster.roster
     }

@@ -86,7 +86,11 @@ impl Extensions for Engine {
 
     fn is_encrypted(&self) -> bool {
         self.cluster.view().is_some_and(|view| {
-            view.layout.nodes.keys().all(|node| view.nodes.get(node).is_some_and(|it| it.is_encrypted))
+            view.layout
+                .nodes
+                .keys()
+                .filter(|node| !view.is_given_up(**node))
+                .all(|node| view.nodes.get(node).is_some_and(|it| it.is_encrypted))
         })
     }
 
@@ -161,6 +165,10 @@ impl Extensions for Engine {
 
 #[async_trait::async_trait]
 impl EngineCalls for Engine {
+    async fn check(&self, check: &v1::Check) -> Result<Option<v1::CheckResult>, Error> {
+        self.maintenance.checker.check(check).await.map(Some)
+    }
+
     async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash> {
         let _admitted = self.admit().ok()?;
         timed(Stage::Storage, "join", self.replication.replicator.join(name, upload, parts)).await

@@ -1,0 +1,194 @@
+//! Findings about the cluster as a whole.
+
+use std::collections::BTreeSet;
+
+use holdfast_core::record::BODY_BYTES_MAX;
+use holdfast_proto::v1::{Finding, StatusResponse};
+
+use super::{DAY_MS, is_retired, short_id};
+
+/// A nightly backup may fail once.
+const BACKUP_AGE_MS_MAX: u64 = 2 * DAY_MS;
+const SETTINGS_PERCENT_MAX: u64 = 80;
+
+pub(super) fn findings(status: &StatusResponse) -> impl Iterator<Item = Finding> {
+    let single = [partitions, registry, paused, versions, secrets, backup, settings, access];
+    single.into_iter().filter_map(|check| check(status)).chain(losses(status)).chain(etcd(status))
+}
+
+/// Many clusters are on one machine by choice, so this is no line of `warnings`.
+pub(super) fn single_domain(status: &StatusResponse) -> Option<Finding> {
+    let loss = &status.risks.iter().find(|risk| risk.domains == 1)?.loss;
+    let remedy = format!("spread the cluster over three {loss}s, or rely on backups");
+    Some(Finding::warning("loss", format!("all replicas share one {loss}"), remedy))
+}
+
+fn partitions(status: &StatusResponse) -> Option<Finding> {
+    let Some(counts) = status.partitions else {
+        return Some(Finding::critical(
+            "unavailable",
+            "this node has no layout",
+            "start the other machines, and read its log",
+        ));
+    };
+    let down = status.nodes.iter().filter(|node| !node.reachable && node.replica_of > 0);
+    if counts.unavailable > 0 {
+        let ids = Vec::from_iter(down.map(short_id)).join(" ");
+        let remedy = format!(
+            "start the nodes that are down. If their disks are gone for good, run `holdfast cluster lost {ids}`"
+        );
+        return Some(Finding::critical(
+            "unavailable",
+            format!("{} partitions have no quorum", counts.unavailable),
+            remedy,
+        ));
+    }
+    // A node that is down has a finding of its own.
+    (counts.degraded > 0 && down.count() == 0).then(|| {
+        let problem = format!("{} partitions lack an up-to-date replica", counts.degraded);
+        Finding::warning("degraded", problem, "stop no machine until `holdfast cluster wait` succeeds")
+    })
+}
+
+fn losses(status: &StatusResponse) -> Vec<Finding> {
+    let remedy = "with three disks or more, run `holdfast cluster apply --replication 3`";
+    let has_disks = status.risks.iter().any(|risk| risk.loss == "disk" && risk.domains > 1);
+    let problem = match status.replication {
+        1 => "each object has one replica, so any disk's failure loses data",
+        2 => "each object has two replicas, so any disk's failure stops reads and writes",
+        _ => return uneven_domains(status).collect(),
+    };
+    Vec::from_iter(has_disks.then(|| Finding::warning("loss", problem, remedy)))
+}
+
+/// The risks count absent and full nodes as lost, and those have findings of their own.
+fn uneven_domains(status: &StatusResponse) -> impl Iterator<Item = Finding> {
+    let is_settled = status.partitions.is_some_and(|counts| counts.moving == 0)
+        && status.nodes.iter().all(|node| !node.full && (node.report.is_some() || node.replica_of == 0));
+    status.risks.iter().filter(move |risk| is_settled && risk.domains > 1 && risk.partitions > 0).map(
+        |risk| {
+            Finding::warning(
+                "loss",
+                format!(
+                    "losing one of the {} {}s would leave {} partitions without a quorum",
+                    risk.domains, risk.loss, risk.partitions
+                ),
+                format!("use three or more {}s, and give the nodes of one machine the same zone", risk.loss),
+            )
+        },
+    )
+}
+
+fn registry(status: &StatusResponse) -> Option<Finding> {
+    if !status.registry_connected {
+        let problem = "the registry is unreachable or has no quorum, so failed nodes are not replaced";
+        return Some(Finding::critical(
+            "etcd",
+            problem,
+            "start its machines, or see \"etcd is lost\" in docs/operations.md",
+        ));
+    }
+    (!status.registry_alarm.is_empty())
+        .then(|| Finding::critical("etcd", "the registry refuses writes", &status.registry_alarm))
+}
+
+fn etcd(status: &StatusResponse) -> Vec<Finding> {
+    let members = || status.machine.iter().flat_map(|machine| &machine.etcd_members);
+    let mut findings = Vec::new();
+    for member in members() {
+        let host = node_cluster::host_of(&member.url);
+        let is_announced = status
+            .nodes
+            .iter()
+            .any(|node| super::machine_of(node) == host && node.maintenance_until_unix_ms > 0);
+        if member.leaving {
+            let problem = format!("{host} has not finished handing over its seat in etcd");
+            findings.push(Finding::warning(
+                "etcd",
+                problem,
+                format!("run `holdfast cluster retire {host}` again"),
+            ));
+        } else if !member.healthy && !is_announced {
+            let remedy =
+                format!("start that machine and read its log, or run `holdfast cluster retire {host}`");
+            findings.push(Finding::warning("etcd", format!("etcd is down at {}", member.url), remedy));
+        }
+    }
+    let minors = BTreeSet::from_iter(members().filter_map(|member| Some(member.version.rsplit_once('.')?.0)));
+    if minors.len() > 1 {
+        let problem =
+            format!("the members of etcd run the versions {}", Vec::from_iter(minors).join(" and "));
+        findings.push(Finding::warning(
+            "version",
+            problem,
+            "upgrade etcd on the other machines, one at a time",
+        ));
+    }
+    findings
+}
+
+fn paused(status: &StatusResponse) -> Option<Finding> {
+    status.paused.then(|| {
+        Finding::warning("paused", "rebalancing and repair are paused", "run `holdfast cluster resume`")
+    })
+}
+
+fn versions(status: &StatusResponse) -> Option<Finding> {
+    let versions = BTreeSet::from_iter(
+        status.nodes.iter().filter(|node| node.reachable).map(|node| &*node.software_version),
+    );
+    (versions.len() > 1).then(|| {
+        let problem = format!("the nodes run the versions {}", Vec::from_iter(versions).join(" and "));
+        Finding::warning("version", problem, "finish the upgrade")
+    })
+}
+
+fn secrets(status: &StatusResponse) -> Option<Finding> {
+    let nodes = status.nodes.iter().filter(|node| !is_retired(node));
+    let all = Vec::from_iter(nodes.filter_map(|node| node.details.as_ref()?.secrets.as_ref()));
+    let problem = if all.iter().any(|secrets| secrets.peer_keys.len() > 1) {
+        "a rotation of the secrets is unfinished, and the old ones still work"
+    } else if all.iter().any(|secrets| secrets.id != all[0].id) {
+        "the nodes have different secrets files"
+    } else {
+        return None;
+    };
+    Some(Finding::warning(
+        "rotation",
+        problem,
+        "run `holdfast cluster rotate secrets` again, or finish your edit on every machine",
+    ))
+}
+
+fn backup(status: &StatusResponse) -> Option<Finding> {
+    // A backup of the whole cluster covers every bucket.
+    let of_cluster = status.backups_unix_ms.get("").copied().unwrap_or(0);
+    let oldest = status.backups_unix_ms.iter().map(|(bucket, at)| (of_cluster.max(*at), bucket)).min();
+    let problem = match oldest.map(|(at, bucket)| (status.unix_ms.saturating_sub(at), bucket)) {
+        None => "no backup is recorded".to_owned(),
+        Some((..=BACKUP_AGE_MS_MAX, _)) => return None,
+        Some((age_ms, bucket)) if bucket.is_empty() => {
+            format!("the last backup is {} days old", age_ms / DAY_MS)
+        }
+        Some((age_ms, bucket)) => {
+            format!("the last backup of bucket {bucket} is {} days old", age_ms / DAY_MS)
+        }
+    };
+    Some(Finding::warning("backup", problem, "run `holdfast backup` every night"))
+}
+
+fn settings(status: &StatusResponse) -> Option<Finding> {
+    let percent = status.settings_bytes * 100 / BODY_BYTES_MAX as u64;
+    (percent >= SETTINGS_PERCENT_MAX).then(|| {
+        Finding::warning(
+            "settings",
+            format!("the settings take {percent} % of their 1 MiB"),
+            "remove unused keys, buckets and hooks",
+        )
+    })
+}
+
+fn access(status: &StatusResponse) -> Option<Finding> {
+    (!status.access_warning.is_empty())
+        .then(|| Finding::critical("open-access", &status.access_warning, "secure the node"))
+}

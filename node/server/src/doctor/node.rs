@@ -1,0 +1,117 @@
+//! Findings about one node and its disk.
+
+use holdfast_core::versions::SKEW_MS_MAX;
+use holdfast_proto::v1::{Finding, NodeDetails, NodeReport, NodeStatus};
+use node_cluster::CLOCK_REMEDY;
+
+use super::{DAY_MS, machine_of, name_of, short_id};
+
+const USED_PERCENT_MAX: u64 = 85;
+
+pub(super) fn findings(node: &NodeStatus, now_unix_ms: u64) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(presence(node, now_unix_ms));
+    let Some(report) = &node.report else { return findings };
+    findings.extend(space(node, report));
+    findings.extend(clock(node, report));
+    let Some(details) = &node.details else { return findings };
+    findings.extend(scrub(node, report, details));
+    if details.corrupt_partitions > 0 {
+        findings.push(Finding::critical(
+            "corruption",
+            format!("{} has unrepaired corruption in {} partitions", name_of(node), details.corrupt_partitions),
+            "if this lasts, no replica is intact: the node's log names the objects, which you must restore or delete",
+        ));
+    }
+    findings.extend(details.repair_holds.iter().map(|(zone, reason)| {
+        let problem =
+            format!("the absent replicas of zone {zone} are not restored elsewhere, because {reason}");
+        Finding::warning(
+            "repair-held",
+            problem,
+            "bring its machine or disk back, replace it, or add a machine",
+        )
+    }));
+    findings
+}
+
+fn presence(node: &NodeStatus, now_unix_ms: u64) -> Option<Finding> {
+    let name = name_of(node);
+    let machine = machine_of(node);
+    if node.maintenance_until_unix_ms > 0 {
+        let minutes = node.maintenance_until_unix_ms.saturating_sub(now_unix_ms).div_ceil(60_000);
+        let remedy = format!(
+            "it ends with the next start there, or with `holdfast cluster maintenance {machine} --end`"
+        );
+        return Some(Finding::warning(
+            "maintenance",
+            format!("{machine} is in maintenance for up to {minutes} more minutes"),
+            remedy,
+        ));
+    }
+    if node.reachable {
+        let remedy = "ask again, or upgrade it if it is older than 0.4.0";
+        return node
+            .details
+            .is_none()
+            .then(|| Finding::warning("unknown", format!("{name} could not be examined"), remedy));
+    }
+    let remedy = if node.registered {
+        "it is still registered: if this lasts, check its peer port, and that it has the cluster's current secrets".to_owned()
+    } else {
+        format!(
+            "start or replace it. To go on without it while its partitions have a quorum, run `holdfast cluster drain {}`, or retire its machine",
+            short_id(node)
+        )
+    };
+    Some(Finding::warning("node-down", format!("{name} is down"), remedy))
+}
+
+/// The setting `capacity` may offer only a part of the disk.
+fn space(node: &NodeStatus, report: &NodeReport) -> Option<Finding> {
+    let remedy = "delete objects, or add disks or a machine";
+    if node.full {
+        return Some(Finding::critical(
+            "space",
+            format!("{} is full, and refuses new objects", name_of(node)),
+            remedy,
+        ));
+    }
+    let usable_bytes = node.capacity.saturating_sub(report.reserve_bytes.unwrap_or(0));
+    let used_bytes = node.capacity.saturating_sub(report.free_bytes).max(report.bytes);
+    let percent = used_bytes.saturating_mul(100).checked_div(usable_bytes)?;
+    (percent >= USED_PERCENT_MAX)
+        .then(|| Finding::warning("space", format!("{} is {percent} % full", name_of(node)), remedy))
+}
+
+fn clock(node: &NodeStatus, report: &NodeReport) -> Option<Finding> {
+    let subject = format!("the clock of node {} at {}", node.node_id, node.client_url);
+    if report.clock_jump_ms > 0 {
+        let hours = report.clock_jump_ms / 3_600_000;
+        let problem =
+            format!("{subject} has jumped {hours} hours ahead, so it ends no lock and expires nothing");
+        return Some(Finding::warning("clock", problem, CLOCK_REMEDY));
+    }
+    (report.clock_offset_ms >= SKEW_MS_MAX).then(|| {
+        let problem = format!(
+            "{subject} is {} minutes or more from every other node's",
+            report.clock_offset_ms / 60_000
+        );
+        Finding::warning("clock", problem, "check `date -u` there, and run NTP")
+    })
+}
+
+fn scrub(node: &NodeStatus, report: &NodeReport, details: &NodeDetails) -> Option<Finding> {
+    let age_ms_max = details.scrub_every_ms.saturating_mul(2).max(DAY_MS);
+    let problem = match report.scrubbed_ms_ago {
+        Some(age_ms) if age_ms > age_ms_max => {
+            format!("{} was last scrubbed {} days ago", name_of(node), age_ms / DAY_MS)
+        }
+        _ if report.scrub_late => format!("the scrub of {} is late", name_of(node)),
+        _ => return None,
+    };
+    Some(Finding::warning(
+        "scrub",
+        problem,
+        "run `holdfast cluster scrub`, and raise scrub-every-s if the disk is too slow",
+    ))
+}

@@ -1,0 +1,91 @@
+//! Each fault of a healthy status gives its finding, and no other.
+
+use holdfast_proto::v1::*;
+
+use super::{DAY_MS, examine};
+
+const NOW_MS: u64 = 1000 * DAY_MS;
+
+fn healthy() -> StatusResponse {
+    let node = |host: &str| NodeStatus {
+        node_id: host.repeat(32),
+        peer_address: format!("{host}:7071"),
+        reachable: true,
+        replica_of: 1024,
+        capacity: 1000,
+        report: Some(NodeReport { free_bytes: 500, ..Default::default() }),
+        details: Some(NodeDetails { secrets: Some(Default::default()), ..Default::default() }),
+        ..Default::default()
+    };
+    StatusResponse {
+        nodes: ["a", "b", "c"].map(node).into(),
+        partitions: Some(PartitionCounts { total: 1024, whole: 1024, ..Default::default() }),
+        risks: vec![Risk { loss: "disk".into(), partitions: 0, domains: 3 }],
+        backups_unix_ms: [(String::new(), NOW_MS - DAY_MS), ("once".into(), 1)].into(),
+        registry_connected: true,
+        replication: 3,
+        unix_ms: NOW_MS,
+        ..Default::default()
+    }
+}
+
+fn found(fault: impl FnOnce(&mut StatusResponse)) -> String {
+    let mut status = healthy();
+    fault(&mut status);
+    examine(&mut status);
+    Vec::from_iter(status.findings.iter().map(|it| format!("{} {}", it.severity, it.code))).join(", ")
+}
+
+fn report(status: &mut StatusResponse) -> &mut NodeReport {
+    status.nodes[1].report.as_mut().unwrap()
+}
+
+fn details(status: &mut StatusResponse) -> &mut NodeDetails {
+    status.nodes[1].details.as_mut().unwrap()
+}
+
+#[test]
+fn each_fault_has_one_finding() {
+    assert_eq!(found(|_| {}), "");
+    assert_eq!(found(|it| it.partitions = None), "critical unavailable");
+    assert_eq!(found(|it| it.partitions.as_mut().unwrap().degraded = 1), "warning degraded");
+    assert_eq!(found(|it| it.nodes[1].reachable = false), "warning node-down");
+    assert_eq!(found(|it| it.nodes[1].details = None), "warning unknown");
+    assert_eq!(found(|it| it.nodes[1].full = true), "critical space");
+    assert_eq!(found(|it| it.nodes[1].software_version = "0.3.0".into()), "warning version");
+    assert_eq!(found(|it| it.replication = 2), "warning loss");
+    assert_eq!(found(|it| it.risks[0].partitions = 1), "warning loss");
+    assert_eq!(found(|it| it.risks[0].domains = 1), "warning loss");
+    assert_eq!(found(|it| it.registry_connected = false), "critical etcd");
+    assert_eq!(found(|it| it.paused = true), "warning paused");
+    assert_eq!(found(|it| it.unix_ms += 2 * DAY_MS), "warning backup");
+    assert_eq!(found(|it| it.backups_unix_ms.clear()), "warning backup");
+    assert_eq!(found(|it| it.settings_bytes = 900_000), "warning settings");
+    assert_eq!(found(|it| report(it).free_bytes = 150), "warning space");
+    assert_eq!(found(|it| report(it).clock_offset_ms = DAY_MS), "warning clock");
+    assert_eq!(found(|it| report(it).scrubbed_ms_ago = Some(20 * DAY_MS)), "warning scrub");
+    assert_eq!(found(|it| details(it).corrupt_partitions = 1), "critical corruption");
+    assert_eq!(found(|it| details(it).secrets.as_mut().unwrap().id = "other".into()), "warning rotation");
+}
+
+#[test]
+fn certificates_warn_from_30_days_unless_acme_is_still_on_time() {
+    for (automatic, days_left, expected) in [
+        (false, 31, ""),
+        (false, 30, "warning certificate"),
+        (false, 7, "critical certificate"),
+        (true, 29, ""),
+        (true, 22, "warning certificate"),
+    ] {
+        let expires_unix_s = (NOW_MS + days_left * DAY_MS) / 1000;
+        let issued_unix_s = expires_unix_s - 90 * 86_400;
+        let certificate = CertificateStatus {
+            id: "1".into(),
+            automatic,
+            issued_unix_s,
+            expires_unix_s,
+            ..Default::default()
+        };
+        assert_eq!(found(|it| details(it).certificates.push(certificate)), expected, "{days_left} days");
+    }
+}
