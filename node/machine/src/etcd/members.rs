@@ -1,112 +1,158 @@
-//! etcd's member API: how a member without data gets into its cluster.
+//! etcd's member API: how a machine with a seat gets into the cluster, and how one without leaves it.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::time::Duration;
 
 use etcd_client::{Client, Error, Member, MemberAddOptions};
+use futures_util::future::{join_all, select_ok};
+use node_env::Ambient as _;
+use node_env::real::RealAmbient;
+use node_server::registry::Upkeep;
 use node_server::registry::etcd::EtcdConfig;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::seats::{Address, Seats};
+
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// The default of `--initial-cluster-token`.
+const USUAL_TOKEN: &str = "etcd-cluster";
 
-/// Of a member, whose name is its host. It listens for the other members on the next port.
-#[derive(Clone, PartialEq, Eq)]
-pub(super) struct Address {
-    pub(super) host: String,
-    pub(super) port: u16,
-}
-
-/// The members in the settings.
+/// A client of each member.
 pub(super) struct Members {
-    config: EtcdConfig,
-    clients: RefCell<BTreeMap<String, Client>>,
-    pub(super) all: Vec<Address>,
-    pub(super) own: Option<Address>,
+    pub(super) config: EtcdConfig,
+    pub(super) clients: RefCell<BTreeMap<String, Client>>,
+    pub(super) seats: Seats,
+    pub(super) own_host: String,
+    pub(super) upkeep_key: String,
 }
 
-impl Address {
-    pub(super) fn client_url(&self) -> String {
-        format!("https://{}:{}", self.host, self.port)
+/// What a member with a quorum has said.
+pub(super) struct Roll {
+    url: String,
+    pub(super) listed: Vec<Member>,
+    /// Whether the seats are from a handover that etcd has recorded, and not only from this machine's files.
+    pub(super) is_recorded: bool,
+}
+
+impl Roll {
+    pub(super) fn member_at(&self, address: &Address) -> Option<&Member> {
+        self.listed.iter().find(|member| member.peer_urls() == [address.peer_url()])
     }
 
-    pub(super) fn peer_url(&self) -> String {
-        format!("https://{}:{}", self.host, self.port + 1)
+    /// Whether the member at this address has ever served in this cluster.
+    pub(super) fn knows(&self, address: &Address) -> bool {
+        self.member_at(address).is_some_and(|member| !member.client_urls().is_empty())
     }
 }
 
 impl Members {
-    pub(super) fn new(config: EtcdConfig, own_host: &str) -> Result<Self, String> {
-        let parse = |url: &String| {
-            let (host, port) = url.strip_prefix("https://")?.rsplit_once(':')?;
-            Some(Address {
-                host: host.to_ascii_lowercase(),
-                port: port.parse().ok().filter(|port| (1..u16::MAX).contains(port))?,
-            })
-        };
-        let all = Vec::from_iter(config.endpoints.iter().filter_map(parse));
-        if BTreeSet::from_iter(all.iter().map(|it| &it.host)).len() < config.endpoints.len()
-            || config.user.is_some()
-        {
-            return Err("run-etcd needs each address in etcd as https://HOST:PORT, with its own host, and no etcd-user".to_owned());
+    /// This machine's seat.
+    pub(super) fn own(&self) -> Option<Address> {
+        self.seats.all().into_iter().find(|seat| seat.host.eq_ignore_ascii_case(&self.own_host))
+    }
+
+    /// Asks the other machines, and follows the seats that they have recorded. Errors unless they have a quorum.
+    pub(super) async fn roll(&self) -> Result<Roll, String> {
+        let mut others = self.seats.all();
+        others.retain(|seat| !seat.host.eq_ignore_ascii_case(&self.own_host));
+        if others.is_empty() {
+            return Err("there is no other member".to_owned());
         }
-        Ok(Self {
-            own: all.iter().find(|it| it.host.eq_ignore_ascii_case(own_host)).cloned(),
-            all,
-            config,
-            clients: RefCell::default(),
-        })
+        let asked = others.iter().map(|other| Box::pin(self.roll_at(other.client_url())));
+        Ok(select_ok(asked).await?.0)
+    }
+
+    pub(super) async fn roll_at(&self, url: String) -> Result<Roll, String> {
+        // The read is linearizable, and so the list after it is current too.
+        let read = async |client: &mut Client| {
+            Ok((client.get(&*self.upkeep_key, None).await?, client.member_list().await?))
+        };
+        let (stored, list) = self.ask(&url, read).await?;
+        let upkeep =
+            Upkeep::decode(stored.kvs().first().and_then(|it| it.value_str().ok()).unwrap_or_default());
+        self.seats.follow(&upkeep.etcd_seats)?;
+        Ok(Roll { url, listed: list.members().to_vec(), is_recorded: !upkeep.etcd_seats.is_empty() })
     }
 
     /// etcd's flags for the first members. It ignores them once it has data.
-    pub(super) fn founding(&self) -> [String; 2] {
-        initial("new", self.all.iter().map(|it| (&*it.host, it.peer_url())))
+    pub(super) fn founding(&self, token: &str) -> Vec<String> {
+        let mut flags = initial("new", self.seats.all().iter().map(|it| (&*it.host, it.peer_url())));
+        flags.push(format!("--initial-cluster-token={token}"));
+        flags
+    }
+
+    /// Errors unless the cluster may be founded: no member serves, and most machines can be reached.
+    ///
+    /// An unreachable machine may still have the old cluster's data. The token then gives the new cluster another id, so that the
+    /// two never exchange votes. Founders that see the same within the same hour get the same token.
+    pub(super) async fn founding_token(&self) -> Result<String, String> {
+        let seats = self.seats.all();
+        let looks = seats.iter().map(async |seat| {
+            // Members serve no client before their first quorum.
+            if self.ask(&seat.client_url(), async |client| client.member_list().await).await.is_ok() {
+                return Err(format!("{} has etcd's data, but no quorum", seat.host));
+            }
+            Ok(
+                match timeout(CALL_TIMEOUT, TcpStream::connect(format!("{}:{}", seat.host, seat.port + 1)))
+                    .await
+                {
+                    Ok(Ok(_)) => None,
+                    Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => None,
+                    _ => Some(&*seat.host),
+                },
+            )
+        });
+        let absent: Vec<_> =
+            join_all(looks).await.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
+        match absent.len() {
+            0 => Ok(USUAL_TOKEN.to_owned()),
+            count if 2 * count < seats.len() => {
+                Ok(format!("without-{}-{}", absent.join("-"), RealAmbient.unix_ms() / 3_600_000))
+            }
+            _ => Err(format!("cannot reach {}", absent.join(" and "))),
+        }
     }
 
     /// Makes a place for a member without data, and answers its flags. Each step can be repeated after an error.
-    pub(super) async fn join(&self, own: &Address) -> Result<[String; 2], String> {
-        // Members serve no client before their first quorum.
-        let Ok(mut listed) = self.list().await else {
-            return self.check_reached().await.map(|()| self.founding());
-        };
-        let is_own = |member: &&Member| member.peer_urls() == [own.peer_url()];
+    pub(super) async fn join(&self, own: &Address, mut roll: Roll) -> Result<Vec<String>, String> {
         // It has forgotten its votes, so its id must not return.
-        if let Some(old) =
-            listed.iter().find(is_own).filter(|it| !it.client_urls().is_empty()).map(Member::id)
-        {
-            self.ask_others(async |client| client.member_remove(old).await).await?;
+        if let Some(old) = roll.member_at(own).filter(|_| roll.knows(own)).map(Member::id) {
+            self.remove(&roll, old).await?;
             tracing::warn!("removed this machine's former member from etcd");
-            listed.retain(|it| it.id() != old);
+            roll.listed.retain(|it| it.id() != old);
         }
-        if !listed.iter().any(|it| is_own(&it)) {
+        if roll.member_at(own).is_none() {
+            if !roll.is_recorded && roll.listed.len() >= self.seats.all().len() {
+                return Err("other machines hold all seats: correct the setting etcd".to_owned());
+            }
             let add = async |client: &mut Client| {
                 client.member_add([own.peer_url()], Some(MemberAddOptions::new().with_is_learner())).await
             };
-            listed = self.ask_others(add).await?.member_list().to_vec();
+            roll.listed = self.ask(&roll.url, add).await?.member_list().to_vec();
         }
-        Ok(initial(
-            "existing",
-            listed
-                .iter()
-                .map(|it| (if is_own(&it) { &own.host } else { it.name() }, it.peer_urls().concat())),
-        ))
+        let urls = Vec::from_iter(roll.listed.iter().map(|it| it.peer_urls().concat()));
+        Ok(initial("existing", urls.iter().map(|url| (node_server::host_of(url), url.clone()))))
     }
 
     /// Makes the member a voter, unless it is one. Errors until it has caught up.
-    pub(super) async fn promote(&self, own: &Address) -> Result<(), String> {
-        let listed = self.list().await?;
-        let member = listed.iter().find(|it| it.peer_urls() == [own.peer_url()]).ok_or("it is not listed")?;
-        if member.is_learner() {
-            self.ask_others(async |client| client.member_promote(member.id()).await).await?;
+    pub(super) async fn promote(&self, own: &Address, roll: &Roll) -> Result<(), String> {
+        if let Some(member) = roll.member_at(own).filter(|member| member.is_learner()) {
+            self.ask(&roll.url, async |client| client.member_promote(member.id()).await).await?;
             tracing::info!("this machine's member of etcd votes again");
         }
         Ok(())
     }
 
-    pub(super) async fn others_have_quorum(&self) -> bool {
-        self.ask_others(async |client| client.get("/", None).await).await.is_ok()
+    /// etcd itself refuses a removal that would cost its quorum.
+    pub(super) async fn remove(&self, roll: &Roll, id: u64) -> Result<(), String> {
+        self.ask(&roll.url, async |client| client.member_remove(id).await).await.map(drop)
+    }
+
+    pub(super) async fn version_at(&self, url: &str) -> Option<String> {
+        Some(self.ask(url, async |client| client.status().await).await.ok()?.version().to_owned())
     }
 
     pub(super) async fn ask<T>(
@@ -131,41 +177,9 @@ impl Members {
             .map_err(|_| format!("{url} does not answer"))?
             .map_err(|error| format!("{url}: {error}"))
     }
-
-    /// etcd refuses to found a cluster again only if it reaches a member, so a partition must not pass for a first start.
-    async fn check_reached(&self) -> Result<(), String> {
-        for Address { host, port } in &self.all {
-            let address = format!("{host}:{}", port + 1);
-            match timeout(CALL_TIMEOUT, TcpStream::connect(&address))
-                .await
-                .unwrap_or_else(|late| Err(late.into()))
-            {
-                Err(error) if error.kind() != ErrorKind::ConnectionRefused => {
-                    return Err(format!("cannot reach {address}: {error}"));
-                }
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    async fn list(&self) -> Result<Vec<Member>, String> {
-        Ok(self.ask_others(async |client| client.member_list().await).await?.members().to_vec())
-    }
-
-    async fn ask_others<T>(&self, call: impl AsyncFn(&mut Client) -> Result<T, Error>) -> Result<T, String> {
-        let mut errors = Vec::new();
-        for other in self.all.iter().filter(|it| self.own.as_ref() != Some(it)) {
-            match self.ask(&other.client_url(), &call).await {
-                Err(error) => errors.push(error),
-                answer => return answer,
-            }
-        }
-        Err(errors.join("; "))
-    }
 }
 
-fn initial<'a>(state: &str, members: impl Iterator<Item = (&'a str, String)>) -> [String; 2] {
+fn initial<'a>(state: &str, members: impl Iterator<Item = (&'a str, String)>) -> Vec<String> {
     let members = Vec::from_iter(members.map(|(name, url)| format!("{name}={url}"))).join(",");
-    [format!("--initial-cluster-state={state}"), format!("--initial-cluster={members}")]
+    vec![format!("--initial-cluster-state={state}"), format!("--initial-cluster={members}")]
 }

@@ -1,36 +1,36 @@
 //! The etcd that Holdfast runs: this machine's member as a child process, and the health of all members.
 
 mod child;
+mod credentials;
 mod members;
+mod poll;
+mod seats;
+mod supervisor;
 
-use std::time::Duration;
-
-use futures_util::future::{OptionFuture, join_all, join3};
+use futures_util::future::join3;
 use holdfast_proto::v1;
 use node_server::config::{CertificateFiles, EtcdSettings, RegistrySettings, Settings};
 use node_server::host::Host;
+use node_server::host_of;
+use node_server::registry::Keys;
 use node_server::registry::etcd::{EtcdConfig, EtcdStore, EtcdTls, EtcdUser};
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::own_folder::valid_until;
 use child::Child;
+use credentials::Credentials;
 use members::Members;
-
-const POLL_EVERY: Duration = Duration::from_secs(3);
-/// Under this prefix and its URL, each member keeps the expiry of its certificate.
-const EXPIRIES: &str = "/holdfast-certificates/";
+use seats::Seats;
+use supervisor::Supervisor;
 
 /// Checked, and not started.
 pub(crate) struct Etcd {
     members: Members,
-    files: CertificateFiles,
-    child: Option<Child>,
+    child: Child,
 }
 
 impl Etcd {
     /// `None` without `run-etcd`.
-    pub(crate) async fn check(settings: &Settings) -> Result<Option<Self>, String> {
+    pub(crate) async fn check(settings: &Settings, host: &Host) -> Result<Option<Self>, String> {
         let (
             true,
             Some(state_dir),
@@ -40,23 +40,35 @@ impl Etcd {
             return Ok(None);
         };
         EtcdStore::new(config(etcd)).map_err(|invalid| invalid.to_string())?;
-        let files = CertificateFiles { cert: cert.clone(), key: key.clone() };
-        valid_until(&files)?;
-        let host_of = |address: &str| address.rsplit_once(':').unwrap_or_default().0.to_owned();
-        let members = Members::new(
-            config(etcd),
-            &host_of(settings.peer_advertise.as_ref().unwrap_or(&settings.peer_listen)),
-        )?;
-        let child = match &members.own {
-            Some(own) => {
-                Some(Child::check(own, &host_of(&settings.peer_listen), state_dir, ca, &files).await?)
-            }
-            None => {
-                tracing::info!("this machine is not among etcd's members, so it is only their client");
-                None
-            }
+        let config = config(etcd);
+        let seats = Seats::load(&config.endpoints, state_dir, host.etcd_urls.clone())
+            .filter(|_| config.user.is_none());
+        let members = Members {
+            seats: seats.ok_or("run-etcd needs each address in etcd as https://HOST:PORT, with its own host, and no etcd-user")?,
+            config,
+            clients: Default::default(),
+            own_host: host_of(settings.peer_advertise.as_ref().unwrap_or(&settings.peer_listen)).to_owned(),
+            upkeep_key: Keys::new(&settings.cluster).map_err(|invalid| invalid.to_string())?.upkeep(),
         };
-        Ok(Some(Self { members, files, child }))
+        let child = Child {
+            listen_host: host_of(&settings.peer_listen).to_owned(),
+            folder: state_dir.join("etcd"),
+            credentials: Credentials {
+                ca: ca.clone(),
+                pair: CertificateFiles { cert: cert.clone(), key: key.clone() },
+            },
+        };
+        if let Some(own) = members.own() {
+            child.flags(&own, &child::version().await?).await?;
+        }
+        // Until the first poll, a check must not take this for a cluster without an etcd of its own.
+        let unknown = members
+            .seats
+            .all()
+            .into_iter()
+            .map(|seat| v1::EtcdMember { url: seat.client_url(), ..Default::default() });
+        host.status.send_modify(|status| status.etcd_members = unknown.collect());
+        Ok(Some(Self { members, child }))
     }
 
     /// Runs until the `nodes` have ended, so that they can still deregister.
@@ -66,41 +78,8 @@ impl Etcd {
             let _stop = stop.drop_guard_ref();
             nodes.await
         };
-        let child = OptionFuture::from(self.child.as_ref().map(|child| child.run(&self.members, &stop)));
-        join3(nodes, child, stop.run_until_cancelled(self.watch(host))).await.0
-    }
-
-    async fn watch(&self, host: &Host) {
-        let mut seen = Vec::from_iter(
-            self.members.all.iter().map(|it| v1::EtcdMember { url: it.client_url(), ..Default::default() }),
-        );
-        let (own, mut expiry) = (self.members.own.as_ref().map(|own| own.client_url()), 0);
-        loop {
-            expiry = valid_until(&self.files).unwrap_or(expiry);
-            join_all(seen.iter_mut().map(async |member| {
-                let (key, is_own) = (format!("{EXPIRIES}{}", member.url), own.as_ref() == Some(&member.url));
-                // A linearizable read, which needs a voter with a quorum.
-                let read = self
-                    .members
-                    .ask(&member.url, async |client| {
-                        let stored = client.get(&*key, None).await?;
-                        let stored = stored.kvs().first().and_then(|it| it.value_str().ok()?.parse().ok());
-                        if is_own && stored != Some(expiry) {
-                            drop(client.put(&*key, expiry.to_string(), None).await);
-                        }
-                        Ok(stored)
-                    })
-                    .await;
-                member.healthy = read.is_ok();
-                member.certificate_expires_unix_s =
-                    read.ok().flatten().unwrap_or(member.certificate_expires_unix_s);
-            }))
-            .await;
-            host.status.send_modify(|status| {
-                (status.etcd_members, status.etcd_certificate_expires_unix_s) = (seen.clone(), expiry);
-            });
-            sleep(POLL_EVERY).await;
-        }
+        let supervisor = Supervisor { child: &self.child, members: &self.members, host };
+        join3(nodes, supervisor.run(&stop), stop.run_until_cancelled(poll::run(&self.members, host))).await.0
     }
 }
 
