@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use node_env::real::{RealAmbient, RealDisk, RealNet, SharedPort, create_dir_durably};
+use node_env::real::{RealAmbient, RealNet, SharedPort, create_dir_durably};
 use node_server::config::{ClientTls, RegistrySettings, Settings};
 use node_server::host::Host;
 use node_server::store::IDENTITY_FILE;
@@ -108,13 +108,20 @@ impl<'a> Disks<'a> {
         let security = &self.nodes[0].security;
         if let Some(ClientTls::Acme(acme)) = security.client_tls.clone() {
             let outbound = Outbound::new(Arc::new(RealNet), security.outbound_ca.as_deref())?;
-            let state = RealDisk::new(self.state_dir.to_owned())
+            let state = crate::acme_state::open(self.state_dir, &host)
                 .map_err(|error| format!("state-dir cannot be used: {error}"))?;
             tokio::spawn(
-                Acme::new(acme, Arc::new(state), outbound, host.certificates.get_or_insert_default().clone())
+                Acme::new(acme, state, outbound, host.certificates.get_or_insert_default().clone())
                     .run(Arc::new(RealAmbient)),
             );
         }
+        let folders = self.nodes.iter().map(|node| {
+            (
+                node.peer_advertise.as_ref().unwrap_or(&node.peer_listen).clone(),
+                node.data_dir.display().to_string(),
+            )
+        });
+        host.status.send_modify(|status| status.folders = folders.collect());
         let devices = Default::default();
         let disks = self.nodes.iter().map(|settings| {
             Disk { settings, host: &host, port: &self.port, devices: &devices, stop: &stop }.run()

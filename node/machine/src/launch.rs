@@ -35,15 +35,25 @@ pub fn run_node(settings: &Settings) -> Result<(), String> {
 }
 
 async fn run(settings: &Settings) -> Result<(), String> {
-    let stop = stop_on_signals().map_err(|error| format!("cannot install signal handlers: {error}"))?;
+    let no_signals = |error| format!("cannot install signal handlers: {error}");
+    let stop = stop_on_signals().map_err(no_signals)?;
+    let hangup = signal(SignalKind::hangup()).map_err(no_signals)?;
     let host = Host::new(settings, Blocking::Threads);
     node::check_keys(settings).await?;
-    crate::own_folder::check(settings).await?;
+    crate::abandoned::check(settings).await?;
+    let Some(settings) = stop.run_until_cancelled(crate::own_folder::until_usable(settings)).await else {
+        return Ok(());
+    };
+    let settings = &settings?;
     #[cfg(feature = "etcd")]
-    let etcd = crate::etcd::Etcd::check(settings).await?;
+    let etcd = crate::etcd::Etcd::check(settings, &host).await?;
     let disks = Disks::check(settings).await?;
     // Nothing is written before this line.
     let _lock = settings.machine.state_dir.as_deref().map(lock).transpose()?;
+    if let Some(state_dir) = &settings.machine.state_dir {
+        crate::abandoned::record(settings, state_dir);
+    }
+    crate::reload::start(settings, &host, hangup);
     let nodes = async {
         match disks {
             Some(disks) => disks.run(host.clone(), stop).await,
@@ -90,17 +100,11 @@ fn allow_connections() {
     }
 }
 
-/// The first SIGTERM or SIGINT asks for a stop, the second ends the process at once. SIGHUP is ignored.
+/// The first SIGTERM or SIGINT asks for a stop, the second ends the process at once.
 fn stop_on_signals() -> io::Result<CancellationToken> {
     let stop = CancellationToken::new();
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut hangup = signal(SignalKind::hangup())?;
-    tokio::spawn(async move {
-        while hangup.recv().await.is_some() {
-            tracing::info!("SIGHUP ignored: settings are read only at start");
-        }
-    });
     let asked = stop.clone();
     tokio::spawn(async move {
         for exit in [false, true] {

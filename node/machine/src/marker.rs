@@ -6,6 +6,7 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use node_server::config::random_secret;
+use node_server::store::IDENTITY_FILE;
 
 /// It holds random text, so that a process notices when it is written again.
 pub(crate) const MARKER_FILE: &str = "holdfast-disk";
@@ -17,6 +18,9 @@ pub enum DiskCommand {
     Add {
         /// The folder, as in data-dirs
         folder: PathBuf,
+        /// Accept an empty folder on the root file system
+        #[arg(long, env = "HOLDFAST_ALLOW_SHARED_DEVICE", value_parser = clap::builder::BoolishValueParser::new())]
+        allow_shared_device: bool,
     },
     /// Stop the node of a disk, so that it can be unmounted. Its data stays, and `disk add` starts it again
     Remove {
@@ -36,12 +40,16 @@ impl DiskCommand {
     /// Errors are for people.
     pub fn run(&self) -> Result<(), String> {
         match self {
-            Self::Add { folder } => {
-                write(folder)?;
+            Self::Add { folder, allow_shared_device } => {
                 let device = |path: &Path| path.metadata().map(|it| it.dev()).ok();
-                if device(folder) == device("/".as_ref()) {
-                    eprintln!("warning: this folder is on the root file system: is the disk mounted?");
+                let is_new = !folder.join(IDENTITY_FILE).exists();
+                if is_new && !allow_shared_device && device(folder) == device("/".as_ref()) {
+                    return Err(format!(
+                        "{} is on the root file system: mount its disk, or add --allow-shared-device",
+                        folder.display()
+                    ));
                 }
+                write(folder)?;
                 println!("Marked {}. `holdfast cluster status` shows its node.", folder.display());
             }
             Self::Remove { folder } => {

@@ -58,17 +58,21 @@ pub(crate) async fn run(
         &settings.data_dir,
         &["uploads", "joined", "wal", node_server::store::IDENTITY_FILE, node_server::OWN_FILE],
     )?;
-    env.disk = node_encryption::unlock(env.disk, settings.security.encryption.as_ref(), &*env.ambient)
+    let raw = env.disk.clone();
+    let keys = host.disk_keys.borrow().clone();
+    env.disk = node_encryption::unlock(env.disk, keys.as_ref(), &*env.ambient)
         .map_err(|why| format!("the data folder {folder} {why}"))?;
     check_standalone(settings, &*env.disk)?;
-    let (capacity, registry) = (capacity(settings)?, registry_store(settings, &env)?);
+    let (capacity, registry) = (capacity(settings)?, registry_store(settings, &env, &host)?);
     tokio::select! {
-        served = serve_on(host, env.clone(), registry, settings, capacity, stop) => served.map_err(|error| error.to_string()),
+        never = crate::rewrap::follow(raw, &settings.data_dir, &host) => match never {},
+        served = serve_on(host.clone(), env.clone(), registry, settings, capacity, stop) => served.map_err(|error| error.to_string()),
         () = until_removed(&env) => Err(format!("the files in {folder} were deleted or moved, so this node stops: its writes would be lost")),
     }
 }
 
-/// Errors if the keys do not fit one of the folders, before an empty one gets them. A faulty disk is left to its own node.
+/// Errors if the keys do not fit one of the folders, before an empty one gets them. A faulty disk is left to its own node, and so
+/// is any refusal once the keys have opened another folder: that disk may have missed a rotation.
 pub(crate) async fn check_keys(settings: &Settings) -> Result<(), String> {
     let disks = &settings.machine.disks;
     let checks = disks.iter().chain(disks.is_empty().then_some(&settings.data_dir)).map(|folder| {
@@ -78,17 +82,16 @@ pub(crate) async fn check_keys(settings: &Settings) -> Result<(), String> {
             keys.as_ref(),
         ) {
             Err(node_encryption::UnlockError::Refused(why)) => {
-                Some(format!("the data folder {} {why}", folder.display()))
+                Some(Err(format!("the data folder {} {why}", folder.display())))
             }
+            Ok(disk) if disk.is_encrypted() => Some(Ok(())),
             _ => None,
         };
         tokio::time::timeout(crate::disks::LOOK_MAX, tokio::task::spawn_blocking(check))
     });
-    futures_util::future::join_all(checks)
-        .await
-        .into_iter()
-        .find_map(|refusal| refusal.ok()?.ok()?)
-        .map_or(Ok(()), Err)
+    let verdicts =
+        futures_util::future::join_all(checks).await.into_iter().filter_map(|verdict| verdict.ok()?.ok()?);
+    verdicts.reduce(|first, next| next.or(first)).unwrap_or(Ok(()))
 }
 
 /// A member that runs on a registry of its own would take the other nodes for gone, and plan layouts without them.
@@ -155,9 +158,9 @@ fn capacity(settings: &Settings) -> Result<u64, String> {
     }
 }
 
-fn registry_store(settings: &Settings, env: &Env) -> Result<Arc<dyn RegistryStore>, String> {
+fn registry_store(settings: &Settings, env: &Env, host: &Host) -> Result<Arc<dyn RegistryStore>, String> {
     let folder = match &settings.registry {
-        RegistrySettings::Etcd(etcd) => return etcd_store(etcd),
+        RegistrySettings::Etcd(etcd) => return etcd_store(etcd, host),
         RegistrySettings::Shared(folder) => folder.clone(),
         RegistrySettings::Alone => {
             settings.machine.state_dir.as_ref().unwrap_or(&settings.data_dir).join(OWN_REGISTRY_FOLDER)
@@ -169,13 +172,15 @@ fn registry_store(settings: &Settings, env: &Env) -> Result<Arc<dyn RegistryStor
 }
 
 #[cfg(feature = "etcd")]
-fn etcd_store(settings: &EtcdSettings) -> Result<Arc<dyn RegistryStore>, String> {
+fn etcd_store(settings: &EtcdSettings, host: &Host) -> Result<Arc<dyn RegistryStore>, String> {
     let store = node_server::registry::etcd::EtcdStore::new(crate::etcd::config(settings));
-    Ok(Arc::new(store.map_err(|invalid| invalid.to_string())?))
+    let store = store.map_err(|invalid| invalid.to_string())?;
+    let runs_etcd = !host.etcd_urls.borrow().is_empty();
+    Ok(Arc::new(if runs_etcd { store.following(host.etcd_urls.subscribe()) } else { store }))
 }
 
 #[cfg(not(feature = "etcd"))]
-fn etcd_store(_settings: &EtcdSettings) -> Result<Arc<dyn RegistryStore>, String> {
+fn etcd_store(_settings: &EtcdSettings, _host: &Host) -> Result<Arc<dyn RegistryStore>, String> {
     Err("this binary was built without etcd: use --registry-dir".to_owned())
 }
 
