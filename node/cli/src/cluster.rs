@@ -6,21 +6,20 @@ use std::time::Duration;
 
 use clap::Args;
 use comfy_table::{Cell, CellAlignment, Table, presets};
-use holdfast::{Client, ClientOptions, ClusterStatus, Code, Health, NodeReport, NodeStatus, WorkerStatus};
+use holdfast::{Client, ClientOptions, ClusterStatus, Health, NodeReport, NodeStatus, WorkerStatus};
+use holdfast_proto::v1;
 use indicatif::BinaryBytes;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::sleep;
 
+use super::check::{LOOK_TIMEOUT, until_passed, without};
 use super::failure::Failure;
+use super::machines::machine_of;
 use super::output::{duration_text, print, print_json, time_text};
 use super::{Connection, Credentials};
 
-/// Between looks while waiting: soon enough for a script, cheap enough for a node.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Between looks of a person.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
-/// A node that takes longer to say how it does is asked again.
-const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Show node and partition health, as seen by the responding node.
 #[derive(Args, Clone, Debug)]
@@ -70,11 +69,11 @@ impl ShowStatus {
         if self.watch {
             return watch(&client).await;
         }
-        let (status, health) = client.cluster_health().await?;
+        let (status, wire) = client.wire_status(None).await?;
         if self.json {
-            print_json(&status_json(&status, &health))
+            print_json(&status_json(&status, &wire))
         } else {
-            print(status_text(&status, &health).as_bytes())
+            print(status_text(&status, &wire).as_bytes())
         }
     }
 }
@@ -102,8 +101,8 @@ async fn watch(client: &Client) -> Result<(), Failure> {
     // From the top left corner, over what stood there.
     let clear = if std::io::stdout().is_terminal() { "\x1b[H\x1b[J" } else { "" };
     loop {
-        let text = match client.cluster_health().await {
-            Ok((status, health)) => status_text(&status, &health),
+        let text = match client.wire_status(None).await {
+            Ok((status, wire)) => status_text(&status, &wire),
             Err(error) => format!("{error}\n"),
         };
         print(format!("{clear}{text}").as_bytes())?;
@@ -115,27 +114,14 @@ impl Wait {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let options = ClientOptions { timeout: LOOK_TIMEOUT, ..ClientOptions::new(&self.endpoint) };
         let client = self.credentials.client(options)?;
-        let deadline = Instant::now() + self.timeout;
-        let mut missing = "no node answered".to_owned();
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            match timeout(left, client.cluster_status()).await {
-                Ok(Ok(status)) => match self.missing(&status) {
-                    None => return Ok(()),
-                    Some(what) => missing = what,
-                },
-                Ok(Err(error)) if matches!(error.code(), Code::Unauthenticated | Code::Forbidden) => {
-                    return Err(error.into());
-                }
-                Ok(Err(error)) => missing = error.to_string(),
-                Err(_) => {}
-            }
-            if Instant::now() >= deadline {
-                let waited = humantime::format_duration(self.timeout);
-                return Err(Failure::failed(format!("not ready after {waited}: {missing}")));
-            }
-            sleep(LOOK_EVERY).await;
-        }
+        let look = async |within_ms| {
+            let (status, wire) = client.wire_status(Some(without(&[], within_ms))).await?;
+            // A node before 0.4.0 makes no check.
+            let mut result = wire.check.unwrap_or_default();
+            result.obstacles.splice(..0, self.missing(&status));
+            Ok(result)
+        };
+        until_passed("not ready", self.timeout, look).await
     }
 
     fn missing(&self, status: &ClusterStatus) -> Option<String> {
@@ -163,7 +149,8 @@ pub(super) fn is_up(status: &ClusterStatus, node: &NodeStatus) -> bool {
     node.reachable || node.node_id == status.node_id
 }
 
-fn status_text(status: &ClusterStatus, health: &Health) -> String {
+fn status_text(status: &ClusterStatus, wire: &v1::StatusResponse) -> String {
+    let health = &Health::of(wire.clone());
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_header([
@@ -178,8 +165,10 @@ fn status_text(status: &ClusterStatus, health: &Health) -> String {
         "SCRUBBED",
         "VERSION",
         "GARBAGE",
+        "MACHINE",
     ]);
-    for node in &status.nodes {
+    for (node, more) in status.nodes.iter().zip(&wire.nodes) {
+        let maintenance = if more.maintenance_until_unix_ms > 0 { ", in maintenance" } else { "" };
         let number = |count: u32| Cell::new(count).set_alignment(CellAlignment::Right);
         let told = |text: fn(NodeReport) -> String| {
             Cell::new(node.report.map_or_else(|| "?".to_owned(), text)).set_alignment(CellAlignment::Right)
@@ -188,7 +177,7 @@ fn status_text(status: &ClusterStatus, health: &Health) -> String {
             Cell::new(node.node_id),
             Cell::new(&node.client_url),
             Cell::new(&node.zone),
-            Cell::new(state_text(status, node)),
+            Cell::new([state_text(status, node), maintenance].concat()),
             number(node.replica_of),
             number(node.leads),
             told(|report| BinaryBytes(report.bytes).to_string()),
@@ -196,8 +185,12 @@ fn status_text(status: &ClusterStatus, health: &Health) -> String {
             told(scrub_text),
             Cell::new(&node.software_version),
             told(garbage_text),
+            Cell::new(disk_text(more)),
         ]);
     }
+    // A request without a quorum sends its user here.
+    let outage = wire.findings.iter().find(|it| it.code == "unavailable");
+    let outage = outage.map(|it| format!("{}: {}", it.problem, it.remedy));
     let counts = status.partitions;
     let mut text = format!(
         "{}cluster {}, layout {}, replication factor {}, registry {}\n{} partitions: {} healthy, {} \
@@ -208,6 +201,7 @@ fn status_text(status: &ClusterStatus, health: &Health) -> String {
                 .access_warning
                 .iter()
                 .chain(&health.warnings)
+                .chain(&outage)
                 .map(|warning| format!("WARNING: {warning}\n"))
         ),
         status.cluster,
@@ -233,6 +227,11 @@ fn status_text(status: &ClusterStatus, health: &Health) -> String {
     for line in [level]
         .into_iter()
         .chain(health_lines(health))
+        .chain(certificates_text(wire))
+        .chain(
+            (!wire.findings.is_empty())
+                .then(|| format!("findings: {}, which `holdfast doctor` explains", wire.findings.len())),
+        )
         .chain(encryption_text(status, health))
         .chain(table.lines())
         .chain(status.nodes.iter().filter_map(zone_text))
@@ -240,6 +239,34 @@ fn status_text(status: &ClusterStatus, health: &Health) -> String {
         writeln!(text, "{}", line.trim_end()).expect("writing to a String cannot fail");
     }
     text
+}
+
+/// As commands take it.
+fn disk_text(node: &v1::NodeStatus) -> String {
+    if node.folder.is_empty() { machine_of(node) } else { format!("{}:{}", machine_of(node), node.folder) }
+}
+
+fn first_to_expire(status: &v1::StatusResponse) -> Option<(&v1::NodeStatus, &v1::CertificateStatus)> {
+    let details = status.nodes.iter().filter_map(|node| Some((node, node.details.as_ref()?)));
+    let all = details.flat_map(|(node, details)| {
+        let of_etcd = details.machine.iter().flat_map(|machine| &machine.certificates);
+        details.certificates.iter().chain(of_etcd).map(move |certificate| (node, certificate))
+    });
+    all.filter(|(_, it)| !it.id.is_empty()).min_by_key(|(_, it)| it.expires_unix_s)
+}
+
+fn expiry_text(certificate: &v1::CertificateStatus) -> String {
+    time_text(certificate.expires_unix_s.saturating_mul(1000))
+}
+
+fn certificates_text(status: &v1::StatusResponse) -> Option<String> {
+    let (node, first) = first_to_expire(status)?;
+    Some(format!(
+        "certificates: the first expires at {} ({}, on {})",
+        expiry_text(first),
+        first.kind,
+        machine_of(node)
+    ))
 }
 
 fn encryption_text(status: &ClusterStatus, health: &Health) -> Option<String> {
@@ -258,14 +285,10 @@ fn health_lines(health: &Health) -> impl Iterator<Item = String> {
             0 => format!("a {loss}: yes"),
             _ => format!("a {loss}: NO ({partitions} partitions)"),
         }));
-    let members = health.etcd_members.iter().map(|member| {
-        let until = member.certificate_expires_unix_ms.map_or_else(|| "?".to_owned(), time_text);
-        format!(
-            "etcd {}: {}, certificate until {until}",
-            member.url,
-            if member.healthy { "healthy" } else { "DOWN" }
-        )
-    });
+    let members = health
+        .etcd_members
+        .iter()
+        .map(|member| format!("etcd {}: {}", member.url, if member.healthy { "healthy" } else { "DOWN" }));
     (!losses.is_empty())
         .then(|| format!("survives the loss of {}", losses.join(", ")))
         .into_iter()
@@ -334,11 +357,21 @@ fn state_text(status: &ClusterStatus, node: &NodeStatus) -> &'static str {
     }
 }
 
-fn status_json(status: &ClusterStatus, health: &Health) -> Value {
-    let nodes = status.nodes.iter().map(|node| {
+/// The doctor's findings, for scripts.
+pub fn findings_json(findings: &[v1::Finding]) -> Value {
+    let one = |it: &v1::Finding| json!({ "code": it.code, "severity": it.severity, "problem": it.problem, "remedy": it.remedy });
+    findings.iter().map(one).collect()
+}
+
+fn status_json(status: &ClusterStatus, wire: &v1::StatusResponse) -> Value {
+    let health = Health::of(wire.clone());
+    let nodes = status.nodes.iter().zip(&wire.nodes).map(|(node, more)| {
         json!({
             "node_id": node.node_id.to_string(),
             "client_url": node.client_url,
+            "machine": machine_of(more),
+            "folder": Some(&more.folder).filter(|folder| !folder.is_empty()),
+            "maintenance_until": Some(more.maintenance_until_unix_ms).filter(|at| *at > 0).map(time_text),
             "zone": node.zone,
             "layout_zone": node.layout_zone,
             "up": is_up(status, node),
@@ -379,6 +412,8 @@ fn status_json(status: &ClusterStatus, health: &Health) -> Value {
         "registry_alarm": status.registry_alarm,
         "access_warning": status.access_warning,
         "warnings": health.warnings,
+        "findings": findings_json(&wire.findings),
+        "first_certificate_expires": first_to_expire(wire).map(|(_, first)| expiry_text(first)),
         "partitions_at_risk": health.partitions_at_risk,
         "disks": health.disks,
         "etcd_members": Vec::from_iter(health.etcd_members.iter().map(|member| json!({

@@ -73,7 +73,7 @@ impl ShowDataKey {
 }
 
 /// What may have been made with the data key `id`, each with its remedy.
-async fn dependents(client: &Client, id: &str) -> Result<Vec<String>, Failure> {
+pub async fn dependents(client: &Client, id: &str) -> Result<Vec<String>, Failure> {
     client.use_attributes();
     let (settings, mut lines) =
         (serde_json::from_str::<Value>(&client.export_settings("").await?).unwrap_or_default(), Vec::new());
@@ -83,7 +83,7 @@ async fn dependents(client: &Client, id: &str) -> Result<Vec<String>, Failure> {
     let entries = |name: &str| settings[name].as_object().into_iter().flatten();
     for (own, key) in entries("keys").filter(|(_, key)| key["data_key"] == id) {
         let remedy = if key["s3"].is_null() {
-            "create a new key"
+            "create a new key. The share links, grants and service accounts that it has made end too"
         } else {
             "only its bearer token, since its S3 secret was imported"
         };

@@ -13,7 +13,7 @@ use super::target::Target;
 
 /// A failed command.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub struct Failure {
     message: String,
     exit_code: u8,
 }
@@ -31,7 +31,6 @@ impl Failure {
         Self { message, exit_code: FAILED }
     }
 
-    /// The command line makes no sense.
     pub(super) fn denied(message: String) -> Self {
         Self { message, exit_code: DENIED }
     }
@@ -41,7 +40,13 @@ impl Failure {
         Self { message: error.to_string(), ..error.into() }
     }
 
-    pub(super) fn usage(message: String) -> Self {
+    /// The user must act or agree first.
+    pub fn precondition(message: String) -> Self {
+        Self { message, exit_code: CONDITION }
+    }
+
+    /// The command line makes no sense.
+    pub fn usage(message: String) -> Self {
         Self { message, exit_code: USAGE }
     }
 
@@ -92,11 +97,13 @@ impl Failure {
     }
 
     /// The same with more to say.
-    pub(super) fn with(self, more: &str) -> Self {
+    #[must_use]
+    pub fn with(self, more: &str) -> Self {
         Self { message: format!("{}\n{more}", self.message), ..self }
     }
 
-    pub(super) fn exit_code(&self) -> ExitCode {
+    /// The code that the process exits with.
+    pub fn exit_code(&self) -> ExitCode {
         self.exit_code.into()
     }
 }
@@ -156,6 +163,12 @@ impl From<node_mirror::Error> for Failure {
             }
         };
         Self { message: super::output::printable(&error.message), exit_code }
+    }
+}
+
+impl From<String> for Failure {
+    fn from(message: String) -> Self {
+        Self::failed(message)
     }
 }
 

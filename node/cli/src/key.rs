@@ -113,6 +113,7 @@ impl KeyCommand {
                 let client = connection.client()?;
                 let (keys, expiries) = (client.keys_with_s3_ids().await?, client.key_expiries().await?);
                 let mut details = client.key_details().await?;
+                let retired = client.retired_keys().await?;
                 print_rows(
                     keys.iter()
                         .map(|key| {
@@ -120,6 +121,7 @@ impl KeyCommand {
                                 key,
                                 expiries.get(&key.0.id).copied(),
                                 details.remove(&key.0.id).unwrap_or_default(),
+                                &retired,
                             )
                         })
                         .collect(),
@@ -194,6 +196,7 @@ fn row(
     (key, s3_id): &(AccessKey, String),
     expires_unix_ms: Option<u64>,
     details: KeyDetails,
+    retired: &[String],
 ) -> serde_json::Value {
     let KeyDetails { more_scopes, policies, parent, disabled } = details;
     let scopes = more_scopes.iter().map(|it| {
@@ -214,6 +217,8 @@ fn row(
     more.extend(
         (key.role == "data" && key.verbs.is_empty() && more.is_empty()).then(|| "no policy".to_owned()),
     );
+    let is_retired = retired.contains(&key.id);
+    more.extend(is_retired.then(|| "retired by a rotation: no longer works".to_owned()));
     let more_scopes = Vec::from_iter(
         more_scopes.iter().map(|it| json!({ "bucket": it.bucket, "prefix": it.prefix, "verbs": it.verbs })),
     );
@@ -227,6 +232,7 @@ fn row(
         "verbs": key.verbs,
         "more_scopes": more_scopes,
         "policies": policies,
+        "retired": is_retired,
         "more": more.join("; "),
         "created": time_text(key.created_unix_ms),
         "expires": expires_unix_ms.map(time_text),

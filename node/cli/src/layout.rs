@@ -42,7 +42,7 @@ pub struct Apply {
 pub struct Drain {
     #[command(flatten)]
     connection: Connection,
-    /// Node ids, or unique prefixes of them
+    /// Machines, disks as MACHINE:FOLDER, zones, or prefixes of node ids
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
     /// Only show what would move
@@ -64,7 +64,7 @@ pub struct Drain {
 pub struct Lost {
     #[command(flatten)]
     connection: Connection,
-    /// Node ids, or unique prefixes of them
+    /// Machines, disks as MACHINE:FOLDER, zones, or prefixes of node ids
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
     /// Accept the data loss; without this flag, only show what would be lost
@@ -165,22 +165,8 @@ impl Lost {
     }
 }
 
-/// The nodes whose ids begin so, each one only.
-async fn named(client: &Client, beginnings: &[String]) -> Result<Vec<NodeId>, Failure> {
-    let known: Vec<NodeId> = client.cluster_status().await?.nodes.iter().map(|node| node.node_id).collect();
-    let one = |beginning: &String| {
-        let mut fitting = known.iter().filter(|id| id.to_string().starts_with(beginning.as_str()));
-        match (fitting.next(), fitting.next()) {
-            (Some(id), None) => Ok(*id),
-            (None, _) => Err(Failure::usage(format!(
-                "no node id begins with {beginning}: `holdfast cluster status` lists them"
-            ))),
-            (Some(_), Some(_)) => {
-                Err(Failure::usage(format!("several node ids begin with {beginning}: give a longer prefix")))
-            }
-        }
-    };
-    beginnings.iter().map(one).collect()
+async fn named(client: &Client, names: &[String]) -> Result<Vec<NodeId>, Failure> {
+    crate::machines::named(&client.wire_status(None).await?.1, names)
 }
 
 /// Once a node says that the change is in force, if the registry soon tells of it: who looks next shall find it.

@@ -17,6 +17,7 @@ use holdfast::{Client, ClientOptions};
 mod backup;
 mod backup_progress;
 mod bucket;
+mod check;
 mod cluster;
 mod cp;
 mod data_key;
@@ -36,6 +37,7 @@ mod key;
 mod layout;
 mod local_names;
 mod ls;
+mod machines;
 mod mirror;
 mod moment;
 mod outcome;
@@ -59,6 +61,19 @@ mod versions;
 mod watch;
 
 pub use output::quoted;
+
+/// What the binary's commands for operators are built from. They live there, because they also need the server's file formats.
+#[doc(hidden)]
+pub mod operator {
+    pub use node_objects::moment::parse_duration;
+
+    pub use crate::check::{Remote, hindered_by, until_passed, without};
+    pub use crate::cluster::findings_json;
+    pub use crate::data_key::dependents;
+    pub use crate::failure::Failure;
+    pub use crate::machines::{host_in, machine_of, named};
+    pub use crate::output::{print, printable, report};
+}
 
 /// The name of the running binary, which sets it at its start.
 pub static PROGRAM_NAME: OnceLock<&str> = OnceLock::new();
@@ -213,9 +228,9 @@ pub enum ClusterCommand {
     /// Show node and partition health
     #[command(after_help = EXIT_CODES)]
     Status(cluster::ShowStatus),
-    /// Wait until the nodes are up and every partition is healthy
+    /// Wait until all nodes and etcd's members are up, and every replica has just confirmed that it is in sync
     ///
-    /// Fails when that takes longer than --timeout.
+    /// Fails when that takes longer than --timeout. A node that is gone for good must be drained or retired.
     #[command(after_help = EXIT_CODES)]
     Wait(cluster::Wait),
     /// Verify all stored data now, and wait until any corruption is repaired

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::failure::Failure;
 
 /// Prints to standard output. Whoever reads may stop early (`| head`): that is no failure.
-pub(super) fn print(bytes: &[u8]) -> Result<(), Failure> {
+pub fn print(bytes: &[u8]) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     match out.write_all(bytes).and_then(|()| out.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
@@ -21,14 +21,14 @@ pub(super) fn print(bytes: &[u8]) -> Result<(), Failure> {
 
 /// Prints what a mutation has done. That it cannot be printed does not undo it: a script that is told of a failure
 /// would do it again.
-pub(super) fn report(text: &str) {
+pub fn report(text: &str) {
     if let Err(failure) = print(text.as_bytes()) {
         eprintln!("warning: the operation succeeded, but {failure}");
     }
 }
 
 /// With control characters escaped, for text from another store.
-pub(super) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.into() }).collect()
 }
 
