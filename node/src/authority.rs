@@ -7,7 +7,7 @@ use node_env::real::RealAmbient;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 
-use crate::config::random_secret;
+use crate::config::{PRIVATE_CA, random_secret};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -18,6 +18,7 @@ const CERTIFICATE_DAYS: u32 = 825;
 const ETCD_DAYS: u32 = 3650;
 
 /// A CA that can sign. Errors are for people.
+#[derive(serde::Serialize, serde::Deserialize)]
 pub(crate) struct Authority {
     /// Its subject.
     pub(crate) name: String,
@@ -28,10 +29,8 @@ impl Authority {
     /// With its certificate.
     pub(crate) fn new() -> Result<(Self, String), String> {
         let key = KeyPair::generate().map_err(failed)?;
-        let this = Self {
-            name: format!("Holdfast private CA {}", &random_secret()[..8]),
-            key_pem: key.serialize_pem(),
-        };
+        let this =
+            Self { name: format!("{PRIVATE_CA} {}", &random_secret()[..8]), key_pem: key.serialize_pem() };
         let certificate = this.params().self_signed(&key).map_err(failed)?.pem();
         Ok((this, certificate))
     }
@@ -39,7 +38,8 @@ impl Authority {
     /// A certificate for these hosts and localhost, and its key. Only one for etcd is also a client's.
     pub(crate) fn issue(&self, hosts: &[String], is_for_etcd: bool) -> Result<[String; 2], String> {
         let issue = || {
-            let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
+            let mut names = Vec::from(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
+            names.retain(|name| !hosts.contains(name));
             let (days, usages) = if is_for_etcd {
                 (ETCD_DAYS, vec![ServerAuth, ClientAuth])
             } else {
@@ -54,12 +54,29 @@ impl Authority {
         issue().map_err(failed)
     }
 
+    /// A machine's certificates and keys, each with its file's name and mode.
+    pub(crate) fn for_machine(&self, host: &str) -> Result<[(&'static str, u32, String); 4], String> {
+        let [cert, key] = self.issue(&[host.to_owned()], false)?;
+        let [etcd_cert, etcd_key] = self.issue(&[host.to_owned()], true)?;
+        Ok([
+            ("cert.pem", 0o644, cert),
+            ("key.pem", 0o600, key),
+            ("etcd-cert.pem", 0o644, etcd_cert),
+            ("etcd-key.pem", 0o600, etcd_key),
+        ])
+    }
+
     fn params(&self) -> CertificateParams {
         let mut ca = dated(CertificateParams::default(), &self.name, 3 * ETCD_DAYS);
         (ca.is_ca, ca.key_usages) =
             (IsCa::Ca(BasicConstraints::Constrained(0)), vec![KeyUsagePurpose::KeyCertSign]);
         ca
     }
+}
+
+/// Whether a certificate's issuer is a CA from `holdfast init`.
+pub(crate) fn is_private(issuer: &str) -> bool {
+    issuer.starts_with(PRIVATE_CA)
 }
 
 fn dated(mut params: CertificateParams, name: &str, days: u32) -> CertificateParams {

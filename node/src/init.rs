@@ -11,8 +11,10 @@ use node_cli::quoted;
 use node_env::real::create_dir_durably;
 
 use crate::authority::Authority;
+use crate::cluster_folder::read;
 use crate::config::{is_dns_name, random_secret};
 use crate::invite::Cluster;
+use crate::secrets_file::{SECRETS, SecretsFile};
 
 pub(crate) const DISK_KEY: &str = "disk.key";
 
@@ -35,14 +37,26 @@ pub struct Init {
     /// Also write the key disk.key, and encrypt the data folders with it
     #[arg(long)]
     encrypt: bool,
+    /// The folders of each machine's disks, separated by commas [default: one folder beside the settings]
+    #[arg(long, value_name = "FOLDERS", value_delimiter = ',', value_parser = data_dir)]
+    data_dirs: Vec<String>,
+    /// Take the secrets, the admin key and any disk.key from this folder of `holdfast init`, to grow its node into a cluster
+    #[arg(long, value_name = "FOLDER", conflicts_with = "encrypt")]
+    secrets_from: Option<PathBuf>,
 }
 
 pub(crate) fn host(text: &str) -> Result<String, &'static str> {
+    let text = text.trim();
     if is_dns_name(text) || text.parse::<IpAddr>().is_ok() {
-        Ok(text.to_owned())
+        Ok(text.to_ascii_lowercase())
     } else {
         Err("give a DNS name or an IP address, without a scheme or port")
     }
+}
+
+pub(crate) fn data_dir(text: &str) -> Result<String, &'static str> {
+    let is_valid = |text: &&str| text.starts_with('/') && !text.contains(char::is_control);
+    Some(text.trim()).filter(is_valid).map(str::to_owned).ok_or("give an absolute path, such as /mnt/a")
 }
 
 impl Init {
@@ -51,16 +65,19 @@ impl Init {
         let folder = std::path::absolute(&self.folder).map_err(|error| error.to_string())?;
         let path = |name: &str| folder.join(name).display().to_string();
         let setting = |name: &str, value: &str| format!("{name} = {}\n", toml::Value::from(value));
-        let admin_key = format!("hfk_root_{}", random_secret());
-        let mut files = vec![
-            ("secrets.toml", 0o600, secrets_file(&admin_key)),
-            ("admin.key", 0o600, format!("{admin_key}\n")),
-        ];
+        let mut files = self.secrets()?;
+        let data = match &self.data_dirs[..] {
+            [] => setting("data-dir", &path("data")),
+            folders => format!(
+                "data-dirs = {}\n{}",
+                toml::Value::from(folders.to_vec()),
+                setting("state-dir", &path("state"))
+            ),
+        };
         let mut config = "# `holdfast serve --help` lists all settings.\n".to_owned()
-            + &setting("data-dir", &path("data"))
-            + &setting("secrets-file", &path("secrets.toml"));
-        if self.encrypt {
-            files.push((DISK_KEY, 0o600, random_secret() + "\n"));
+            + &data
+            + &setting("secrets-file", &path(SECRETS));
+        if files.iter().any(|(name, ..)| *name == DISK_KEY) {
             config += &setting("encryption-key-file", &path(DISK_KEY));
         }
         let mut cluster = None;
@@ -93,7 +110,12 @@ impl Init {
             );
         }
         if let Some(cluster) = cluster {
-            return cluster.create(&self.host);
+            return cluster.create(&self.data_dirs);
+        }
+        if self.host.len() > 1 {
+            eprintln!(
+                "warning: this is ONE standalone node, whose certificate has these names. A cluster needs three hosts or more"
+            );
         }
         let names: Vec<_> = files.iter().map(|(name, ..)| *name).collect();
         println!(
@@ -110,17 +132,19 @@ impl Init {
         );
         Ok(())
     }
-}
 
-fn secrets_file(admin_key: &str) -> String {
-    let (data_key, peer_secret) = (random_secret(), random_secret());
-    format!(
-        "# Rules, issuers, access keys and signed URLs depend on it. Change it only as docs/encryption.md says.\n\
-         data-key = \"{data_key}\"\n\
-         # Nodes present the first, and accept a second during a rotation.\n\
-         peer-secrets = [\"{peer_secret}\"]\n\
-         admin-keys = [\"{admin_key}\"]\n"
-    )
+    fn secrets(&self) -> Result<Vec<(&'static str, u32, String)>, String> {
+        if let Some(folder) = &self.secrets_from {
+            let names =
+                [SECRETS, "admin.key"].into_iter().chain(folder.join(DISK_KEY).exists().then_some(DISK_KEY));
+            return names.map(|name| Ok((name, 0o600, read(&folder.join(name))?))).collect();
+        }
+        let secrets = SecretsFile::random();
+        let mut files =
+            vec![(SECRETS, 0o600, secrets.text()), ("admin.key", 0o600, secrets.admin_keys.concat() + "\n")];
+        files.extend(self.encrypt.then(|| (DISK_KEY, 0o600, random_secret() + "\n")));
+        Ok(files)
+    }
 }
 
 pub(crate) fn write_new(folder: &Path, files: &[(&str, u32, String)]) -> Result<(), String> {

@@ -1,24 +1,22 @@
 //! The folder of each machine of a cluster, from `holdfast init` and `holdfast cluster invite`.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use node_cli::{program_name, quoted};
 
 use crate::authority::Authority;
-use crate::init::{DISK_KEY, host, write_new};
+use crate::cluster_folder::{ClusterFolder, OLD_KEYS, PRIVATE, etcd_urls, in_url};
+use crate::config::random_secret;
+use crate::init::{DISK_KEY, data_dir, host, write_new};
+use crate::secrets_file::SECRETS;
 
-/// It holds the CA's key and etcd's members. No host has this name, and `kubectl create secret --from-file` skips folders.
-const PRIVATE: &str = "private_ca";
 const MEMBERS: usize = 3;
-/// Not etcd's usual ports, which the service of its package may hold.
-const ETCD_PORT: u16 = 7068;
+/// In the private folder: the `--data-dirs` of `holdfast init`, one a line.
+const DATA_DIRS: &str = "data-dirs";
 
-/// Write the folder of a further machine. Needs the folder of `holdfast init`, and no running cluster
-#[derive(clap::Parser, Clone, Debug)]
-#[command(name = "invite")]
+#[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Invite {
     /// The name or address at which the others reach it
     #[arg(value_parser = host)]
@@ -26,61 +24,57 @@ pub(crate) struct Invite {
     /// The folder of `holdfast init` [default: the one of ., cluster and holdfast that is such a folder]
     #[arg(long)]
     folder: Option<PathBuf>,
-    /// Only replace the certificates in the machine's existing folder
+    /// Bring the machine's existing folder up to date: new certificates, and the current secrets and members of etcd
     #[arg(long)]
     renew: bool,
+    /// The folders of its disks, separated by commas [default: those given to `holdfast init`]
+    #[arg(long, value_name = "FOLDERS", value_delimiter = ',', value_parser = data_dir, conflicts_with = "renew")]
+    data_dirs: Vec<String>,
 }
 
-/// What the operator's folder knows.
+/// A cluster whose folder `holdfast init` is about to write.
 pub(crate) struct Cluster {
-    folder: PathBuf,
+    folder: ClusterFolder,
     authority: Authority,
-    members: Vec<String>,
+    hosts: Vec<String>,
 }
 
 impl Invite {
     pub(crate) fn run(&self) -> Result<(), String> {
-        let usual = [".", "cluster", "holdfast"].map(PathBuf::from);
-        let found = Vec::from_iter(
-            self.folder
-                .as_ref()
-                .map_or(&usual[..], std::slice::from_ref)
-                .iter()
-                .filter(|it| it.join(PRIVATE).exists()),
-        );
-        let [folder] = found[..] else {
+        let folder = ClusterFolder::find(self.folder.as_deref())?;
+        if !folder.has_authority() {
             return Err(format!(
                 "give --folder, the one that `holdfast init --host a,b,c` wrote: it holds {PRIVATE}/"
             ));
-        };
-        let (cluster, host) = (Cluster::read(folder)?, self.host.to_ascii_lowercase());
-        let own = folder.join(&host);
+        }
+        let _lock = folder.lock()?;
+        let host = &self.host;
+        let own = folder.path.join(host);
         let shown = own.display();
         match (self.renew, own.exists()) {
             (false, true) => {
                 return Err(format!(
-                    "{shown} exists: a machine that lost everything starts from a new copy of it"
+                    "{shown} exists: add --renew, and start the machine from a new copy of it"
                 ));
             }
             (true, false) => return Err(format!("there is no folder {shown}: leave out --renew")),
             (false, false) => {
-                cluster.write_machine(&host)?;
+                let usual = folder.read(&format!("{PRIVATE}/{DATA_DIRS}")).unwrap_or_default();
+                let usual = Vec::from_iter(usual.lines().filter_map(|line| data_dir(line).ok()));
+                write_machine(
+                    &folder,
+                    host,
+                    if self.data_dirs.is_empty() { &usual } else { &self.data_dirs },
+                )?;
                 println!(
                     "Wrote {shown}. Copy it to that machine, and run there:\n  {} serve --config {host}/node.toml",
                     program_name()
                 );
             }
             (true, true) => {
-                let (draft, files) = (own.join("renewal"), cluster.certificates(&host)?);
-                drop(fs::remove_dir_all(&draft));
-                write_new(&draft, &files)?;
-                let moved =
-                    files.iter().try_for_each(|(name, ..)| fs::rename(draft.join(name), own.join(name)));
-                moved
-                    .and_then(|()| fs::remove_dir(draft))
-                    .map_err(|error| format!("cannot write to {shown}: {error}"))?;
+                renew(&folder, host)?;
                 println!(
-                    "Renewed {shown}/*.pem. Copy them over those on the machine, which needs no restart."
+                    "Renewed {shown}. A new machine starts from a copy of it. A running one needs only its *.pem, and no restart."
                 );
             }
         }
@@ -91,8 +85,11 @@ impl Invite {
 impl Cluster {
     /// `None`: the hosts are too few. Writes nothing.
     pub(crate) fn of(folder: &Path, hosts: &[String], authority: Authority) -> Result<Option<Self>, String> {
-        let hosts = distinct(hosts);
-        let Some(members) = hosts.get(..MEMBERS).map(<[_]>::to_vec) else { return Ok(None) };
+        let mut seen = BTreeSet::new();
+        let hosts = Vec::from_iter(hosts.iter().filter(|host| seen.insert(*host)).cloned());
+        if hosts.len() < MEMBERS {
+            return Ok(None);
+        }
         match hosts
             .iter()
             .map(|host| folder.join(host).join("node.toml"))
@@ -102,29 +99,26 @@ impl Cluster {
             Some(path) => {
                 Err(format!("{} exists, so nothing was written: choose another folder", path.display()))
             }
-            None => Ok(Some(Self { folder: folder.to_owned(), authority, members })),
+            None => Ok(Some(Self { folder: ClusterFolder { path: folder.to_owned() }, authority, hosts })),
         }
     }
 
     /// Once the folder has its secrets.
-    pub(crate) fn create(&self, hosts: &[String]) -> Result<(), String> {
-        let (hosts, Authority { name, key_pem }) = (distinct(hosts), &self.authority);
-        write_new(
-            &self.folder.join(PRIVATE),
-            &[
-                ("name", 0o600, name.clone()),
-                ("key.pem", 0o600, key_pem.clone()),
-                ("etcd-members", 0o600, self.members.join("\n") + "\n"),
-            ],
-        )?;
-        hosts.iter().try_for_each(|host| self.write_machine(host))?;
-        let (program, path) = (program_name(), |name| quoted(&self.folder.join(name).to_string_lossy()));
+    pub(crate) fn create(&self, data_dirs: &[String]) -> Result<(), String> {
+        let hosts = &self.hosts;
+        self.folder.set_authority(&self.authority)?;
+        self.folder.set_members(&hosts[..MEMBERS])?;
+        if !data_dirs.is_empty() {
+            self.folder.write(&format!("{PRIVATE}/{DATA_DIRS}"), &(data_dirs.join("\n") + "\n"))?;
+        }
+        hosts.iter().try_for_each(|host| write_machine(&self.folder, host, data_dirs))?;
+        let (program, path) = (program_name(), |name| quoted(&self.folder.path.join(name).to_string_lossy()));
         println!(
             "Wrote {}. Back it up, and keep it private: it has the secrets and the CA's key.\n",
-            self.folder.display()
+            self.folder.path.display()
         );
         println!("Copy each machine's folder to it, and run there:");
-        for host in &hosts {
+        for host in hosts {
             println!("  {program} serve --config {host}/node.toml");
         }
         println!(
@@ -133,65 +127,61 @@ impl Cluster {
             path("ca.pem"),
             path("admin.key")
         );
-        println!("  {program} cluster wait --nodes {} --timeout 2m", hosts.len());
+        println!("  {program} cluster wait --nodes {} --timeout 2m", hosts.len() * data_dirs.len().max(1));
         Ok(())
     }
+}
 
-    fn read(folder: &Path) -> Result<Self, String> {
-        let read = |name| read(&folder.join(PRIVATE).join(name));
-        let members = read("etcd-members")?
-            .split_whitespace()
-            .map(host)
-            .collect::<Result<_, _>>()
-            .map_err(|why| format!("{PRIVATE}/etcd-members: {why}"))?;
-        Ok(Self {
-            folder: folder.to_owned(),
-            authority: Authority { name: read("name")?.trim().to_owned(), key_pem: read("key.pem")? },
-            members,
-        })
+fn write_machine(folder: &ClusterFolder, host: &str, data_dirs: &[String]) -> Result<(), String> {
+    let mut files = shared_files(folder)?;
+    let mut settings = settings(host, &folder.members()?, data_dirs);
+    if folder.path.join(DISK_KEY).exists() {
+        settings += &format!("\nencryption-key-file = \"{DISK_KEY}\"\n");
     }
+    files.extend(folder.authority()?.for_machine(host)?);
+    files.push(("node.toml", 0o644, settings));
+    write_new(&folder.path.join(host), &files)
+}
 
-    fn write_machine(&self, host: &str) -> Result<(), String> {
-        let mut own = vec![
-            ("secrets.toml", 0o600, read(&self.folder.join("secrets.toml"))?),
-            ("ca.pem", 0o644, read(&self.folder.join("ca.pem"))?),
-        ];
-        let mut settings = self.settings(host);
-        if self.folder.join(DISK_KEY).exists() {
-            own.push((DISK_KEY, 0o600, read(&self.folder.join(DISK_KEY))?));
-            settings += &format!("\nencryption-key-file = \"{DISK_KEY}\"\n");
+/// A differing file may hold the only copy of a key, so it is kept.
+fn renew(folder: &ClusterFolder, host: &str) -> Result<(), String> {
+    folder.point_at(host, &folder.members()?)?;
+    for (name, _, text) in shared_files(folder)? {
+        let own = format!("{host}/{name}");
+        if let Some(old) = folder.read(&own).ok().filter(|old| *old != text) {
+            let kept = format!("{OLD_KEYS}/{host}-{}-{name}", &random_secret()[..8]);
+            folder.write(&kept, &old)?;
+            println!("{own} differed from {name}, and is replaced. Its former text is in {kept}.");
         }
-        own.push(("node.toml", 0o644, settings));
-        write_new(&self.folder.join(host), &[&self.certificates(host)?[..], &own].concat())
+        folder.write(&own, &text)?;
     }
+    folder.reissue(host, &folder.authority()?)?;
+    folder.unmark_retired(host)
+}
 
-    fn certificates(&self, host: &str) -> Result<[(&'static str, u32, String); 4], String> {
-        let issue = |is_for_etcd| self.authority.issue(&[host.to_owned()], is_for_etcd);
-        let ([cert, key], [etcd_cert, etcd_key]) = (issue(false)?, issue(true)?);
-        Ok([
-            ("cert.pem", 0o644, cert),
-            ("key.pem", 0o600, key),
-            ("etcd-cert.pem", 0o644, etcd_cert),
-            ("etcd-key.pem", 0o600, etcd_key),
-        ])
-    }
+fn shared_files(folder: &ClusterFolder) -> Result<Vec<(&'static str, u32, String)>, String> {
+    let disk_key = folder.path.join(DISK_KEY).exists().then_some((DISK_KEY, 0o600));
+    let files = [(SECRETS, 0o600), ("ca.pem", 0o644)].into_iter().chain(disk_key);
+    files.map(|(name, mode)| Ok((name, mode, folder.read(name)?))).collect()
+}
 
-    fn settings(&self, host: &str) -> String {
-        let address = in_url(host);
-        let listen = match host.parse() {
-            Ok(ip) if IpAddr::is_loopback(&ip) => &address,
-            Ok(IpAddr::V6(_)) => "[::]",
-            _ => "0.0.0.0",
-        };
-        let etcd = toml::Value::from(Vec::from_iter(
-            self.members.iter().map(|it| format!("https://{}:{ETCD_PORT}", in_url(it))),
-        ));
-        format!(
-            r#"# `holdfast serve --help` lists all settings. This line makes paths relative to this folder.
+fn settings(host: &str, members: &[String], data_dirs: &[String]) -> String {
+    let address = in_url(host);
+    let listen = match host.parse() {
+        Ok(ip) if IpAddr::is_loopback(&ip) => &address,
+        Ok(IpAddr::V6(_)) => "[::]",
+        _ => "0.0.0.0",
+    };
+    let etcd = etcd_urls(members, None);
+    let data = match data_dirs {
+        [] => r#"data-dir = "data""#.to_owned(),
+        folders => format!("data-dirs = {}", toml::Value::from(folders.to_vec())),
+    };
+    format!(
+        r#"# `holdfast serve --help` lists all settings. This line makes paths relative to this folder.
 machine-folder = true
 
-# For several disks, write instead: data-dirs = ["/mnt/a", "/mnt/b"]
-data-dir = "data"
+{data}
 state-dir = "state"
 zone = "{host}"
 
@@ -209,19 +199,5 @@ etcd-ca = "ca.pem"
 etcd-cert = "etcd-cert.pem"
 etcd-key = "etcd-key.pem"
 "#
-        )
-    }
-}
-
-fn distinct(hosts: &[String]) -> Vec<String> {
-    let mut seen = BTreeSet::new();
-    hosts.iter().map(|host| host.to_ascii_lowercase()).filter(|host| seen.insert(host.clone())).collect()
-}
-
-fn in_url(host: &str) -> String {
-    if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
-}
-
-fn read(path: &Path) -> Result<String, String> {
-    fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+    )
 }

@@ -4,9 +4,12 @@
 //! This crate joins the server, the client commands and the console. It is small, because every edit rebuilds it.
 
 mod authority;
+mod cluster_folder;
 pub mod init;
 mod invite;
 pub mod program;
+mod secrets_file;
+mod upkeep;
 
 pub use node_server::*;
 

@@ -4,11 +4,12 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use node_cli::operator::Failure;
 
 use crate::cli::ClientCommand;
 use crate::config::{ConfigError, MinioServer, Settings, SettingsInput};
-use crate::invite::Invite;
 use crate::launch::run_node;
+use crate::upkeep::{Doctor, Upkeep};
 
 /// Exit code for settings that cannot be used, as clap's for flags that it does not know.
 const WRONG_SETTINGS: u8 = 2;
@@ -35,6 +36,8 @@ enum Command {
     /// Encrypt a stopped node's data folder
     #[command(subcommand)]
     Folder(node_machine::FolderCommand),
+    /// List what needs an operator, each with its remedy. Exits with 1 if there is a finding
+    Doctor(Doctor),
     #[command(flatten)]
     Client(Box<ClientCommand>),
     /// Print a shell completion script
@@ -50,9 +53,10 @@ pub fn main(name: &'static str) -> ExitCode {
     // MinIO's image takes its program's name as a first argument too.
     let arguments = std::env::args_os().enumerate().filter(|(at, text)| *at != 1 || text != "minio");
     let matches = command.get_matches_from(arguments.map(|(_, text)| text));
-    if let Some(invite) = matches.subcommand_matches("cluster").and_then(|it| it.subcommand_matches("invite"))
+    if let Some(cluster) = matches.subcommand_matches("cluster")
+        && cluster.subcommand_name().is_some_and(Upkeep::has_subcommand)
     {
-        return exit(Invite::from_arg_matches(invite).unwrap_or_else(|error| error.exit()).run());
+        return operate(Upkeep::from_arg_matches(cluster).unwrap_or_else(|error| error.exit()).run());
     }
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match arguments.command {
@@ -73,7 +77,8 @@ pub fn main(name: &'static str) -> ExitCode {
             serve(|| Settings::resolve(*input))
         }
         Command::Server(minio) => serve(|| minio.resolve()),
-        Command::Client(command) => speak(*command),
+        Command::Client(command) => speak(crate::cli::run(*command)),
+        Command::Doctor(doctor) => operate(doctor.run()),
     }
 }
 
@@ -81,7 +86,7 @@ pub fn main(name: &'static str) -> ExitCode {
 fn command(name: &'static str) -> clap::Command {
     Arguments::command()
         .name(name)
-        .mut_subcommand("cluster", |cluster| cluster.subcommand(Invite::command()))
+        .mut_subcommand("cluster", Upkeep::augment_subcommands)
         .mut_subcommand("serve", |serve| {
             serve.mut_arg("data_dir", |flag| flag.action(clap::ArgAction::Append))
         })
@@ -109,9 +114,17 @@ fn exit(result: Result<(), String>) -> ExitCode {
     }
 }
 
-fn speak(command: ClientCommand) -> ExitCode {
+fn operate(command: impl Future<Output = Result<(), Failure>>) -> ExitCode {
+    speak(async {
+        let Err(failure) = command.await else { return ExitCode::SUCCESS };
+        eprintln!("error: {failure}");
+        failure.exit_code()
+    })
+}
+
+fn speak(command: impl Future<Output = ExitCode>) -> ExitCode {
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime.block_on(crate::cli::run(command)),
+        Ok(runtime) => runtime.block_on(command),
         Err(error) => {
             eprintln!("error: the runtime cannot be started: {error}");
             ExitCode::FAILURE

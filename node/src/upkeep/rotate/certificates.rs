@@ -1,0 +1,156 @@
+//! The renewal of the machines' certificates, and the replacement of their CA while both CAs are trusted.
+
+use std::path::Path;
+
+use futures_util::future::LocalBoxFuture;
+use holdfast::Client;
+use holdfast_proto::v1::{CertificateStatus, NodeDetails};
+use node_cli::operator::Failure;
+use node_env::Ambient as _;
+use node_env::real::RealAmbient;
+use node_tls::CertificateFacts;
+use serde::{Deserialize, Serialize};
+
+use super::Rotation;
+use super::progress::Progress;
+use crate::authority::{Authority, is_private};
+use crate::cluster_folder::ClusterFolder;
+
+const CA: &str = "ca.pem";
+/// The phase in which the new CA signs.
+const SWITCH: usize = 1;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct NewCertificates {
+    old_ca_pem: String,
+    /// With its certificate. `None`: the CA stays.
+    new_ca: Option<(Authority, String)>,
+    /// The names of the old and the new CA.
+    issuers: Vec<String>,
+    /// A standalone node's CA has no key any more.
+    can_renew: bool,
+    had_expired: bool,
+}
+
+/// Loads the unfinished rotation, or begins one. A new CA takes the place of an unfinished renewal.
+pub(super) fn resume(
+    folder: &ClusterFolder,
+    wants_new_ca: bool,
+) -> Result<Progress<NewCertificates>, String> {
+    let mut had_expired = match Progress::<NewCertificates>::load(folder)? {
+        Some(progress) if progress.rotation.new_ca.is_some() || !wants_new_ca => return Ok(progress),
+        renewal => renewal.is_some_and(|it| it.rotation.had_expired),
+    };
+    let old = CertificateFacts::read(&folder.path.join(CA))?;
+    let can_renew = folder.has_authority();
+    if !can_renew && !wants_new_ca {
+        return Err(
+            "a standalone node's CA cannot sign again, because its key was not kept: add --new-ca".to_owned()
+        );
+    }
+    for source in folder.sources()? {
+        let chain = CertificateFacts::read(&source.join("cert.pem"));
+        had_expired |= chain.is_ok_and(|chain| chain[0].expires_unix_s <= RealAmbient.unix_ms() / 1000);
+    }
+    let new_ca = wants_new_ca.then(Authority::new).transpose()?;
+    let issuers =
+        old.into_iter().map(|ca| ca.issuer).chain(new_ca.iter().map(|(ca, _)| ca.name.clone())).collect();
+    Ok(Progress::new(NewCertificates {
+        old_ca_pem: folder.read(CA)?,
+        new_ca,
+        issuers,
+        can_renew,
+        had_expired,
+    }))
+}
+
+impl Rotation for NewCertificates {
+    const NAME: &str = "certificates";
+
+    fn phases(&self) -> &'static [&'static str] {
+        match self.new_ca {
+            None => &["the machines use renewed certificates"],
+            Some(_) => &[
+                "both CAs are trusted",
+                "the machines use certificates from the new CA",
+                "the old CA is no longer trusted",
+            ],
+        }
+    }
+
+    fn misfit(&self, node: &NodeDetails) -> Option<&'static str> {
+        let mut used = node.machine.iter().flat_map(|machine| &machine.certificates).chain(private_of(node));
+        used.any(|it| !self.issuers.contains(&it.issuer))
+            .then_some("it uses a CA that this folder lacks: is the folder an outdated copy?")
+    }
+
+    fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {
+        let Some((new_ca, new_pem)) = &self.new_ca else { return folder.reissue_all(&folder.authority()?) };
+        let old_pem = if phase > SWITCH { "" } else { &self.old_ca_pem };
+        folder.write_everywhere(CA, &[new_pem, old_pem].concat())?;
+        match phase {
+            // The nodes can report nothing until they have valid certificates again.
+            0 if self.had_expired && self.can_renew => folder.reissue_all(&folder.authority()?),
+            0 if self.had_expired => folder.reissue_all(new_ca),
+            SWITCH if self.can_renew => {
+                folder.set_authority(new_ca).and_then(|()| folder.reissue_all(new_ca))
+            }
+            SWITCH => folder.reissue_all(new_ca),
+            _ => Ok(()),
+        }
+    }
+
+    /// A machine's `cert.pem` may have been replaced by a public certificate, which must stay.
+    fn files(&self, node: Option<&NodeDetails>) -> Vec<&'static str> {
+        let mut files = vec![CA, "etcd-cert.pem", "etcd-key.pem"];
+        if node.is_none_or(|node| private_of(node).is_some()) {
+            files.extend(["cert.pem", "key.pem"]);
+        }
+        files
+    }
+
+    fn lag(&self, node: &NodeDetails, source: &Path) -> Result<(), String> {
+        let ids_in = |name| {
+            Ok::<_, String>(Vec::from_iter(
+                CertificateFacts::read(&source.join(name))?.into_iter().map(|it| it.id),
+            ))
+        };
+        if let Some(presented) = private_of(node)
+            && presented.id != ids_in("cert.pem")?[0]
+        {
+            return Err("it does not present the new cert.pem".to_owned());
+        }
+        let Some(machine) = node.machine.as_ref().filter(|machine| !machine.etcd_members.is_empty()) else {
+            return Ok(());
+        };
+        if !machine.certificates.iter().map(|it| &it.id).eq(&[ids_in("etcd-cert.pem")?, ids_in(CA)?].concat())
+        {
+            return Err(format!("it does not use the new etcd-cert.pem and {CA}"));
+        }
+        match machine.etcd_members.iter().find(|member| !member.healthy || member.leaving) {
+            Some(member) => Err(format!("etcd at {} is down or being retired", member.url)),
+            None => Ok(()),
+        }
+    }
+
+    fn losses<'a>(&'a self, phase: usize, _: &'a Client) -> LocalBoxFuture<'a, Result<Vec<String>, Failure>> {
+        let loss = "clients, proxies, mirrors and an etcd of your own that trust only the old CA: give them this folder's ca.pem, which has both";
+        Box::pin(async move { Ok(Vec::from_iter((phase == SWITCH).then(|| loss.to_owned()))) })
+    }
+
+    fn is_locked_out(&self, phase: usize) -> bool {
+        self.had_expired && phase == 0
+    }
+
+    fn advice(&self) -> &'static str {
+        match self.new_ca {
+            None => "The old certificates stay valid until they expire: --new-ca withdraws them.",
+            Some(_) => "Give ca.pem to your clients once more, so that they stop trusting the old CA.",
+        }
+    }
+}
+
+/// The client port's certificate, unless another CA has issued it.
+fn private_of(node: &NodeDetails) -> Option<&CertificateStatus> {
+    node.certificates.first().filter(|certificate| is_private(&certificate.issuer))
+}

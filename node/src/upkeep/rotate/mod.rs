@@ -1,0 +1,343 @@
+//! `holdfast cluster rotate`: the loop over a rotation's phases. New secrets never travel through the cluster, whose old ones may
+//! have leaked: the operator's own command delivers them.
+
+mod certificates;
+mod disk_key;
+mod progress;
+mod secrets;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use holdfast::{Client, Code, Trust};
+use holdfast_proto::v1::{NodeDetails, NodeStatus, StatusResponse};
+use node_cli::operator::{
+    Failure, Remote, hindered_by, host_in, machine_of, parse_duration, printable, report, until_passed,
+};
+
+use crate::cluster_folder::{ClusterFolder, in_url};
+use progress::Progress;
+
+/// A node's report can be late for a moment.
+const BEGIN_WITHIN: Duration = Duration::from_secs(10);
+
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct Rotate {
+    /// What to replace
+    kind: Kind,
+    /// A shell command that copies the files "$@" to the machine $HOST, such as 'scp "$@" "$HOST:$HOST/"'. Without it, you are
+    /// told which files to copy
+    #[arg(long, value_name = "COMMAND")]
+    deliver: Option<String>,
+    /// With `certificates`: replace the CA too, which withdraws every certificate that it has signed
+    #[arg(long)]
+    new_ca: bool,
+    /// With `secrets`, at a second site: take the new data key from the unfinished rotation in the first site's folder
+    #[arg(long, value_name = "FOLDER")]
+    data_key_of: Option<PathBuf>,
+    /// Do not ask before old credentials stop working
+    #[arg(long)]
+    yes: bool,
+    /// Stop after one phase
+    #[arg(long)]
+    step: bool,
+    /// The folder of `holdfast init`, which also supplies the admin key [default: the one of ., cluster and holdfast that is such a folder]
+    #[arg(long)]
+    folder: Option<PathBuf>,
+    /// How long to wait for each phase
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
+    timeout: Duration,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
+enum Kind {
+    /// The data key, the peer secret and the root admin keys
+    Secrets,
+    /// The key that wraps the encrypted folders' keys
+    DiskKey,
+    /// Each machine's certificates for clients and for etcd
+    Certificates,
+}
+
+/// What differs between the kinds of rotation. A value holds the old and the new keys, and is stored until the end.
+trait Rotation: serde::Serialize + serde::de::DeserializeOwned {
+    /// Its name on the command line.
+    const NAME: &str;
+
+    /// What each phase achieves.
+    fn phases(&self) -> &'static [&'static str];
+
+    /// Why this folder's files must not be delivered to a node, as when the folder is an outdated copy.
+    fn misfit(&self, node: &NodeDetails) -> Option<&'static str>;
+
+    /// Writes a phase into the folder. It is called again after an interruption.
+    fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String>;
+
+    /// The names of the files that a machine needs.
+    fn files(&self, node: Option<&NodeDetails>) -> Vec<&'static str>;
+
+    /// What a node lacks of the phase whose files are in `source`.
+    fn lag(&self, node: &NodeDetails, source: &Path) -> Result<(), String>;
+
+    /// What stops working with a phase. Unless that is nothing, the operator is asked.
+    fn losses<'a>(
+        &'a self,
+        _phase: usize,
+        _client: &'a Client,
+    ) -> LocalBoxFuture<'a, Result<Vec<String>, Failure>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Whether no node can be asked until the files are delivered.
+    fn is_locked_out(&self, _phase: usize) -> bool {
+        false
+    }
+
+    /// The last words to the operator.
+    fn advice(&self) -> &'static str;
+}
+
+/// One run of the command.
+struct Run<'a, R> {
+    options: &'a Rotate,
+    folder: &'a ClusterFolder,
+    progress: Progress<R>,
+}
+
+impl Rotate {
+    pub(super) async fn run(&self) -> Result<(), Failure> {
+        if self.new_ca && self.kind != Kind::Certificates
+            || self.data_key_of.is_some() && self.kind != Kind::Secrets
+        {
+            return Err(Failure::usage(
+                "--new-ca goes with `certificates`, and --data-key-of with `secrets`".to_owned(),
+            ));
+        }
+        let folder = &ClusterFolder::find(self.folder.as_deref())?;
+        let _lock = folder.lock()?;
+        match self.kind {
+            Kind::Secrets => {
+                Run { options: self, folder, progress: secrets::resume(folder, self.data_key_of.as_deref())? }
+                    .finish()
+                    .await
+            }
+            Kind::DiskKey => {
+                Run { options: self, folder, progress: disk_key::resume(folder)? }.finish().await
+            }
+            Kind::Certificates => {
+                Run { options: self, folder, progress: certificates::resume(folder, self.new_ca)? }
+                    .finish()
+                    .await
+            }
+        }
+    }
+}
+
+impl<R: Rotation> Run<'_, R> {
+    async fn finish(mut self) -> Result<(), Failure> {
+        let phases = self.progress.rotation.phases();
+        if self.progress.is_new() {
+            self.check_start().await?;
+        }
+        loop {
+            let phase = self.progress.phase;
+            let was_confirmed = self.progress.is_confirmed;
+            report(&format!("phase {} of {}: {}\n", phase + 1, phases.len(), phases[phase]));
+            self.progress.write(self.folder)?;
+            self.deliver().await?;
+            self.until_reported().await?;
+            self.progress.confirm(self.folder)?;
+            if phase + 1 == phases.len() {
+                break;
+            }
+            if self.options.step && !was_confirmed {
+                report(
+                    "Every node reports this phase. The rotation is unfinished: run the command again for the next one.\n",
+                );
+                return Ok(());
+            }
+            self.ask_before(phase + 1).await?;
+            self.progress.advance();
+        }
+        self.progress.end(self.folder)?;
+        report(&format!(
+            "The rotation is complete. Back up {} again. {}\n",
+            self.folder.path.display(),
+            self.progress.rotation.advice()
+        ));
+        Ok(())
+    }
+
+    /// A machine that is down would be locked out, so nothing begins without it.
+    async fn check_start(&self) -> Result<(), Failure> {
+        let Some(status) = self.status().await? else { return Ok(()) };
+        super::check_level(&status)?;
+        let fits = |_: &NodeStatus, details: &NodeDetails| {
+            self.progress.rotation.misfit(details).map_or(Ok(()), |why| Err(why.to_owned()))
+        };
+        self.until_all("nothing was changed", BEGIN_WITHIN.min(self.options.timeout), fits).await?;
+        Ok(self.folder.set_members(&super::retire::seats(&status))?)
+    }
+
+    async fn deliver(&self) -> Result<(), Failure> {
+        let rotation = &self.progress.rotation;
+        let mut lagging = BTreeMap::new();
+        match self.status().await? {
+            None => lagging.extend(self.folder.machines()?.into_iter().map(|host| (host, None))),
+            Some(status) => {
+                for node in self
+                    .nodes(&status)
+                    .filter(|node| node.details.as_ref().is_none_or(|it| self.lag(node, it).is_err()))
+                {
+                    let details: &mut Option<_> = lagging.entry(machine_of(node)).or_default();
+                    *details = details.take().or_else(|| node.details.clone());
+                }
+            }
+        }
+        let mut failures = Vec::new();
+        for (host, details) in lagging {
+            let delivered = match details.as_ref().and_then(|details| rotation.misfit(details)) {
+                Some(why) => Err(why.to_owned()),
+                None => self.send(&host, &rotation.files(details.as_ref())),
+            };
+            failures.extend(delivered.err().map(|why| format!("{host}: {why}")));
+        }
+        if failures.is_empty() {
+            return Ok(());
+        }
+        Err(format!(
+            "the rotation is unfinished, and continues when you run it again: {}",
+            failures.join("; ")
+        )
+        .into())
+    }
+
+    fn send(&self, host: &str, names: &[&str]) -> Result<(), String> {
+        let source = self.folder.source_of(host);
+        let files = Vec::from_iter(names.iter().map(|name| source.join(name)).filter(|file| file.exists()));
+        // The nodes name the hosts, and new secrets must go only where the operator has sent the old ones.
+        let command = self.options.deliver.as_ref().filter(|_| self.folder.has_machine(host));
+        let Some(command) = command else {
+            let list = Vec::from_iter(files.iter().map(|file| file.display().to_string())).join(" ");
+            let reason = if self.options.deliver.is_some() {
+                " (it has no folder here, so --deliver does not run)"
+            } else {
+                ""
+            };
+            report(&format!("  copy to {}, unless it serves from there{reason}: {list}\n", printable(host)));
+            return Ok(());
+        };
+        let status =
+            Command::new("/bin/sh").args(["-c", command, "deliver"]).args(files).env("HOST", host).status();
+        match status.map_err(|error| format!("cannot run /bin/sh: {error}"))? {
+            status if status.success() => Ok(()),
+            status => Err(format!("--deliver has failed with {status}")),
+        }
+    }
+
+    async fn until_reported(&self) -> Result<(), Failure> {
+        let verdict = "the rotation is unfinished, and continues when you run it again. Not every node reports this phase";
+        self.until_all(verdict, self.options.timeout, |node, details| self.lag(node, details)).await
+    }
+
+    async fn until_all(
+        &self,
+        verdict: &str,
+        timeout: Duration,
+        check: impl Fn(&NodeStatus, &NodeDetails) -> Result<(), String>,
+    ) -> Result<(), Failure> {
+        let client = self.client()?;
+        let look = async |_| {
+            let (_, status) = client.wire_status(None).await?;
+            let mut obstacles = BTreeSet::from_iter(
+                status.nodes.is_empty().then(|| "the node that answers has no layout".to_owned()),
+            );
+            for node in self.nodes(&status) {
+                let details = node
+                    .details
+                    .as_ref()
+                    .ok_or_else(|| "a node does not answer: start, replace or retire it".to_owned());
+                let fault = match self.folder.is_retired(&machine_of(node)) {
+                    true => Some("it was retired, but has joined again: retire it again, or run `holdfast cluster invite HOST --renew`".to_owned()),
+                    false => details.and_then(|details| check(node, details)).err(),
+                };
+                obstacles.extend(fault.map(|why| printable(&format!("{}: {why}", machine_of(node)))));
+            }
+            Ok(hindered_by(obstacles))
+        };
+        until_passed(verdict, timeout, look).await
+    }
+
+    async fn ask_before(&self, phase: usize) -> Result<(), Failure> {
+        let losses = self.progress.rotation.losses(phase, &self.client()?).await?;
+        if losses.is_empty() {
+            return Ok(());
+        }
+        let lines = String::from_iter(losses.iter().map(|line| format!("  {}\n", printable(line))));
+        report(&format!("With the next phase, these stop working:\n{lines}"));
+        if self.options.yes {
+            return Ok(());
+        }
+        let mut answer = String::new();
+        if io::stdin().is_terminal() {
+            eprint!("Continue? [y/N] ");
+            drop(io::stdin().read_line(&mut answer));
+        }
+        if !["y", "yes"].contains(&&*answer.trim().to_lowercase()) {
+            return Err(Failure::precondition(
+                "the rotation is unfinished: replace those, then run it again with --yes".to_owned(),
+            ));
+        }
+        // The question may have stood for hours.
+        self.until_reported().await
+    }
+
+    fn lag(&self, node: &NodeStatus, details: &NodeDetails) -> Result<(), String> {
+        self.progress.rotation.lag(details, &self.folder.source_of(&machine_of(node)))
+    }
+
+    /// A retired machine is left behind on purpose.
+    fn nodes<'s>(&self, status: &'s StatusResponse) -> impl Iterator<Item = &'s NodeStatus> {
+        status.nodes.iter().filter(|node| {
+            let is_drained = node.leaving == "drained" && node.replica_of == 0;
+            !(is_drained && (!node.reachable || self.folder.is_retired(&machine_of(node))))
+        })
+    }
+
+    /// `None`: the nodes' certificates have expired.
+    async fn status(&self) -> Result<Option<StatusResponse>, Failure> {
+        match self.client()?.wire_status(None).await {
+            Ok((_, status)) => Ok(Some(status)),
+            Err(error) if *error.code() == Code::Unauthenticated => Err(Failure::from(error).with(
+                "The cluster does not accept this folder's admin key: is the folder an outdated copy?",
+            )),
+            Err(_) if self.progress.rotation.is_locked_out(self.progress.phase) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// With the folder's present admin key and CAs, which a rotation changes.
+    fn client(&self) -> Result<Client, Failure> {
+        let mut remote = self.options.remote.clone();
+        remote.endpoint.retain(|url| !self.folder.is_retired(&host_in(url)));
+        if remote.endpoint.is_empty() {
+            remote
+                .endpoint
+                .extend(self.folder.machines()?.iter().map(|host| format!("https://{}:7070", in_url(host))));
+        }
+        // The topology would also lead to retired machines.
+        remote.endpoints_only = true;
+        let client = remote.client()?;
+        client.set_token(self.folder.read("admin.key")?.trim())?;
+        if let Ok(own) = self.folder.read("ca.pem") {
+            client.set_trust(Trust::ca([own, remote.ca_pem()?].join("\n").as_bytes())?.and_system());
+        }
+        Ok(client)
+    }
+}

@@ -1,0 +1,75 @@
+//! How far a rotation is. It is stored before each phase's files are written, so no interruption loses a key that was handed out.
+
+use std::fs;
+
+use serde::{Deserialize, Serialize};
+
+use super::Rotation;
+use crate::cluster_folder::{ClusterFolder, OLD_KEYS};
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Progress<R> {
+    /// From 0.
+    pub(super) phase: usize,
+    /// The folder has this phase's files.
+    is_written: bool,
+    /// Every node has reported this phase.
+    pub(super) is_confirmed: bool,
+    pub(super) rotation: R,
+}
+
+impl<R: Rotation> Progress<R> {
+    pub(super) fn new(rotation: R) -> Self {
+        Self { phase: 0, is_written: false, is_confirmed: false, rotation }
+    }
+
+    /// `None`: no such rotation is unfinished.
+    pub(super) fn load(folder: &ClusterFolder) -> Result<Option<Self>, String> {
+        if !folder.path.join(Self::file()).exists() {
+            return Ok(None);
+        }
+        let stored = serde_json::from_str::<Self>(&folder.read(&Self::file())?).ok();
+        let stored = stored.filter(|it| it.phase < it.rotation.phases().len());
+        stored.map(Some).ok_or_else(|| format!("{} is corrupt, or from a newer version", Self::file()))
+    }
+
+    pub(super) fn is_new(&self) -> bool {
+        self.phase == 0 && !self.is_written
+    }
+
+    /// Writes this phase's files, once: the operator may be copying them by hand.
+    pub(super) fn write(&mut self, folder: &ClusterFolder) -> Result<(), String> {
+        if self.is_written {
+            return Ok(());
+        }
+        self.save(folder)?;
+        self.rotation.write(self.phase, folder)?;
+        self.is_written = true;
+        self.save(folder)
+    }
+
+    pub(super) fn confirm(&mut self, folder: &ClusterFolder) -> Result<(), String> {
+        self.is_confirmed = true;
+        self.save(folder)
+    }
+
+    pub(super) fn advance(&mut self) {
+        self.phase += 1;
+        self.is_written = false;
+        self.is_confirmed = false;
+    }
+
+    pub(super) fn end(&self, folder: &ClusterFolder) -> Result<(), String> {
+        assert!(self.is_confirmed, "the new keys are forgotten only once all nodes have them");
+        fs::remove_file(folder.path.join(Self::file()))
+            .map_err(|error| format!("cannot remove {}: {error}", Self::file()))
+    }
+
+    fn save(&self, folder: &ClusterFolder) -> Result<(), String> {
+        folder.write(&Self::file(), &serde_json::to_string_pretty(self).expect("it is text and numbers"))
+    }
+
+    fn file() -> String {
+        format!("{OLD_KEYS}/unfinished-{}.json", R::NAME)
+    }
+}
