@@ -36,6 +36,8 @@ pub(crate) enum Part {
     Endurance,
     /// Rolling upgrades from each release, which it builds
     Upgrades,
+    /// Random sequences of the operator's procedures on real machines, and upgrades of etcd
+    Upkeep,
     /// Builds the packages, installs each, and follows the guides
     Installs,
     /// The simulator kills the catalogued mutants
@@ -74,7 +76,7 @@ pub(crate) fn soak(parts: &[Part], only: Option<&str>) -> Result<(), String> {
     {
         return Err("--only needs named parts, other than mutants, rustdoc and fresh-root".to_owned());
     }
-    if parts.iter().any(|part| matches!(part, Part::Firefox | Part::FreshRoot)) {
+    if parts.iter().any(|part| matches!(part, Part::Firefox | Part::Upkeep | Part::FreshRoot)) {
         install::for_soak()?;
     }
     let (selection, mut steps) = (Selection::named(only), Steps::default());
@@ -107,9 +109,12 @@ impl Part {
             Self::Variants if is_whole => {
                 tests(&own, &[]).and(run(&mut cargo(["nextest", "run", "-p=holdfast", "--features=etcd"])))
             }
-            Self::Variants | Self::Firefox | Self::SlowLinks | Self::Floods | Self::Upgrades => {
-                tests(&own, &[])
-            }
+            Self::Variants
+            | Self::Firefox
+            | Self::SlowLinks
+            | Self::Floods
+            | Self::Upgrades
+            | Self::Upkeep => tests(&own, &[]),
             Self::SlowNode => {
                 let seed = std::env::var(SEED_VARIABLE)
                     .unwrap_or_else(|_| RandomState::new().hash_one(0).to_string());
