@@ -126,7 +126,12 @@ impl ObjectApi {
             shares: Shares::new(ShareStore(backend.clone()), authorizer.clone(), limiter.clone()),
             hooks: access.and_then(|access| Hooks::new(&backend, settings.clone(), access)).map(Arc::new),
             limiter,
-            watches: Arc::new(Watches::new(backend.clone(), authorizer.clone(), budgets.watches.clone())),
+            watches: Arc::new(Watches::new(
+                backend.clone(),
+                authorizer.clone(),
+                settings.clone(),
+                budgets.watches.clone(),
+            )),
             budgets,
             open_uploads,
             current_uploads: CurrentUploads::new(),

@@ -15,6 +15,7 @@ use node_access::context::RequestContext;
 use node_backend::backend::Backend;
 use node_backend::request::{invalid, unauthenticated};
 use node_env::tasks;
+use node_settings::store::SettingsStore;
 use tokio::sync::{Semaphore, SetOnce, mpsc};
 use tokio::time::{sleep, timeout};
 
@@ -31,6 +32,7 @@ const HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
 pub struct Watches {
     backend: Arc<dyn Backend>,
     authorizer: Arc<Authorizer>,
+    settings: Arc<SettingsStore>,
     reader: Reader,
     budget: Budget,
     streams: Arc<Semaphore>,
@@ -38,12 +40,18 @@ pub struct Watches {
 }
 
 impl Watches {
-    pub(crate) fn new(backend: Arc<dyn Backend>, authorizer: Arc<Authorizer>, budget: Budget) -> Self {
+    pub(crate) fn new(
+        backend: Arc<dyn Backend>,
+        authorizer: Arc<Authorizer>,
+        settings: Arc<SettingsStore>,
+        budget: Budget,
+    ) -> Self {
         Self {
             budget,
             reader: Reader::new(authorizer.clone()),
             backend,
             authorizer,
+            settings,
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             is_stopping: SetOnce::new(),
         }

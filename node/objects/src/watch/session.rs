@@ -15,6 +15,7 @@ use node_access::admission::Charge;
 use node_access::context::RequestContext;
 use node_backend::request::list_query;
 use node_replication::Subscription;
+use node_settings::data_key::DataKey;
 use prost::Message as _;
 use tokio::sync::mpsc::Sender;
 use tokio::time::{sleep, timeout};
@@ -37,6 +38,8 @@ const RELIST_SPREAD_MS: u64 = 1000;
 pub(super) struct Session {
     watches: Arc<Watches>,
     context: RequestContext,
+    /// The node's data keys when the token was verified.
+    data_key: Option<DataKey>,
     subscription: Subscription,
     /// Of the message that is being read, or that the client has not taken yet.
     charge: Arc<Charge>,
@@ -64,6 +67,7 @@ impl Session {
         context: RequestContext,
         request: v1::WatchRequest,
     ) -> Result<(Self, Vec<WatchResponse>), Error> {
+        let data_key = watches.settings.data_key();
         let (mut queries, mut scopes, mut refusals) = (Vec::new(), Vec::new(), Vec::new());
         for (number, scope) in (0..).zip(request.scopes) {
             let allowed = async {
@@ -91,7 +95,8 @@ impl Session {
         let feed =
             watches.backend.changes().ok_or(Error::new(Code::Invalid, "this node cannot be watched"))?;
         let charge = watches.budget.charge(&context.principal);
-        let session = Self { subscription: feed.subscribe(queries), charge, watches, context, scopes };
+        let session =
+            Self { subscription: feed.subscribe(queries), charge, watches, context, data_key, scopes };
         if !session.scopes.is_empty() {
             session.check_covered().await?;
         }
@@ -179,6 +184,9 @@ impl Session {
             });
         }
         // After the read, so that nothing written after a revocation is shown.
+        if self.watches.settings.data_key() != self.data_key {
+            return Err(Error::new(Code::Unavailable, "the data keys have changed: present the token again"));
+        }
         if let Err(error) = check(&self.watches, &self.context, query).await {
             scope.is_refused = true;
             return refusal(&self.context, scope.number, error).map(Some);
