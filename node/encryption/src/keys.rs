@@ -43,6 +43,13 @@ impl OperatorKeys {
         self.0.iter().map(|key| hex::encode(&id(key).as_ref()[..8])).collect()
     }
 
+    /// These keys with the first of `other` in front. `None`: that key is not among them.
+    pub fn led_by(&self, other: &Self) -> Option<Self> {
+        let mut keys = self.0.clone();
+        keys.swap(0, self.0.iter().position(|key| *key == other.0[0])?);
+        Some(Self(keys))
+    }
+
     /// The nonce, the ciphertext and its tag, in hex.
     pub(crate) fn wrap(&self, key: &Key, ambient: &dyn Ambient) -> String {
         let (mut nonce, mut wrapped) = ([0; NONCE_LEN], key.to_vec());

@@ -1,12 +1,13 @@
 //! Rereads the secrets file and the operator's keys while the process runs, and hands them to its nodes.
 
+use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_proto::v1::Finding;
-use node_server::config::{Secrets, Settings, read_keys};
+use node_server::config::{Secrets, Settings, fault_in_file, read_keys};
 use node_server::host::{Host, next_start};
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
@@ -23,7 +24,9 @@ pub(crate) fn start(settings: &Settings, host: &Host, mut hangup: Signal) {
     let host = host.clone();
     // A pipe can be read only once.
     let secrets_file = machine.secrets_file.filter(|file| file.is_file());
+    let settings_file = machine.settings_file.filter(|file| file.is_file());
     let key_file = machine.encryption_key_file.filter(|file| file.is_file());
+    secrets_file.iter().chain(&key_file).for_each(|file| flush(file));
     if let Some(file) = &key_file {
         let folders = if machine.disks.is_empty() { vec![settings.data_dir.clone()] } else { machine.disks };
         for folder in folders {
@@ -37,7 +40,7 @@ pub(crate) fn start(settings: &Settings, host: &Host, mut hangup: Signal) {
     }
     tokio::spawn(async move {
         loop {
-            let is_asked = match secrets_file.is_some() || key_file.is_some() {
+            let is_asked = match settings_file.is_some() || secrets_file.is_some() || key_file.is_some() {
                 true => timeout(POLL_EVERY, hangup.recv()).await.is_ok(),
                 false => hangup.recv().await.is_some(),
             };
@@ -46,14 +49,24 @@ pub(crate) fn start(settings: &Settings, host: &Host, mut hangup: Signal) {
             }
             if let Some(file) = secrets_file.clone() {
                 let read = move || Secrets::read(&file).map(Some).map_err(|error| error.to_string());
-                host.report("secrets-file", reread(&host.secrets, read).await.err().map(next_start));
+                host.report(
+                    "secrets-file",
+                    reread(&host.secrets, secrets_file.clone(), read).await.err().map(next_start),
+                );
+            }
+            if let Some(file) = settings_file.clone() {
+                let fault = spawn_blocking(move || fault_in_file(&file)).await.unwrap_or_default();
+                host.report("config", fault.map(next_start));
             }
             let file = key_file.clone();
             let command =
                 machine.encryption_key_command.as_ref().filter(|_| is_asked).map(|it| it.reveal().to_owned());
             if file.is_some() || command.is_some() {
                 let read = move || read_keys(file.as_deref(), command.as_deref(), &[]);
-                host.report("encryption keys", reread(&host.disk_keys, read).await.err().map(next_start));
+                host.report(
+                    "encryption keys",
+                    reread(&host.disk_keys, key_file.clone(), read).await.err().map(next_start),
+                );
             }
         }
     });
@@ -61,6 +74,7 @@ pub(crate) fn start(settings: &Settings, host: &Host, mut hangup: Signal) {
 
 async fn reread<T: PartialEq + Send + 'static>(
     into: &watch::Sender<T>,
+    file: Option<PathBuf>,
     read: impl Fn() -> Result<T, String> + Send + Sync + 'static,
 ) -> Result<(), String> {
     let read = Arc::new(read);
@@ -73,10 +87,19 @@ async fn reread<T: PartialEq + Send + 'static>(
         return Ok(());
     }
     sleep(STABLE_FOR).await;
+    drop(spawn_blocking(move || file.as_deref().map(flush)).await);
     if once().await == first {
         into.send_replace(first?);
     }
     Ok(())
+}
+
+/// The data is about to depend on a new key, which `scp` or an editor has left in the page cache. Read-only mounts may refuse.
+fn flush(file: &Path) {
+    let Ok(file) = file.canonicalize() else { return };
+    for path in file.ancestors().take(2) {
+        drop(File::open(path).and_then(|opened| opened.sync_all()));
+    }
 }
 
 fn key_beside(file: &Path, folder: &Path) -> Option<Finding> {

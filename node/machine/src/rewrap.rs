@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_encryption::OperatorKeys;
 use node_env::Disk;
 use node_env::real::RealAmbient;
 use node_server::host::{Host, next_start};
@@ -23,13 +24,19 @@ struct Entries<'a> {
 pub(crate) async fn follow(raw: Arc<dyn Disk>, folder: &Path, host: &Host) -> Infallible {
     let entries = Entries { host, folder: folder.display().to_string() };
     let mut changes = host.disk_keys.subscribe();
+    let mut last_good = None::<OperatorKeys>;
     loop {
         let Some(keys) = changes.borrow_and_update().clone() else { return std::future::pending().await };
         let ids = keys.ids();
+        // An edit that added a key may be undone, and this process then has the only copy of that key.
+        let usable = last_good.as_ref().and_then(|last| last.led_by(&keys)).unwrap_or_else(|| keys.clone());
         let raw = raw.clone();
         let rewrap =
-            move || node_encryption::rewrap(&*raw, &keys, &RealAmbient).map_err(|why| why.to_string());
+            move || node_encryption::rewrap(&*raw, &usable, &RealAmbient).map_err(|why| why.to_string());
         let fault = spawn_blocking(rewrap).await.unwrap_or_else(|panic| Err(panic.to_string())).err();
+        if fault.is_none() {
+            last_good = Some(keys);
+        }
         let pause = if fault.is_some() { RETRY_EVERY } else { Duration::MAX };
         host.status.send_modify(|status| {
             let wrapping = if fault.is_none() { ids[0].clone() } else { String::new() };

@@ -1,6 +1,7 @@
 //! Shows the client port's certificates in the status and the metrics.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use holdfast_proto::v1;
@@ -39,6 +40,18 @@ pub(crate) fn of_client_port(certificates: &Certificates, automatic: bool) -> Ve
             ..certificate_status(kind, facts.unwrap_or_default())
         })
         .collect()
+}
+
+/// A private certificate that was copied to the wrong machine. A public one may well have other names.
+pub(crate) fn misnamed(certificates: &Certificates, own_address: &str) -> Option<v1::Finding> {
+    let host = crate::host_of(own_address).trim_matches(['[', ']']);
+    let facts = certificates.facts().filter(|facts| facts.issuer.starts_with(crate::config::PRIVATE_CA))?;
+    let is_own = |name: &String| {
+        name.eq_ignore_ascii_case(host) || host.parse::<IpAddr>().is_ok_and(|ip| name.parse() == Ok(ip))
+    };
+    let problem = format!("the client certificate is not for {host}");
+    (!facts.names.iter().any(is_own))
+        .then(|| v1::Finding::critical("certificate", problem, "run `holdfast cluster rotate certificates`"))
 }
 
 #[derive(Debug)]

@@ -15,6 +15,7 @@ use crate::config::Secrets;
 use crate::engine::Engine;
 use crate::store::{Store, end_rotation};
 
+pub(crate) const LACKS_DATA_KEY: &str = "the secrets file lacks the data key in use";
 const RETRY_EVERY: Duration = Duration::from_millis(500);
 /// Connections under a removed secret end one by one over about this time, so that each is back before a quorum is missed.
 const RECONNECT_OVER: Duration = Duration::from_secs(3);
@@ -109,7 +110,7 @@ fn check_step(
     status: &v1::StatusResponse,
 ) -> Result<(), String> {
     if !next.data_keys.contains(&own.data_keys[0]) {
-        return Err("the file lacks the data key in use, so the next start would fail".to_owned());
+        return Err(LACKS_DATA_KEY.to_owned());
     }
     let only_adds =
         next.peer_keys[0] == own.peer_keys[0] && own.peer_keys.iter().all(|key| next.peer_keys.contains(key));

@@ -114,8 +114,15 @@ impl Secured {
         let certificates = self.certificates.clone();
         let has_acme = matches!(settings.security.client_tls, Some(ClientTls::Acme(_)));
         let scrub_every_ms = node_cluster::in_ms(settings.scrub_every);
+        let own_address = settings.client_advertise.clone().filter(|url| {
+            settings.peer_advertise.as_deref().map(crate::host_of) == Some(crate::host_of(url))
+        });
+        let own_address = own_address.filter(|_| settings.machine.is_from_folder);
         Box::new(move || {
             let mut machine = machine.borrow().clone();
+            let misnamed =
+                own_address.as_ref().and_then(|address| certificate_status::misnamed(&certificates, address));
+            machine.findings.extend(misnamed.map(|finding| ("tls-name".to_owned(), finding)));
             machine.findings.extend(
                 certificates
                     .reload_error

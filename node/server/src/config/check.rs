@@ -332,6 +332,11 @@ pub(super) fn read_file(path: &Path) -> Result<SettingsInput, ConfigError> {
     Ok(input)
 }
 
+/// Where a settings file fails to parse. Monitors see this, so it quotes nothing of the file.
+pub fn fault_in_file(path: &Path) -> Option<String> {
+    read_file(path).err()?.to_string().lines().next().map(str::to_owned)
+}
+
 fn registry_settings(input: &SettingsInput) -> Result<RegistrySettings, ConfigError> {
     let etcd_only = [
         ("etcd-ca", input.etcd_ca.is_some()),

@@ -35,6 +35,8 @@ pub struct MachineSettings {
     pub warnings: Vec<String>,
     /// The process rereads this file when it changes.
     pub secrets_file: Option<PathBuf>,
+    /// The process checks this file while it runs, but applies it only at its start.
+    pub settings_file: Option<PathBuf>,
     /// The process rereads this file when it changes.
     pub encryption_key_file: Option<PathBuf>,
     /// The process runs this command again on SIGHUP. It may contain a token.
@@ -91,6 +93,7 @@ impl MachineSettings {
             console_listen: None,
             warnings: Vec::new(),
             runs_etcd,
+            settings_file: input.config.clone(),
             secrets_file: input.secrets_file.clone(),
             encryption_key_file: input.encryption_key_file.clone(),
             encryption_key_command: input

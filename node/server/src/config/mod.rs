@@ -14,7 +14,7 @@ mod telemetry;
 mod warnings;
 
 pub use amount::{ByteCount, Secret};
-pub use check::{ConfigError, EtcdSettings, RegistrySettings, Settings};
+pub use check::{ConfigError, EtcdSettings, RegistrySettings, Settings, fault_in_file};
 pub use encryption::read_keys;
 pub use input::{LogFormat, SettingsInput};
 pub use machine::MachineSettings;

@@ -3,6 +3,8 @@
 use holdfast_proto::v1::{CertificateStatus, Finding, NodeStatus};
 
 use super::machine_of;
+use crate::host::next_start;
+use crate::rotation::LACKS_DATA_KEY;
 
 const DAY_S: u64 = 86_400;
 const NOTICE_S: u64 = 30 * DAY_S;
@@ -11,15 +13,17 @@ pub(super) fn findings(node: &NodeStatus, now_unix_ms: u64) -> Vec<Finding> {
     let Some(details) = &node.details else { return Vec::new() };
     let machine = details.machine.clone().unwrap_or_default();
     let host = machine_of(node);
-    let own = machine.findings.into_values();
+    let obstacle = details.secrets.as_ref().map_or("", |secrets| &secrets.obstacle);
+    let is_fatal = obstacle == LACKS_DATA_KEY;
+    let own = machine.findings.into_values().chain(is_fatal.then(|| next_start(obstacle)));
     let mut findings =
         Vec::from_iter(own.map(|it| Finding { problem: format!("on {host}, {}", it.problem), ..it }));
     for (folder, fault) in machine.disks.iter().filter(|(_, fault)| !fault.is_empty()) {
         let problem = format!("{folder} at {host} is not in use: {fault}");
         findings.push(Finding::warning("disk-down", problem, "repair or replace the disk"));
     }
-    if let Some(secrets) = details.secrets.as_ref().filter(|secrets| !secrets.obstacle.is_empty()) {
-        let problem = format!("{host} has not finished applying its secrets file: {}", secrets.obstacle);
+    if !obstacle.is_empty() && !is_fatal {
+        let problem = format!("{host} has not finished applying its secrets file: {obstacle}");
         findings.push(Finding::warning(
             "rotation",
             problem,
