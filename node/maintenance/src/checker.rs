@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use holdfast_core::error::Error;
@@ -10,7 +11,7 @@ use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Leaving;
 use holdfast_proto::v1;
-use node_cluster::{Cluster, ClusterView, host_of, no_layout};
+use node_cluster::{Cluster, ClusterView, PeerReports, host_of, no_layout};
 
 use crate::layout_editor::known_ids;
 use crate::risks::needless_risk;
@@ -20,6 +21,7 @@ use crate::survey::Survey;
 pub struct Checker {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) survey: Arc<Survey>,
+    pub(crate) reports: Arc<PeerReports>,
 }
 
 /// The answers to one check.
@@ -34,6 +36,8 @@ impl Checker {
     pub async fn check(&self, check: &v1::Check) -> Result<v1::CheckResult, Error> {
         let view = self.cluster.view().ok_or_else(no_layout)?;
         let mut stopping = known_ids(&view, &check.stopping)?;
+        // The status that accompanies the answer must not predate the question either.
+        self.reports.refresh_reports(Duration::from_millis(check.within_ms), v1::Report::default()).await;
         let asked = v1::Census { confirm_within_ms: Some(check.within_ms), ..v1::Census::default() };
         let replies = view
             .known_nodes()

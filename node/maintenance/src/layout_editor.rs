@@ -13,6 +13,7 @@ use node_cluster::{Cluster, ClusterView, no_layout};
 use node_replication::in_ms;
 
 use crate::announcer::Announcer;
+use crate::arrivals::{Arrivals, check_room};
 use crate::controller::LOOK_EVERY;
 use crate::members::{follow, new_member, refuse_zones};
 use crate::reporter::{Holdings, Reporter};
@@ -62,6 +63,9 @@ impl LayoutEditor {
             }
             change => (self.planned(&layout, change)?, Loss::default()),
         };
+        if !change.drain.is_empty() || next.replication > layout.replication {
+            check_room(&layout, &next, &self.reporter.ask_holdings(next.nodes.keys().copied()).await)?;
+        }
         if let Some(paused) = change.paused.filter(|paused| *paused != next.paused) {
             next.paused = paused;
             next.version = layout.version + 1;
@@ -244,21 +248,7 @@ fn told(
     wave: u16,
     loss: Loss,
 ) -> v1::ChangeLayoutResponse {
-    let (mut copies, mut copies_unmeasured) = (0, 0);
-    let mut arriving: BTreeMap<NodeId, Amount> = BTreeMap::new();
-    for partition in Partition::all() {
-        let place = layout.partition(partition);
-        let held_by = |node: &NodeId| Some(holdings.get(node)?.amounts[partition.index()]);
-        let amount = place.replicas.iter().filter_map(held_by).max_by_key(|amount| amount.cost());
-        for node in layout.goal_of(partition).iter().filter(|node| !place.replicas.contains(node)) {
-            copies += 1;
-            copies_unmeasured += u32::from(amount.is_none());
-            // Of a move that is under way, a part is there.
-            let lacking = amount.unwrap_or_default() - held_by(node).unwrap_or_default();
-            let all = arriving.entry(*node).or_default();
-            *all = *all + lacking;
-        }
-    }
+    let Arrivals { by_node: arriving, copies, copies_unmeasured } = Arrivals::of(layout, holdings);
     let rate_of = |node| holdings.get(node).and_then(|holdings| holdings.copy_rate_max);
     let time = copy_time(arriving.iter().map(|(node, amount)| (*amount, rate_of(node))));
     let Amount { records, bytes } = arriving.values().copied().sum();

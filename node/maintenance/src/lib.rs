@@ -5,6 +5,7 @@
 
 mod announcer;
 mod anti_entropy;
+mod arrivals;
 mod body_repair;
 mod bootstrap;
 mod checker;
@@ -206,7 +207,11 @@ impl Maintenance {
             reporter: reporter.clone(),
         };
         workers.start("controller", controller.run(options.patience));
-        let checker = Arc::new(Checker { cluster: cluster(), survey: survey.clone() });
+        let checker = Arc::new(Checker {
+            cluster: cluster(),
+            survey: survey.clone(),
+            reports: reporter.reports.clone(),
+        });
         let editor = LayoutEditor {
             announcer: Announcer {
                 cluster: cluster(),
