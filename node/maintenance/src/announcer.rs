@@ -55,7 +55,7 @@ impl Announcer {
             response.check = Some(self.set_windows(&view, maintenance, &mut upkeep).await?);
         }
         if let Some(handover) = &change.etcd_seat {
-            self.hand_over(&view, handover, &mut upkeep.etcd_seats).await?;
+            self.hand_over(&view, handover, &mut upkeep).await?;
         }
         if upkeep != before
             && !self.cluster.registry.replace_upkeep(revision, &upkeep).await.map_err(unavailable)?
@@ -96,8 +96,10 @@ impl Announcer {
         &self,
         view: &ClusterView,
         handover: &v1::SeatHandover,
-        seats: &mut Vec<String>,
+        upkeep: &mut Upkeep,
     ) -> Result<(), Invalid> {
+        let windows = self.cluster.open_windows(upkeep);
+        let seats = &mut upkeep.etcd_seats;
         let from = handover.from.to_ascii_lowercase();
         let to = handover.to.to_ascii_lowercase();
         let members = self.cluster.details().machine.unwrap_or_default().etcd_members;
@@ -116,8 +118,19 @@ impl Announcer {
             }
         };
         let is_healthy = |url: &String| members.iter().any(|it| it.url == *url && it.healthy);
-        if let Some(url) = seats.iter().find(|url| host_of(url) != from && !is_healthy(url)) {
+        // Giving up a member that is down costs no vote, and another handover may be waiting for just that.
+        let costs_vote = is_healthy(&seats[seat]);
+        if let Some(url) = seats.iter().find(|url| costs_vote && !is_healthy(url)) {
             return Err(Invalid::owned(format!("etcd is down at {url}: start or retire that machine first")));
+        }
+        if let Some(host) = windows
+            .keys()
+            .filter_map(|node| view.host_of(*node))
+            .find(|host| !host.eq_ignore_ascii_case(&from))
+        {
+            return Err(Invalid::owned(format!(
+                "{host} is in maintenance: end that before a seat in etcd moves"
+            )));
         }
         self.reporter.reports.refresh_reports(Duration::ZERO, v1::Report::default()).await;
         let mut heirs = view.known_nodes();

@@ -55,10 +55,14 @@ impl Retire {
             )));
         }
         let heir = has_seat.then(|| self.heir(&status)).transpose()?;
+        let lock = folder.as_ref().map(ClusterFolder::lock).transpose()?;
         self.begin(&client, &status, heir).await?;
         if self.dry_run {
             return Ok(());
         }
+        // Before the wait, which may be interrupted: a rotation must not hand new secrets to this machine.
+        folder.iter().try_for_each(|folder| folder.mark_retired(machine))?;
+        drop(lock);
         let look = async |within_ms| {
             let (_, status) = client.wire_status(None).await?;
             let nodes = self.nodes(&status);
@@ -74,7 +78,6 @@ impl Retire {
             Some(folder) => {
                 let (_, status) = client.wire_status(None).await?;
                 folder.set_members(&seats(&status))?;
-                folder.mark_retired(machine)?;
             }
             None => eprintln!(
                 "warning: no folder of `holdfast init` with this machine was found: if you have one, repeat this with --folder"
@@ -96,28 +99,40 @@ impl Retire {
         if status.paused {
             return Err("rebalancing is paused: run `holdfast cluster resume` first".to_owned().into());
         }
+        let is_away =
+            |node: &&NodeStatus| node.maintenance_until_unix_ms > 0 && machine_of(node) != self.machine;
+        if let Some(node) = status.nodes.iter().find(is_away) {
+            return Err(format!(
+                "nothing was changed: {} is in maintenance, which must end first",
+                machine_of(node)
+            )
+            .into());
+        }
         let verb = if self.dry_run { "would" } else { "will" };
-        let drain = self.nodes(status);
-        if !drain.is_empty() {
-            let change = LayoutChange {
-                drain,
-                share_zones: self.share_zones,
-                dry_run: self.dry_run,
-                ..Default::default()
-            };
-            let plan = client.change_layout(&change).await?;
-            report(&format!(
-                "{} partitions {verb} move, with {} MiB to copy\n",
-                plan.moving,
-                plan.bytes.div_ceil(1 << 20)
-            ));
+        let preview = LayoutChange {
+            drain: self.nodes(status),
+            share_zones: self.share_zones,
+            dry_run: true,
+            ..Default::default()
+        };
+        // Either step may be refused, and then the other must not have begun.
+        let plan = if preview.drain.is_empty() { None } else { Some(client.change_layout(&preview).await?) };
+        if let Some(heir) = heir {
+            if !self.dry_run {
+                let etcd_seat = Some(SeatHandover { from: in_url(&self.machine), to: in_url(&heir) });
+                client.announce(ChangeLayoutRequest { etcd_seat, ..Default::default() }).await?;
+            }
+            report(&format!("its seat in etcd {verb} go to {heir}\n"));
         }
-        let Some(heir) = heir else { return Ok(()) };
+        let Some(plan) = plan else { return Ok(()) };
         if !self.dry_run {
-            let etcd_seat = Some(SeatHandover { from: in_url(&self.machine), to: in_url(&heir) });
-            client.announce(ChangeLayoutRequest { etcd_seat, ..Default::default() }).await?;
+            client.change_layout(&LayoutChange { dry_run: false, ..preview }).await?;
         }
-        report(&format!("its seat in etcd {verb} go to {heir}\n"));
+        report(&format!(
+            "{} partitions {verb} move, with {} MiB to copy\n",
+            plan.moving,
+            plan.bytes.div_ceil(1 << 20)
+        ));
         Ok(())
     }
 
@@ -134,8 +149,7 @@ impl Retire {
             .nodes
             .iter()
             .filter(|node| node.leaving.is_empty() && node.maintenance_until_unix_ms == 0 && has_etcd(node));
-        let unseated =
-            able.map(machine_of).filter(|host| members(status).all(|member| host_in(&member.url) != *host));
+        let unseated = able.map(machine_of).filter(|host| !seats(status).contains(host));
         unseated.filter(|host| self.seat_to.as_ref().is_none_or(|wanted| wanted == host)).min().ok_or_else(|| {
             format!(
                 "nothing was changed: the seat of {} in etcd needs a running machine that has none yet, with etcd installed. \

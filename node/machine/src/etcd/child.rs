@@ -1,5 +1,6 @@
 //! The program `etcd` as a child process, which is never left behind.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -111,6 +112,13 @@ pub(super) async fn version() -> Result<String, String> {
         return Err(lacking(format!("its version is {found:?}")));
     }
     Ok(found.to_owned())
+}
+
+/// Changes whenever the etcd on the PATH is replaced or removed.
+pub(super) fn stamp() -> Option<(u64, i64)> {
+    let file =
+        env::split_paths(&env::var_os("PATH")?).find_map(|folder| folder.join("etcd").metadata().ok())?;
+    Some((file.ino(), file.ctime()))
 }
 
 /// Without this process's variables, which hold secrets, and of which `ETCD_*` would conflict with the flags.

@@ -15,10 +15,13 @@ use super::members::{Members, Roll};
 const POLL_EVERY: Duration = Duration::from_secs(3);
 /// While a member is down or leaving, an operator's command may be waiting.
 const POLL_SOON: Duration = Duration::from_secs(1);
+/// A leaving member that misses fewer polls in a row may only be slow or restarting.
+const DEAD_AFTER_POLLS: u32 = 8;
 /// Under this prefix and its URL, each member keeps the expiry of its certificate.
 const EXPIRIES: &str = "/holdfast-certificates/";
 
 pub(super) async fn run(members: &Members, host: &Host) {
+    let mut missed_polls = 0;
     loop {
         let began_unix_ms = RealAmbient.unix_ms();
         let seats = members.seats.all();
@@ -29,7 +32,7 @@ pub(super) async fn run(members: &Members, host: &Host) {
                 continue;
             }
             match roll {
-                Ok(roll) => release_unseated(members, host, &roll, &mut seen).await,
+                Ok(roll) => release_unseated(members, host, &roll, &mut seen, missed_polls).await,
                 // Until the list is read again, a leaving member may still be in it.
                 Err(_) => seen.extend(
                     host.status
@@ -41,6 +44,8 @@ pub(super) async fn run(members: &Members, host: &Host) {
                 ),
             }
         }
+        let is_missed = seen.iter().any(|member| member.leaving && !member.healthy);
+        missed_polls = if is_missed { missed_polls + 1 } else { 0 };
         let is_calm = seen.iter().all(|member| member.healthy && !member.leaving);
         host.status.send_modify(|status| {
             status.etcd_members = seen;
@@ -84,7 +89,13 @@ async fn look(members: &Members, host: &Host, url: String) -> EtcdMember {
 
 /// Adds the members without a seat to `seen`. A healthy one is removed once its successor votes. A dead one goes first, because
 /// etcd adds no member while one is down.
-async fn release_unseated(members: &Members, host: &Host, roll: &Roll, seen: &mut Vec<EtcdMember>) {
+async fn release_unseated(
+    members: &Members,
+    host: &Host,
+    roll: &Roll,
+    seen: &mut Vec<EtcdMember>,
+    missed_polls: u32,
+) {
     let are_seats_filled = seen.iter().all(|member| member.healthy);
     let has_seat =
         |member: &Member| members.seats.all().iter().any(|seat| member.peer_urls() == [seat.peer_url()]);
@@ -92,7 +103,7 @@ async fn release_unseated(members: &Members, host: &Host, roll: &Roll, seen: &mu
         let url = member.client_urls().iter().chain(member.peer_urls()).next().cloned().unwrap_or_default();
         let state = EtcdMember { leaving: true, ..look(members, host, url).await };
         if roll.is_recorded
-            && (are_seats_filled || !state.healthy)
+            && (are_seats_filled || !state.healthy && missed_polls >= DEAD_AFTER_POLLS)
             && members.remove(roll, member.id()).await.is_ok()
         {
             tracing::info!(url = state.url, "removed a retired machine's member from etcd");

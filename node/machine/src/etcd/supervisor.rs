@@ -35,6 +35,7 @@ pub(super) struct Supervisor<'a> {
 /// What one process of etcd is started with.
 struct Start {
     own: Address,
+    version: String,
     flags: Vec<String>,
     certificates: Vec<CertificateStatus>,
 }
@@ -113,7 +114,7 @@ impl Supervisor<'_> {
             None => self.found().await?,
         });
         self.publish(&certificates);
-        Ok(Some(Start { own, flags, certificates }))
+        Ok(Some(Start { own, version, flags, certificates }))
     }
 
     async fn found(&self) -> Result<Vec<String>, String> {
@@ -163,7 +164,33 @@ impl Supervisor<'_> {
     async fn attend(&self, start: &Start) {
         tokio::select! {
             () = self.until_files_change(start) => {}
+            () = self.watch_program(&start.version) => {}
             () = self.until_astray(&start.own) => {}
+        }
+    }
+
+    /// Reports an installed etcd that could not take over from the running one. Never returns.
+    async fn watch_program(&self, running: &str) {
+        let (major, minor) = minor_of(running);
+        let mut accepted = child::stamp();
+        self.host.report("etcd-program", None);
+        loop {
+            sleep(LOOK_EVERY).await;
+            let stamp = child::stamp();
+            if stamp.is_some() && stamp == accepted {
+                continue;
+            }
+            let fault = match child::version().await {
+                Ok(installed) if ((major, minor)..=(major, minor + 1)).contains(&minor_of(&installed)) => {
+                    None
+                }
+                Ok(installed) => {
+                    Some(format!("etcd {installed} is installed, which cannot follow {running}"))
+                }
+                Err(why) => Some(why),
+            };
+            accepted = stamp.filter(|_| fault.is_none());
+            self.host.report("etcd-program", fault.map(next_start));
         }
     }
 
@@ -194,6 +221,11 @@ impl Supervisor<'_> {
             {
                 drop(fs::remove_file(&founding));
             } else if let Ok(roll) = self.members.roll().await {
+                if founding.exists() && began.elapsed() > STARTED_WITHIN {
+                    return drop(self.set_aside(
+                        "the other machines have a quorum, but not in the etcd that it began to found",
+                    ));
+                }
                 if !roll.knows(own) && began.elapsed() > STARTED_WITHIN {
                     return;
                 }
