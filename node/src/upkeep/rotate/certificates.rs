@@ -11,8 +11,8 @@ use node_env::real::RealAmbient;
 use node_tls::CertificateFacts;
 use serde::{Deserialize, Serialize};
 
-use super::Rotation;
 use super::progress::Progress;
+use super::{IS_AHEAD, Rotation};
 use crate::authority::{Authority, is_private};
 use crate::cluster_folder::ClusterFolder;
 
@@ -64,6 +64,19 @@ pub(super) fn resume(
     }))
 }
 
+impl NewCertificates {
+    fn is_ahead(&self, phase: usize, node: &NodeDetails) -> bool {
+        let Some((new_ca, _)) = &self.new_ca else { return false };
+        let is_new = |it: &&CertificateStatus| it.issuer == new_ca.name;
+        let used = node.machine.iter().flat_map(|machine| &machine.certificates).chain(private_of(node));
+        let (authorities, own): (Vec<_>, Vec<_>) = used.partition(|it| it.kind == "ca");
+        let switches_early = self.had_expired && !self.can_renew;
+        let has_switched = own.iter().any(is_new) && !switches_early;
+        let has_withdrawn = !authorities.is_empty() && authorities.iter().all(is_new);
+        phase < SWITCH && has_switched || phase <= SWITCH && has_withdrawn
+    }
+}
+
 impl Rotation for NewCertificates {
     const NAME: &str = "certificates";
 
@@ -78,7 +91,10 @@ impl Rotation for NewCertificates {
         }
     }
 
-    fn misfit(&self, node: &NodeDetails) -> Option<&'static str> {
+    fn misfit(&self, phase: usize, node: &NodeDetails) -> Option<&'static str> {
+        if self.is_ahead(phase, node) {
+            return Some(IS_AHEAD);
+        }
         let mut used = node.machine.iter().flat_map(|machine| &machine.certificates).chain(private_of(node));
         used.any(|it| !self.issuers.contains(&it.issuer))
             .then_some("it uses a CA that this folder lacks: is the folder an outdated copy?")
@@ -145,7 +161,9 @@ impl Rotation for NewCertificates {
     fn advice(&self) -> &'static str {
         match self.new_ca {
             None => "The old certificates stay valid until they expire: --new-ca withdraws them.",
-            Some(_) => "Give ca.pem to your clients once more, so that they stop trusting the old CA.",
+            Some(_) => {
+                "Clients, and an etcd that Holdfast does not run, trust the old CA until you give them ca.pem once more."
+            }
         }
     }
 }

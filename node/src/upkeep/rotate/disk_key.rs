@@ -6,8 +6,8 @@ use holdfast_proto::v1::NodeDetails;
 use node_encryption::OperatorKeys;
 use serde::{Deserialize, Serialize};
 
-use super::Rotation;
 use super::progress::Progress;
+use super::{IS_AHEAD, Rotation};
 use crate::cluster_folder::{ClusterFolder, OLD_KEYS, read};
 use crate::config::random_secret;
 use crate::init::DISK_KEY;
@@ -51,14 +51,17 @@ impl Rotation for NewDiskKey {
         &["the new key wraps every folder's key", "the machines forget the old key"]
     }
 
-    fn misfit(&self, node: &NodeDetails) -> Option<&'static str> {
+    fn misfit(&self, phase: usize, node: &NodeDetails) -> Option<&'static str> {
         let machine = node.machine.clone().unwrap_or_default();
         let known = ids(&self.both()).unwrap_or_default();
         if machine.disk_keys.is_empty() {
             return Some("it does not encrypt its data");
         }
+        if phase == 0 && ids(&self.new).is_ok_and(|new| new == machine.disk_keys) {
+            return Some(IS_AHEAD);
+        }
         let has_other = machine.disk_keys.iter().any(|id| !known.contains(id));
-        has_other.then_some("it has a key that this folder's disk.key lacks, and that key would be lost")
+        has_other.then_some("it has a key that this folder's disk.key lacks. Unless the folder is an outdated copy, put its keys first in that machine's file, and remove the others once `holdfast doctor` calls them old")
     }
 
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {

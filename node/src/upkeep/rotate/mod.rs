@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use holdfast::{Client, Code, Trust};
-use holdfast_proto::v1::{NodeDetails, NodeStatus, StatusResponse};
+use holdfast_proto::v1::{Check, NodeDetails, NodeStatus, StatusResponse};
 use node_cli::operator::{
     Failure, Remote, hindered_by, host_in, machine_of, parse_duration, printable, report, until_passed,
 };
@@ -24,6 +24,7 @@ use progress::Progress;
 
 /// A node's report can be late for a moment.
 const BEGIN_WITHIN: Duration = Duration::from_secs(10);
+const IS_AHEAD: &str = "it is past this phase, so this folder is an outdated copy: use the current one";
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Rotate {
@@ -73,8 +74,8 @@ trait Rotation: serde::Serialize + serde::de::DeserializeOwned {
     /// What each phase achieves.
     fn phases(&self) -> &'static [&'static str];
 
-    /// Why this folder's files must not be delivered to a node, as when the folder is an outdated copy.
-    fn misfit(&self, node: &NodeDetails) -> Option<&'static str>;
+    /// Why this folder's files must not be delivered to a node: it has other keys, or is past `phase`.
+    fn misfit(&self, phase: usize, node: &NodeDetails) -> Option<&'static str>;
 
     /// Writes a phase into the folder. It is called again after an interruption.
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String>;
@@ -176,10 +177,14 @@ impl<R: Rotation> Run<'_, R> {
 
     /// A machine that is down would be locked out, so nothing begins without it.
     async fn check_start(&self) -> Result<(), Failure> {
-        let Some(status) = self.status().await? else { return Ok(()) };
+        let Some(status) = self.status().await? else {
+            let warning = "nothing was changed: the nodes' certificates have expired, so they cannot confirm that this folder is \
+                           current. With --yes, it replaces the *.pem on every machine";
+            return if self.options.yes { Ok(()) } else { Err(Failure::precondition(warning.to_owned())) };
+        };
         super::check_level(&status)?;
         let fits = |_: &NodeStatus, details: &NodeDetails| {
-            self.progress.rotation.misfit(details).map_or(Ok(()), |why| Err(why.to_owned()))
+            self.progress.rotation.misfit(0, details).map_or(Ok(()), |why| Err(why.to_owned()))
         };
         self.until_all("nothing was changed", BEGIN_WITHIN.min(self.options.timeout), fits).await?;
         Ok(self.folder.set_members(&super::retire::seats(&status))?)
@@ -191,9 +196,26 @@ impl<R: Rotation> Run<'_, R> {
         match self.status().await? {
             None => lagging.extend(self.folder.machines()?.into_iter().map(|host| (host, None))),
             Some(status) => {
+                for node in self.nodes(&status) {
+                    if let Some(why) =
+                        node.details.as_ref().and_then(|it| rotation.misfit(self.progress.phase, it))
+                    {
+                        return Err(printable(&format!(
+                            "nothing was delivered: {}: {why}",
+                            machine_of(node)
+                        ))
+                        .into());
+                    }
+                }
+                // Not every file shows in a report, so a phase goes to all machines until it is confirmed.
+                let lacks = |node: &&NodeStatus| {
+                    !self.progress.is_confirmed
+                        || node.details.as_ref().is_none_or(|it| self.lag(node, it).is_err())
+                };
                 for node in self
                     .nodes(&status)
-                    .filter(|node| node.details.as_ref().is_none_or(|it| self.lag(node, it).is_err()))
+                    .filter(lacks)
+                    .filter(|node| !self.folder.is_retired(&machine_of(node)))
                 {
                     let details: &mut Option<_> = lagging.entry(machine_of(node)).or_default();
                     *details = details.take().or_else(|| node.details.clone());
@@ -202,10 +224,7 @@ impl<R: Rotation> Run<'_, R> {
         }
         let mut failures = Vec::new();
         for (host, details) in lagging {
-            let delivered = match details.as_ref().and_then(|details| rotation.misfit(details)) {
-                Some(why) => Err(why.to_owned()),
-                None => self.send(&host, &rotation.files(details.as_ref())),
-            };
+            let delivered = self.send(&host, &rotation.files(details.as_ref()));
             failures.extend(delivered.err().map(|why| format!("{host}: {why}")));
         }
         if failures.is_empty() {
@@ -254,7 +273,10 @@ impl<R: Rotation> Run<'_, R> {
     ) -> Result<(), Failure> {
         let client = self.client()?;
         let look = async |_| {
-            let (_, status) = client.wire_status(None).await?;
+            let (_, status) = match client.wire_status(None).await {
+                Err(error) if self.is_locked_out(&error) => return Ok(hindered_by([error.to_string()])),
+                answer => answer?,
+            };
             let mut obstacles = BTreeSet::from_iter(
                 status.nodes.is_empty().then(|| "the node that answers has no layout".to_owned()),
             );
@@ -264,7 +286,7 @@ impl<R: Rotation> Run<'_, R> {
                     .as_ref()
                     .ok_or_else(|| "a node does not answer: start, replace or retire it".to_owned());
                 let fault = match self.folder.is_retired(&machine_of(node)) {
-                    true => Some("it was retired, but has joined again: retire it again, or run `holdfast cluster invite HOST --renew`".to_owned()),
+                    true => Some("it is retired, but not drained: retire it again, or take it back with `holdfast cluster invite HOST --renew`".to_owned()),
                     false => details.and_then(|details| check(node, details)).err(),
                 };
                 obstacles.extend(fault.map(|why| printable(&format!("{}: {why}", machine_of(node)))));
@@ -310,16 +332,21 @@ impl<R: Rotation> Run<'_, R> {
         })
     }
 
-    /// `None`: the nodes' certificates have expired.
+    /// With a check, which renews the nodes' reports. `None`: the nodes' certificates have expired.
     async fn status(&self) -> Result<Option<StatusResponse>, Failure> {
-        match self.client()?.wire_status(None).await {
+        match self.client()?.wire_status(Some(Check::default())).await {
             Ok((_, status)) => Ok(Some(status)),
             Err(error) if *error.code() == Code::Unauthenticated => Err(Failure::from(error).with(
                 "The cluster does not accept this folder's admin key: is the folder an outdated copy?",
             )),
-            Err(_) if self.progress.rotation.is_locked_out(self.progress.phase) => Ok(None),
+            Err(error) if self.is_locked_out(&error) => Ok(None),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Whether a node presents a certificate that this phase is to replace.
+    fn is_locked_out(&self, error: &holdfast::Error) -> bool {
+        self.progress.rotation.is_locked_out(self.progress.phase) && error.to_string().contains("expired")
     }
 
     /// With the folder's present admin key and CAs, which a rotation changes.

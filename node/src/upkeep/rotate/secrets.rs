@@ -72,10 +72,10 @@ impl Rotation for NewSecrets {
         &PHASES
     }
 
-    fn misfit(&self, node: &NodeDetails) -> Option<&'static str> {
-        let mut known = (0..PHASES.len()).map(|phase| self.in_phase(phase)).chain([self.old.clone()]);
+    fn misfit(&self, phase: usize, node: &NodeDetails) -> Option<&'static str> {
+        let mut known = (0..=phase).map(|phase| self.in_phase(phase)).chain([self.old.clone()]);
         let fits = node.secrets.as_ref().is_some_and(|theirs| known.any(|file| ids(&file).id == theirs.id));
-        (!fits).then_some("its secrets are not those of this folder: copy the current secrets.toml to whichever is outdated")
+        (!fits).then_some("its secrets are not those of this folder. Unless the folder is an outdated copy, copy its secrets.toml to that machine")
     }
 
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {
