@@ -46,6 +46,7 @@ test("a disk that fills, fails or is not mounted takes only its own node", async
   await untilStatus(({ disks }) => disks["/run/b"]);
   await until("the disk is released", () => spawnSync("umount", ["/run/b"]).status === 0);
   await load.goesOn();
+  await operator.assertRefused("holdfast disk add /run/b", /is not a mount point/);
   await operator.run(`${mount("b")}\n${ADD}`);
 
   await operator.run("rm -r /run/c/wal");
@@ -72,7 +73,9 @@ test("a dead disk's replicas do not overfill its sibling", async (t) => {
   await operator.run("holdfast cluster wait --nodes 6 --timeout 2m; mkdir files; head -c 80M /dev/urandom | split -b 500k - files/; holdfast put -r files b/");
   assert.equal((await operator.status()).partitions_at_risk.zone, 0);
   takeLastByte("/run/a2/other");
-  await operator.run("truncate -s -10M /run/a2/other; holdfast disk remove /run/b2");
+  await operator.run("truncate -s -10M /run/a2/other");
+  await until("a drain is refused", async () => /would fill node/.test(await operator.run("holdfast cluster drain 127.0.0.3:/run/b2 --dry-run 2>&1 || true")));
+  await operator.run("holdfast disk remove /run/b2");
   const untilWarned = (text) => until(`a warning says ${text}`, async () => text.test((await operator.status()).warnings));
   await untilWarned(/zone 127.0.0.3 has lost needs \d+ MiB/);
   await operator.run("sleep 15");

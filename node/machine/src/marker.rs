@@ -18,7 +18,7 @@ pub enum DiskCommand {
     Add {
         /// The folder, as in data-dirs
         folder: PathBuf,
-        /// Accept an empty folder on the root file system
+        /// Accept an empty folder that seems to have no disk mounted
         #[arg(long, env = "HOLDFAST_ALLOW_SHARED_DEVICE", value_parser = clap::builder::BoolishValueParser::new())]
         allow_shared_device: bool,
     },
@@ -41,11 +41,13 @@ impl DiskCommand {
     pub fn run(&self) -> Result<(), String> {
         match self {
             Self::Add { folder, allow_shared_device } => {
-                let device = |path: &Path| path.metadata().map(|it| it.dev()).ok();
                 let is_new = !folder.join(IDENTITY_FILE).exists();
-                if is_new && !allow_shared_device && device(folder) == device("/".as_ref()) {
+                if is_new
+                    && !allow_shared_device
+                    && let Some(sign) = unmounted(folder)
+                {
                     return Err(format!(
-                        "{} is on the root file system: mount its disk, or add --allow-shared-device",
+                        "{} {sign}: mount its disk, or add --allow-shared-device",
                         folder.display()
                     ));
                 }
@@ -61,6 +63,19 @@ impl DiskCommand {
         }
         Ok(())
     }
+}
+
+/// Why a folder seems to lack its disk.
+fn unmounted(folder: &Path) -> Option<&'static str> {
+    let device = |path: &Path| path.metadata().map(|it| it.dev()).ok();
+    let own = device(folder)?;
+    if device("/".as_ref()) == Some(own) {
+        return Some("is on the root file system");
+    }
+    let parent = Some(folder.join("..")).filter(|parent| device(parent) == Some(own))?;
+    let mut siblings = fs::read_dir(parent).ok()?.flatten().map(|entry| entry.path());
+    let is_mounted_disk = |path: PathBuf| device(&path.join(MARKER_FILE)).is_some_and(|device| device != own);
+    siblings.any(is_mounted_disk).then_some("is not a mount point, unlike the disks beside it")
 }
 
 pub(crate) fn write(folder: &Path) -> Result<(), String> {
