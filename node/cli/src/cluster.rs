@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 use std::io::IsTerminal as _;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use clap::Args;
@@ -55,6 +57,9 @@ pub struct Wait {
     /// Nodes that must be registered, reachable and in the layout
     #[arg(long, value_name = "COUNT", default_value_t = 1)]
     nodes: usize,
+    /// Also wait until no partition is moving
+    #[arg(long)]
+    rebalanced: bool,
     /// How long to wait, such as 30s
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = super::moment::parse_duration)]
     timeout: Duration,
@@ -114,14 +119,22 @@ impl Wait {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let options = ClientOptions { timeout: LOOK_TIMEOUT, ..ClientOptions::new(&self.endpoint) };
         let client = self.credentials.client(options)?;
+        let moving = AtomicU32::new(0);
         let look = async |within_ms| {
             let (status, wire) = client.wire_status(Some(without(&[], within_ms))).await?;
+            moving.store(status.partitions.moving, Relaxed);
             // A node before 0.4.0 makes no check.
             let mut result = wire.check.unwrap_or_default();
             result.obstacles.splice(..0, self.missing(&status));
             Ok(result)
         };
-        until_passed("not ready", self.timeout, look).await
+        until_passed("not ready", self.timeout, look).await?;
+        if let moving @ 1.. = moving.into_inner() {
+            eprintln!(
+                "note: {moving} partitions are healthy but still moving: --rebalanced waits for that too"
+            );
+        }
+        Ok(())
     }
 
     fn missing(&self, status: &ClusterStatus) -> Option<String> {
@@ -138,6 +151,8 @@ impl Wait {
             Some(format!("{ready} of {} nodes are up{hint}", self.nodes))
         } else if partitions.total == 0 || partitions.whole < partitions.total {
             Some(format!("{} of {} partitions are healthy", partitions.whole, partitions.total))
+        } else if self.rebalanced && partitions.moving > 0 {
+            Some(format!("{} partitions are moving", partitions.moving))
         } else {
             None
         }
