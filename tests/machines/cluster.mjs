@@ -11,18 +11,27 @@ const [INIT, SERVE, WAIT] = snippets("docs/deployment.md", "Three machines", ["s
 
 export const url = (name) => `https://${name}.example:7070`;
 
+/** For `cluster rotate`. Like `scp`, it writes in place. */
+export const DELIVER = `--deliver 'cp "$@" "\${HOST%.example}/$HOST/"'`;
+
 export class Cluster extends Operator {
   machines = {};
 
-  async start(flags = "") {
+  /** `flags` are for `serve`, and `initFlags` for `init`. */
+  async start(flags = "", initFlags = "") {
     this.flags = `--join-delay-s=1 --wave=1024 --stop-grace-s=0 ${flags}`;
-    await this.run(INIT);
+    await this.run(`${INIT.trim()} ${initFlags}`);
     for (const name of "abc") await this.install(name);
     this.printed = await this.run(WAIT);
     this.prelude = `${WAIT.split("\n")[0]} HOLDFAST_ENDPOINTS_ONLY=true`;
-    const [ca, key] = ["ca.pem", "admin.key"].map((name) => readFileSync(this.path(`cluster/${name}`), "utf8").trim());
-    this.load = new Load(this.scope, [..."abc"].map(url), { ca, headers: { authorization: `Bearer ${key}` } });
+    this.load = new Load(this.scope, [..."abc"].map(url), this.credentials());
     return this;
+  }
+
+  /** The options of `https.request`, from `cluster/` as it is now. */
+  credentials() {
+    const [ca, key] = ["ca.pem", "admin.key"].map((name) => readFileSync(this.path(`cluster/${name}`), "utf8").trim());
+    return { ca, headers: { authorization: `Bearer ${key}` } };
   }
 
   /** On a machine that has nothing. */

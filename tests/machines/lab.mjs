@@ -7,7 +7,7 @@ import { join } from "node:path";
 
 import { Scope } from "../harness/scope.mjs";
 import { binary } from "../harness/settings.mjs";
-import { within } from "../harness/wait.mjs";
+import { until, within } from "../harness/wait.mjs";
 
 /** Each is `NAME.example`, and its end of the bridge is `to-NAME`. */
 const NETWORK = `mount -t tmpfs none /run
@@ -54,6 +54,16 @@ export class Operator {
     const program = this.spawn(script);
     assert.notEqual(await within(60_000, script, program.exited), 0, script);
     assert.match(program.stderr, reason);
+  }
+
+  /** One line for each finding of the doctor: its code, problem and remedy. */
+  async findings() {
+    const { findings } = JSON.parse(await this.run("holdfast doctor --json || test $? = 1"));
+    return findings.map(({ code, problem, remedy }) => `${code}: ${problem}: ${remedy}`).join("\n");
+  }
+
+  untilFinding(pattern) {
+    return until(`the doctor finds ${pattern}`, async () => pattern.test(await this.findings()));
   }
 
   async status() {

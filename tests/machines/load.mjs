@@ -12,6 +12,8 @@ const WRITES_MAX = 5000;
 
 /** One writer for each of `urls`. `options` are those of `https.request`. */
 export class Load {
+  /** The answers to the writes that failed. */
+  failures = [];
   #acknowledged = [];
   #isOver = false;
   #options;
@@ -31,6 +33,11 @@ export class Load {
     return { status: response.statusCode, text: await text(response) };
   }
 
+  /** As a client does that is given a new key or CA. */
+  use(options) {
+    this.#options = options;
+  }
+
   goesOn() {
     const goal = this.#acknowledged.length + 20;
     return until("writes go on", () => this.#acknowledged.length >= goal);
@@ -45,7 +52,9 @@ export class Load {
   async #write(url, number) {
     for (let count = 0; !this.#isOver && count < WRITES_MAX; count++) {
       const path = `/o/load/${number}-${count}`;
-      if ((await this.send("PUT", url + path, path).catch(() => ({}))).status === 200) this.#acknowledged.push(path);
+      const answer = await this.send("PUT", url + path, path).catch((error) => error);
+      if (answer.status === 200) this.#acknowledged.push(path);
+      else this.failures.push(answer);
       await sleep(100);
     }
   }

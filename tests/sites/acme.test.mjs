@@ -1,6 +1,7 @@
 // The CA is pebble, which validates each challenge. Its own DNS server answers every name with 127.0.0.1.
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { get } from "node:https";
@@ -12,6 +13,7 @@ import { Cli } from "../harness/cli.mjs";
 import { createSecrets } from "../harness/cluster.mjs";
 import { freePort } from "../harness/ports.mjs";
 import { Scope } from "../harness/scope.mjs";
+import { bearer } from "../harness/secured-node.mjs";
 import { Server } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
 import { until } from "../harness/wait.mjs";
@@ -21,10 +23,10 @@ const DOMAINS = ["example.test", "www.example.test"];
 const BLOCKED = "blocked.test";
 
 /** Resolves to the body of the first 200 whose certificate `ca` has issued for `host`. */
-async function untilAnswered(address, path, ca, host = "localhost") {
+async function untilAnswered(address, path, ca, host = "localhost", headers = {}) {
   let response;
   await until(`${host} serves ${path}`, async () => {
-    response = await new Promise((resolve) => get(`https://${address}${path}`, { ca, agent: false, headers: { host } }, resolve).on("error", resolve));
+    response = await new Promise((resolve) => get(`https://${address}${path}`, { ca, agent: false, headers: { host, ...headers } }, resolve).on("error", resolve));
     return response.statusCode === 200;
   });
   return text(response);
@@ -63,10 +65,34 @@ describe("ACME covers a site's domains although the CA refuses one, and a restar
       await until("the certificates are stored", () => node.log().filter(({ message }) => message.includes("a new certificate")).length === 1 + DOMAINS.length);
       await assertCovered();
 
+      const metrics = await untilAnswered(node.address, "/metrics", root, "localhost", bearer(node.secrets.adminKey));
+      assert.match(metrics, /^holdfast_site_certificate_expiry_timestamp_seconds\{domain="example.test"\} \d{10}$/m);
+
       program.kill("SIGKILL");
       await node.stop();
       node.spawn();
       await assertCovered();
     });
   }
+});
+
+test("with data-dirs, encryption covers ACME's keys, also those that were stored plain", async (t) => {
+  const scope = Scope.of(t);
+  await createSecrets(scope);
+  const port = await freePort();
+  const { program, directory, root } = await startCa(scope, port);
+  const flags = [`--client-listen=127.0.0.1:${port}`, "--state-dir=state", "--allow-shared-device", "--acme-domain=localhost", `--acme-directory=${directory}`, "--outbound-ca=keys/ca.pem"];
+  async function leavesPlainKey(...more) {
+    const node = scope.spawn("node", binary, ["serve", "--stop-grace-s=0", `--peer-listen=127.0.0.1:${await freePort()}`, ...flags, ...more]);
+    await untilAnswered(`127.0.0.1:${port}`, "/readyz", root);
+    node.kill("SIGTERM");
+    await node.exited;
+    return spawnSync("grep", ["-r", "PRIVATE KEY", join(scope.folder, "state")]).status === 0;
+  }
+  assert.equal(await leavesPlainKey("--data-dirs=disk"), true);
+
+  program.kill("SIGKILL");
+  spawnSync("sh", ["-c", "rm -r disk; find state -mindepth 1 -maxdepth 1 ! -name acme -exec rm -r {} +"], { cwd: scope.folder });
+  writeFileSync(join(scope.folder, "disk.key"), randomBytes(32).toString("hex"), { mode: 0o600 });
+  assert.equal(await leavesPlainKey("--data-dirs=disk", "--encryption-key-file=disk.key"), false);
 });

@@ -1,0 +1,72 @@
+// etcd's members change while the cluster serves.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { until } from "../harness/wait.mjs";
+import { Cluster, url } from "./cluster.mjs";
+import { enterLab } from "./lab.mjs";
+
+enterLab();
+
+for (const isDead of [false, true]) {
+  test(`a ${isDead ? "dead" : "running"} founder is retired, and its seat goes to a new machine`, async (t) => {
+    const cluster = await new Cluster(t).start();
+    await cluster.assertRefused("holdfast cluster retire b.example", /nothing was changed.*cluster invite/);
+    await cluster.run("holdfast cluster invite d.example");
+    await cluster.install("d");
+    await cluster.run("holdfast cluster wait --nodes 4 --rebalanced --timeout 2m");
+    assert.equal((await cluster.status()).partitions.moving, 0);
+    if (isDead) await cluster.kill("b");
+    assert.match(await cluster.run("! holdfast cluster retire b.example --timeout 1ms; test -e cluster/b.example/retired"), /go to d\.example/);
+    assert.match(await cluster.run("holdfast cluster retire b.example --timeout 2m"), /is retired/);
+    if (!isDead) assert.deepEqual(cluster.load.failures, []);
+    await cluster.kill("b");
+    assert.equal(await cluster.run("sort cluster/private_ca/etcd-members"), "a.example\nc.example\nd.example\n");
+
+    // Their settings still name the old members.
+    for (const name of "cda") {
+      await cluster.run(`holdfast cluster ok-to-stop ${name}.example --timeout 2m`);
+      await cluster.kill(name);
+      await cluster.load.goesOn();
+      cluster.serve(name);
+      await cluster.run("holdfast cluster wait --nodes 3 --timeout 2m");
+    }
+    await cluster.load.verify(url("d"));
+  });
+}
+
+test("a handover that another member's death has stalled can be turned around", async (t) => {
+  const cluster = await new Cluster(t).start();
+  await cluster.run("holdfast cluster invite d.example");
+  await cluster.install("d");
+  await cluster.run("holdfast cluster wait --nodes 4 --timeout 2m; holdfast cluster maintenance b.example --for 1h --timeout 2m");
+  await cluster.assertRefused("holdfast cluster retire c.example", /nothing was changed: b\.example is in maintenance/);
+  // While its port is taken, d cannot take the seat.
+  const squatter = cluster.spawn(`exec nsenter --net=/run/netns/d ${process.execPath} -e 'net.createServer().listen(7069, () => console.log("up"))'`);
+  await until("the port is taken", () => squatter.stdout);
+  await cluster.assertRefused("holdfast cluster maintenance b.example --end; holdfast cluster retire c.example --timeout 1ms", /not retired yet/);
+  await cluster.run("holdfast cluster undrain c.example; holdfast cluster invite c.example --renew");
+  await cluster.kill("b");
+  await cluster.untilEtcd("+--+");
+  squatter.kill("SIGKILL");
+  assert.match(await cluster.run("holdfast cluster retire b.example --timeout 170s"), /go to c\.example.*is retired/s);
+  await cluster.run("holdfast cluster wait --nodes 3 --timeout 2m");
+  await cluster.load.verify(url("d"));
+});
+
+test("a lost etcd is founded again while one machine is off, which then joins it", async (t) => {
+  const cluster = await new Cluster(t).start();
+  await cluster.kill("c");
+  await cluster.run("ip link set to-c down");
+  await cluster.untilEtcd("++-");
+  const lost = cluster.etcdPid("a");
+  await cluster.run("for state in [ab]/*/state; do mv $state/etcd $state/gone; done");
+  await until("etcd starts anew", () => cluster.etcdPid("a") !== lost);
+  await cluster.untilEtcd("++-");
+  await cluster.load.goesOn();
+  await cluster.run("ip link set to-c up");
+  cluster.serve("c");
+  await cluster.run("holdfast cluster wait --nodes 3 --timeout 2m");
+  await cluster.load.verify(url("c"));
+});
