@@ -14,11 +14,13 @@ use node::config::{ImageSettings, LogFormat, RegistrySettings, Secrets, Security
 use node::engine::Patience;
 use node::env::witness::{Fact, Witness};
 use node::env::{Blocking, Disk, Env, Net};
+use node::host::Host;
 use node::objects::{AdminApi, ObjectApi};
 use node::registry::RegistryStore;
-use node::serve::serve;
+use node::serve::serve_on;
 use node_encryption::{KEY_FILES, OperatorKeys};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::ambient::{SimAmbient, WallClock};
@@ -68,6 +70,8 @@ pub(crate) struct ProcessEnd {
     pub(crate) failures: u64,
     /// Asks the running one to stop.
     pub(crate) stop: CancellationToken,
+    /// Hands the running one a changed secrets file.
+    pub(crate) secrets: watch::Sender<Option<Secrets>>,
     /// It ended by itself; the error if it was one.
     pub(crate) ended: Option<Result<(), String>>,
 }
@@ -190,7 +194,9 @@ impl NodePlace {
         let registry = SimRegistry::new(Arc::new(self.net.clone()), format!("registry:{}", registry::PORT));
         let registry: Arc<dyn RegistryStore> =
             if next { Arc::new(NextRegistry(registry)) } else { Arc::new(registry) };
-        let served = serve(env, registry, &self.settings, 1 << 30, stop).await;
+        let host = Host::new(&self.settings, env.blocking);
+        self.end.lock().secrets = host.secrets.clone();
+        let served = serve_on(host, env, registry, &self.settings, 1 << 30, stop).await;
         self.trace.line(format_args!("{}: the process ends: {served:?}", self.name));
         self.end.lock().ended = Some(served.map_err(|error| error.to_string()));
         self.fabric.want_driver();

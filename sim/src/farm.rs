@@ -165,7 +165,7 @@ impl Worker {
         let mut first = self.run(job.clone(), false)?;
         // Mixed plans draw aimed faults themselves, and with a fault the calm model would draw other calls.
         if first.failure.is_none()
-            && matches!(job, Job::Seed(seed, _) if !matches!(Family::of(seed), Family::Mixed | Family::Api | Family::TwoSites))
+            && matches!(job, Job::Seed(seed, _) if !matches!(Family::of(seed), Family::Mixed | Family::Api | Family::TwoSites | Family::Upkeep))
         {
             for plan in aimed::repeats(job.plan(), first.played.rare.clone()).take(repeats) {
                 let repeat = Job::Plan(Box::new(plan));

@@ -60,6 +60,7 @@ pub mod shrink;
 pub mod sum;
 pub mod trace;
 mod two_sites;
+mod upkeep;
 pub mod workload;
 pub mod world;
 

@@ -109,6 +109,9 @@ pub struct Plan {
     /// Every third node encrypts its folder, beginning with the one of this number.
     #[serde(default)]
     pub encrypted: Option<usize>,
+    /// With the verb `upkeep`: the nodes are the disks of so many machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machines: Option<usize>,
     /// Access is enforced, and the clients have the admin key.
     #[serde(default)]
     pub enforced: bool,
@@ -378,6 +381,7 @@ impl Plan {
                 Verb::Api => (Vec::from_iter(crate::audit::calls().map(|call| call.0)), 0),
                 Verb::Store => (crate::lone_store::CALLS.map(|call| call.0).into(), 1 << 20),
                 Verb::TwoSites => (crate::two_sites::CALLS.map(|call| call.0).into(), 0),
+                Verb::Upkeep => (crate::upkeep::CALLS.map(|call| call.0).into(), 0),
                 _ => (Vec::new(), 1 << 30),
             };
             if !op.call.as_deref().map_or(calls.is_empty(), |call| calls.contains(&call)) {
@@ -403,6 +407,9 @@ impl Plan {
             "the verb store runs without a cluster, so it takes no faults or other verbs".to_owned()
         } else if self.has_verb(Verb::TwoSites) && !crate::two_sites::suits(self) {
             "the verb two-sites needs `enforced` and the direct mode, and takes no faults or other verbs"
+                .to_owned()
+        } else if (self.has_verb(Verb::Upkeep) || self.machines.is_some()) && !crate::upkeep::suits(self) {
+            "the verb upkeep needs 3 or more `machines`, a `reserve` and the direct mode, and takes no faults or other verbs"
                 .to_owned()
         } else {
             return Ok(());
@@ -480,7 +487,7 @@ impl Plan {
     pub fn world_options(&self) -> WorldOptions {
         let ms = Duration::from_millis;
         WorldOptions {
-            zones: None,
+            zones: self.machines,
             mode: self.mode,
             nodes: if self.has_verb(Verb::Store) || self.has_verb(Verb::TwoSites) { 0 } else { self.nodes },
             clients: self.clients,

@@ -167,6 +167,11 @@ impl<'p> Run<'p> {
         if self.plan.has_verb(Verb::TwoSites) {
             return crate::two_sites::play(&mut self.world, self.plan);
         }
+        if self.plan.machines.is_some() {
+            crate::upkeep::play(&mut self.world, self.plan)?;
+            self.is_lawful()?;
+            return self.check_history();
+        }
         self.first_start()?;
         self.actors.prepare(&mut self.world)?;
         self.safety();

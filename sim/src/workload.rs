@@ -77,6 +77,7 @@ impl PlannedOp {
                 | Verb::Api
                 | Verb::Store
                 | Verb::TwoSites
+                | Verb::Upkeep
         )
     }
 
@@ -150,6 +151,8 @@ pub enum Verb {
     Store,
     /// Take one step in the history of two clusters, their mirror and a backup.
     TwoSites,
+    /// Take one step in the upkeep of machines with several disks.
+    Upkeep,
 }
 
 /// On what condition.
@@ -495,7 +498,8 @@ impl Program {
             | Verb::Site
             | Verb::Api
             | Verb::Store
-            | Verb::TwoSites => {
+            | Verb::TwoSites
+            | Verb::Upkeep => {
                 self.actors.iter().for_each(|actors| actors.begin(client, op, key, random("actor")));
                 None
             }

@@ -21,7 +21,7 @@ pub const CRATES: [&str; 4] = ["core", "proto", "client", "node"];
 /// The largest file of the list that is read.
 const FILE_BYTES_MAX: u64 = 256 << 10;
 /// Most entries, in all files together.
-const MUTANTS_MAX: usize = 256;
+const MUTANTS_MAX: usize = 1024;
 /// The longest name, so that tables stay narrow.
 const NAME_BYTES_MAX: usize = 48;
 /// The longest description: one sentence.

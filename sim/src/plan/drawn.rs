@@ -38,6 +38,7 @@ impl Plan {
             lease_ttl_ms: random.pick(&[2_000, 10_000]),
             fsync: true,
             secured: random.fork("secured").one_in(6),
+            machines: None,
             encrypted: Some(random.fork("encrypted").index(3)),
             enforced: false,
             hooks: false,

@@ -7,7 +7,7 @@ use crate::faults::Fault;
 use crate::random::Random;
 use crate::workload::{PlannedOp, Verb, When, random_ops};
 use crate::world::Mode;
-use crate::{audit, lone_store, two_sites};
+use crate::{audit, lone_store, two_sites, upkeep};
 
 /// What a seed's plan is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -41,16 +41,19 @@ pub enum Family {
     Mixed,
     /// Two clusters with a mirror, failovers, rollbacks and restores
     TwoSites,
+    /// Machines with several disks that stop, fill and stay away
+    Upkeep,
 }
 
 impl Family {
-    /// Of 16 seeds, three are mixed and one has two sites. The other families share the rest equally.
+    /// Of 32 seeds, five are mixed, two have two sites and one is upkeep. The other families share the rest equally.
     pub fn of(seed: u64) -> Self {
         let all = <Self as clap::ValueEnum>::value_variants();
         match seed % 16 {
             15 => Self::TwoSites,
+            11 if seed % 32 == 27 => Self::Upkeep,
             3 | 7 | 11 => Self::Mixed,
-            _ => all[((seed - seed / 4) % (all.len() as u64 - 2)) as usize],
+            _ => all[((seed - seed / 4) % (all.len() as u64 - 3)) as usize],
         }
     }
 }
@@ -204,6 +207,25 @@ fn add_workload(plan: &mut Plan, family: Family, mut random: Random) {
             plan.upload_expiry_ms = random.pick(&[2_000, 86_400_000, 86_400_000]);
             add_calls(plan, Verb::TwoSites, two_sites::CALLS, 30, &[0], random);
         }
+        Family::Upkeep => {
+            let (machines, disks) =
+                random.pick(&[(3, 3), (3, 5), (3, 6), (3, 6), (3, 9), (4, 4), (4, 6), (4, 8)]);
+            plan.machines = Some(machines);
+            plan.nodes = disks;
+            plan.mode = Mode::Direct;
+            plan.clients = 1;
+            plan.keys = 12;
+            plan.partitions = 0;
+            plan.limits = 0;
+            plan.reserve = RESERVE;
+            plan.timeout_ms = 10_000;
+            plan.upload_expiry_ms = 600_000;
+            plan.lease_ttl_ms = 2_000;
+            plan.join_delay_ms = 1_000;
+            plan.out_after_ms = 6_000;
+            plan.without = Phase::ALL.into();
+            add_calls(plan, Verb::Upkeep, upkeep::CALLS, 6, &[0], random);
+        }
         Family::Store => {
             (plan.keys, plan.clients, plan.time_ms) = (random.pick(&[4, 30, 120]), 1, 1_000);
             (plan.nodes, plan.released, plan.without) = (3, random.one_in(8).then_some(5), Phase::ALL.into());
@@ -267,7 +289,7 @@ fn add_calls(
 }
 
 fn add_faults(plan: &mut Plan, family: Family, mut random: Random) {
-    if matches!(family, Family::Store | Family::TwoSites) {
+    if matches!(family, Family::Store | Family::TwoSites | Family::Upkeep) {
         return;
     }
     if family == Family::Api || !random.one_in(3) {

@@ -69,6 +69,12 @@ impl World {
         Arc::make_mut(&mut place.settings).security.secrets = Some(secrets);
     }
 
+    /// Changes its secrets file, which a running process rereads.
+    pub fn deliver_secrets(&mut self, node: &str, secrets: node::config::Secrets) {
+        self.place(node).end.lock().secrets.send_replace(Some(secrets.clone()));
+        self.set_secrets(node, secrets);
+    }
+
     /// Starts a second process of `node` on a new machine `name`, whose disk holds `files`: the
     /// [contents](SimDisk::contents) of that node's disk at some time. The job ends with the process. Direct mode only.
     pub fn start_clone(

@@ -33,6 +33,7 @@ mod registry_contract;
 mod registry_faults;
 mod registry_on_any_network;
 mod report;
+mod rotation;
 mod secured;
 mod seeds;
 mod slow_lines;
