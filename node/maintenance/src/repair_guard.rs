@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::ids::NodeId;
-use holdfast_core::placement::{Hold, Layout, Member, Repair};
+use holdfast_core::placement::{Hold, Layout, Leaving, Member, Repair};
 
 use crate::reporter::Reporter;
 
@@ -29,9 +29,29 @@ impl RepairGuard<'_> {
         let holdings = reporter.ask_holdings(answering.iter().copied()).await;
         let usable_bytes = holdings.iter().map(|(node, it)| (*node, it.usable_bytes)).collect();
         let amounts = holdings.into_iter().map(|(node, it)| (node, it.amounts)).collect();
-        let holds = Repair { layout, answering, full, replaced, usable_bytes, amounts }.restrain(wanted);
+        let repair = Repair { layout, answering, full, replaced, usable_bytes, amounts };
+        // The disks of a machine time out one after the other. Either all of them fit elsewhere, or all are waited for.
+        let mut holds = repair.restrain(&mut with_silent_siblings(&repair, wanted));
+        for (_, absent) in layout.given_up_by(wanted).into_iter().filter(|(zone, _)| holds.contains_key(zone))
+        {
+            for node in absent.into_iter().filter(|node| !replaced.contains(node)) {
+                wanted.entry(node).and_modify(|member| member.leaving = None);
+            }
+        }
+        holds.extend(repair.restrain(wanted));
         holds.into_iter().map(|(zone, hold)| (zone, explained(hold))).collect()
     }
+}
+
+fn with_silent_siblings(repair: &Repair<'_>, wanted: &BTreeMap<NodeId, Member>) -> BTreeMap<NodeId, Member> {
+    let zones = repair.layout.given_up_by(wanted);
+    let mut members = wanted.clone();
+    for (id, member) in &mut members {
+        if zones.contains_key(&member.zone) && !repair.answering.contains(id) {
+            member.leaving.get_or_insert(Leaving::Away);
+        }
+    }
+    members
 }
 
 fn explained(hold: Hold) -> String {

@@ -67,7 +67,7 @@ impl Upkeep<'_> {
         let mut running = self.world.nodes();
         running.retain(|node| self.world.is_running(node));
         self.world.call("c0", async move |client| {
-            drop(join_all(running.iter().map(|node| client.status_of(node))).await)
+            drop(join_all(running.iter().map(|node| client.status_of(node))).await);
         });
     }
 
