@@ -15,7 +15,7 @@ import { binary } from "../harness/settings.mjs";
 import { until, untilServing } from "../harness/wait.mjs";
 
 /** They print nothing but instructions, a log or a script. */
-const WITHOUT_DATA = ["init", "serve", "disk add", "disk remove", "folder encrypt", "folder read", "cluster wait", "cluster invite", "bucket delete", "key revoke", "issuer set", "issuer delete", "share revoke", "grant revoke", "hook delete", "hook enable", "hook disable", "completions"];
+const WITHOUT_DATA = ["init", "serve", "disk add", "disk remove", "folder encrypt", "folder read", "cluster wait", "cluster invite", "cluster ok-to-stop", "cluster maintenance", "cluster retire", "cluster rotate", "bucket delete", "key revoke", "issuer set", "issuer delete", "share revoke", "grant revoke", "hook delete", "hook enable", "hook disable", "completions"];
 
 describe("commands", { concurrency: true }, () => {
   test("cluster status and the metrics say what each worker last did", async (t) => {

@@ -135,8 +135,14 @@ fn a_node_that_never_comes_back_is_done_without() {
             nodes.iter().filter_map(|node| Some(node.report?.records)).eq([all; 3])
         };
         until("each of them counts every object", MOVED_WITHIN, has_each_all).await;
+        let nodes = client.cluster_status().await.unwrap().nodes;
+        let dead = nodes.iter().find(|node| node.replica_of == 0).expect("the status keeps a dead node");
+        client
+            .change_layout(&LayoutChange { drain: vec![dead.node_id], ..Default::default() })
+            .await
+            .unwrap();
         let are_three = async || client.cluster_status().await.is_ok_and(|status| status.nodes.len() == 3);
-        until("it is not shown as down for ever", MOVED_WITHIN, are_three).await;
+        until("a drain takes it out of the status", MOVED_WITHIN, are_three).await;
     });
 }
 

@@ -139,7 +139,7 @@ fn a_plan_tells_what_is_copied_then() {
     operator.watch_for("s left", "resume");
     operator.until_status("drained: can be stopped", 1);
     assert_eq!(counted(&cluster.nodes[3], "copied_bytes"), BODY_BYTES);
-    operator.until_status(" 0 B ", 1);
+    until_one_is_empty(&operator);
     let is_scrubbed = |node: &Value| node["report"]["scrubbed_ms_ago"].is_u64();
     let are_all = async || operator.json("status")["nodes"].as_array().unwrap().iter().all(is_scrubbed);
     play(until("every node is scrubbed", PATIENCE, are_all));
@@ -166,6 +166,13 @@ fn what_cannot_be_is_refused_before_anything_changes() {
     operator.run("resume").unwrap();
     operator.until_status("1024 healthy, 0 degraded, 0 unavailable; 0 are moving", 1);
     operator.until_status("replication factor 4", 1);
+}
+
+fn until_one_is_empty(operator: &Operator) {
+    let is_empty = |node: &&Value| node["report"]["bytes"] == 0;
+    let is_one =
+        async || operator.json("status")["nodes"].as_array().unwrap().iter().filter(is_empty).count() == 1;
+    play(until("one node holds nothing", PATIENCE, is_one));
 }
 
 /// Stops a node, and starts it with other settings.
@@ -221,7 +228,7 @@ fn another_zone_or_capacity_is_planned_and_refused_as_any_change_is() {
     start_again(&mut cluster, 3, |options| options.extra.extend(["--capacity".to_owned(), "1M".to_owned()]));
     until_planned(0);
     operator.run("resume").unwrap();
-    operator.until_status(" 0 B ", 1);
+    until_one_is_empty(&operator);
 
     let mut options =
         NodeOptions::new(&operator.0.binary, &cluster.folder(), "n5", operator.0.registry.clone());
