@@ -83,3 +83,15 @@ test("a dead disk's replicas do not overfill its sibling", async (t) => {
   await operator.run("rm /run/a2/other");
   await untilWarned(/zone 127.0.0.3 holds much more/);
 });
+
+test("a new node learns the address of a member that was gone before it", async (t) => {
+  const operator = new Operator(t);
+  const serve = (at) => operator.spawn(`exec holdfast serve --registry-dir=registry --data-dir=${at} --zone=z${at} --client-listen=127.0.0.${at}:7070 --peer-listen=127.0.0.${at}:7071 --join-delay-s=600 ${QUICK}`);
+  const [, , third] = [1, 2, 3].map(serve);
+  await operator.run("holdfast cluster wait --nodes 3 --timeout 2m");
+  third.kill("SIGTERM");
+  await third.exited;
+  await untilServing(serve(4), "http://127.0.0.4:7070/readyz");
+  operator.prelude = "export HOLDFAST_ENDPOINT=http://127.0.0.4:7070 HOLDFAST_ENDPOINTS_ONLY=true";
+  await until("it names that machine", async () => (await operator.status()).nodes.some((node) => node.machine === "127.0.0.3"));
+});

@@ -153,8 +153,12 @@ impl Cluster {
     /// Answers a peer that exchanges layouts.
     pub async fn on_layout_told(self: &Arc<Self>, theirs: v1::KnownLayout) -> v1::KnownLayout {
         let told = theirs.layout.clone();
+        let lacks_address = self.view().is_some_and(|view| {
+            let mut members = view.nodes.keys().filter(|id| view.layout.nodes.contains_key(id));
+            members.any(|id| !theirs.nodes.contains_key(&id.to_string()))
+        });
         self.take_layout(theirs).await;
-        self.known_layout().filter(|ours| ours.layout != told).unwrap_or_default()
+        self.known_layout().filter(|ours| lacks_address || ours.layout != told).unwrap_or_default()
     }
 
     /// The cluster as known now.
