@@ -18,7 +18,7 @@ for (const isDead of [false, true]) {
     await cluster.run("holdfast cluster wait --nodes 4 --rebalanced --timeout 2m");
     assert.equal((await cluster.status()).partitions.moving, 0);
     if (isDead) await cluster.kill("b");
-    assert.match(await cluster.run("! holdfast cluster retire b.example --timeout 1ms; test -e cluster/b.example/retired"), /go to d\.example/);
+    assert.match(await cluster.run("holdfast cluster retire b.example --timeout 1ms && exit 1; test -e cluster/b.example/retired"), /go to d\.example/);
     assert.match(await cluster.run("holdfast cluster retire b.example --timeout 2m"), /is retired/);
     if (!isDead) assert.deepEqual(cluster.load.failures, []);
     await cluster.kill("b");

@@ -48,7 +48,7 @@ test("everything is rotated without a failed request, and the old folder opens n
   cluster.serve("c");
   await until("it has registered", async () => (await cluster.status()).nodes.length === 4);
   for (const command of ["pause", "apply --replication 1", "maintenance a.example --end"]) {
-    await cluster.assertRefused(`holdfast cluster ${command} --endpoint ${url("c")} --token-file old/admin.key --timeout 3s`, /./);
+    await cluster.assertRefused(`holdfast cluster ${command} --endpoint ${url("c")} --token-file old/admin.key --timeout 3s`, /^error: (?!unexpected argument|unauthenticated|cannot read)/m);
   }
   const { paused, replication } = await cluster.status();
   assert.deepEqual({ paused, replication }, { paused: false, replication: 3 });
