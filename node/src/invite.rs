@@ -112,7 +112,8 @@ impl Cluster {
             self.folder.write(&format!("{PRIVATE}/{DATA_DIRS}"), &(data_dirs.join("\n") + "\n"))?;
         }
         hosts.iter().try_for_each(|host| write_machine(&self.folder, host, data_dirs))?;
-        let (program, path) = (program_name(), |name| quoted(&self.folder.path.join(name).to_string_lossy()));
+        let program = program_name();
+        let path = |name| quoted(&self.folder.path.join(name).to_string_lossy());
         println!(
             "Wrote {}. Back it up, and keep it private: it has the secrets and the CA's key.\n",
             self.folder.path.display()

@@ -63,7 +63,8 @@ pub(crate) async fn run(
     env.disk = node_encryption::unlock(env.disk, keys.as_ref(), &*env.ambient)
         .map_err(|why| format!("the data folder {folder} {why}"))?;
     check_standalone(settings, &*env.disk)?;
-    let (capacity, registry) = (capacity(settings)?, registry_store(settings, &env, &host)?);
+    let capacity = capacity(settings)?;
+    let registry = registry_store(settings, &env, &host)?;
     tokio::select! {
         never = crate::rewrap::follow(raw, &settings.data_dir, &host) => match never {},
         served = serve_on(host.clone(), env.clone(), registry, settings, capacity, stop) => served.map_err(|error| error.to_string()),
