@@ -1,21 +1,46 @@
 //! The decisions behind an operator's upkeep: which nodes may stop, how long repair waits for them, and who may change the layout.
 
+use alloc::string::String;
+
 use super::{Layout, has_majority};
 use crate::ids::{NodeId, Partition};
 
 /// A node's announced absence. Repair waits for it, and checks count it as stopped already.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Window {
     /// When it ends at the latest.
     pub until_unix_ms: u64,
     /// When the process that ran at the announcement had started.
-    pub started_unix_ms: u64,
+    pub process_started_unix_ms: u64,
+    /// The node's address, at which a new disk's node takes its place.
+    pub peer_address: String,
+    /// Whether the announcement named every disk of that process.
+    pub is_for_process: bool,
+}
+
+/// The node that registered last at an address.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Occupant {
+    /// After a disk's replacement, this is a new id.
+    pub node: NodeId,
+    /// When its process started.
+    pub process_started_unix_ms: u64,
 }
 
 impl Window {
-    /// A window ends with its time, or when the node has restarted. `started_unix_ms` is from its last known registration.
-    pub fn is_open(self, now_unix_ms: u64, started_unix_ms: Option<u64>) -> bool {
-        now_unix_ms < self.until_unix_ms && started_unix_ms.is_none_or(|at| at == self.started_unix_ms)
+    /// The node that the window announced for `node` covers now. `None`: it has ended.
+    ///
+    /// A node also restarts by itself inside its process, after a fault of its disk. The operator is still about to stop it
+    /// then, so only a new process ends a window early, or a new disk if that disk alone was announced.
+    pub fn holder(&self, node: NodeId, now_unix_ms: u64, occupant: Option<Occupant>) -> Option<NodeId> {
+        if now_unix_ms >= self.until_unix_ms {
+            return None;
+        }
+        let Some(occupant) = occupant else { return Some(node) };
+        if occupant.process_started_unix_ms != self.process_started_unix_ms {
+            return None;
+        }
+        (occupant.node == node || self.is_for_process).then_some(occupant.node)
     }
 }
 

@@ -176,14 +176,17 @@ impl Cluster {
         self.env.ambient.unix_ms()
     }
 
-    /// The maintenance windows that have not ended.
+    /// The maintenance windows that have not ended, by the node that each covers now.
     pub fn open_windows(&self, upkeep: &Upkeep) -> BTreeMap<NodeId, Window> {
         let Some(view) = self.view() else { return BTreeMap::new() };
-        let mut windows = upkeep.windows.clone();
-        windows.retain(|node, window| {
-            view.layout.nodes.contains_key(node) && window.is_open(self.unix_ms(), view.last_start_at(*node))
+        let known = view.known_nodes();
+        let open = upkeep.windows.iter().filter_map(|(node, window)| {
+            // The node may have come back at another address.
+            let address = view.nodes.get(node).map_or(&window.peer_address, |entry| &entry.peer_address);
+            let holder = window.holder(*node, self.unix_ms(), view.occupant_of(address))?;
+            known.contains(&holder).then(|| (holder, window.clone()))
         });
-        windows
+        open.collect()
     }
 
     /// The time by the clocks of a partition's replicas.

@@ -8,7 +8,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::listing::QuorumMap;
 use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::placement::{Layout, Leaving};
+use holdfast_core::placement::{Layout, Leaving, Occupant};
 use holdfast_core::register::Quorum;
 use holdfast_core::term::ConfigVersion;
 
@@ -135,14 +135,12 @@ impl ClusterView {
         Some(host_of(&self.nodes.get(&node)?.peer_address))
     }
 
-    /// When the latest known process at a node's address started. After a new disk, that is another node's.
-    pub fn last_start_at(&self, node: NodeId) -> Option<u64> {
-        let address = &self.nodes.get(&node)?.peer_address;
-        self.nodes
-            .values()
-            .filter(|entry| entry.peer_address == *address)
-            .map(|entry| entry.started_unix_ms)
-            .max()
+    /// The node that registered last at a peer address. A clock may have been set back, so a present registration goes first.
+    pub fn occupant_of(&self, peer_address: &str) -> Option<Occupant> {
+        let there = self.nodes.iter().filter(|(_, entry)| entry.peer_address == peer_address);
+        let (node, entry) =
+            there.max_by_key(|(node, entry)| (self.registered.contains(node), entry.started_unix_ms))?;
+        Some(Occupant { node: *node, process_started_unix_ms: entry.process_started_unix_ms })
     }
 
     /// Nodes that a view should show: members and registered ones.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::ids::NodeId;
 use holdfast_core::placement::Window;
 use holdfast_proto::v1;
 use node_cluster::registry::{StoreError, Upkeep};
@@ -84,9 +85,8 @@ impl Announcer {
         let result = self.checker.check(&check).await?;
         if result == v1::CheckResult::default() {
             let until_unix_ms = self.cluster.unix_ms() + change.duration_ms;
-            for node in nodes {
-                let started_unix_ms = view.last_start_at(node).unwrap_or(0);
-                upkeep.windows.insert(node, Window { until_unix_ms, started_unix_ms });
+            for node in &nodes {
+                upkeep.windows.insert(*node, window_of(view, *node, &nodes, until_unix_ms));
             }
         }
         Ok(result)
@@ -145,4 +145,17 @@ impl Announcer {
         seats[seat] = format!("https://{to}:{port}");
         Ok(())
     }
+}
+
+/// The window of `node`, which is one of the `named` nodes.
+fn window_of(view: &ClusterView, node: NodeId, named: &BTreeSet<NodeId>, until_unix_ms: u64) -> Window {
+    let peer_address = view.nodes.get(&node).map(|entry| entry.peer_address.clone()).unwrap_or_default();
+    let process_started_unix_ms = view.occupant_of(&peer_address).map_or(0, |it| it.process_started_unix_ms);
+    let mut siblings = view.nodes.values().filter(|entry| {
+        host_of(&entry.peer_address) == host_of(&peer_address)
+            && entry.process_started_unix_ms == process_started_unix_ms
+    });
+    let is_for_process = siblings
+        .all(|entry| view.occupant_of(&entry.peer_address).is_some_and(|it| named.contains(&it.node)));
+    Window { until_unix_ms, process_started_unix_ms, peer_address, is_for_process }
 }

@@ -227,6 +227,7 @@ mod tests {
             capacity: 1,
             software_version: String::new(),
             started_unix_ms,
+            process_started_unix_ms: started_unix_ms,
         };
         let nodes = [entry("a:1", 10), entry("a:1", 20), entry("b:1", 5)];
         let nodes = (1..).map(NodeId).zip(nodes).collect();

@@ -332,6 +332,7 @@ mod tests {
             capacity: 1_000,
             software_version: String::new(),
             started_unix_ms: 0,
+            process_started_unix_ms: 0,
             full: false,
             is_encrypted: false,
             data_keys: Vec::new(),

@@ -95,6 +95,7 @@ pub fn node(zone: &str) -> NodeEntry {
         capacity: 1 << 30,
         software_version: "0.1.0".into(),
         started_unix_ms: 1_700_000_000_000,
+        process_started_unix_ms: 1_700_000_000_000,
     }
 }
 

@@ -1,6 +1,6 @@
 //! What the nodes of one process share.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use holdfast_proto::v1;
 use node_encryption::OperatorKeys;
@@ -30,6 +30,8 @@ pub struct Host {
     /// The client URLs of the etcd that Holdfast runs. Empty without `run-etcd`.
     pub etcd_urls: watch::Sender<Vec<String>>,
     was_ready: watch::Sender<bool>,
+    /// When the first node started.
+    pub(crate) started_unix_ms: Arc<OnceLock<u64>>,
     pub(crate) seats: [Seats; 2],
     pub(crate) resources: Resources,
     pub(crate) metrics: Option<MetricsGroup>,
@@ -47,6 +49,7 @@ impl Host {
             etcd_urls: watch::Sender::default(),
             seats: Seats::for_port(security.address_connections),
             was_ready: watch::Sender::default(),
+            started_unix_ms: Arc::default(),
             resources: Resources::new(
                 machine.memory,
                 security.is_enforced.then_some(security.limits),

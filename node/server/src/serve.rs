@@ -162,6 +162,7 @@ async fn serve_once(
     lives: &Lives,
 ) -> Result<Ended, ServeError> {
     let started_unix_ms = env.ambient.unix_ms();
+    let process_started_unix_ms = *host.started_unix_ms.get_or_init(|| started_unix_ms);
     if !settings.fsync {
         tracing::warn!("--no-fsync: a power failure can lose acknowledged writes. For experiments only");
     }
@@ -233,6 +234,7 @@ async fn serve_once(
         capacity: capacity.max(1),
         software_version: env!("CARGO_PKG_VERSION").to_owned(),
         started_unix_ms,
+        process_started_unix_ms,
         full: store.is_full(),
         features: FeatureLevel::SUPPORTED,
         is_encrypted: settings.security.is_volume_encrypted || env.disk.is_encrypted(),

@@ -23,7 +23,7 @@ pub(crate) enum Upkeep {
     OkToStop(stop::OkToStop),
     /// Check as `ok-to-stop`, then suspend repair away from a machine until it restarts or the time ends
     ///
-    /// Meanwhile, checks count the machine as stopped.
+    /// Meanwhile, checks count the machine as stopped. The maintenance of a single disk also ends when a new disk replaces it.
     Maintenance(stop::Maintenance),
     /// Move all data off a machine, and hand its seat in etcd to another
     ///

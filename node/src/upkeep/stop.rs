@@ -115,7 +115,9 @@ impl Maintenance {
             report(&format!("{names}: not in maintenance\n"));
         } else {
             self.check.until_safe(&client, announce).await?;
-            report(&format!("ok to stop {names}: repair waits until it has restarted, or the time ends\n"));
+            report(&format!(
+                "ok to stop {names}: repair waits until Holdfast has restarted there, or the time ends\n"
+            ));
         }
         Ok(())
     }

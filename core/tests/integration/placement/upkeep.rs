@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_core::background::Amount;
 use holdfast_core::ids::NodeId;
-use holdfast_core::placement::{Hold, Layout, Leaving, Repair, Window, first_layout};
+use holdfast_core::placement::{Hold, Layout, Leaving, Occupant, Repair, Window, first_layout};
 
 use super::nodes;
 
@@ -82,8 +82,22 @@ fn a_machine_that_its_running_peers_refuse_has_no_say() {
 }
 
 #[test]
-fn maintenance_ends_with_its_time_or_a_restart() {
-    let window = Window { until_unix_ms: 100, started_unix_ms: 7 };
-    assert!(window.is_open(99, Some(7)) && window.is_open(99, None));
-    assert!(!window.is_open(100, Some(7)) && !window.is_open(99, Some(8)));
+fn maintenance_ends_with_its_time_its_process_or_its_only_disk() {
+    let old = NodeId(1);
+    let new = NodeId(2);
+    let there = |node, process_started_unix_ms| Some(Occupant { node, process_started_unix_ms });
+    for is_for_process in [false, true] {
+        let window = Window {
+            until_unix_ms: 100,
+            process_started_unix_ms: 7,
+            peer_address: "b:1".into(),
+            is_for_process,
+        };
+        assert_eq!(window.holder(old, 99, there(old, 7)), Some(old));
+        assert_eq!(window.holder(old, 99, None), Some(old));
+        assert_eq!(window.holder(old, 100, there(old, 7)), None);
+        assert_eq!(window.holder(old, 99, there(old, 8)), None);
+        assert_eq!(window.holder(old, 99, there(new, 8)), None);
+        assert_eq!(window.holder(old, 99, there(new, 7)), is_for_process.then_some(new));
+    }
 }

@@ -26,8 +26,10 @@ pub struct NodeEntry {
     pub capacity: u64,
     /// Of the `node` binary.
     pub software_version: String,
-    /// When the process started, in Unix milliseconds. For people; and of two at one address, the later one is there.
+    /// When the node started, in Unix milliseconds. For people; and of two at one address, the later one is there.
     pub started_unix_ms: u64,
+    /// When the first node of its process started. A node can restart inside a running process.
+    pub process_started_unix_ms: u64,
     /// Its disk is nearly full: it takes no new objects.
     pub full: bool,
     /// The highest feature level that its software supports.
@@ -47,6 +49,9 @@ struct NodeJson {
     capacity: u64,
     software: String,
     started_unix_ms: u64,
+    /// Left out if it equals `started_unix_ms`, and before 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    process_started_unix_ms: Option<u64>,
     /// Left out while it is not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     full: bool,
@@ -71,6 +76,8 @@ impl NodeEntry {
             capacity: self.capacity,
             software: self.software_version.clone(),
             started_unix_ms: self.started_unix_ms,
+            process_started_unix_ms: Some(self.process_started_unix_ms)
+                .filter(|at| *at != self.started_unix_ms),
             full: self.full,
             encrypted: self.is_encrypted,
             data_keys: self.data_keys.clone(),
@@ -94,6 +101,7 @@ impl NodeEntry {
             capacity: json.capacity,
             software_version: json.software,
             started_unix_ms: json.started_unix_ms,
+            process_started_unix_ms: json.process_started_unix_ms.unwrap_or(json.started_unix_ms),
             full: json.full,
             is_encrypted: json.encrypted,
             data_keys: json.data_keys,
@@ -154,6 +162,7 @@ mod tests {
             capacity: 1 << 40,
             software_version: "0.1.0".into(),
             started_unix_ms: 1_700_000_000_000,
+            process_started_unix_ms: 1_700_000_000_000,
             full: false,
             is_encrypted: false,
             data_keys: Vec::new(),

@@ -28,26 +28,30 @@ struct UpkeepJson {
 }
 
 #[derive(Serialize, Deserialize)]
-struct WindowJson {
+struct WindowJson(#[serde(with = "WindowFields")] Window);
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Window")]
+struct WindowFields {
     until_unix_ms: u64,
-    started_unix_ms: u64,
+    process_started_unix_ms: u64,
+    peer_address: String,
+    is_for_process: bool,
 }
 
 impl Upkeep {
     /// An unreadable value counts as a lost one.
     pub fn decode(json: &str) -> Self {
         let UpkeepJson { maintenance, etcd_seats } = serde_json::from_str(json).unwrap_or_default();
-        let windows =
-            maintenance.into_iter().filter_map(|(node, WindowJson { until_unix_ms, started_unix_ms })| {
-                Some((node.parse().ok()?, Window { until_unix_ms, started_unix_ms }))
-            });
+        let windows = maintenance
+            .into_iter()
+            .filter_map(|(node, WindowJson(window))| Some((node.parse().ok()?, window)));
         Self { windows: windows.collect(), etcd_seats }
     }
 
     fn encode(&self) -> String {
-        let maintenance = self.windows.iter().map(|(node, &Window { until_unix_ms, started_unix_ms })| {
-            (node.to_string(), WindowJson { until_unix_ms, started_unix_ms })
-        });
+        let maintenance =
+            self.windows.iter().map(|(node, window)| (node.to_string(), WindowJson(window.clone())));
         let json = UpkeepJson { maintenance: maintenance.collect(), etcd_seats: self.etcd_seats.clone() };
         serde_json::to_string(&json).expect("strings and numbers always encode")
     }
@@ -81,9 +85,15 @@ mod tests {
 
     #[test]
     fn its_stored_form_stays() {
-        let golden = r#"{"maintenance":{"00000000000000000000000000000007":{"until_unix_ms":9,"started_unix_ms":1}},"etcd_seats":["https://a:1"]}"#;
+        let golden = r#"{"maintenance":{"00000000000000000000000000000007":{"until_unix_ms":9,"process_started_unix_ms":1,"peer_address":"b:1","is_for_process":true}},"etcd_seats":["https://a:1"]}"#;
         let upkeep = Upkeep::decode(golden);
-        assert_eq!(upkeep.windows[&NodeId(7)], Window { until_unix_ms: 9, started_unix_ms: 1 });
+        let window = Window {
+            until_unix_ms: 9,
+            process_started_unix_ms: 1,
+            peer_address: "b:1".into(),
+            is_for_process: true,
+        };
+        assert_eq!(upkeep.windows[&NodeId(7)], window);
         assert_eq!(upkeep.encode(), golden);
     }
 }

@@ -255,6 +255,7 @@ mod tests {
             capacity: 1,
             software_version: "0".into(),
             started_unix_ms: 0,
+            process_started_unix_ms: 0,
         };
         let key = Keys::new("main").unwrap().node(id);
         Entry { key, value: entry.encode().unwrap(), revision: Revision(revision), lease: None }

@@ -100,6 +100,7 @@ async fn start(
         capacity: 1 << 30,
         software_version: "test".to_owned(),
         started_unix_ms: 0,
+        process_started_unix_ms: 0,
     };
     let id = store.node_id();
     let parts = EngineParts {
