@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use holdfast_core::access::Caller;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::feature_level::FeatureLevel;
 use holdfast_proto::v1;
 use node_access::AccessOptions;
 use node_access::authorizer::Authorizer;
@@ -18,21 +17,18 @@ use node_env::Workers;
 use node_settings::data_key::DataKey;
 use node_settings::issuer::Fetch;
 use node_settings::store::SettingsStore;
-use tokio::sync::{Mutex, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
 use crate::initial_buckets::{self, InitialBucket};
 use crate::multipart::UnfinishedUploads;
 use crate::object_api::ObjectApi;
+use crate::stop_probe::{SharedCheck, check_own_stop};
 use crate::usage::bucket_totals::{BucketTotals, BucketUsage};
 use crate::versions::expirer::Expirer;
 
 /// A check must answer while the settings have no quorum.
 const SETTINGS_WAIT_MAX: Duration = Duration::from_millis(500);
-/// A probe needs no token, so it starts anti-entropy rounds at most this often. etcd is polled every 3 s.
-const PROBE_EVIDENCE_MS: u64 = 5000;
-const PROBE_PAUSE: Duration = Duration::from_millis(200);
-const PROBE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The only way from a front end to the cluster's state.
 pub struct AdminApi {
@@ -50,8 +46,7 @@ pub struct AdminApi {
     is_adopting_key: AtomicBool,
     machine: Option<watch::Receiver<v1::MachineStatus>>,
     examine: fn(&mut v1::StatusResponse),
-    /// The last answer to a probe for maintenance, and its time.
-    last_probe: Mutex<Option<(bool, Instant)>>,
+    stop_probes: SharedCheck,
 }
 
 impl AdminApi {
@@ -75,7 +70,7 @@ impl AdminApi {
             is_adopting_key: AtomicBool::new(false),
             machine: None,
             examine: |_| {},
-            last_probe: Mutex::new(None),
+            stop_probes: SharedCheck::default(),
         }
     }
 
@@ -185,45 +180,15 @@ impl AdminApi {
         Ok(result)
     }
 
-    /// Whether the cluster would keep its quorums without the nodes of this process. Anybody may ask, so probes share checks.
+    /// Whether the cluster would keep its quorums without the nodes of this process.
     pub async fn may_stop(&self) -> bool {
-        let asked = Instant::now();
-        let mut last = self.last_probe.lock().await;
-        match *last {
-            Some((answer, at)) if at > asked => return answer,
-            // Also after a probe that was dropped, so that those cannot raise the rate.
-            _ => sleep(PROBE_PAUSE).await,
-        }
-        let answer = self.check_own_stop().await;
-        *last = Some((answer, Instant::now()));
-        answer
-    }
-
-    async fn check_own_stop(&self) -> bool {
-        let status = self.backend.status(false).await;
-        if FeatureLevel::new(status.feature_level) < FeatureLevel::MERGE {
+        let check = async {
+            let folders =
+                self.machine.as_ref().map(|machine| machine.borrow().folders.clone()).unwrap_or_default();
             // Older nodes cannot confirm anything, and their upgrade must go on.
-            return self.has_quorums(true);
-        }
-        let folders =
-            self.machine.as_ref().map(|machine| machine.borrow().folders.clone()).unwrap_or_default();
-        let own = status
-            .nodes
-            .into_iter()
-            .filter(|node| node.node_id == status.node_id || folders.contains_key(&node.peer_address));
-        let check =
-            v1::Check { stopping: own.map(|node| node.node_id).collect(), within_ms: PROBE_EVIDENCE_MS };
-        let deadline = Instant::now() + PROBE_WAIT_MAX;
-        loop {
-            match self.backend.check(&check).await {
-                Ok(None) => return self.has_quorums(true),
-                Ok(Some(result)) if result == v1::CheckResult::default() => return true,
-                Ok(Some(result)) if result.obstacles.is_empty() && Instant::now() < deadline => {
-                    sleep(PROBE_PAUSE).await;
-                }
-                _ => return false,
-            }
-        }
+            check_own_stop(&*self.backend, &folders).await.unwrap_or_else(|| self.has_quorums(true))
+        };
+        self.stop_probes.ask(check).await
     }
 
     /// Takes the keys of a rotation's next phase. A node without secrets stays without.

@@ -16,6 +16,7 @@ mod permits;
 mod rename_lease;
 mod resources;
 mod shares;
+mod stop_probe;
 mod stream_writer;
 mod usage;
 mod versions;
